@@ -55,6 +55,27 @@ fn tokio_env_keeps_the_contract() {
     std::fs::remove_dir_all(&dir).expect("remove the test's files");
 }
 
+/// The bug was: a node applied a large command in parts, but read its sockets only after every 61st
+/// part. It missed heartbeats, and the cluster elected another leader. Simulations cannot show
+/// this, because computation takes no virtual time.
+#[tokio::test(flavor = "current_thread")]
+async fn a_task_that_yields_lets_other_tasks_read_their_sockets() {
+    let (mut near, mut far) = tokio::net::UnixStream::pair().expect("two sockets");
+    near.writable().await.expect("an open socket");
+    let reader = rt::spawn::<TokioEnv, _>(async move { far.read_u8().await });
+    let worker = rt::spawn::<TokioEnv, _>(async move {
+        near.write_u8(7).await.expect("sent");
+        let mut parts = 0;
+        while !reader.is_finished() {
+            parts += 1;
+            rt::yield_now().await;
+        }
+        parts
+    });
+    let parts = worker.await.expect("no panic");
+    assert!(parts <= 2, "the byte was read after {parts} parts of the work");
+}
+
 #[test]
 fn sim_env_keeps_the_contract() {
     for seed in 0..20 {

@@ -173,9 +173,8 @@ impl<E: Env> Worker for TaskWorker<E> {
 
 /// Short forms for the runtime of an [`Env`].
 pub mod rt {
-    use std::future::{Future, poll_fn};
+    use std::future::Future;
     use std::io;
-    use std::task::Poll;
     use std::time::Duration;
 
     use openraft::AsyncRuntime;
@@ -242,17 +241,12 @@ pub mod rt {
         E::Runtime::sleep(duration).await;
     }
 
-    /// Lets other ready tasks run before this one continues.
+    /// Lets other tasks run before this one continues, including those whose socket or timer has
+    /// become ready.
     pub async fn yield_now() {
-        let mut yielded = false;
-        poll_fn(|context| {
-            if std::mem::replace(&mut yielded, true) {
-                return Poll::Ready(());
-            }
-            context.waker().wake_by_ref();
-            Poll::Pending
-        })
-        .await;
+        // If a task only wakes itself, tokio runs it 61 times before it checks sockets and timers.
+        // A simulation has no tokio runtime, so there this call only wakes the task.
+        tokio::task::yield_now().await;
     }
 
     /// The environment's monotonic clock.

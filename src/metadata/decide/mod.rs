@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Most decisions write one or two records. But a command can change hundreds of thousands of
-//! partitions, for example when a broker is fenced. The command is then applied in parts of a few
+//! partitions, for example when a broker is fenced. The command is then applied in parts of a
 //! thousand partitions, so that the node can do other work between the parts.
 //!
 //! The rules are those of Kafka's `ClusterControlManager`, `ReplicationControlManager` and
@@ -28,9 +28,9 @@ mod topics;
 
 use self::step::Step;
 
-/// Largest number of partitions that one part of a decision changes. A part takes about 5 ms. No
+/// Largest number of partitions that one part of a decision changes. A part takes about 1 ms. No
 /// work may block a node for more than 20 ms.
-const PART_PARTITIONS: usize = 4_000;
+const PART_PARTITIONS: usize = 1_000;
 
 /// An accepted command: its answer, and its remaining steps.
 #[derive(Debug)]
