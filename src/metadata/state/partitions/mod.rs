@@ -5,9 +5,10 @@
 //! *slot*. Indexes refer to a partition by its slot, which takes four bytes. A new partition gets
 //! the smallest free slot, so every node chooses the same one.
 
-use imbl::{OrdMap, OrdSet, Vector};
+use imbl::{OrdSet, Vector};
 
 use self::roles::Roles;
+use self::slot_map::{Key, SlotMap};
 use super::packed;
 use super::recent::{Change, RecentChanges};
 use super::topics::TopicNumber;
@@ -15,6 +16,7 @@ use crate::metadata::{BrokerId, PartitionId, Timestamp};
 
 mod roles;
 mod row;
+mod slot_map;
 mod slot_set;
 
 pub(in crate::metadata) use self::row::{Lists, Replicas, Row};
@@ -36,17 +38,6 @@ impl Slot {
     }
 }
 
-/// A partition's topic, and its number in the topic.
-type Key = (TopicNumber, PartitionId);
-
-/// Partitions of one topic with consecutive numbers and consecutive slots. Most topics have a
-/// single run.
-#[derive(Clone, Copy, Debug, PartialEq)]
-struct Run {
-    first: Slot,
-    len: u32,
-}
-
 /// All partitions.
 #[derive(Clone, Debug, Default)]
 pub(in crate::metadata) struct Partitions {
@@ -59,8 +50,7 @@ pub(in crate::metadata) struct Partitions {
 #[derive(Clone, Debug, Default)]
 struct Index {
     free: OrdSet<Slot>,
-    /// The partitions of all topics. The key of a run is its first partition.
-    runs: OrdMap<Key, Run>,
+    slots: SlotMap,
     roles: Roles,
     recent: RecentChanges<Slot>,
 }
@@ -73,30 +63,17 @@ impl Partitions {
     /// When two partitions of a topic have the same number.
     pub(super) fn restore(now: Timestamp, rows: Vector<Option<Row>>) -> Result<Self, String> {
         let mut partitions = Self { rows, index: Index::default() };
-        let slots = 0..partitions.rows.len();
-        let free = slots.map(Slot::new).filter(|slot| partitions.get(*slot).is_none());
-        partitions.index.free = packed::set(free);
-        partitions.index.runs = partitions.runs()?;
+        let free = partitions.rows.iter().enumerate().filter(|(_, row)| row.is_none());
+        partitions.index.free = packed::set(free.map(|(index, _)| Slot::new(index)));
+        partitions.index.slots =
+            partitions.slots().ok_or("a topic has two partitions with the same number")?;
         partitions.index.roles = Roles::of(partitions.iter());
         partitions.index.recent = partitions.recent(now);
         Ok(partitions)
     }
 
-    fn runs(&self) -> Result<OrdMap<Key, Run>, String> {
-        let mut keys: Vec<_> = self.iter().map(|(slot, row)| (key(row), slot)).collect();
-        keys.sort_unstable();
-        let mut runs: Vec<(Key, Run)> = Vec::new();
-        let mut last = None;
-        for (key, slot) in keys {
-            if last.replace(key) == Some(key) {
-                return Err("a topic has two partitions with the same number".to_owned());
-            }
-            match runs.last_mut().filter(|run| continues(run, key, slot)) {
-                Some((_, run)) => run.len += 1,
-                None => runs.push((key, Run { first: slot, len: 1 })),
-            }
-        }
-        Ok(packed::map(runs.into_iter()))
+    fn slots(&self) -> Option<SlotMap> {
+        SlotMap::of(self.iter().map(|(slot, row)| (key(row), slot)))
     }
 
     fn recent(&self, now: Timestamp) -> RecentChanges<Slot> {
@@ -136,12 +113,7 @@ impl Partitions {
             self.rows.push_back(None);
             Slot::new(self.rows.len() - 1)
         });
-        let previous = self.index.runs.get_prev(&key).map(|(key, run)| (*key, *run));
-        let (key, run) = match previous.filter(|run| continues(run, key, slot)) {
-            Some((key, run)) => (key, Run { len: run.len + 1, ..run }),
-            None => (key, Run { first: slot, len: 1 }),
-        };
-        self.index.runs.insert(key, run);
+        self.index.slots.insert(key, slot);
         slot
     }
 
@@ -149,20 +121,11 @@ impl Partitions {
     /// partitions.
     pub(in crate::metadata) fn remove_some(&mut self, topic: TopicNumber, max: usize) -> usize {
         let mut removed = 0;
-        while removed < max {
-            let last = self.runs_of(topic).next_back();
-            let Some((key, run)) = last else { break };
-            let count = u32::try_from(max - removed).unwrap_or(u32::MAX).min(run.len);
-            let left = run.len - count;
-            for place in left..run.len {
-                self.remove(Slot(run.first.0 + place));
-            }
-            if left == 0 {
-                self.index.runs.remove(&key);
-            } else {
-                self.index.runs.insert(key, Run { len: left, ..run });
-            }
-            removed += count as usize;
+        while removed < max
+            && let Some(slot) = self.index.slots.pop(topic)
+        {
+            self.remove(slot);
+            removed += 1;
         }
         removed
     }
@@ -173,11 +136,6 @@ impl Partitions {
             self.index.roles.change(slot, &row.lists(), &Lists::NONE);
         }
         self.index.free.insert(slot);
-    }
-
-    fn runs_of(&self, topic: TopicNumber) -> impl DoubleEndedIterator<Item = (Key, Run)> {
-        let all = (topic, PartitionId::MIN)..=(topic, PartitionId::MAX);
-        self.index.runs.range(all).map(|(key, run)| (*key, *run))
     }
 
     /// The number of partitions.
@@ -208,10 +166,7 @@ impl Partitions {
 
     /// The slot of a partition.
     pub(in crate::metadata) fn slot(&self, topic: TopicNumber, id: PartitionId) -> Option<Slot> {
-        let ((_, first), run) =
-            self.index.runs.get_prev(&(topic, id)).filter(|((other, _), _)| *other == topic)?;
-        let place = id.get() - first.get();
-        (place < run.len).then(|| Slot(run.first.0 + place))
+        self.index.slots.get((topic, id))
     }
 
     /// The numbers and slots of a topic's partitions, in order, beginning with the number `from`.
@@ -220,12 +175,7 @@ impl Partitions {
         topic: TopicNumber,
         from: PartitionId,
     ) -> impl Iterator<Item = (PartitionId, Slot)> {
-        let ids = self.runs_of(topic).flat_map(move |((_, first), run)| {
-            let skipped = from.get().saturating_sub(first.get()).min(run.len);
-            let ids = first.get() + skipped..first.get() + run.len;
-            ids.zip(run.first.0 + skipped..).map(|(id, slot)| (id, Slot(slot)))
-        });
-        ids.filter_map(|(id, slot)| Some((PartitionId::try_from(id).ok()?, slot)))
+        self.index.slots.of_topic(topic, from)
     }
 
     /// The partitions whose ISR contains a broker, ordered by slot.
@@ -277,24 +227,17 @@ impl Partitions {
 
     /// Whether the index equals the one that would be derived at the time `now`.
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
-        let Index { free, runs, roles, recent } = &self.index;
+        let Index { free, slots, roles, recent } = &self.index;
         let is_found =
             |(slot, row): (Slot, &Row)| self.slot(row.topic(), row.partition_id()) == Some(slot);
-        let found: usize = runs.values().map(|run| run.len as usize).sum();
         let is_latest = |change: &Change<Slot>| self.is_latest(change);
         free.iter().all(|slot| self.get(*slot).is_none())
             && self.iter().count() == self.len()
-            && found == self.len()
+            && self.slots().as_ref() == Some(slots)
             && self.iter().all(is_found)
             && *roles == Roles::of(self.iter())
             && recent.latest(now, is_latest) == self.recent(now).latest(now, is_latest)
     }
-}
-
-/// Whether a partition's number and slot directly follow those of a run.
-fn continues((first_key, run): &(Key, Run), (topic, id): Key, slot: Slot) -> bool {
-    let (own_topic, first_id) = first_key;
-    *own_topic == topic && first_id.get() + run.len == id.get() && run.first.0 + run.len == slot.0
 }
 
 const fn key(row: &Row) -> Key {
