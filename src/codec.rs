@@ -108,6 +108,7 @@ struct Pieces<'a, F, E> {
 }
 
 impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<'_, F, E> {
+    #[cold]
     fn hand_over(&mut self) -> postcard::Result<()> {
         let taken = (self.take)(&self.piece);
         self.piece.clear();
@@ -130,6 +131,10 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> postcard::ser_flavors::Flavor for Piec
     }
 
     fn try_extend(&mut self, mut bytes: &[u8]) -> postcard::Result<()> {
+        // Most writes are integers of a few bytes. Pushing them is faster than a call to `memcpy`.
+        if bytes.len() <= size_of::<u64>() {
+            return bytes.iter().try_for_each(|byte| self.try_push(*byte));
+        }
         while !bytes.is_empty() {
             if self.piece.len() == self.piece_bytes {
                 self.hand_over()?;
