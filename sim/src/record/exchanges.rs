@@ -106,7 +106,8 @@ pub struct Exchanges(Arc<Mutex<History>>);
 
 #[derive(Debug, Default)]
 struct History {
-    exchanges: Vec<Exchange>,
+    /// Shared with the checkers, because the answers of a run take many megabytes.
+    exchanges: Arc<Vec<Exchange>>,
     connections: u64,
     latest: u64,
     encodings: BTreeSet<String>,
@@ -125,7 +126,7 @@ impl Exchanges {
     pub fn begin(&self, client: &str, addr: &str, request: &Request, now: u64) -> usize {
         let mut history = self.lock();
         let begun = history.moment(now);
-        history.exchanges.push(Exchange {
+        Arc::make_mut(&mut history.exchanges).push(Exchange {
             client: client.to_owned(),
             addr: addr.to_owned(),
             request: request.clone(),
@@ -155,7 +156,7 @@ impl Exchanges {
     ) {
         let mut history = self.lock();
         let ended = history.moment(now);
-        if let Some(exchange) = history.exchanges.get_mut(number) {
+        if let Some(exchange) = Arc::make_mut(&mut history.exchanges).get_mut(number) {
             exchange.ended = Some(ended);
             exchange.connection = connection;
             exchange.answer = Some(answer.clone());
@@ -164,8 +165,8 @@ impl Exchanges {
 
     /// All exchanges, in the order in which they were sent.
     #[must_use]
-    pub fn all(&self) -> Vec<Exchange> {
-        self.lock().exchanges.clone()
+    pub fn all(&self) -> Arc<Vec<Exchange>> {
+        Arc::clone(&self.lock().exchanges)
     }
 
     /// Records that an answer with this encoding was decoded.
