@@ -3,7 +3,7 @@
 //! 1. Every broker and every partition recovers, and no record is lost (`check_logs`).
 //! 2. Every broker knows the present metadata (`check_views`).
 //! 3. A broker shuts down in order (`check_departure`).
-//! 4. The leader of the nodes dies, and no live broker is fenced (`check_succession`).
+//! 4. The nodes' clocks jump, their leader dies, and no live broker is fenced (`check_succession`).
 //! 5. A broker dies or is cut off, and its partitions get other leaders in time (`check_death`).
 
 use std::collections::BTreeSet;
@@ -16,6 +16,7 @@ use yakt::metadata::{
 
 use super::broker::{self, SESSION_MILLIS};
 use super::judge::FleetJudge;
+use super::log::Log;
 use super::session::{RETENTION, name};
 use super::wire::Key;
 use super::{BROKERS, Fleet, Seen};
@@ -103,11 +104,16 @@ fn in_sync(fleet: &Fleet, partitions: &[PartitionRecord]) -> Result<(), String> 
         let key = (partition.topic, partition.partition_id.get());
         let log = |id: u32| fleet.disk(id).lock().logs.get(&key).cloned();
         let logs = partition.replicas.iter().map(|id| log(id.get()).unwrap_or_default());
-        let logs: Vec<_> = logs.collect();
-        if logs.iter().any(|log| *log != logs[0]) {
-            let ends: Vec<_> = logs.iter().map(|log| (log.end(), log.last_epoch())).collect();
-            return Err(format!("the logs of {partition:?} differ, with the ends {ends:?}"));
-        }
+        check_equal(key, &logs.collect::<Vec<_>>())?;
+    }
+    Ok(())
+}
+
+/// Checks that the replicas of the partition `key` have equal `logs`.
+fn check_equal(key: Key, logs: &[Log]) -> Result<(), String> {
+    if logs.iter().any(|log| *log != logs[0]) {
+        let ends: Vec<_> = logs.iter().map(|log| (log.end(), log.last_epoch())).collect();
+        return Err(format!("the logs of {key:?} differ, with the ends {ends:?}"));
     }
     Ok(())
 }
@@ -129,16 +135,22 @@ fn check_logs(fleet: &Fleet) -> Checked {
             |seen: &&Seen| topics.contains(&seen.key.0) && promises.holds(seen.key, seen.epoch);
         seen.iter().filter(is_due).collect()
     });
-    for Seen { key, offset, value, .. } in due {
-        let replica = replica(fleet, *key).map_err(Violation::safety)?;
+    for seen in due {
+        let replica = replica(fleet, seen.key).map_err(Violation::safety)?;
         let disk = fleet.disk(replica).lock();
-        let found = disk.logs.get(key).and_then(|log| log.get(*offset));
-        if found.map(|entry| entry.value) != Some(*value) {
-            return Err(Violation::safety(format!(
-                "durability of records: the record {value} was committed at offset {offset} of \
-                 {key:?}, which now contains {found:?}"
-            )));
-        }
+        check_record(seen, disk.logs.get(&seen.key)).map_err(Violation::safety)?;
+    }
+    Ok(())
+}
+
+/// Checks that a replica's `log` contains the record at the offset at which a client saw it.
+fn check_record(Seen { key, offset, value, .. }: &Seen, log: Option<&Log>) -> Result<(), String> {
+    let found = log.and_then(|log| log.get(*offset));
+    if found.map(|entry| entry.value) != Some(*value) {
+        return Err(format!(
+            "durability of records: the record {value} was committed at offset {offset} of \
+             {key:?}, which now contains {found:?}"
+        ));
     }
     Ok(())
 }
@@ -180,9 +192,7 @@ fn check_processes(fleet: &Fleet) -> Result<(), String> {
 
 /// Checks that deleted topics are gone, and that the others have the configs that were set.
 fn check_topics(fleet: &Fleet, state: &State) -> Result<(), String> {
-    if let Some(topic) = fleet.deleted.lock().iter().find_map(|uuid| state.topic(uuid)) {
-        return Err(format!("topics: {topic:?} was deleted, and is back"));
-    }
+    check_deleted(&fleet.deleted.lock(), state)?;
     let unknown = fleet.unknown.lock();
     for (number, topic) in &*fleet.topics.lock() {
         let resource = ConfigResource::Topic(name(*number));
@@ -197,6 +207,11 @@ fn check_topics(fleet: &Fleet, state: &State) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+fn check_deleted(deleted: &BTreeSet<Uuid>, state: &State) -> Result<(), String> {
+    let back = deleted.iter().find_map(|uuid| state.topic(uuid));
+    back.map_or(Ok(()), |topic| Err(format!("topics: {topic:?} was deleted, and is back")))
 }
 
 /// Checks that every producer id was issued once.
@@ -253,24 +268,35 @@ fn fenced(state: &State) -> Vec<u32> {
     fenced.map(|broker| broker.fields.broker_id.get()).collect()
 }
 
-/// Kills the leader of the nodes. The next leader has no memory of earlier heartbeats, and must not
+/// Sets the wall clocks of all nodes forward and back, and then kills their leader. Sessions must
+/// not depend on these clocks. The next leader has no memory of earlier heartbeats, and must not
 /// fence a broker for that.
 async fn check_succession(fleet: &Fleet) -> Checked {
     // Followers that are behind would still show a broker as fenced that has just returned.
     fleet.cluster.settle(fleet.cluster.size()).await?;
+    let clocks = (1..=fleet.cluster.size()).map(|id| fleet.cluster.world().clock(&host(id)));
+    clocks.clone().for_each(|clock| clock.jump_forward(2 * SESSION));
+    check_none_fenced(fleet, FENCING_MAX, "after a jump of the clocks").await?;
+    clocks.for_each(|clock| clock.jump_back(2 * SESSION));
     let leader = fleet.cluster.wait_for_leader().await?;
     fleet.cluster.kill(leader);
-    let end = rt::now::<SimEnv>() + SESSION + FENCING_MAX;
+    check_none_fenced(fleet, SESSION + FENCING_MAX, "by a new leader").await?;
+    fleet.cluster.start(leader);
+    fleet.cluster.settle_under_load(fleet.cluster.size()).await
+}
+
+/// Checks that no broker is fenced during the next `time`.
+async fn check_none_fenced(fleet: &Fleet, time: Duration, occasion: &str) -> Checked {
+    let end = rt::now::<SimEnv>() + time;
     while rt::now::<SimEnv>() < end {
         let fenced = look(fleet, |state| Ok(fenced(state))).map_err(Violation::safety)?;
         if !fenced.is_empty() {
-            let what = format!("sessions: the live brokers {fenced:?} were fenced by a new leader");
+            let what = format!("sessions: the live brokers {fenced:?} were fenced {occasion}");
             return Err(Violation::safety(what));
         }
         rt::sleep::<SimEnv>(Duration::from_millis(50)).await;
     }
-    fleet.cluster.start(leader);
-    fleet.cluster.settle_under_load(fleet.cluster.size()).await
+    Ok(())
 }
 
 /// Cuts the power of a broker, or its links to the nodes. (The kernel of a killed process could
@@ -319,9 +345,45 @@ async fn check_death(fleet: &Fleet) -> Checked {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use yakt::metadata::{Stamped, Timestamp, TopicRecord};
 
+    use super::super::log::Entry;
     use super::*;
     use crate::record::request::Request;
+
+    const KEY: Key = (Uuid::from_u128(9), 0);
+
+    fn log(values: &[u64]) -> Log {
+        let mut log = Log::default();
+        log.append(values.iter().map(|value| Entry { epoch: 0, value: *value }));
+        log
+    }
+
+    #[test]
+    fn a_record_that_was_lost_or_moved_is_caught() {
+        let seen = Seen { key: KEY, offset: 1, value: 7, epoch: 0 };
+        assert_eq!(check_record(&seen, Some(&log(&[6, 7, 8]))), Ok(()));
+        for wrong in [None, Some(log(&[6])), Some(log(&[6, 8, 7]))] {
+            let caught = check_record(&seen, wrong.as_ref()).unwrap_err();
+            assert!(caught.starts_with("durability of records"), "{caught}");
+        }
+    }
+
+    #[test]
+    fn replicas_with_different_logs_are_caught() {
+        assert_eq!(check_equal(KEY, &[log(&[6, 7]), log(&[6, 7])]), Ok(()));
+        assert!(check_equal(KEY, &[log(&[6, 7]), log(&[6, 7]), log(&[5, 7])]).is_err());
+        assert!(check_equal(KEY, &[log(&[6, 7]), log(&[6])]).is_err());
+    }
+
+    #[test]
+    fn a_deleted_topic_that_returns_is_caught() {
+        let (deleted, mut state) = ([KEY.0].into(), State::new());
+        assert_eq!(check_deleted(&deleted, &state), Ok(()));
+        let fields = TopicRecord { uuid: KEY.0, name: name(1) };
+        state.replay(&Stamped { timestamp: Timestamp::from_micros(1), fields }.into());
+        assert!(check_deleted(&deleted, &state).unwrap_err().contains("is back"));
+    }
 
     fn issued(path: &str, fields: &serde_json::Value) -> Exchange {
         let answered = Exchange::answered(1, "", 201, json!({ "fields": fields }));

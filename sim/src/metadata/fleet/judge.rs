@@ -10,6 +10,7 @@ use yakt::sync::Mutex;
 use super::broker::Disk;
 use super::plan::is_scratch;
 use super::promise::Promises;
+use super::replay::ReplayCheck;
 use crate::check::judge::{Judge, machine};
 use crate::metadata::check::MetadataJudge;
 
@@ -20,6 +21,7 @@ pub(super) struct FleetJudge {
     metadata: MetadataJudge,
     /// The last index that any node has applied.
     index: u64,
+    replay: ReplayCheck,
     pub(super) promises: Promises,
     pub(super) departures: Departures,
 }
@@ -29,6 +31,7 @@ impl Default for FleetJudge {
         Self {
             metadata: MetadataJudge::with_changing_isrs(),
             index: 0,
+            replay: ReplayCheck::default(),
             promises: Promises::default(),
             departures: Departures::default(),
         }
@@ -43,7 +46,8 @@ impl Judge for FleetJudge {
     fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
         if index > self.index {
             self.index = index;
-            let state: &State = machine::<State>(state);
+            let state = machine::<State>(state);
+            self.replay.applied(index, state)?;
             check_clean(state)?;
             self.promises.applied(state);
             self.departures.applied(state);

@@ -11,7 +11,7 @@
 //! | `broker`, `partition` | a broker, and its part in one partition |
 //! | `log` | a partition's log |
 //! | `wire` | the messages between brokers |
-//! | `judge`, `promise` | the checks of each state of the metadata |
+//! | `judge`, `promise`, `replay` | the checks of each state of the metadata |
 //! | `end` | the checks at the end of a run |
 //! | `tap` | the coverage of the HTTP contract |
 
@@ -55,6 +55,7 @@ mod log;
 mod partition;
 mod plan;
 mod promise;
+mod replay;
 mod session;
 mod tap;
 mod wire;

@@ -29,6 +29,9 @@ const DISTURBERS_MAX: u32 = 3;
 /// Longest time that a fault of a broker lasts, in milliseconds.
 const FAULT_MILLIS_MAX: u64 = 15_000;
 
+/// Largest error of a broker's wall clock, in seconds. It exceeds every timeout of a broker.
+const SHIFT_SECONDS_MAX: i32 = 3_600;
+
 /// An operation. Numbers stand for names: topic 7 is `fleet-7`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -63,6 +66,8 @@ pub(super) enum Action {
     CutFromNodes { broker: u32, millis: u64 },
     /// A broker is cut off from the other brokers.
     CutFromBrokers { broker: u32, millis: u64 },
+    /// The wall clock of a broker is wrong by this many seconds.
+    ShiftClock { broker: u32, seconds: i32 },
     /// A broker makes a controlled shutdown, and starts again.
     Stop { broker: u32, millis: u64 },
 }
@@ -93,6 +98,7 @@ pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operatio
     for _ in 0..rng.random_range(1..=4) {
         plans.push(draw_client(rng, micros, (20_000, 1_000_000), demand, write_or_read));
     }
+    plans.push(draw_client(rng, micros, (5_000_000, 100_000_000), demand, shift_clock));
     plans
 }
 
@@ -138,6 +144,11 @@ fn explore(rng: &mut SeededRng) -> Action {
         return Action::Watch { topic: rng.random_range(0..TOPICS) };
     }
     Action::Call { number: rng.random() }
+}
+
+fn shift_clock(rng: &mut SeededRng) -> Action {
+    let broker = rng.random_range(1..=BROKERS);
+    Action::ShiftClock { broker, seconds: rng.random_range(-SHIFT_SECONDS_MAX..=SHIFT_SECONDS_MAX) }
 }
 
 fn disturb(rng: &mut SeededRng, brokers: &[u32]) -> Action {

@@ -251,6 +251,12 @@ impl Player {
                 let others = (1..=BROKERS).filter(|id| *id != broker).map(broker::host);
                 self.cut(broker, others, pause(millis)).await;
             }
+            Action::ShiftClock { broker, seconds } => {
+                let clock = world.clock(&broker::host(broker));
+                let by = Duration::from_secs(seconds.unsigned_abs().into());
+                clock.correct();
+                if seconds < 0 { clock.jump_back(by) } else { clock.jump_forward(by) }
+            }
             Action::Stop { broker, millis } => {
                 fleet.stops[(broker - 1) as usize].send_replace(true);
                 rt::sleep::<SimEnv>(pause(millis)).await;

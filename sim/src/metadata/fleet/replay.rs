@@ -1,0 +1,79 @@
+//! The records describe the metadata completely.
+//!
+//! Replaying all records gives the state of the nodes, byte for byte. So does replaying the records
+//! after a snapshot. Otherwise, a broker that follows the records would know other metadata than
+//! the cluster.
+
+use yakt::codec::encode_versioned;
+use yakt::machine::Snapshot;
+use yakt::metadata::State;
+
+use crate::metadata::Metadata;
+
+/// Number of log entries after which the second replay begins again, from a new snapshot.
+const SNAPSHOT_INTERVAL: u64 = 32;
+
+/// Two states that only records change.
+#[derive(Debug, Default)]
+pub(super) struct ReplayCheck {
+    from_start: State,
+    from_snapshot: State,
+}
+
+impl ReplayCheck {
+    /// The first node has applied the entry at `index`, and is now in `state`.
+    ///
+    /// # Errors
+    ///
+    /// The replay that gives another state.
+    pub(super) fn applied(&mut self, index: u64, state: &Metadata) -> Result<(), String> {
+        let expected = bytes(state);
+        let replays =
+            [("the start", &mut self.from_start), ("a snapshot", &mut self.from_snapshot)];
+        for (origin, replayed) in replays {
+            for batch in state.batches_from(replayed.next_offset()).into_iter().flatten() {
+                batch.records.iter().for_each(|record| replayed.replay(record));
+            }
+            if bytes(replayed) != expected {
+                return Err(format!(
+                    "replay: the records since {origin} give another state at index {index}"
+                ));
+            }
+        }
+        if index.is_multiple_of(SNAPSHOT_INTERVAL) {
+            let restored = Metadata::decode(&state.encode())
+                .map_err(|error| format!("replay: the snapshot at index {index}: {error}"))?;
+            self.from_snapshot = State::clone(&restored);
+        }
+        Ok(())
+    }
+}
+
+fn bytes(state: &State) -> Vec<u8> {
+    encode_versioned(&state.written())
+}
+
+#[cfg(test)]
+mod tests {
+    use yakt::metadata::{Change, CreateTopic, Timestamp, Uuid};
+
+    use super::*;
+
+    fn with_topics(names: &[&str]) -> Metadata {
+        let mut state = Metadata::default();
+        for (number, name) in (1_u64..).zip(names) {
+            let topic = CreateTopic::empty(Uuid::from_u128(number.into()), name.parse().unwrap());
+            state.run(Timestamp::from_micros(number), &Change::CreateTopic(topic)).unwrap();
+        }
+        state
+    }
+
+    #[test]
+    fn a_change_without_a_record_is_caught() {
+        let mut check = ReplayCheck::default();
+        assert_eq!(check.applied(32, &with_topics(&["a"])), Ok(()));
+        assert_eq!(check.applied(33, &with_topics(&["a", "b"])), Ok(()));
+        let caught = check.applied(34, &with_topics(&["renamed", "b", "c"])).unwrap_err();
+        assert!(caught.contains("another state at index 34"), "{caught}");
+    }
+}
