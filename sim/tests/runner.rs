@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use yakt_sim::record::{Outcome, Verdict};
 use yakt_sim::runner::selftest::Selftest;
 use yakt_sim::runner::sweep::{Event, Stopped};
-use yakt_sim::runner::{End, Kind, Piece, Plan, Run, Runner, Seeds, Sweep, Wants, Work};
+use yakt_sim::runner::{End, FinishedRun, Kind, Piece, Plan, Runner, Seeds, Sweep, Wants, Work};
 
 /// Time limit of a selftest, with a large margin for a busy machine.
 const LONG_ENOUGH: Duration = Duration::from_mins(1);
@@ -21,11 +21,11 @@ fn runner() -> Runner {
     Runner::of(env!("CARGO_BIN_EXE_sim")).with_hang_limit(LONG_ENOUGH)
 }
 
-fn play(selftest: Selftest, seed: u64) -> Run {
+fn play(selftest: Selftest, seed: u64) -> FinishedRun {
     runner().run(&Work::Seed(Piece::Selftest(selftest), seed), Wants::default()).unwrap()
 }
 
-fn outcome(run: &Run) -> &Outcome {
+fn outcome(run: &FinishedRun) -> &Outcome {
     run.end.outcome().unwrap_or_else(|| panic!("the run was not played to its end: {:?}", run.end))
 }
 

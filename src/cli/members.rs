@@ -12,19 +12,19 @@ use super::{Failure, addr, ask_node, print, status};
 #[derive(clap::Args)]
 pub(crate) struct RemoveArgs {
     #[command(flatten)]
-    change: Change,
+    change: MemberArgs,
 }
 
 /// Make a node the leader of its cluster.
 #[derive(clap::Args)]
 pub(crate) struct TransferArgs {
     #[command(flatten)]
-    change: Change,
+    change: MemberArgs,
 }
 
 /// The node to ask, and the node to change.
 #[derive(clap::Args)]
-struct Change {
+struct MemberArgs {
     /// The HTTP address of any node
     #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:5011", value_parser = addr::http)]
     addr: String,
@@ -34,14 +34,14 @@ struct Change {
 }
 
 pub(crate) async fn remove(RemoveArgs { change }: RemoveArgs) -> Result<(), Failure> {
-    let Change { addr, node } = change;
+    let MemberArgs { addr, node } = change;
     let cluster = ask_node(addr).remove_member(node).await?;
     print::result(format_args!("node {node} is removed"))?;
     status::print(&cluster)
 }
 
 pub(crate) async fn transfer(TransferArgs { change }: TransferArgs) -> Result<(), Failure> {
-    let Change { addr, node } = change;
+    let MemberArgs { addr, node } = change;
     let cluster = ask_node(addr).transfer_leader(node).await?;
     print::result(format_args!("node {node} leads"))?;
     status::print(&cluster)

@@ -34,7 +34,7 @@ pub struct Client<E: Env> {
 struct Shared<E: Env> {
     /// The HTTP addresses of the nodes.
     addrs: Vec<String>,
-    state: Mutex<State<E>>,
+    state: Mutex<PoolState<E>>,
     /// Notified when the client chooses another address.
     moved: watch::Sender<()>,
 }
@@ -44,7 +44,7 @@ struct Shared<E: Env> {
 pub(super) struct Asked(usize);
 
 #[derive(Debug)]
-struct State<E: Env> {
+struct PoolState<E: Env> {
     /// The index of the address to ask.
     current: usize,
     idle: Vec<Connection<E>>,
@@ -60,7 +60,7 @@ impl<E: Env> Client<E> {
     pub fn new(env: E, addrs: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let addrs: Vec<_> = addrs.into_iter().map(Into::into).collect();
         assert!(!addrs.is_empty(), "a client needs the address of a node");
-        let state = Mutex::new(State { current: 0, idle: Vec::new() });
+        let state = Mutex::new(PoolState { current: 0, idle: Vec::new() });
         let shared = Arc::new(Shared { addrs, state, moved: watch::Sender::new(()) });
         Self { env, shared, limit: CALL_LIMIT, answer_limit: ANSWER_LIMIT, retries: true }
     }

@@ -60,12 +60,12 @@ pub(super) struct Caught {
     pub(super) seed: u64,
     /// The runs with the lowest seeds that failed in the same way.
     #[serde(default, skip_serializing)]
-    lowest: Vec<Run>,
+    lowest: Vec<FailedRun>,
 }
 
 /// One run of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-struct Run {
+struct FailedRun {
     seed: u64,
 }
 

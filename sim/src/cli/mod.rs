@@ -75,7 +75,7 @@ Exit codes. If several apply, the first one in this list counts:
 #[derive(Subcommand)]
 enum Command {
     /// Runs one seed
-    Run(run::Run),
+    Run(run::RunArgs),
     /// Runs many seeds in parallel
     Sweep(sweep::Sweep),
     /// Runs a schedule from a file

@@ -24,7 +24,7 @@ use crate::runner::{self, Build, End, Failure, Kind, Runner, Wants, Work};
 
 /// `cargo sim run`.
 #[derive(Args)]
-pub(super) struct Run {
+pub(super) struct RunArgs {
     /// The seed
     #[arg(long, value_name = "N")]
     pub(super) seed: u64,
@@ -66,7 +66,7 @@ struct Show {
     json: bool,
 }
 
-impl Run {
+impl RunArgs {
     pub(super) fn run(self, system: Sut) -> Done {
         let Self { seed, scenario, show, limits } = self;
         let piece = piece(system, &scenario)?;
@@ -102,7 +102,7 @@ impl Show {
             echo: true,
         };
         let runner = limits.runner()?;
-        let runner::Run { end, took, report } = runner.run(work, wants)?;
+        let runner::FinishedRun { end, took, report } = runner.run(work, wants)?;
         let report = match &self.report {
             Some(file) => report.then(|| file.clone()),
             None if self.no_report => None,

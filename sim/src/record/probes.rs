@@ -20,11 +20,11 @@ const ENABLED: f64 = 0.25;
 const FIRES: f64 = 0.25;
 
 thread_local! {
-    static RUN: RefCell<Option<Run>> = const { RefCell::new(None) };
+    static RUN: RefCell<Option<RunProbes>> = const { RefCell::new(None) };
 }
 
 /// The probes of one run.
-struct Run {
+struct RunProbes {
     coverage: Coverage,
     /// The seed of the fault points. 0 disables them.
     seed: u64,
@@ -61,7 +61,7 @@ impl Probes for ThisThread {
 
     fn buggify(&self, name: &'static str) -> bool {
         RUN.with_borrow_mut(|run| {
-            let Some(Run { coverage, seed, fault_points }) = run else { return false };
+            let Some(RunProbes { coverage, seed, fault_points }) = run else { return false };
             let point = fault_points.entry(name).or_insert_with(|| FaultPoint::draw(name, *seed));
             let fires = point.rng.as_mut().is_some_and(|rng| rng.random_bool(FIRES));
             coverage.reach_declared(&point.site, fires);
@@ -74,13 +74,13 @@ impl Probes for ThisThread {
 /// `seed`. The seed 0 disables them.
 pub(crate) fn begin(coverage: Coverage, seed: u64) {
     yakt::probe::install(&ThisThread);
-    RUN.set(Some(Run { coverage, seed, fault_points: BTreeMap::new() }));
+    RUN.set(Some(RunProbes { coverage, seed, fault_points: BTreeMap::new() }));
 }
 
 /// Counts points of the service's API for the run of this thread, each at most once.
 pub(crate) fn reach_points(points: impl IntoIterator<Item = String>) {
     RUN.with_borrow(|run| {
-        if let Some(Run { coverage, .. }) = run {
+        if let Some(RunProbes { coverage, .. }) = run {
             let new = coverage.missing_points(points.into_iter().collect());
             coverage.reach_points(new);
         }

@@ -11,7 +11,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 use super::end::{Failure, Kind};
-use super::{End, Piece, Run, Runner, Wants, Work};
+use super::{End, FinishedRun, Piece, Runner, Wants, Work};
 
 /// Number of events that are shown before the first difference.
 const BEFORE: usize = 5;
@@ -73,7 +73,7 @@ pub(super) fn explain(runner: &Runner, piece: Piece, seed: u64, dir: &Path) -> i
     let play = |turn: u32| {
         let path = dir.join(format!("{}-{seed}-{turn}.trace", piece.name()));
         let wants = Wants { trace: Some(&path), ..Wants::default() };
-        let Run { end, .. } = runner.run(&Work::Seed(piece, seed), wants)?;
+        let FinishedRun { end, .. } = runner.run(&Work::Seed(piece, seed), wants)?;
         io::Result::Ok((path, end))
     };
     let ((first_path, first), (second_path, second)) = (play(1)?, play(2)?);

@@ -91,7 +91,7 @@ pub struct Wants<'a> {
 
 /// A run that ended.
 #[derive(Clone, Debug)]
-pub struct Run {
+pub struct FinishedRun {
     /// How the run ended.
     pub end: End,
     /// The real time that it took.
@@ -158,7 +158,7 @@ impl Runner {
     ///
     /// If the process cannot be started, or does not call [`child()`]. A failed run is not an
     /// error.
-    pub fn run(&self, work: &Work<'_>, wants: Wants<'_>) -> io::Result<Run> {
+    pub fn run(&self, work: &Work<'_>, wants: Wants<'_>) -> io::Result<FinishedRun> {
         let _slot = self.slot();
         process::run((&self.program, &self.arguments), self.hang_limit, work, wants)
     }

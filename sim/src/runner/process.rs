@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use super::end::{Crash, End};
 use super::job::{JOB, Job, MARK, Message, Panic, Play, Work};
-use super::{Build, Run, Wants};
+use super::{Build, FinishedRun, Wants};
 use crate::record::Outcome;
 
 /// Maximum number of bytes of a run's standard error that are kept. The last bytes are kept.
@@ -42,7 +42,7 @@ pub(super) fn run(
     limit: Duration,
     work: &Work<'_>,
     wants: Wants<'_>,
-) -> io::Result<Run> {
+) -> io::Result<FinishedRun> {
     let started = Instant::now();
     let mut command = Command::new(program);
     command.args(arguments);
@@ -97,7 +97,7 @@ pub(super) fn run(
         let stderr = excerpt(&joined(errors.join())?);
         let report = messages.report;
         let end = if hung { End::Hung(limit) } else { ended(status, messages, &stderr)? };
-        Ok(Run { end, took: started.elapsed(), report })
+        Ok(FinishedRun { end, took: started.elapsed(), report })
     })
 }
 

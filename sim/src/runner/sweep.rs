@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::groups::{Case, Groups};
-use super::{End, Failure, Kind, Piece, Run, Runner, Seeds, Wants, Work, diverge, process};
+use super::{End, Failure, FinishedRun, Kind, Piece, Runner, Seeds, Wants, Work, diverge, process};
 use crate::play::scenario::Sut;
 use crate::record::Verdict;
 use crate::record::coverage::{Coverage, Site};
@@ -110,8 +110,8 @@ pub enum Event<'a> {
 /// A run, and the second run of the same seed, if any.
 struct Attempt {
     case: Case,
-    first: Run,
-    second: Option<Run>,
+    first: FinishedRun,
+    second: Option<FinishedRun>,
     /// The difference between the two runs.
     difference: Option<Failure>,
 }
@@ -391,7 +391,7 @@ mod tests {
                 Summary { operations: 3, leaders: 2, virtual_millis: 500, ..Summary::default() };
             let outcome = Outcome { verdict, summary, coverage: Coverage::default() };
             let took = Duration::from_millis(100);
-            Run { end: End::Played(Box::new(outcome)), took, report: false }
+            FinishedRun { end: End::Played(Box::new(outcome)), took, report: false }
         };
         let mut sweep = Sweep::default();
         let mut news = 0;

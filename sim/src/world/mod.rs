@@ -82,10 +82,10 @@ pub struct World {
     handle: Handle,
     net: Network,
     trace: Trace,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<WorldState>>,
 }
 
-struct State {
+struct WorldState {
     rng: SeededRng,
     hosts: BTreeMap<HostName, Host>,
 }
@@ -122,7 +122,7 @@ impl World {
             handle: Handle::current(),
             net: Network::new(config.net, trace.clone()),
             trace,
-            state: Arc::new(Mutex::new(State {
+            state: Arc::new(Mutex::new(WorldState {
                 rng: SeededRng::fork(&mut SimRng),
                 hosts: BTreeMap::new(),
             })),
@@ -291,7 +291,7 @@ impl World {
     }
 
     fn with_host<R>(&self, name: &str, act: impl FnOnce(&mut Host, &mut SeededRng) -> R) -> R {
-        let State { rng, hosts } = &mut *self.lock();
+        let WorldState { rng, hosts } = &mut *self.lock();
         if !hosts.contains_key(name) {
             let host = Host {
                 disk: SimDisk::new(name, rng.next_u64(), self.trace.clone()),
@@ -305,7 +305,7 @@ impl World {
         act(host, rng)
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, WorldState> {
         self.state.lock()
     }
 }

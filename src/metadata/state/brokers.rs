@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 
-use super::packed;
-use super::recent::{Change, RecentChanges};
+use super::bulk_load;
+use super::recent::{RecentChange, RecentChanges};
 use crate::metadata::{
     BrokerId, BrokerRef, RegisterBrokerRecord, RegistrationChangeBrokerRecord, Stamped, Timestamp,
     Uuid,
@@ -50,8 +50,8 @@ impl Brokers {
         former: Vec<BrokerEntry>,
         changes: Vec<BrokerChangeEntry>,
     ) -> Self {
-        let latest = packed::map(latest.into_iter().map(|b| (b.fields.broker_id, b)));
-        let former = packed::map(former.into_iter().map(|b| (b.fields.uuid, b)));
+        let latest = bulk_load::map(latest.into_iter().map(|b| (b.fields.broker_id, b)));
+        let former = bulk_load::map(former.into_iter().map(|b| (b.fields.uuid, b)));
         let mut brokers = Self { latest, former, changes: changes.into(), index: Index::default() };
         brokers.index = brokers.indexed(now);
         brokers
@@ -169,14 +169,14 @@ impl Brokers {
             .filter_map(move |change| self.latest_change(&change))
     }
 
-    fn latest_change(&self, (stamp, uuid): &Change<Uuid>) -> Option<&BrokerEntry> {
+    fn latest_change(&self, (stamp, uuid): &RecentChange<Uuid>) -> Option<&BrokerEntry> {
         self.get(&BrokerRef::Uuid(*uuid)).filter(|broker| broker.timestamp == *stamp)
     }
 
     /// Whether the index equals the one that would be derived at the time `now`.
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
         let Index { ids, log_dirs, recent } = self.indexed(now);
-        let is_latest = |change: &Change<Uuid>| self.latest_change(change).is_some();
+        let is_latest = |change: &RecentChange<Uuid>| self.latest_change(change).is_some();
         self.index.ids == ids
             && self.index.log_dirs == log_dirs
             && self.index.recent.latest(now, is_latest) == recent.latest(now, is_latest)

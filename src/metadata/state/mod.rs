@@ -28,9 +28,9 @@ use super::{
 };
 
 mod brokers;
+mod bulk_load;
 mod invariants;
 mod kept;
-mod packed;
 mod partitions;
 mod producers;
 mod recent;
@@ -42,7 +42,7 @@ pub(super) use self::brokers::{BrokerEntry, Brokers};
 use self::kept::KeptRecords;
 pub(super) use self::partitions::{Partitions, Replicas, Row, Slot};
 pub(super) use self::producers::Producers;
-pub(super) use self::recent::Change as RecentChange;
+pub(super) use self::recent::RecentChange;
 pub(super) use self::settings::{Configs, Features};
 pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::packed;
-use super::recent::{Change, RecentChanges};
+use super::bulk_load;
+use super::recent::{RecentChange, RecentChanges};
 use crate::metadata::limits::PRODUCER_ID_BLOCK_LEN;
 use crate::metadata::{ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Stamped, Timestamp};
 
@@ -34,7 +34,7 @@ impl Producers {
         entries: Vec<ProducerEntry>,
         block: Option<BlockEntry>,
     ) -> Self {
-        let entries = packed::map(entries.into_iter().map(|p| (p.fields.producer_id, p)));
+        let entries = bulk_load::map(entries.into_iter().map(|p| (p.fields.producer_id, p)));
         let mut producers = Self { entries, block, ..Self::default() };
         producers.recent = producers.recent(now);
         producers.next = producers.block.as_ref().map_or(0, |b| b.fields.next_producer_id.get());
@@ -125,7 +125,7 @@ impl Producers {
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
         let derived =
             Self::restore(now, self.entries.values().cloned().collect(), self.block.clone());
-        let all = |_: &Change<ProducerId>| true;
+        let all = |_: &RecentChange<ProducerId>| true;
         self.next == derived.next && self.recent.latest(now, all) == derived.recent.latest(now, all)
     }
 }

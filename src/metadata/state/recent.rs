@@ -22,15 +22,15 @@ const CHECKED_PER_CHANGE: usize = 4;
 const FORGOTTEN_PER_CHANGE: usize = 2;
 
 /// The stamp of a change, and the key of the changed object.
-pub(in crate::metadata) type Change<K> = (Timestamp, K);
+pub(in crate::metadata) type RecentChange<K> = (Timestamp, K);
 
 /// The changes of the objects of one kind, ordered by stamp and key.
 #[derive(Clone, Debug)]
 pub(in crate::metadata) struct RecentChanges<K> {
     /// Entries that the current search has checked and kept. They are older than those in
     /// `unchecked`.
-    checked: Vector<Change<K>>,
-    unchecked: Vector<Change<K>>,
+    checked: Vector<RecentChange<K>>,
+    unchecked: Vector<RecentChange<K>>,
 }
 
 impl<K> Default for RecentChanges<K> {
@@ -46,7 +46,7 @@ fn is_outdated(now: Timestamp, stamp: Timestamp) -> bool {
 
 impl<K: Ord + Clone> RecentChanges<K> {
     /// Creates the entries at the time `now`. `changes` contains the latest change of each object.
-    pub(super) fn of(now: Timestamp, changes: impl Iterator<Item = Change<K>>) -> Self {
+    pub(super) fn of(now: Timestamp, changes: impl Iterator<Item = RecentChange<K>>) -> Self {
         let mut recent: Vec<_> = changes.filter(|(stamp, _)| !is_outdated(now, *stamp)).collect();
         recent.sort_unstable();
         Self { checked: Vector::new(), unchecked: recent.into() }
@@ -56,9 +56,9 @@ impl<K: Ord + Clone> RecentChanges<K> {
     /// entry.
     pub(super) fn push(
         &mut self,
-        (stamp, key): Change<K>,
+        (stamp, key): RecentChange<K>,
         objects: usize,
-        is_latest: impl Fn(&Change<K>) -> bool,
+        is_latest: impl Fn(&RecentChange<K>) -> bool,
     ) {
         self.forget_outdated(stamp);
         self.insert((stamp, key));
@@ -70,7 +70,7 @@ impl<K: Ord + Clone> RecentChanges<K> {
 
     /// Inserts an entry in order, unless it exists already. One command may change objects in any
     /// order, and may change an object twice.
-    fn insert(&mut self, change: Change<K>) {
+    fn insert(&mut self, change: RecentChange<K>) {
         if self.unchecked.last().is_none_or(|last| *last < change) {
             self.unchecked.push_back(change);
         } else if let Err(place) = self.unchecked.binary_search(&change) {
@@ -87,10 +87,10 @@ impl<K: Ord + Clone> RecentChanges<K> {
         }
     }
 
-    fn check_some(&mut self, now: Timestamp, is_latest: impl Fn(&Change<K>) -> bool) {
+    fn check_some(&mut self, now: Timestamp, is_latest: impl Fn(&RecentChange<K>) -> bool) {
         for _ in 0..CHECKED_PER_CHANGE {
             // The command with the stamp `now` may still insert entries before its last one.
-            let is_older = |change: &Change<K>| change.0 < now;
+            let is_older = |change: &RecentChange<K>| change.0 < now;
             let Some(change) = self.unchecked.front().filter(|change| is_older(change)).cloned()
             else {
                 let mut all = std::mem::take(&mut self.checked);
@@ -106,8 +106,8 @@ impl<K: Ord + Clone> RecentChanges<K> {
     }
 
     /// The entries after `offset`. The caller must skip stale entries.
-    pub(in crate::metadata) fn since(&self, offset: Timestamp) -> Vector<Change<K>> {
-        let after = |changes: &Vector<Change<K>>| {
+    pub(in crate::metadata) fn since(&self, offset: Timestamp) -> Vector<RecentChange<K>> {
+        let after = |changes: &Vector<RecentChange<K>>| {
             let first = changes
                 .binary_search_by(|(stamp, _)| stamp.cmp(&offset).then(std::cmp::Ordering::Less));
             changes.clone().split_off(first.unwrap_or_else(|first| first))
@@ -121,8 +121,8 @@ impl<K: Ord + Clone> RecentChanges<K> {
     pub(super) fn latest(
         &self,
         now: Timestamp,
-        is_latest: impl Fn(&Change<K>) -> bool,
-    ) -> Vec<Change<K>> {
+        is_latest: impl Fn(&RecentChange<K>) -> bool,
+    ) -> Vec<RecentChange<K>> {
         let all = self.checked.iter().chain(&self.unchecked);
         all.filter(|change| !is_outdated(now, change.0) && is_latest(change)).cloned().collect()
     }

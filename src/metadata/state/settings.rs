@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::packed;
-use super::recent::{Change, RecentChanges};
+use super::bulk_load;
+use super::recent::{RecentChange, RecentChanges};
 use crate::metadata::{
     ConfigName, ConfigRecord, ConfigResource, ConfigValue, FeatureLevelRecord, FeatureName,
     Stamped, Timestamp, TopicName,
@@ -31,7 +31,7 @@ pub(in crate::metadata) struct Configs {
 
 type Entries = OrdMap<ConfigResource, OrdMap<ConfigName, ConfigEntry>>;
 
-fn change(config: &ConfigEntry) -> Change<ConfigKey> {
+fn change(config: &ConfigEntry) -> RecentChange<ConfigKey> {
     (config.timestamp, (config.fields.resource.clone(), config.fields.name.clone()))
 }
 
@@ -104,7 +104,7 @@ impl Configs {
 
     /// Whether `len` and `recent` match the entries at the time `now`.
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
-        let is_latest = |change: &Change<ConfigKey>| latest(&self.entries, change).is_some();
+        let is_latest = |change: &RecentChange<ConfigKey>| latest(&self.entries, change).is_some();
         self.len == self.all().count()
             && self.recent.latest(now, is_latest) == self.recent(now).latest(now, is_latest)
     }
@@ -113,7 +113,7 @@ impl Configs {
 /// The entry that a change wrote. `None` if the config changed again or was removed.
 fn latest<'a>(
     entries: &'a Entries,
-    (stamp, (resource, name)): &Change<ConfigKey>,
+    (stamp, (resource, name)): &RecentChange<ConfigKey>,
 ) -> Option<&'a ConfigEntry> {
     entries.get(resource)?.get(name).filter(|config| config.timestamp == *stamp)
 }
@@ -124,7 +124,7 @@ pub(in crate::metadata) struct Features(OrdMap<FeatureName, FeatureEntry>);
 
 impl Features {
     pub(super) fn restore(entries: Vec<FeatureEntry>) -> Self {
-        Self(packed::map(entries.into_iter().map(|f| (f.fields.name.clone(), f))))
+        Self(bulk_load::map(entries.into_iter().map(|f| (f.fields.name.clone(), f))))
     }
 
     pub(super) fn replay(&mut self, feature: FeatureEntry) {

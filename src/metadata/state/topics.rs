@@ -9,8 +9,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Serialize};
 
-use super::packed;
-use super::recent::{Change, RecentChanges};
+use super::bulk_load;
+use super::recent::{RecentChange, RecentChanges};
 use crate::metadata::limits::{HISTORY_WINDOW, REMOVED_TOPICS_MAX};
 use crate::metadata::{RemoveTopicRecord, Stamped, Timestamp, TopicName, TopicRecord, Uuid};
 
@@ -86,10 +86,10 @@ impl Topics {
             topics().map(|(n, topic)| (topic.fields.name.clone(), n)).collect();
         by_name.sort_unstable();
         Index {
-            free: packed::set(numbered().filter(|(_, topic)| topic.is_none()).map(|(n, _)| n)),
-            by_uuid: packed::map(by_uuid.into_iter()),
-            by_name: packed::map(by_name.into_iter()),
-            by_collision_key: packed::set(topics().filter_map(keys)),
+            free: bulk_load::set(numbered().filter(|(_, topic)| topic.is_none()).map(|(n, _)| n)),
+            by_uuid: bulk_load::map(by_uuid.into_iter()),
+            by_name: bulk_load::map(by_name.into_iter()),
+            by_collision_key: bulk_load::set(topics().filter_map(keys)),
             recent: RecentChanges::of(now, topics().map(|(n, topic)| (topic.timestamp, n))),
         }
     }
@@ -214,7 +214,7 @@ impl Topics {
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
         let Index { free, by_uuid, by_name, by_collision_key, recent } = &self.index;
         let derived = self.indexed(now);
-        let is_latest = |change: &Change<TopicNumber>| is_latest(&self.entries, change);
+        let is_latest = |change: &RecentChange<TopicNumber>| is_latest(&self.entries, change);
         *free == derived.free
             && *by_uuid == derived.by_uuid
             && *by_name == derived.by_name
@@ -223,7 +223,7 @@ impl Topics {
     }
 }
 
-fn is_latest(entries: &Vector<Option<TopicEntry>>, change: &Change<TopicNumber>) -> bool {
+fn is_latest(entries: &Vector<Option<TopicEntry>>, change: &RecentChange<TopicNumber>) -> bool {
     let topic = entries.get(change.1.index()).and_then(Option::as_ref);
     topic.is_some_and(|topic| topic.timestamp == change.0)
 }

@@ -26,7 +26,7 @@ use crate::raft::types::{Ballot, EntryId, TypeConfig};
 use crate::sync::Mutex;
 
 /// One change of the log.
-pub(super) enum Change {
+pub(super) enum LogChange {
     /// Encoded entries.
     Append(Vec<(EntryId, Bytes)>),
     Vote(Ballot),
@@ -38,7 +38,7 @@ pub(super) enum Change {
     Close,
 }
 
-impl Change {
+impl LogChange {
     /// The step that observers receive when the change is durable. `None` if there is no change.
     fn stored(&self) -> Option<Stored> {
         Some(match self {
@@ -119,12 +119,12 @@ struct Shared<E: Env> {
     written: Counter,
     /// One permit for each append that may wait.
     room: Arc<Semaphore>,
-    state: Mutex<State<E>>,
+    state: Mutex<WriterState<E>>,
 }
 
-struct State<E: Env> {
+struct WriterState<E: Env> {
     disk: Disk<E>,
-    waiting: VecDeque<(Change, Done<E>)>,
+    waiting: VecDeque<(LogChange, Done<E>)>,
     /// The commit point, if it changed since the last record.
     committed: Option<EntryId>,
 }
@@ -148,7 +148,8 @@ impl<E: Env> Writer<E> {
         journal: OpenJournal<E>,
         observer: Option<Observer>,
     ) -> Self {
-        let state = State { disk: Disk::Idle(journal), waiting: VecDeque::new(), committed: None };
+        let state =
+            WriterState { disk: Disk::Idle(journal), waiting: VecDeque::new(), committed: None };
         let room = Arc::new(Semaphore::new(WAITING_APPENDS_MAX));
         let written = Counter::default();
         Self(Arc::new(Shared { worker, observer, written, room, state: Mutex::new(state) }))
@@ -168,20 +169,20 @@ impl<E: Env> Writer<E> {
         flushed: IOFlushed<TypeConfig<E>>,
     ) -> io::Result<()> {
         let room = Arc::clone(&self.0.room).acquire_owned().await.map_err(io::Error::other)?;
-        self.submit(Change::Append(entries), Done::Raft(flushed, room));
+        self.submit(LogChange::Append(entries), Done::Raft(flushed, room));
         Ok(())
     }
 
     pub(super) async fn save_vote(&self, vote: Ballot) -> io::Result<()> {
-        self.write(Change::Vote(vote)).await
+        self.write(LogChange::Vote(vote)).await
     }
 
     pub(super) async fn truncate_from(&self, index: u64) -> io::Result<()> {
-        self.write(Change::TruncateFrom(index)).await
+        self.write(LogChange::TruncateFrom(index)).await
     }
 
     pub(super) async fn purge(&self, upto: EntryId) -> io::Result<()> {
-        self.write(Change::Purge(upto)).await
+        self.write(LogChange::Purge(upto)).await
     }
 
     /// Sets the commit point. The next record will contain it.
@@ -198,7 +199,7 @@ impl<E: Env> Writer<E> {
     ///
     /// The disk's error.
     pub async fn flush(&self) -> io::Result<()> {
-        self.write(Change::Nothing).await
+        self.write(LogChange::Nothing).await
     }
 
     /// Closes the files after all earlier writes and the commit point are durable. Every later
@@ -208,17 +209,17 @@ impl<E: Env> Writer<E> {
     ///
     /// The disk's error.
     pub fn close(&self) -> impl Future<Output = io::Result<()>> + use<E> {
-        self.write(Change::Close)
+        self.write(LogChange::Close)
     }
 
-    fn write(&self, change: Change) -> impl Future<Output = io::Result<()>> + use<E> {
+    fn write(&self, change: LogChange) -> impl Future<Output = io::Result<()>> + use<E> {
         let (done, result) = oneshot::channel();
         self.submit(change, Done::Caller(done));
         // The sender is dropped only when the process is shutting down.
         async { result.await.map_err(|_| io::ErrorKind::BrokenPipe)? }
     }
 
-    fn submit(&self, change: Change, done: Done<E>) {
+    fn submit(&self, change: LogChange, done: Done<E>) {
         let mut state = self.state();
         match std::mem::replace(&mut state.disk, Disk::Busy) {
             Disk::Idle(journal) => {
@@ -235,7 +236,7 @@ impl<E: Env> Writer<E> {
     }
 
     /// Writes the waiting changes, if there are any.
-    fn write_next(&self, mut state: MutexGuard<'_, State<E>>, mut journal: OpenJournal<E>) {
+    fn write_next(&self, mut state: MutexGuard<'_, WriterState<E>>, mut journal: OpenJournal<E>) {
         if state.waiting.is_empty() {
             state.disk = Disk::Idle(journal);
             return;
@@ -246,9 +247,10 @@ impl<E: Env> Writer<E> {
         ops.extend(state.committed.take().map(Op::Committed));
         drop(state);
 
-        let observed = self.0.observer.is_some().then(|| changes.iter().filter_map(Change::stored));
+        let observed =
+            self.0.observer.is_some().then(|| changes.iter().filter_map(LogChange::stored));
         let stored: Vec<_> = observed.into_iter().flatten().collect();
-        let closes = changes.iter().any(|change| matches!(change, Change::Close));
+        let closes = changes.iter().any(|change| matches!(change, LogChange::Close));
         for change in changes {
             change.append_to(&mut ops);
         }
@@ -299,7 +301,7 @@ impl<E: Env> Writer<E> {
         refuse(dones.into_iter().chain(waiting.into_iter().map(|(_, done)| done)), failure);
     }
 
-    fn state(&self) -> MutexGuard<'_, State<E>> {
+    fn state(&self) -> MutexGuard<'_, WriterState<E>> {
         self.0.state.lock()
     }
 }

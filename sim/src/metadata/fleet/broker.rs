@@ -91,11 +91,11 @@ pub(super) struct Broker {
     env: SimEnv,
     client: Client<SimEnv>,
     disk: Arc<Mutex<Disk>>,
-    state: Mutex<State>,
+    state: Mutex<Memory>,
 }
 
 #[derive(Default)]
-struct State {
+struct Memory {
     /// The registration. `None` before the first one.
     uuid: Option<Uuid>,
     /// The offset after the last record of the metadata that the broker has applied.
@@ -178,7 +178,7 @@ impl Broker {
 
     /// Notes the state of the session, and reports the progress of this broker.
     fn note(&self, state: SessionState, session: &BrokerSession) {
-        let State { applied, reached, .. } = *self.state.lock();
+        let Memory { applied, reached, .. } = *self.state.lock();
         session.report_applied(applied);
         let mut disk = self.disk.lock();
         let is_active = matches!(state, SessionState::Active | SessionState::ShuttingDown);

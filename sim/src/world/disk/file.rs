@@ -5,7 +5,7 @@ use std::io;
 
 use redb::StorageBackend;
 
-use super::{DiskIncarnation, FaultKind, SimDisk, State};
+use super::{DiskIncarnation, DiskState, FaultKind, SimDisk};
 
 /// A file that is open for exclusive use. After this handle is dropped, the file can be opened
 /// again.
@@ -41,7 +41,7 @@ impl SimFile {
     }
 
     /// Runs `act` if this handle's process is alive and still holds the file.
-    fn with<R>(&self, act: impl FnOnce(&mut State) -> io::Result<R>) -> io::Result<R> {
+    fn with<R>(&self, act: impl FnOnce(&mut DiskState) -> io::Result<R>) -> io::Result<R> {
         let mut state = self.disk.lock();
         state.check_live(self.incarnation)?;
         let owner = state.files.get(&self.path).and_then(|entry| entry.owner);
@@ -125,7 +125,7 @@ impl StorageBackend for SimFile {
         let result = self.with(|state| {
             state.stats.syncs += 1;
             let injected = state.count_operation();
-            let State { files, faults, rng, .. } = state;
+            let DiskState { files, faults, rng, .. } = state;
             let image = files.get_mut(&self.path).map(|entry| &mut entry.image);
             let image = image.ok_or(io::ErrorKind::NotFound)?;
             if injected == Some(FaultKind::PowerLoss) {

@@ -20,7 +20,7 @@ pub(super) const SECTOR_BYTES: usize = 512;
 
 /// A change that has not been synced.
 #[derive(Debug)]
-enum Change {
+enum UnsyncedChange {
     Write { offset: usize, data: Vec<u8> },
     SetLen(usize),
 }
@@ -29,7 +29,7 @@ enum Change {
 pub(super) struct Image {
     cached: Vec<u8>,
     durable: Vec<u8>,
-    unsynced: Vec<Change>,
+    unsynced: Vec<UnsyncedChange>,
     /// The sectors that each of the last two syncs wrote, newest first.
     fresh: [BTreeSet<usize>; 2],
 }
@@ -45,7 +45,7 @@ fn write_at(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
     bytes[offset..offset + data.len()].copy_from_slice(data);
 }
 
-impl Change {
+impl UnsyncedChange {
     fn apply(&self, bytes: &mut Vec<u8>) {
         match self {
             Self::Write { offset, data } => write_at(bytes, *offset, data),
@@ -89,12 +89,12 @@ impl Image {
 
     pub(super) fn write(&mut self, offset: usize, data: &[u8]) {
         write_at(&mut self.cached, offset, data);
-        self.unsynced.push(Change::Write { offset, data: data.to_vec() });
+        self.unsynced.push(UnsyncedChange::Write { offset, data: data.to_vec() });
     }
 
     pub(super) fn set_len(&mut self, len: usize) {
         self.cached.resize(len, 0);
-        self.unsynced.push(Change::SetLen(len));
+        self.unsynced.push(UnsyncedChange::SetLen(len));
     }
 
     /// Makes all writes durable.
@@ -128,7 +128,7 @@ impl Image {
         let mut changing = BTreeSet::new();
         for change in &self.unsynced {
             changing.extend(change.sectors());
-            if let Change::SetLen(new) = change {
+            if let UnsyncedChange::SetLen(new) = change {
                 len = len.min(*new);
             }
         }
@@ -180,7 +180,7 @@ impl Image {
     }
 
     /// Makes a random part of `changes` durable, according to `mode`.
-    fn settle(&mut self, changes: &[Change], rng: &mut impl Rng, mode: CrashMode) {
+    fn settle(&mut self, changes: &[UnsyncedChange], rng: &mut impl Rng, mode: CrashMode) {
         match mode {
             CrashMode::LoseUnsynced => {}
             CrashMode::KeepUnsynced => self.keep(changes),
@@ -196,14 +196,14 @@ impl Image {
         }
     }
 
-    fn keep<'a>(&mut self, changes: impl IntoIterator<Item = &'a Change>) {
+    fn keep<'a>(&mut self, changes: impl IntoIterator<Item = &'a UnsyncedChange>) {
         for change in changes {
             change.apply(&mut self.durable);
         }
     }
 
     /// Makes the changes up to a random point durable, and a part of the next one.
-    fn keep_prefix(&mut self, changes: &[Change], rng: &mut impl Rng) {
+    fn keep_prefix(&mut self, changes: &[UnsyncedChange], rng: &mut impl Rng) {
         let kept = draw_below(rng, changes.len() as u64 + 1);
         let (kept, rest) = changes.split_at(usize::try_from(kept).unwrap_or(0));
         self.keep(kept);
@@ -214,7 +214,7 @@ impl Image {
 
     /// Makes a random version of the length and of each sector durable, independently of each
     /// other.
-    fn tear(&mut self, changes: &[Change], rng: &mut impl Rng) {
+    fn tear(&mut self, changes: &[UnsyncedChange], rng: &mut impl Rng) {
         let mut lens = vec![self.durable.len()];
         let mut versions: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for (index, change) in changes.iter().enumerate() {
@@ -234,8 +234,8 @@ impl Image {
         self.durable.resize(len, 0);
     }
 
-    fn apply_to_sector(&mut self, change: &Change, sector: usize) {
-        let Change::Write { offset, data } = change else {
+    fn apply_to_sector(&mut self, change: &UnsyncedChange, sector: usize) {
+        let UnsyncedChange::Write { offset, data } = change else {
             return;
         };
         let start = (sector * SECTOR_BYTES).max(*offset);

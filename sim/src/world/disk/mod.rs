@@ -147,7 +147,7 @@ pub(crate) fn too_many_open_files() -> io::Error {
 pub struct SimDisk {
     host: Arc<str>,
     trace: Trace,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<DiskState>>,
 }
 
 impl fmt::Debug for SimDisk {
@@ -156,7 +156,7 @@ impl fmt::Debug for SimDisk {
     }
 }
 
-struct State {
+struct DiskState {
     rng: SeededRng,
     files: BTreeMap<String, Entry>,
     /// The incarnation whose handles work.
@@ -194,7 +194,7 @@ impl SimDisk {
         Self {
             host: host.into(),
             trace,
-            state: Arc::new(Mutex::new(State {
+            state: Arc::new(Mutex::new(DiskState {
                 rng: SeededRng::new(seed),
                 files: BTreeMap::new(),
                 incarnation: 0,
@@ -405,7 +405,7 @@ impl SimDisk {
     /// Chooses the time that the next piece of synchronous work takes.
     #[must_use]
     pub fn draw_latency(&self) -> Duration {
-        let State { rng, latency, .. } = &mut *self.lock();
+        let DiskState { rng, latency, .. } = &mut *self.lock();
         draw_duration(rng, latency)
     }
 
@@ -421,12 +421,12 @@ impl SimDisk {
         self.lock().files.keys().cloned().collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    fn lock(&self) -> MutexGuard<'_, DiskState> {
         self.state.lock()
     }
 }
 
-impl State {
+impl DiskState {
     fn check_live(&self, incarnation: DiskIncarnation) -> io::Result<()> {
         if self.powerless {
             return Err(io::Error::other("the power failed"));

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::conn::Conn;
-use super::{HostName, Interface, NameOutage, Network, State};
+use super::{HostName, Interface, NameOutage, NetState, Network};
 
 impl Network {
     /// Starts `host` with a new process, and returns the network access of that process. Adds
@@ -336,7 +336,7 @@ fn vanish(conn: &mut Conn, side: usize) {
     conn.ends[1 - side].forget_held();
 }
 
-impl State {
+impl NetState {
     /// All ends of connections on `host`, as (connection, side).
     fn ends_on(&self, host: &HostName) -> Vec<(u64, usize)> {
         let ends = self.conns.iter().flat_map(|(id, conn)| [(*id, 0, conn), (*id, 1, conn)]);

@@ -12,7 +12,7 @@ use yakt::env::Listener;
 
 use super::conn::Conn;
 use super::topology::HostName;
-use super::{Network, SimStream, State, next_retransmission};
+use super::{NetState, Network, SimStream, next_retransmission};
 use crate::world::disk::too_many_open_files;
 
 /// Maximum number of connections that wait to be accepted. Further connection requests get no
@@ -91,7 +91,7 @@ impl Interface {
         self.net.with(|state, _| state.topology.exhausted.contains(&self.host))
     }
 
-    fn is_live(&self, state: &State) -> bool {
+    fn is_live(&self, state: &NetState) -> bool {
         state.topology.epoch(&self.host) == Some(self.epoch)
     }
 
@@ -338,7 +338,7 @@ impl Drop for SimListener {
     }
 }
 
-impl State {
+impl NetState {
     fn reaches(&self, from: &HostName, to: &HostName) -> bool {
         self.topology.carries(from, to) && self.topology.carries(to, from)
     }

@@ -99,7 +99,7 @@ impl Default for NetConfig {
 #[derive(Clone)]
 pub struct Network {
     time: TimeHandle,
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<NetState>>,
 }
 
 impl fmt::Debug for Network {
@@ -117,7 +117,7 @@ struct NameOutage {
     hangs: bool,
 }
 
-struct State {
+struct NetState {
     config: NetConfig,
     rng: SeededRng,
     trace: Trace,
@@ -145,7 +145,7 @@ impl Network {
     pub fn new(config: NetConfig, trace: Trace) -> Self {
         Self {
             time: TimeHandle::current(),
-            state: Arc::new(Mutex::new(State {
+            state: Arc::new(Mutex::new(NetState {
                 config,
                 rng: SeededRng::fork(&mut SimRng),
                 trace,
@@ -164,7 +164,7 @@ impl Network {
     }
 
     /// Runs `act` on the state at the present time, then wakes the affected tasks.
-    fn with<R>(&self, act: impl FnOnce(&mut State, Instant) -> R) -> R {
+    fn with<R>(&self, act: impl FnOnce(&mut NetState, Instant) -> R) -> R {
         let now = self.time.now_instant();
         let (result, wake) = {
             let mut state = self.state.lock();
@@ -218,7 +218,7 @@ struct Passing {
     size_max: Option<usize>,
 }
 
-impl State {
+impl NetState {
     fn next_id(&mut self) -> u64 {
         self.id_last += 1;
         self.id_last

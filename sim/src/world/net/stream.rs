@@ -11,7 +11,7 @@ use bytes::{Buf, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::conn::Payload;
-use super::{Network, State};
+use super::{NetState, Network};
 use crate::world::runtime::SimSleep;
 
 /// A connected byte stream. Dropping it closes the connection, unless its process is already dead.
@@ -56,7 +56,7 @@ impl SimStream {
         net: &Network,
         timer: &mut Option<SimSleep>,
         cx: &mut Context<'_>,
-        mut step: impl FnMut(&mut State, Instant, &Context<'_>) -> Step<T>,
+        mut step: impl FnMut(&mut NetState, Instant, &Context<'_>) -> Step<T>,
     ) -> Poll<io::Result<T>> {
         loop {
             let due = match net.with(|state, now| step(state, now, cx)) {
@@ -88,7 +88,7 @@ fn fenced() -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, "the process that held this stream is dead")
 }
 
-impl State {
+impl NetState {
     fn read(
         &mut self,
         id: u64,

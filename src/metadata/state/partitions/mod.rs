@@ -9,8 +9,8 @@ use imbl::{OrdSet, Vector};
 
 use self::roles::Roles;
 use self::slot_map::{Key, SlotMap};
-use super::packed;
-use super::recent::{Change, RecentChanges};
+use super::bulk_load;
+use super::recent::{RecentChange, RecentChanges};
 use super::topics::TopicNumber;
 use crate::metadata::{BrokerId, PartitionId, Timestamp};
 
@@ -64,7 +64,7 @@ impl Partitions {
     pub(super) fn restore(now: Timestamp, rows: Vector<Option<Row>>) -> Result<Self, String> {
         let mut partitions = Self { rows, index: Index::default() };
         let free = partitions.rows.iter().enumerate().filter(|(_, row)| row.is_none());
-        partitions.index.free = packed::set(free.map(|(index, _)| Slot::new(index)));
+        partitions.index.free = bulk_load::set(free.map(|(index, _)| Slot::new(index)));
         partitions.index.slots =
             partitions.slots().ok_or("a topic has two partitions with the same number")?;
         partitions.index.roles = Roles::of(partitions.iter());
@@ -216,12 +216,15 @@ impl Partitions {
 
     /// The changes after `offset`. The caller must skip those for which
     /// [`is_latest`](Self::is_latest) is false.
-    pub(in crate::metadata) fn changes_since(&self, offset: Timestamp) -> Vector<Change<Slot>> {
+    pub(in crate::metadata) fn changes_since(
+        &self,
+        offset: Timestamp,
+    ) -> Vector<RecentChange<Slot>> {
         self.index.recent.since(offset)
     }
 
     /// Whether a change is the latest change of an existing partition.
-    pub(in crate::metadata) fn is_latest(&self, change: &Change<Slot>) -> bool {
+    pub(in crate::metadata) fn is_latest(&self, change: &RecentChange<Slot>) -> bool {
         is_latest(&self.rows, change)
     }
 
@@ -230,7 +233,7 @@ impl Partitions {
         let Index { free, slots, roles, recent } = &self.index;
         let is_found =
             |(slot, row): (Slot, &Row)| self.slot(row.topic(), row.partition_id()) == Some(slot);
-        let is_latest = |change: &Change<Slot>| self.is_latest(change);
+        let is_latest = |change: &RecentChange<Slot>| self.is_latest(change);
         free.iter().all(|slot| self.get(*slot).is_none())
             && self.iter().count() == self.len()
             && self.slots().as_ref() == Some(slots)
@@ -244,7 +247,7 @@ const fn key(row: &Row) -> Key {
     (row.topic(), row.partition_id())
 }
 
-fn is_latest(rows: &Vector<Option<Row>>, (stamp, slot): &Change<Slot>) -> bool {
+fn is_latest(rows: &Vector<Option<Row>>, (stamp, slot): &RecentChange<Slot>) -> bool {
     let row = rows.get(slot.index()).and_then(Option::as_ref);
     row.is_some_and(|row| row.stamp() == *stamp)
 }

@@ -10,7 +10,7 @@ use super::Slot;
 use super::row::{Lists, Row};
 use super::slot_set::SlotSet;
 use crate::metadata::BrokerId;
-use crate::metadata::state::packed;
+use crate::metadata::state::bulk_load;
 
 /// Finds partitions by their replicas.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -53,8 +53,8 @@ impl Roles {
             .map(|(broker, (slots, led))| (broker, InSync { slots: SlotSet::of(&slots), led }));
         Self {
             in_sync: in_sync.collect(),
-            leaderless: packed::set(leaderless.into_iter()),
-            reassigned: packed::set(reassigned.into_iter()),
+            leaderless: bulk_load::set(leaderless.into_iter()),
+            reassigned: bulk_load::set(reassigned.into_iter()),
         }
     }
 
