@@ -35,14 +35,31 @@ pub struct Problem {
 }
 
 impl Problem {
-    pub(super) fn new(code: Code, detail: impl Into<String>) -> Self {
+    /// An error of your own service, in the same form as the errors of a node. Programs recognise
+    /// the error by its `code`, and people read its `detail`.
+    ///
+    /// ```
+    /// use axum::http::StatusCode;
+    /// use axum::response::IntoResponse;
+    /// use yakt::http::Problem;
+    ///
+    /// let problem = Problem::custom(StatusCode::CONFLICT, "lock_held", "client 7 has the lock");
+    /// let answer = problem.into_response();
+    /// assert_eq!(answer.status(), 409);
+    /// assert_eq!(answer.headers()["content-type"], "application/problem+json");
+    /// ```
+    pub fn custom(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Self {
         Self {
             r#type: "about:blank",
-            title: code.status.canonical_reason().unwrap_or("Error"),
-            status: code.status.as_u16(),
-            code: code.name,
+            title: status.canonical_reason().unwrap_or("Error"),
+            status: status.as_u16(),
+            code,
             detail: detail.into(),
         }
+    }
+
+    pub(super) fn new(code: Code, detail: impl Into<String>) -> Self {
+        Self::custom(code.status, code.name, detail)
     }
 
     /// The body of the answer.
