@@ -15,12 +15,17 @@ mod locks;
 
 use std::error::Error;
 
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 use yakt::env::{TokioEnv, rt};
 use yakt::http::cluster_router;
 use yakt::node::{Node, NodeOptions};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
+    let filter: Targets = "yakt=info".parse()?;
+    tracing_subscriber::fmt().finish().with(filter).init();
+
     let mut args = std::env::args().skip(1);
     let usage = "usage: lock_service ID PORT [MEMBER_PORT]";
     let (id, port) = (args.next().ok_or(usage)?.parse()?, args.next().ok_or(usage)?);
@@ -31,12 +36,11 @@ async fn main() -> Result<(), Box<dyn Error>> {
 
     let node = Node::new(TokioEnv, options);
     let stopping = node.clone();
-    drop(rt::spawn::<TokioEnv, _>(async move {
+    rt::detach::<TokioEnv>(async move {
         if tokio::signal::ctrl_c().await.is_ok() {
             stopping.stop();
         }
-    }));
-    println!("serving http://{http}");
+    });
     // `yakt status` and `yakt remove` need the routes about the cluster.
     let router = locks::routes(node.clone()).merge(cluster_router(node.clone()));
     Ok(Box::pin(yakt::server::serve(node, &http, router)).await?)

@@ -35,15 +35,14 @@ fn workspace() -> PathBuf {
 }
 
 /// The sections of the workspace's manifest that decide how dependencies are built. With the same
-/// sections, cargo reuses the dependencies that are already built. It builds `yakt` and `yakt-sim`
-/// again, and by default it would optimise them as much as other dependencies.
+/// sections, cargo reuses the dependencies that are already built. The crate itself is optimised
+/// less than its dependencies, to save time.
 fn profiles() -> String {
     let manifest = fs::read_to_string(workspace().join("Cargo.toml")).unwrap();
     let (_, profiles) = manifest.split_once("[profile.dev]").unwrap();
     let patched = format!("path = \"{}/.cargo", workspace().display());
-    let own =
-        ["yakt", "yakt-sim"].map(|name| format!("[profile.dev.package.{name}]\nopt-level = 1\n"));
-    format!("{}\n[profile.dev]{}", own.concat(), profiles.replace("path = \".cargo", &patched))
+    let own = "[profile.dev.package.lockd]\nopt-level = 1\ndebug-assertions = true\n";
+    format!("{own}\n[profile.dev]{}", profiles.replace("path = \".cargo", &patched))
 }
 
 /// Writes the crate, and returns its directory.
