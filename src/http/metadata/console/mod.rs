@@ -19,7 +19,8 @@
 use std::fmt::Write;
 use std::sync::LazyLock;
 
-use axum::extract::{Path, State};
+use axum::extract::State;
+use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -28,6 +29,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::Node;
 use crate::env::Env;
 use crate::http::code::Code;
+use crate::http::extract::path_text;
 use crate::http::openapi::refusals;
 use crate::http::problem::Problem;
 use crate::node::ClusterStatus;
@@ -139,7 +141,8 @@ pub(super) async fn page<E: Env>(State(node): State<Node<E>>, headers: HeaderMap
         FileRefusals,
     )
 )]
-pub(super) async fn file(Path(name): Path<String>) -> Result<Response, Problem> {
+pub(super) async fn file(mut parts: Parts) -> Result<Response, Problem> {
+    let name = path_text(&mut parts, &()).await?;
     let Some(file) = FILES.iter().find(|file| file.hashed_name() == name) else {
         let detail = format!("the console has no file {}; load the page / again", quoted(&name));
         return Err(Problem::new(Code::UNKNOWN_ENDPOINT, detail));
