@@ -244,6 +244,64 @@ test("a change appears while the page is open, in words", async () => {
   await page.close();
 });
 
+test("every change after any point of the last ten minutes is reachable", async () => {
+  // The page's clock stands still. The invented stream has a batch of 10 changes for each second.
+  const present = 1_700_000_000;
+  const batches = Array.from({ length: 600 }, (_, second) => {
+    const [offset, timestamp] = [second * 10, present - 599.5 + second];
+    const records = Array.from({ length: 10 }, (_, i) => (
+      { name: "TopicRecord", timestamp, fields: { name: `t${offset + i}`, topicUUID: `u${offset + i}` } }
+    ));
+    return { offset, timestamp, event: `event: batch\ndata: ${JSON.stringify({ offset, term: 1, records })}\nid: ${offset + 10}\n\n` };
+  });
+  const page = await newPage({ viewport: { width: 390, height: 900 } });
+  await page.addInitScript((millis) => {
+    Object.defineProperties(performance, { timeOrigin: { value: millis }, now: { value: () => 0 } });
+  }, present * 1_000);
+  const starts = [];
+  await page.route((url) => url.pathname.startsWith("/watch/"), async (route) => {
+    const url = new URL(route.request().url());
+    const [next, since] = [Number(url.pathname.split("/")[2]), Number(url.searchParams.get("since"))];
+    if (since) starts.push(since - present);
+    const body = batches.filter((batch) => batch.offset >= next && batch.timestamp > since).map((batch) => batch.event).join("");
+    await route.fulfill({ contentType: "text/event-stream", headers: { "access-control-allow-origin": "*" }, body });
+  });
+  const shows = (oldest, newest) => page.waitForFunction(([oldest, newest]) => {
+    const rows = [...document.querySelectorAll(".change span")];
+    return rows.length === newest - oldest + 1 && rows.every((row, i) => row.textContent === `Topic t${newest - i} was created.`);
+  }, [oldest, newest]);
+  const turn = (name) => page.getByRole("group", { name: "Pages of changes" }).getByText(name).click();
+  await page.goto(`${cluster.url(4)}/#/changes`);
+  await shows(5_700, 5_999);
+
+  // A drag fires `input` at each step, and `change` at its end.
+  const slider = page.getByRole("slider", { name: "From" });
+  for (const value of [-500, -400, -253]) {
+    await slider.evaluate((input, value) => { input.value = value; input.dispatchEvent(new Event("input")); }, value);
+  }
+  await turn("Older");
+  await shows(5_400, 5_699);
+  assert.equal(await slider.getAttribute("aria-valuetext"), "4 min 13 s ago");
+  await slider.dispatchEvent("change");
+  await shows(3_470, 3_769);
+  assert.deepEqual(starts, [-600, -253]);
+
+  // 2,530 changes follow that point, which is more than the view keeps.
+  for (let oldest = 3_770; oldest < 6_000; oldest += 300) {
+    await turn("Newer");
+    await shows(oldest, Math.min(oldest + 299, 5_999));
+  }
+  await page.getByText("2,000 changes since").waitFor();
+  await turn("Oldest");
+  await shows(3_470, 3_769);
+  await slider.press("ArrowRight");
+  await shows(3_480, 3_779);
+  await turn("Newest");
+  await shows(5_700, 5_999);
+  assert.deepEqual(starts, [-600, -253, -253, -252]);
+  await page.close();
+});
+
 test("a million partitions scroll in bounded memory", async (t) => {
   await cluster.createTopic("huge", MILLION);
   const page = await open(2, "#/partitions");

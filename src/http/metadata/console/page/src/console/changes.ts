@@ -26,6 +26,9 @@ export async function learnTopics(records: Envelope[]) {
   await Promise.all(asked);
 }
 
+/** Forgets the previous records. Otherwise a replayed record is compared with a later one. */
+export const forgetRecords = () => known.clear();
+
 /** Describes a record, and remembers it for the next one of the same object. */
 export function describeNext(record: Envelope): string {
   const id = key(record);

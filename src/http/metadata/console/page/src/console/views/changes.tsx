@@ -1,27 +1,34 @@
-// The changes of the metadata as they happen, and those of the last minutes.
+// The changes of the metadata as they happen, and those of the last ten minutes.
+//
+// The view keeps at most `KEPT_MAX` changes, and drops only those before the visible page. If it
+// can drop none, it closes the stream until the user turns to a newer page.
 
+import { useSignal } from "@preact/signals";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { isRepetition } from "../../shared/describe";
-import { count, plural, timeAndMillis } from "../../shared/format";
+import { count, plural, time, timeAndMillis } from "../../shared/format";
 import type { Envelope } from "../../shared/records";
 import { Choice, Icon, SearchBox } from "../../shared/ui";
 import { source } from "../api";
 import { loadBrokers } from "../brokers";
-import { describeNext, learnTopics } from "../changes";
+import { describeNext, forgetRecords, learnTopics } from "../changes";
 import { now } from "../cluster";
 import { Heading } from "../ui";
 
 /** Changes that are kept. */
 const KEPT_MAX = 2_000;
-/** Changes that are drawn. */
+/** Changes on one page. */
 const DRAWN_MAX = 300;
 const RETRY_MS = 1_000;
+const REFRESH_MS = 100;
+const AGO_MAX_SECONDS = 600;
+/** Delay before the slider's value applies, so that a held arrow key causes one request. */
+const SETTLE_MS = 250;
 
 const kinds = [
   ["", "Everything"], ["RegisterBrokerRecord", "Brokers"], ["TopicRecord,RemoveTopicRecord", "Topics"],
   ["PartitionRecord", "Partitions"], ["ConfigRecord,FeatureLevelRecord", "Configs"], ["ProducerIdsRecord,ProducerIdBlockRecord", "Producers"],
 ] as const;
-const starts = [[0, "now"], [60, "1 min ago"], [300, "5 min ago"], [600, "10 min ago"]] as const;
 
 interface Item {
   id: string;
@@ -39,36 +46,71 @@ const pathOf = (next: number | null, since: number, kind: string) => {
   return `/watch/${next ?? 0}${query}`;
 };
 
+/** A slider for any second of the last ten minutes. Calls `onChange` after its release. */
+function StartSlider({ onChange }: { onChange: (ago: number) => void }) {
+  const [ago, setAgo] = useState(AGO_MAX_SECONDS);
+  const timer = useRef(0);
+  useEffect(() => () => clearTimeout(timer.current), []);
+  const text = ago ? `${Math.floor(ago / 60)} min ${ago % 60} s ago` : "now";
+  return (
+    <label class="start">
+      From
+      <input class="scrubber" type="range" min={-AGO_MAX_SECONDS} max={0} value={-ago} aria-valuetext={text}
+        onInput={(event) => { clearTimeout(timer.current); setAgo(-event.currentTarget.valueAsNumber); }}
+        onChange={(event) => { timer.current = setTimeout(onChange, SETTLE_MS, -event.currentTarget.valueAsNumber); }} />
+      <span aria-hidden="true">{text}</span>
+    </label>
+  );
+}
+
 export function Changes() {
   const [kind, setKind] = useState<string>("");
-  const [ago, setAgo] = useState<number>(600);
+  // A new object restarts the stream, even with the same time.
+  const [start, setStart] = useState({ since: now() / 1_000 - AGO_MAX_SECONDS });
+  // The page begins at this offset. With `null`, it follows the newest changes.
+  const anchor = useSignal<number | null>(null);
   const [text, setText] = useState("");
   const [live, setLive] = useState(true);
   const [items, setItems] = useState<Item[]>([]);
   const [connected, setConnected] = useState(false);
   const [open, setOpen] = useState<string | null>(null);
-  const since = useRef(now() / 1_000 - ago);
-  const waiting = useRef<Item[]>([]);
+  const kept = useRef<Item[]>([]);
+  const isFull = (items: Item[]) => items.length === KEPT_MAX && items[0]!.offset >= (anchor.value ?? Infinity);
 
   useEffect(() => {
     let [events, timer, closed, next]: [EventSource | null, number, boolean, number | null] = [null, 0, false, null];
-    since.current = now() / 1_000 - ago;
-    waiting.current = [];
+    kept.current = [];
+    forgetRecords();
+    setLive(true);
     setItems([]);
     let work = loadBrokers().then(() => {}, () => {});
+    // Closes the stream, and opens it again after the batches that have already arrived.
+    const suspend = () => {
+      if (!events) return;
+      events.close();
+      events = null;
+      clearTimeout(timer);
+      work = work.then(connect);
+    };
     const connect = () => {
-      events = new EventSource(source.value + pathOf(next, since.current, kind));
+      if (closed) return;
+      events = new EventSource(source.value + pathOf(next, start.since, kind));
       events.onopen = () => setConnected(true);
       events.addEventListener("batch", (event) => {
         next = Number(event.lastEventId);
         const { offset, term, records } = JSON.parse(event.data) as { offset: number; term: number | null; records: Envelope[] };
         // One batch after another, because the words depend on the order.
-        work = work.then(() => learnTopics(records)).then(() => {
-          if (closed) return;
-          records.forEach((record, i) => {
-            if (!isRepetition(record)) waiting.current.push({ id: `${offset}.${i}`, offset: offset + i, term, text: describeNext(record), record });
-          });
-          if (waiting.current.length > KEPT_MAX) waiting.current = waiting.current.slice(-KEPT_MAX);
+        work = work.then(() => learnTopics(records)).then(async () => {
+          for (const [i, record] of records.entries()) {
+            if (isRepetition(record)) continue;
+            while (!closed && isFull(kept.current)) {
+              suspend();
+              await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
+            }
+            if (closed) return;
+            kept.current.push({ id: `${offset}.${i}`, offset: offset + i, term, text: describeNext(record), record });
+            if (kept.current.length > KEPT_MAX) kept.current.shift();
+          }
         });
       });
       // The node no longer has the changes after `next`. The objects that follow are not changes.
@@ -79,37 +121,52 @@ export function Changes() {
     };
     connect();
     return () => { closed = true; events?.close(); clearTimeout(timer); };
-  }, [kind, ago]);
+  }, [kind, start]);
 
   // Many changes are drawn together. While the view is paused, they wait.
   useEffect(() => {
     if (!live) return;
     const timer = setInterval(() => {
-      const fresh = waiting.current.splice(0);
-      if (fresh.length) setItems((items) => [...fresh.reverse(), ...items].slice(0, KEPT_MAX));
-    }, 100);
+      setItems((items) => (items.at(-1) === kept.current.at(-1) ? items : [...kept.current]));
+    }, REFRESH_MS);
     return () => clearInterval(timer);
   }, [live]);
 
   const wanted = text.trim().toLowerCase();
   const shown = wanted ? items.filter((item) => item.text.toLowerCase().includes(wanted)) : items;
+  const from = anchor.value;
+  const first = from === null ? Math.max(0, shown.length - DRAWN_MAX) : shown.filter((item) => item.offset < from).length;
+  const page = shown.slice(first, first + DRAWN_MAX).reverse();
+  // Without a further match among the kept changes, the next page begins after them.
+  const newer = shown[first + DRAWN_MAX]?.offset ?? (isFull(items) ? items.at(-1)!.offset + 1 : null);
+  const mayHaveDropped = items.length === KEPT_MAX;
+  // Another filter may match changes before the present page.
+  const rewind = () => { if (from !== null) anchor.value = 0; };
   return (
     <>
-      <Heading title="Changes" path={pathOf(null, since.current, kind)}>
-        {plural(shown.length, "change")}{items.length === KEPT_MAX && ", the latest ones"}.{" "}
-        {!connected ? "Connecting …" : live ? "New ones appear at the top." : "Paused. New ones wait until you continue."}
+      <Heading title="Changes" path={pathOf(null, start.since, kind)}>
+        {plural(shown.length, "change")} since {time(start.since * 1_000)}.{" "}
+        {mayHaveDropped && `The view keeps ${count(KEPT_MAX)} at a time. `}
+        {!live ? "Paused. New ones wait until you continue." : newer !== null ? "More follow on newer pages."
+          : connected ? "New ones appear at the top." : "Connecting …"}
       </Heading>
       <div class="tools">
         <button onClick={() => setLive(!live)}><Icon name={live ? "Pause" : "Play"} /> {live ? "Pause" : "Continue"}</button>
-        <Choice label="Kind of changes" options={kinds} value={kind} onChange={setKind} />
-        <label>From <select value={ago} onChange={(event) => setAgo(Number(event.currentTarget.value))}>
-          {starts.map(([seconds, text]) => <option value={seconds}>{text}</option>)}
-        </select></label>
-        <SearchBox label="Changes that mention …" value={text} onInput={setText} />
+        <Choice label="Kind of changes" options={kinds} value={kind} onChange={(kind) => { rewind(); setKind(kind); }} />
+        <StartSlider onChange={(ago) => { anchor.value = ago ? 0 : null; setStart({ since: now() / 1_000 - ago }); }} />
+        <SearchBox label="Changes that mention …" value={text} onInput={(text) => { rewind(); setText(text); }} />
       </div>
-      {shown.length === 0 ? <p class="empty">No such change {ago ? `in the last ${ago / 60} min` : "yet"}.</p> : (
+      {(shown.length > page.length || mayHaveDropped || from !== null) && (
+        <div class="tools" role="group" aria-label="Pages of changes">
+          <button onClick={() => { anchor.value = 0; if (mayHaveDropped) setStart({ ...start }); }}>Oldest</button>
+          <button disabled={first === 0} onClick={() => { anchor.value = shown[Math.max(0, first - DRAWN_MAX)]!.offset; }}>Older</button>
+          <button disabled={newer === null} onClick={() => { anchor.value = newer; }}>Newer</button>
+          <button disabled={from === null} onClick={() => { anchor.value = null; }}>Newest</button>
+        </div>
+      )}
+      {page.length === 0 ? <p class="empty">No such change {from === null ? "yet" : "on this page"}.</p> : (
         <ol class="changes">
-          {shown.slice(0, DRAWN_MAX).map((item) => (
+          {page.map((item) => (
             <li key={item.id} data-name={item.record.name}>
               <button class="change" aria-expanded={open === item.id} onClick={() => setOpen(open === item.id ? null : item.id)}>
                 <time>{timeAndMillis(item.record.timestamp * 1_000)}</time>
@@ -127,7 +184,6 @@ export function Changes() {
           ))}
         </ol>
       )}
-      {shown.length > DRAWN_MAX && <p class="soft">The page shows the latest {DRAWN_MAX} of them. Use the filters to find others.</p>}
     </>
   );
 }
