@@ -1,0 +1,31 @@
+# Short names for the commands in CONTRIBUTING.md.
+
+# Runs the checks before a commit
+check:
+    cargo fmt --all --check
+    .ci/prose
+    cargo lint
+    RUSTDOCFLAGS='--cfg madsim -D warnings' cargo doc --workspace --no-deps
+    cargo sim sweep --seeds 100
+
+# Runs the library's unit tests with `name` in their names
+unit name='':
+    cargo test -p yakt --lib {{ name }}
+
+# Simulates one seed, and writes the report target/run.html
+seed number scenario='swarm':
+    cargo sim run --scenario {{ scenario }} --seed {{ number }} --report target/run.html
+
+# Fails if simulated clients never reach a documented operation, field, answer or error code
+api-coverage:
+    cargo sim sweep --scenario swarm --seeds 400 --coverage
+    cargo sim sweep --scenario fleet --seeds 200 --coverage
+
+# Runs one fuzz target until Ctrl-C
+fuzz target:
+    mkdir -p target/fuzz-corpus/{{ target }}
+    cargo fuzz run -s none {{ target }} target/fuzz-corpus/{{ target }} fuzz/corpus/{{ target }}
+
+# Runs everything that must pass before a merge
+ci:
+    .ci/run
