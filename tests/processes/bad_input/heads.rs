@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::endpoints::endpoints;
+use super::endpoints::{Endpoint, endpoints};
 use super::{assert_all_well, assert_problem, exchange};
 use crate::client::Request;
 use crate::shared::{Shared, fresh_name};
@@ -47,13 +47,34 @@ fn a_request_has_one_host() {
     assert_all_well(&shared);
 }
 
-const GETS: &[&str] = &[
+/// The GET endpoints that take `?consistency=`.
+const READS: &[&str] = &[
     "/get_active_brokers",
     "/get_broker_by_id/1",
     "/get_topic_by_name/x",
     "/broker_mgmt/0",
     "/client_mgmt/0",
+    "/get_brokers",
+    "/describe_brokers",
+    "/get_topics",
+    "/describe_topic/x",
+    "/get_partitions",
+    "/get_reassignments",
+    "/describe_configs?resourceType=BROKER",
+    "/get_features",
+    "/get_producers",
+];
+
+/// The other GET endpoints.
+const GETS: &[&str] = &[
+    "/watch/0",
+    "/metrics",
+    "/openapi.json",
+    "/docs",
+    "/",
+    "/console/x",
     "/cluster",
+    "/cluster/watch",
     "/healthz",
     "/readyz",
 ];
@@ -62,7 +83,7 @@ const GETS: &[&str] = &[
 fn a_wrong_method_or_path_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
-    for path in GETS {
+    for path in READS.iter().chain(GETS) {
         for method in ["POST", "PUT", "DELETE", "PATCH", "OPTIONS", "NONSENSE"] {
             let answer = Request::json(method, path, &json!({})).ask(addr);
             assert_problem(&answer, 405, "method_not_allowed");
@@ -82,12 +103,19 @@ fn a_wrong_method_or_path_is_refused() {
             );
         }
     }
-    for method in ["GET", "PUT", "PATCH"] {
-        assert_problem(
-            &Request::new(method, "/unregister_broker/1").ask(addr),
-            405,
-            "method_not_allowed",
-        );
+    for path in [
+        "/unregister_broker/1",
+        "/delete_topic/x",
+        "/cluster/nodes/99",
+        "/cluster/leader",
+        "/cluster/snapshot",
+    ] {
+        for method in ["GET", "PUT", "PATCH"] {
+            assert_problem(&Request::new(method, path).ask(addr), 405, "method_not_allowed");
+        }
+    }
+    for path in ["/console/x", "/console/..%2Fpage.html"] {
+        assert_problem(&Request::get(path).ask(addr), 404, "unknown_endpoint");
     }
     let paths = [
         "/nonsense",
@@ -101,6 +129,9 @@ fn a_wrong_method_or_path_is_refused() {
         "/broker_mgmt/",
         "/broker_mgmt/0/1",
         "/get_topic_by_name/a/b",
+        "/delete_topic/",
+        "/delete_topic/a/b",
+        "/watch",
     ]) {
         for method in ["GET", "POST"] {
             assert_problem(
@@ -161,8 +192,17 @@ fn a_bad_path_or_query_is_refused() {
             assert_problem(&answer, 400, "invalid_path");
         }
     }
-    assert_problem(&Request::get("/get_topic_by_name/%FF").ask(addr), 400, "invalid_path");
-    for path in &GETS[..5] {
+    for (method, path) in [
+        ("GET", "/get_topic_by_name/%FF"),
+        ("GET", "/describe_topic/%FF"),
+        ("GET", "/console/%FF"),
+        ("DELETE", "/delete_topic/%FF"),
+        ("POST", "/delete_topic/%FF"),
+    ] {
+        assert_problem(&Request::new(method, path).ask(addr), 400, "invalid_path");
+    }
+    for path in READS {
+        let separator = if path.contains('?') { '&' } else { '?' };
         for query in [
             "consistency=x",
             "consistency=",
@@ -170,11 +210,36 @@ fn a_bad_path_or_query_is_refused() {
             "consistency=%FF",
         ] {
             assert_problem(
-                &Request::get(&format!("{path}?{query}")).ask(addr),
+                &Request::get(&format!("{path}{separator}{query}")).ask(addr),
                 400,
                 "invalid_query",
             );
         }
+    }
+    assert_all_well(&shared);
+}
+
+#[test]
+fn a_watch_from_a_bad_offset_is_refused() {
+    let shared = Shared::new();
+    let addr = shared.follower();
+    for offset in ["x", "-1", "1.5", "9007199254740992", "%FF"] {
+        assert_problem(&Request::get(&format!("/watch/{offset}")).ask(addr), 400, "invalid_path");
+        let again = Request::get("/watch/0").header("last-event-id", offset);
+        assert_problem(&again.ask(addr), 400, "invalid_path");
+    }
+    assert_all_well(&shared);
+}
+
+#[test]
+fn a_change_from_another_origin_is_refused() {
+    let shared = Shared::new();
+    let addr = shared.follower();
+    let mut requests: Vec<_> = endpoints().iter().map(Endpoint::request).collect();
+    requests.push(Request::new("POST", &format!("/delete_topic/{}", fresh_name("none"))));
+    for request in requests {
+        let answer = request.header("origin", "http://other.example").ask(addr);
+        assert_problem(&answer, 403, "cross_origin");
     }
     assert_all_well(&shared);
 }
@@ -200,6 +265,14 @@ fn an_illegal_value_in_a_query_is_refused_with_the_legal_ones() {
         ("/describe_configs?resourceType=", &["nonsense", ""], "TOPIC, BROKER"),
         ("/get_topics?limit=", &["nonsense", "", "0", "1001"], "1 to 1000"),
         ("/describe_topic/x?first=", &["nonsense", "", "-1"], "0 to 2147483647"),
+        ("/describe_topic/x?limit=", &["nonsense", "", "0", "1001"], "1 to 1000"),
+        ("/get_partitions?limit=", &["nonsense", "", "0", "1001"], "1 to 1000"),
+        ("/get_partitions?health=", &["nonsense", ""], "leaderless, underReplicated, healthy"),
+        ("/get_partitions?after=", &["nonsense", "", "a/-1", "a/2147483648"], "TOPIC/PARTITION"),
+        ("/get_producers?limit=", &["nonsense", "", "0", "1001"], "1 to 1000"),
+        ("/get_producers?after=", &["nonsense", "", "-1", "9007199254740992"], "a producer id"),
+        ("/watch/0?since=", &["nonsense", "", "nan"], "an offset of a poll"),
+        ("/watch/0?history=", &["nonsense", ""], "16 hexadecimal digits"),
     ] {
         for value in values {
             let answer = Request::get(&format!("{path}{value}")).ask(addr);

@@ -23,10 +23,12 @@ fn a_bad_idempotency_key_is_refused() {
             "invalid_idempotency_key",
         );
     }
-    let path = format!("/unregister_broker/{}", fresh_id());
-    for method in ["DELETE", "POST"] {
-        let answer = Request::new(method, &path).key(&"k".repeat(256)).ask(addr);
-        assert_problem(&answer, 400, "invalid_idempotency_key");
+    for endpoint in ["unregister_broker", "delete_topic"] {
+        let path = format!("/{endpoint}/{}", fresh_id());
+        for method in ["DELETE", "POST"] {
+            let answer = Request::new(method, &path).key(&"k".repeat(256)).ask(addr);
+            assert_problem(&answer, 400, "invalid_idempotency_key");
+        }
     }
 
     let longest = format!("{:k<255}", fresh_name("longest"));
@@ -50,6 +52,7 @@ fn a_key_belongs_to_one_request() {
         Request::post("/register_broker", &registration()),
         Request::post("/register_producer", &json!({"brokerId": live["brokerId"]})),
         unregister,
+        Request::new("DELETE", &format!("/delete_topic/{}", fresh_name("none"))),
     ];
     for other in others {
         assert_problem(&other.key(&key).ask(addr), 409, "idempotency_key_reused");

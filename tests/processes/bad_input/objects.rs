@@ -35,8 +35,15 @@ fn an_unknown_thing_is_not_found() {
     assert_problem(&Request::post("/create_partition", &partition).ask(addr), 404, "unknown_topic");
     for name in [fresh_name("none"), "%00".to_owned(), "%F0%9F%A6%80".to_owned(), "n".repeat(5_000)]
     {
-        let answer = Request::get(&format!("/get_topic_by_name/{name}")).ask(addr);
-        assert_problem(&answer, 404, "unknown_topic");
+        for request in [
+            Request::get(&format!("/get_topic_by_name/{name}")),
+            Request::get(&format!("/describe_topic/{name}")),
+            Request::get(&format!("/describe_configs?resourceType=TOPIC&resourceName={name}")),
+            Request::new("DELETE", &format!("/delete_topic/{name}")),
+            Request::new("POST", &format!("/delete_topic/{name}")).key(&fresh_name("key")),
+        ] {
+            assert_problem(&request.ask(addr), 404, "unknown_topic");
+        }
     }
     assert_all_well(&shared);
 }
@@ -94,5 +101,55 @@ fn a_conflict_is_refused() {
     assert_problem(&post("/register_producer", &json!({"brokerId": id})), 409, "broker_closed");
     let body = json!({"partitionId": 9, "topicUUID": topic["topicUUID"], "replicas": [uuid]});
     assert_problem(&post("/create_partition", &body), 409, "broker_closed");
+    assert_all_well(&shared);
+}
+
+#[test]
+fn a_change_that_does_not_fit_a_partition_is_refused() {
+    let shared = Shared::new();
+    let addr = shared.follower();
+    let post = |path: &str, body: &Value| Request::post(path, body).ask(addr);
+    let (live, topic) = (broker(addr), topic(addr));
+    let (id, uuid) = (&live["brokerId"], &topic["topicUUID"]);
+    let partition = json!({"topicUUID": uuid, "partitionId": 0, "replicas": [id]});
+    post("/create_partition", &partition).expect(201);
+
+    let alter = json!({"topicUUID": uuid, "partitionId": 0, "brokerId": id,
+        "brokerEpoch": live["brokerEpoch"], "leaderEpoch": 0, "partitionEpoch": 0, "ISR": [id]});
+    let grow = json!({"topicUUID": uuid, "partitions": 2});
+    let elect = json!({"partitions": [{"topicUUID": uuid, "partitionId": 0}]});
+    for (path, base, field, value, status, code) in [
+        ("/alter_partition", &alter, "partitionId", json!(1), 404, "unknown_partition"),
+        ("/alter_partition", &alter, "leaderEpoch", json!(1), 409, "future_epoch"),
+        ("/alter_partition", &alter, "ISR", json!([id, id]), 400, "invalid_isr"),
+        ("/reassign_partition", &partition, "replicas", json!([id, id]), 400, "invalid_assignment"),
+        ("/reassign_partition", &partition, "replicas", json!(null), 409, "no_reassignment"),
+        ("/create_partitions", &grow, "topicUUID", json!(UNKNOWN), 404, "unknown_topic"),
+        ("/create_partitions", &grow, "partitions", json!(1), 400, "invalid_partition_count"),
+        ("/elect_leaders", &elect, "electionType", json!("UNCLEAN"), 409, "election_not_needed"),
+    ] {
+        let mut body = base.clone();
+        body[field] = value;
+        assert_problem(&post(path, &body), status, code);
+    }
+    assert_all_well(&shared);
+}
+
+#[test]
+fn an_unknown_session_config_or_feature_is_refused() {
+    let shared = Shared::new();
+    let addr = shared.follower();
+    let session = json!({"brokerId": fresh_id(), "brokerEpoch": 0});
+    let config = json!({"resourceType": "BROKER", "resourceName": "",
+        "configs": [{"name": "no.such.config", "operation": "DELETE"}]});
+    let feature = json!({"name": "unknown", "featureLevel": 1});
+    for (path, body, status, code) in [
+        ("/broker_heartbeat", &session, 409, "stale_broker_epoch"),
+        ("/allocate_producer_ids", &session, 409, "stale_broker_epoch"),
+        ("/alter_configs", &config, 400, "invalid_config"),
+        ("/update_feature", &feature, 409, "unsupported_version"),
+    ] {
+        assert_problem(&Request::post(path, body).ask(addr), status, code);
+    }
     assert_all_well(&shared);
 }
