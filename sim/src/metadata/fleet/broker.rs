@@ -4,12 +4,12 @@
 //! It uses the library's own client, so the run also tests the client. Only the records are
 //! simulated: they are numbers in memory, and survive a killed process like a page cache.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use yakt::api::{AlterPartitionRequest, RegisterBrokerRequest, Replicas};
 use yakt::client::{BrokerSession, Client, Event, SessionState};
 use yakt::env::{Env, Listener, rt};
@@ -27,6 +27,10 @@ pub(super) const SESSION_MILLIS: u32 = 3_000;
 
 /// Pause between two rounds of fetches.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// Longest time that a leader delays an answer without records: Kafka's default of
+/// `replica.fetch.wait.max.ms`.
+const FETCH_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Pause between two checks of the ISRs.
 const ISR_PAUSE: Duration = Duration::from_millis(250);
@@ -92,6 +96,8 @@ pub(super) struct Broker {
     client: Client<SimEnv>,
     disk: Arc<Mutex<Disk>>,
     state: Mutex<Memory>,
+    /// Wakes the waiting fetches after a producer has appended a record.
+    appended: Notify,
 }
 
 #[derive(Default)]
@@ -107,6 +113,8 @@ struct Memory {
     leading: BTreeMap<Key, Leading>,
     /// The high watermarks that leaders have reported.
     committed: BTreeMap<Key, usize>,
+    /// The partition and the leader epoch of each fetch that waits for its answer.
+    fetching: BTreeSet<(Key, u32)>,
 }
 
 /// Runs broker `id` until it has shut down. When `stops` becomes true, the broker begins its
@@ -119,7 +127,14 @@ pub(super) async fn run(
     stops: watch::Receiver<bool>,
 ) {
     let client = Client::new(env.clone(), (1..=nodes).map(http));
-    let broker = Arc::new(Broker { id, env, client, disk, state: Mutex::default() });
+    let broker = Arc::new(Broker {
+        id,
+        env,
+        client,
+        disk,
+        state: Mutex::default(),
+        appended: Notify::new(),
+    });
     rt::detach::<SimEnv>(Arc::clone(&broker).serve());
     rt::detach::<SimEnv>(Arc::clone(&broker).follow_metadata());
     rt::detach::<SimEnv>(Arc::clone(&broker).replicate());
@@ -316,14 +331,15 @@ impl Broker {
                 });
                 followed.collect()
             };
-            let fetches = followed
-                .into_iter()
-                .map(|(key, leader, epoch, uuid)| self.fetch(key, leader, epoch, uuid));
-            join_all(fetches).await;
+            for (key, leader, epoch, uuid) in followed {
+                if self.state.lock().fetching.insert((key, epoch)) {
+                    rt::detach::<SimEnv>(Arc::clone(&self).fetch(key, leader, epoch, uuid));
+                }
+            }
         }
     }
 
-    async fn fetch(&self, key: Key, leader: u32, epoch: u32, uuid: Uuid) {
+    async fn fetch(self: Arc<Self>, key: Key, leader: u32, epoch: u32, uuid: Uuid) {
         let end = {
             let mut disk = self.disk.lock();
             let log = disk.logs.entry(key).or_default();
@@ -332,6 +348,7 @@ impl Broker {
         let request = Request::Fetch { key, replica: (self.id, uuid), epoch, end };
         let answer = wire::ask(&self.env, &addr(leader), &request).await;
         let (mut state, mut disk) = (self.state.lock(), self.disk.lock());
+        state.fetching.remove(&(key, epoch));
         // The answer belongs to an epoch that may be over.
         let is_current =
             disk.partitions.get(&key).is_some_and(|now| now.leader_epoch.get() == epoch);
@@ -382,6 +399,11 @@ impl Broker {
             }
             Request::Produce { key, value } => return self.produce(key, value).await,
         };
+        let is_empty =
+            matches!(&answer, Some(Answer::Records { entries, .. }) if entries.is_empty());
+        if is_empty && matches!(request, Request::Fetch { .. }) {
+            rt::timeout::<SimEnv, _>(FETCH_WAIT_MAX, self.appended.notified()).await;
+        }
         answer.unwrap_or(Answer::Refused)
     }
 
@@ -399,6 +421,7 @@ impl Broker {
             Some((offset, leading.record.leader_epoch))
         };
         let Some(Some((offset, epoch))) = self.lead(key, append) else { return Answer::Refused };
+        self.appended.notify_waiters();
         let is_committed = |leading: &mut Leading, _: &mut Log| {
             let is_safe = leading.record.isr.len() >= ISR_MIN;
             let is_mine = leading.record.leader_epoch == epoch && is_safe;
