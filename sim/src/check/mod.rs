@@ -193,7 +193,13 @@ impl Watch {
                 self.note_applied(&entry.payload);
                 seen.raft
                     .applied(node, id)
-                    .and_then(|()| seen.state.applied(node, id, reply, state, seen.judge.as_mut()))
+                    .and_then(|()| {
+                        // A judge follows one history, and may panic on the entries of another one.
+                        if seen.raft.has_forked() {
+                            return Ok(());
+                        }
+                        seen.state.applied(node, id, reply, state, seen.judge.as_mut())
+                    })
                     .and_then(|()| match &entry.payload {
                         EntryPayload::Membership(members) => seen.addresses.applied(node, members),
                         _ => Ok(()),

@@ -280,9 +280,21 @@ async fn check_succession(fleet: &Fleet) -> Checked {
     clocks.for_each(|clock| clock.jump_back(2 * SESSION));
     let leader = fleet.cluster.wait_for_leader().await?;
     fleet.cluster.kill(leader);
+    drop_delayed_messages(fleet);
     check_none_fenced(fleet, SESSION + FENCING_MAX, "by a new leader").await?;
     fleet.cluster.start(leader);
     fleet.cluster.settle_under_load(fleet.cluster.size()).await
+}
+
+/// Resets the connections between the nodes. After a long fault, TCP may deliver a forwarded
+/// heartbeat a minute late. It would renew the session of the broker that [`check_death`] believes
+/// to be silent. (Found by simulation: fleet, seed 122400000128.)
+fn drop_delayed_messages(fleet: &Fleet) {
+    for a in 1..=fleet.cluster.size() {
+        for b in 1..a {
+            fleet.cluster.world().net().reset_connections(&host(a), &host(b));
+        }
+    }
 }
 
 /// Checks that no broker is fenced during the next `time`.

@@ -66,8 +66,8 @@ const STEADY_MILLIS: u64 = 120_000;
 /// The number of brokers.
 const BROKERS: u32 = 5;
 
-/// The scenario. Faults that destroy a majority of the nodes' data are left out: after them, the
-/// cluster can keep no promise to its brokers.
+/// The scenario. Only the last fault of a run may destroy the nodes' data. If it hits a majority,
+/// the cluster can keep no promise to its brokers.
 pub const SCENARIO: Scenario = Scenario::drawn(
     &FleetService,
     Theme {
