@@ -88,10 +88,9 @@ pub fn encode_versioned_in_pieces<T: Serialize + ?Sized, E>(
     piece_bytes: usize,
     take: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
-    let piece_bytes = piece_bytes.max(1);
     let mut failed = None;
-    let piece = Vec::with_capacity(piece_bytes);
-    let pieces = Pieces { piece, piece_bytes, take, failed: &mut failed };
+    let pieces =
+        Pieces { piece: vec![0; piece_bytes.max(1)], filled: 0, take, failed: &mut failed };
     match (postcard::serialize_with_flavor(&(FORMAT_VERSION, value), pieces), failed) {
         (_, Some(failed)) => Err(failed),
         (Ok(()), None) => Ok(()),
@@ -102,16 +101,32 @@ pub fn encode_versioned_in_pieces<T: Serialize + ?Sized, E>(
 /// A postcard output that collects bytes into pieces.
 struct Pieces<'a, F, E> {
     piece: Vec<u8>,
-    piece_bytes: usize,
+    /// The number of bytes in `piece` that are in use.
+    filled: usize,
     take: F,
     failed: &'a mut Option<E>,
 }
 
 impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<'_, F, E> {
+    /// Writes bytes that do not fit into the present piece.
     #[cold]
+    fn overflow(&mut self, mut bytes: &[u8]) -> postcard::Result<()> {
+        while !bytes.is_empty() {
+            if self.filled == self.piece.len() {
+                self.hand_over()?;
+            }
+            let room = &mut self.piece[self.filled..];
+            let (now, later) = bytes.split_at(room.len().min(bytes.len()));
+            room[..now.len()].copy_from_slice(now);
+            self.filled += now.len();
+            bytes = later;
+        }
+        Ok(())
+    }
+
     fn hand_over(&mut self) -> postcard::Result<()> {
-        let taken = (self.take)(&self.piece);
-        self.piece.clear();
+        let taken = (self.take)(&self.piece[..self.filled]);
+        self.filled = 0;
         taken.map_err(|failed| {
             *self.failed = Some(failed);
             postcard::Error::SerializeBufferFull
@@ -122,27 +137,22 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<'_, F, E> {
 impl<F: FnMut(&[u8]) -> Result<(), E>, E> postcard::ser_flavors::Flavor for Pieces<'_, F, E> {
     type Output = ();
 
+    #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        if self.piece.len() == self.piece_bytes {
-            self.hand_over()?;
-        }
-        self.piece.push(byte);
-        Ok(())
+        self.try_extend(&[byte])
     }
 
-    fn try_extend(&mut self, mut bytes: &[u8]) -> postcard::Result<()> {
-        // Most writes are integers of a few bytes. Pushing them is faster than a call to `memcpy`.
-        if bytes.len() <= size_of::<u64>() {
-            return bytes.iter().try_for_each(|byte| self.try_push(*byte));
-        }
-        while !bytes.is_empty() {
-            if self.piece.len() == self.piece_bytes {
-                self.hand_over()?;
-            }
-            let room = self.piece_bytes - self.piece.len();
-            let (now, later) = bytes.split_at(room.min(bytes.len()));
-            self.piece.extend_from_slice(now);
-            bytes = later;
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        let Some(room) = self.piece.get_mut(self.filled..self.filled + bytes.len()) else {
+            return self.overflow(bytes);
+        };
+        self.filled += bytes.len();
+        // Most writes are integers of one or two bytes, for which a call to `memcpy` is slow.
+        match *bytes {
+            [only] => room[0] = only,
+            [first, second] => (room[0], room[1]) = (first, second),
+            _ => room.copy_from_slice(bytes),
         }
         Ok(())
     }
@@ -225,6 +235,7 @@ impl<'a> Parts<'a> {
     /// # Errors
     ///
     /// [`DecodeError::Corrupt`].
+    #[inline]
     pub fn take<T: DeserializeOwned>(&mut self) -> Result<T, DecodeError> {
         let (value, left) = postcard::take_from_bytes(self.left).map_err(DecodeError::corrupt)?;
         self.left = left;

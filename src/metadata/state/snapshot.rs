@@ -20,7 +20,7 @@ use crate::codec::{DecodeError, Parts};
 use crate::machine::Snapshot;
 use crate::metadata::{
     BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, RecordOffset, Stamped,
-    Timestamp,
+    Timestamp, Uuid,
 };
 
 /// The written form. Keys are left out, because every entry contains its key.
@@ -78,22 +78,6 @@ struct WrittenPartition<'a> {
     recovering: bool,
 }
 
-/// [`WrittenPartition`] as it is read: the same fields in the same order.
-#[derive(Deserialize)]
-struct ReadPartition {
-    timestamp: Timestamp,
-    topic: TopicNumber,
-    partition_id: PartitionId,
-    partition_epoch: PartitionEpoch,
-    leader_epoch: LeaderEpoch,
-    replicas: Vec<BrokerId>,
-    isr: Vec<BrokerId>,
-    removing: Vec<BrokerId>,
-    adding: Vec<BrokerId>,
-    leader: Option<BrokerId>,
-    recovering: bool,
-}
-
 fn write_partitions<S: Serializer>(
     partitions: &Partitions,
     serializer: S,
@@ -126,26 +110,46 @@ impl<'a> WrittenPartition<'a> {
     }
 }
 
-impl ReadPartition {
-    fn row(self, topics: &Topics) -> Result<Row, DecodeError> {
-        let topic = topics.get(self.topic);
-        let topic =
-            topic.ok_or_else(|| DecodeError::corrupt("a partition belongs to an unknown topic"))?;
-        let fields = PartitionRecord {
-            partition_id: self.partition_id,
-            topic: topic.fields.uuid,
-            replicas: self.replicas,
-            isr: self.isr,
-            removing: self.removing,
-            adding: self.adding,
-            leader: None,
-            partition_epoch: self.partition_epoch,
-            leader_epoch: self.leader_epoch,
-            recovering: self.recovering,
-        };
-        let record = Stamped { timestamp: self.timestamp, fields };
-        Ok(Row::new(self.topic, self.leader, &record))
-    }
+/// Reads `count` slots. Each is free, or contains the fields of a [`WrittenPartition`].
+fn read_partitions(
+    parts: &mut Parts<'_>,
+    count: u64,
+    topics: &Topics,
+) -> Result<Vector<Option<Row>>, DecodeError> {
+    // All partitions use the lists of this record, which saves two allocations for each of them.
+    let fields = PartitionRecord {
+        partition_id: PartitionId::MIN,
+        topic: Uuid::nil(),
+        replicas: Vec::new(),
+        isr: Vec::new(),
+        removing: Vec::new(),
+        adding: Vec::new(),
+        leader: None,
+        partition_epoch: PartitionEpoch::ZERO,
+        leader_epoch: LeaderEpoch::ZERO,
+        recovering: false,
+    };
+    let mut record = Stamped { timestamp: Timestamp::ZERO, fields };
+    let read = |_| {
+        let Some((timestamp, topic)) = parts.take::<Option<_>>()? else { return Ok(None) };
+        if topics.get(topic).is_none() {
+            return Err(DecodeError::corrupt("a partition belongs to an unknown topic"));
+        }
+        record.timestamp = timestamp;
+        let fields = &mut record.fields;
+        (fields.partition_id, fields.partition_epoch, fields.leader_epoch) = parts.take()?;
+        let PartitionRecord { replicas, isr, removing, adding, .. } = fields;
+        for list in [replicas, isr, removing, adding] {
+            list.clear();
+            for _ in 0..parts.take::<u64>()? {
+                list.push(parts.take()?);
+            }
+        }
+        let leader = parts.take()?;
+        fields.recovering = parts.take()?;
+        Ok(Some(Row::new(topic, leader, &record)))
+    };
+    (0..count).map(read).collect()
 }
 
 impl Snapshot for State {
@@ -171,12 +175,7 @@ impl Snapshot for State {
         let head: ReadHead = parts.take()?;
         let last = head.last_change;
         let topics = Topics::restore(last, head.topics, head.removed_topics, head.removed_since);
-        let rows: Vector<_> = (0..head.partitions)
-            .map(|_| {
-                let read: Option<ReadPartition> = parts.take()?;
-                read.map(|read| read.row(&topics)).transpose()
-            })
-            .collect::<Result<_, DecodeError>>()?;
+        let rows = read_partitions(parts, head.partitions, &topics)?;
         let state = Self {
             last_change: last,
             next_offset: head.next_offset,

@@ -4,7 +4,6 @@
 //! *block* of 64 numbers. A partition in a full block takes less than 6 bytes. With its own entry,
 //! it would take about 30.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -74,14 +73,18 @@ pub(super) struct SlotMap {
 
 impl SlotMap {
     /// A map of `partitions`, in any order. Returns `None` if a key occurs twice.
-    pub(super) fn of(mut partitions: impl Iterator<Item = (Key, Slot)>) -> Option<Self> {
-        let mut blocks = BTreeMap::<_, Block>::new();
-        let are_distinct = partitions.all(|(key, slot)| {
-            let (block, place) = locate(key);
-            blocks.entry(block).or_default().insert(place, slot)
-        });
-        let blocks = blocks.into_iter().map(|(key, block)| (key, Arc::new(block)));
-        are_distinct.then(|| Self { blocks: blocks.collect() })
+    pub(super) fn of(partitions: impl Iterator<Item = (Key, Slot)>) -> Option<Self> {
+        let mut partitions: Vec<_> = partitions.collect();
+        partitions.sort_unstable_by_key(|(key, _)| locate(*key).0);
+        let mut blocks = OrdMap::new();
+        for group in partitions.chunk_by(|a, b| locate(a.0).0 == locate(b.0).0) {
+            let mut block = Block { present: 0, slots: Vec::with_capacity(group.len()) };
+            if !group.iter().all(|(key, slot)| block.insert(locate(*key).1, *slot)) {
+                return None;
+            }
+            blocks.insert(locate(group[0].0).0, Arc::new(block));
+        }
+        Some(Self { blocks })
     }
 
     pub(super) fn get(&self, key: Key) -> Option<Slot> {
@@ -125,6 +128,8 @@ impl SlotMap {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use proptest::prelude::*;
 
     use super::*;
