@@ -24,7 +24,7 @@ use openraft::{EntryPayload, Membership};
 use yakt::machine::Inspect;
 use yakt::node::ClusterStatus;
 use yakt::raft::observe::{Observer, Step};
-use yakt::raft::{NodeId, Peer, Term};
+use yakt::raft::{LogEntry, NodeId, Peer, Reply, Term};
 use yakt::sync::Mutex;
 
 use self::addresses::AddressCheck;
@@ -191,19 +191,7 @@ impl Watch {
                 let id = entry.log_id;
                 self.trace.record(format_args!("n{node} applied {id}"));
                 self.note_applied(&entry.payload);
-                seen.raft
-                    .applied(node, id)
-                    .and_then(|()| {
-                        // A judge follows one history, and may panic on the entries of another one.
-                        if seen.raft.has_forked() {
-                            return Ok(());
-                        }
-                        seen.state.applied(node, id, reply, state, seen.judge.as_mut())
-                    })
-                    .and_then(|()| match &entry.payload {
-                        EntryPayload::Membership(members) => seen.addresses.applied(node, members),
-                        _ => Ok(()),
-                    })
+                seen.applied(node, entry, reply, state)
             }
             Step::Installing(_) => {
                 let busy = seen.busy.entry(node).or_default();
@@ -437,6 +425,24 @@ fn nanos() -> u64 {
 }
 
 impl Seen {
+    fn applied(
+        &mut self,
+        node: NodeId,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &dyn Inspect,
+    ) -> Result<(), String> {
+        self.raft.applied(node, entry.log_id)?;
+        // A judge follows one history, and may panic on the entries of another one.
+        if !self.raft.has_forked() {
+            self.state.applied(node, entry.log_id, reply, state, self.judge.as_mut())?;
+        }
+        match &entry.payload {
+            EntryPayload::Membership(members) => self.addresses.applied(node, members),
+            _ => Ok(()),
+        }
+    }
+
     fn report(&mut self, violation: Violation) {
         // A fork of the history also breaks other guarantees. One guarantee must still hold: a node
         // does not silently replace entries that it has applied. Only violations of this guarantee
