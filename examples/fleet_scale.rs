@@ -2,7 +2,7 @@
 //! of hundreds of thousands of partitions.
 //!
 //! ```text
-//! cargo build --release && (ulimit -n 24000 && cargo run --release --example fleet_scale)
+//! cargo build --release && (ulimit -n 16000 && cargo run --release --example fleet_scale)
 //! ```
 //!
 //! 1. **Heartbeats.** 1,000 brokers send one every two seconds.
@@ -37,6 +37,7 @@ use processes::cluster::Cluster;
 use processes::measure::{
     Quantiles, float, histogram, mebibytes, metric, micros, processor_time, resident,
 };
+use socket2::{Domain, Socket, Type};
 use tokio::time::sleep;
 use yakt::api::{
     CreatePartitionsRequest, CreateTopicRequest, RegisterBrokerRequest, Replicas,
@@ -96,8 +97,7 @@ async fn main() -> ExitCode {
 async fn measure(args: &Args) -> Result<(), Failure> {
     let (yakt, scratch) = args.place.find()?;
     let mut cluster = Cluster::plan(&yakt, &scratch, 5);
-    // One client address gets at most half of the connections.
-    let connections = (2 * args.watchers + 4_096).to_string();
+    let connections = (args.watchers + 4_096).to_string();
     for id in 1..=5 {
         let mut command = cluster.command(id);
         command.args(["--http-connections", &connections]);
@@ -179,25 +179,37 @@ async fn watchers(
     let before = resident(pid);
     let addr = follower.http;
     let open = tokio::task::spawn_blocking(move || {
-        (0..count).map(|_| watch(addr)).collect::<std::io::Result<Vec<_>>>()
+        (0..count).map(|number| watch(addr, number)).collect::<std::io::Result<Vec<_>>>()
     });
     let mut open = open.await??;
     let memory = resident(pid).saturating_sub(before) >> 10;
-    let begun = Instant::now();
-    client.create_topic(&CreateTopicRequest::new("watched".parse()?)).await?;
-    let seen = tokio::task::spawn_blocking(move || {
-        open.iter_mut().try_for_each(|watch| read_until(watch, "\"watched\""))
-    });
-    seen.await??;
-    println!(
-        "{count} watchers: {memory} KiB more memory; all see a change after {} ms",
-        begun.elapsed().as_millis()
-    );
+    println!("{count} watchers: {memory} KiB more memory");
+    for partitions in [1, 2_000] {
+        let name = format!("watched-{partitions}");
+        let mut create = CreateTopicRequest::new(name.parse()?);
+        (create.partitions, create.replication_factor) = (Some(partitions), Some(3));
+        let begun = Instant::now();
+        client.create_topic(&create).await?;
+        let seen = tokio::task::spawn_blocking(move || {
+            open.iter_mut().try_for_each(|watch| read_until(watch, &name)).map(|()| open)
+        });
+        open = seen.await??;
+        println!(
+            "all see a topic with {partitions} partitions after {} ms: {} MiB a node",
+            begun.elapsed().as_millis(),
+            mebibytes(cluster)
+        );
+    }
     Ok(())
 }
 
-fn watch(addr: SocketAddr) -> std::io::Result<TcpStream> {
-    let mut stream = TcpStream::connect(addr)?;
+fn watch(addr: SocketAddr, number: usize) -> std::io::Result<TcpStream> {
+    // A node gives one client address at most half of its connections.
+    let host = if number.is_multiple_of(2) { [127, 0, 0, 2] } else { [127, 0, 0, 3] };
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
+    socket.bind(&SocketAddr::from((host, 0)).into())?;
+    socket.connect(&addr.into())?;
+    let mut stream = TcpStream::from(socket);
     stream.set_read_timeout(Some(Duration::from_mins(1)))?;
     write!(stream, "GET /watch/0?kinds=TopicRecord HTTP/1.1\r\nHost: {addr}\r\n\r\n")?;
     read_until(&mut stream, "\r\n\r\n")?;

@@ -28,7 +28,8 @@
 //! let answer = state.apply(Timestamp::from_micros(1), &Change::CreateTopic(topic));
 //!
 //! let batch = state.batches_from(Default::default()).and_then(|mut batches| batches.next());
-//! assert_eq!(batch.map(|batch| batch.records), answer.ok().map(|record| vec![record]));
+//! let records = batch.map(|batch| batch.into_records().collect());
+//! assert_eq!(records, answer.ok().map(|record| vec![record]));
 //! # Ok::<(), yakt::metadata::InvalidValue>(())
 //! ```
 //!

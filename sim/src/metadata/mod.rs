@@ -81,7 +81,7 @@ impl Service for MetadataService {
         // All records of a command have its stamp.
         let before = Timestamp::from_micros(state.last_stamp().micros().saturating_sub(1));
         let batches = state.batches_from(state.offset_after(before));
-        let records = batches.into_iter().flatten().flat_map(|batch| batch.records);
+        let records = batches.into_iter().flatten().flat_map(yakt::metadata::Batch::into_records);
         records.map(|record| json!(record)).collect()
     }
 

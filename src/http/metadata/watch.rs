@@ -20,8 +20,8 @@
 //!
 //! # Bounds
 //!
-//! A node holds one piece of text for each watcher, and renders the next piece when the watcher has
-//! taken the last one. A watcher that reads nothing for [`STALL_LIMIT`] is disconnected. While many
+//! All watchers share the records. A node renders only a few pieces of [`PIECE_BYTES`] ahead of
+//! each watcher. A watcher that reads nothing for [`STALL_LIMIT`] is disconnected. While many
 //! changes arrive, a watcher gets them in groups, every [`GROUP_PAUSE`]. So a write does not wake
 //! thousands of watchers.
 
@@ -45,7 +45,6 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use super::Node;
 use super::extract::{OffsetInLog, Query};
 use super::mgmt::history;
-use super::pages::PAGE_BYTES;
 use super::render_queue::RenderQueue;
 use super::schema::READ;
 use crate::api::uuids;
@@ -64,6 +63,10 @@ use crate::quote::quoted;
 
 /// Longest time in which a watcher must take a piece of text.
 const STALL_LIMIT: Duration = Duration::from_secs(30);
+
+/// Size of a piece of text, in bytes. Its last record may exceed it. It is small, because each of
+/// 10,000 watchers may hold a few pieces.
+const PIECE_BYTES: usize = 8 << 10;
 
 /// Pause between two groups of events.
 const GROUP_PAUSE: Duration = Duration::from_millis(100);
@@ -333,17 +336,17 @@ impl<E: Env> Watcher<E> {
         // Most batches have a few records. To examine them takes less time than a turn in the
         // queue.
         let wants = |record: &Record| self.filter.wants(state, record);
-        if batch.records.len() <= EXAMINED_MAX && !batch.records.iter().any(wants) {
+        if batch.records().len() <= EXAMINED_MAX && !batch.records().any(wants) {
             self.offset = next;
             return Ok(());
         }
-        let mut records: Records = Box::new(batch.records.into_iter());
+        let offset = batch.offset;
+        let mut records: Records = Box::new(batch.into_records());
         let (mut text, mut may_have_more) = self.wanted(state, &mut records).await?;
         if !text.is_empty() {
             let (term, history) = (json!(term), json!(history_of(state, next)));
             let head = format!(
-                "event: batch\ndata: {{\"offset\":{},\"term\":{term},\"history\":{history},\"records\":[",
-                batch.offset
+                "event: batch\ndata: {{\"offset\":{offset},\"term\":{term},\"history\":{history},\"records\":["
             );
             let mut piece = head.into_bytes();
             let mut has_begun = false;
@@ -386,8 +389,8 @@ impl<E: Env> Watcher<E> {
             }
             let piece = [b"event: objects\ndata: {\"records\":[", &*text, b"]}\n\n"].concat();
             self.send(piece).await?;
-            // In simulations, all objects fit into one piece, so a slow client does not prolong the
-            // snapshot. This pause does, so that records change meanwhile.
+            // In simulations, all objects fit into the buffers, so a slow client does not prolong
+            // the snapshot. This pause does, so that records change meanwhile.
             if buggify!("a client reads a snapshot of the metadata slowly") {
                 rt::sleep::<E>(SLOW_READ).await;
             }
@@ -398,7 +401,7 @@ impl<E: Env> Watcher<E> {
         self.send(event("ready", Some(next), &ready)).await
     }
 
-    /// The next records that the client wants, separated by commas: a page of text. Empty if there
+    /// The next records that the client wants, separated by commas: a piece of text. Empty if there
     /// are no more. Also returns whether there may be more records after these.
     async fn wanted(
         &self,
@@ -412,7 +415,7 @@ impl<E: Env> Watcher<E> {
                 return Err(End::Gone);
             }
             let may_have_more = self.queue.run(|| append(&mut text, records, wants)).await;
-            if !may_have_more || text.len() >= PAGE_BYTES {
+            if !may_have_more || text.len() >= PIECE_BYTES {
                 return Ok((text, may_have_more));
             }
         }
@@ -428,7 +431,7 @@ impl<E: Env> Watcher<E> {
     }
 }
 
-/// Appends the next records that a client wants, separated by commas, until `text` has a page.
+/// Appends the next records that a client wants, separated by commas, until `text` has a piece.
 /// Stops after [`EXAMINED_MAX`] records. Returns false if there are no more.
 fn append(text: &mut Vec<u8>, records: &mut Records, wants: impl Fn(&Record) -> bool) -> bool {
     for _ in 0..EXAMINED_MAX {
@@ -441,7 +444,7 @@ fn append(text: &mut Vec<u8>, records: &mut Records, wants: impl Fn(&Record) -> 
         }
         // Writing to memory fails only if a record has no JSON form, and every record has one.
         drop(serde_json::to_writer(&mut *text, &record));
-        if text.len() >= PAGE_BYTES {
+        if text.len() >= PIECE_BYTES {
             break;
         }
     }

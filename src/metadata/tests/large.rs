@@ -51,3 +51,18 @@ fn a_large_command_is_applied_in_parts_and_ends_in_the_same_state() {
     let reader = cluster.state.batches_from(RecordOffset::default());
     assert!(reader.is_none(), "a batch of {PARTITIONS} records was kept");
 }
+
+/// The bug was: each watcher copied the whole batch. A topic with 5,000 partitions then took a
+/// megabyte for each of 10,000 watchers.
+#[test]
+fn watchers_share_the_records_of_a_batch() {
+    let mut cluster = Cluster::of(3);
+    let offset = cluster.state.next_offset();
+    let layout = Layout::Counts { partitions: Some(500), replication_factor: Some(2), seed: 1 };
+    let create = CreateTopic::empty(topic("t"), "t".parse().unwrap());
+    cluster.run(Change::CreateTopic(CreateTopic { layout: Some(layout), ..create })).unwrap();
+    let watch = || cluster.state.batches_from(offset).unwrap().next().unwrap();
+    let (one, other) = (watch(), watch());
+    assert_eq!(one.records().len(), 501);
+    assert!(one.records().zip(other.records()).all(|(a, b)| std::ptr::eq(a, b)));
+}

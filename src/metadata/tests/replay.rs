@@ -93,7 +93,7 @@ proptest! {
             for batch in cluster.state.batches_from(offset).unwrap() {
                 prop_assert_eq!(batch.offset, next);
                 next = batch.next_offset();
-                batch.records.iter().for_each(|record| state.replay(record));
+                batch.records().for_each(|record| state.replay(record));
             }
             prop_assert_eq!(next, cluster.state.next_offset());
             state.check_invariants(cluster.state.last_change()).unwrap();

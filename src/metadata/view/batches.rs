@@ -1,24 +1,43 @@
 //! The latest records, grouped by command, for watchers: readers that follow the metadata.
 
+use std::cmp::Ordering;
+use std::ops::Range;
+
+use imbl::Vector;
+
 use crate::metadata::state::State;
 use crate::metadata::{Record, RecordOffset, Timestamp};
 
-/// The records of one command.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The records of one command. There is at least one.
+///
+/// A batch shares its records with the state, because thousands of watchers may hold it.
+#[derive(Clone, Debug)]
 pub struct Batch {
     /// The offset of the first record. The offsets of the other records follow without gaps.
     pub offset: RecordOffset,
     /// The stamp of the command. [`Replicated::term_at`](crate::machine::Replicated::term_at) finds
     /// its Raft term.
     pub stamp: Timestamp,
-    /// The records. There is at least one.
-    pub records: Vec<Record>,
+    /// All records that the state keeps.
+    kept: Vector<Record>,
+    /// The places of this batch's records in `kept`.
+    places: Range<usize>,
 }
 
 impl Batch {
+    /// The records, in order.
+    pub fn records(&self) -> impl ExactSizeIterator<Item = &Record> {
+        self.places.clone().map(|place| &self.kept[place])
+    }
+
+    /// Copies of the records, which are made one at a time.
+    pub fn into_records(self) -> impl Iterator<Item = Record> {
+        self.places.map(move |place| self.kept[place].clone())
+    }
+
     /// The offset after the last record, from which a reader continues.
     pub fn next_offset(&self) -> RecordOffset {
-        let next = self.offset.get() + self.records.len() as u64;
+        let next = self.offset.get() + self.places.len() as u64;
         RecordOffset::try_from(next).unwrap_or(RecordOffset::MAX)
     }
 }
@@ -32,15 +51,14 @@ impl State {
         offset: RecordOffset,
     ) -> Option<impl Iterator<Item = Batch> + use<>> {
         let (first, records) = self.kept_records();
-        let skipped = usize::try_from(offset.get().checked_sub(first.get())?).ok()?;
-        let mut records = (skipped <= records.len()).then(|| records.clone().split_off(skipped))?;
-        let mut offset = offset;
+        let start = usize::try_from(offset.get().checked_sub(first.get())?).ok()?;
+        let kept = (start <= records.len()).then(|| records.clone())?;
+        let (mut offset, mut start) = (offset, start);
         Some(std::iter::from_fn(move || {
-            let stamp = records.front()?.timestamp();
-            let mut batch = Batch { offset, stamp, records: Vec::new() };
-            while records.front().is_some_and(|record| record.timestamp() == stamp) {
-                batch.records.extend(records.pop_front());
-            }
+            let stamp = kept.get(start)?.timestamp();
+            let end = count_until(&kept, stamp);
+            let batch = Batch { offset, stamp, kept: kept.clone(), places: start..end };
+            start = end;
             offset = batch.next_offset();
             Some(batch)
         }))
@@ -60,15 +78,13 @@ impl State {
     /// offset of the next record. A batch always begins there.
     pub fn offset_after(&self, stamp: Timestamp) -> RecordOffset {
         let (first, records) = self.kept_records();
-        let (mut low, mut high) = (0, records.len());
-        while low < high {
-            let middle = usize::midpoint(low, high);
-            if records.get(middle).is_some_and(|record| record.timestamp() <= stamp) {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        RecordOffset::try_from(first.get() + low as u64).unwrap_or(RecordOffset::MAX)
+        let offset = first.get() + count_until(records, stamp) as u64;
+        RecordOffset::try_from(offset).unwrap_or(RecordOffset::MAX)
     }
+}
+
+/// The number of records whose stamp is at most `stamp`.
+fn count_until(records: &Vector<Record>, stamp: Timestamp) -> usize {
+    let order = |record: &Record| record.timestamp().cmp(&stamp).then(Ordering::Less);
+    records.binary_search_by(order).unwrap_or_else(|count| count)
 }

@@ -63,7 +63,7 @@ impl Pair {
         assert_eq!(self.state.next_offset().get(), self.model.records, "records of {command:?}");
         for batch in self.state.batches_from(self.follower.next_offset()).unwrap() {
             assert_eq!((batch.offset, batch.stamp), (self.follower.next_offset(), applied.stamp));
-            batch.records.iter().for_each(|record| self.follower.replay(record));
+            batch.records().for_each(|record| self.follower.replay(record));
         }
         if matches!(output, Some(Err(_))) && command.key.is_none() {
             let mut idle = before;

@@ -32,7 +32,7 @@ impl ReplayCheck {
             [("the start", &mut self.from_start), ("a snapshot", &mut self.from_snapshot)];
         for (origin, replayed) in replays {
             for batch in state.batches_from(replayed.next_offset()).into_iter().flatten() {
-                batch.records.iter().for_each(|record| replayed.replay(record));
+                batch.records().for_each(|record| replayed.replay(record));
             }
             if bytes(replayed) != expected {
                 return Err(format!(
