@@ -1,7 +1,7 @@
 // The changes of the metadata as they happen, and those of the last ten minutes.
 //
-// The view keeps at most `KEPT_MAX` changes, and drops only those before the visible page. If it
-// can drop none, it closes the stream until the user turns to a newer page.
+// The view keeps at most `KEPT_MAX` changes, and drops only changes older than the visible page. If
+// there are none, it closes the stream until the user turns to a newer page.
 
 import { useSignal } from "@preact/signals";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -73,6 +73,7 @@ export function Changes() {
   const [live, setLive] = useState(true);
   const [items, setItems] = useState<Item[]>([]);
   const [connected, setConnected] = useState(false);
+  const [hasGap, setHasGap] = useState(false);
   const [open, setOpen] = useState<string | null>(null);
   const kept = useRef<Item[]>([]);
   const isFull = (items: Item[]) => items.length === KEPT_MAX && items[0]!.offset >= (anchor.value ?? Infinity);
@@ -82,6 +83,7 @@ export function Changes() {
     kept.current = [];
     forgetRecords();
     setLive(true);
+    setHasGap(false);
     setItems([]);
     let work = loadBrokers().then(() => {}, () => {});
     // Closes the stream, and opens it again after the batches that have already arrived.
@@ -114,7 +116,7 @@ export function Changes() {
         });
       });
       // The node no longer has the changes after `next`. The objects that follow are not changes.
-      events.addEventListener("ready", (event) => { next = Number(event.lastEventId); });
+      events.addEventListener("ready", (event) => { next = Number(event.lastEventId); setHasGap(true); });
       const again = () => { events?.close(); setConnected(false); clearTimeout(timer); timer = setTimeout(connect, RETRY_MS); };
       events.addEventListener("end", again);
       events.onerror = again;
@@ -140,12 +142,14 @@ export function Changes() {
   // Without a further match among the kept changes, the next page begins after them.
   const newer = shown[first + DRAWN_MAX]?.offset ?? (isFull(items) ? items.at(-1)!.offset + 1 : null);
   const mayHaveDropped = items.length === KEPT_MAX;
+  const showOldest = () => { anchor.value = 0; if (mayHaveDropped) setStart({ ...start }); };
   // Another filter may match changes before the present page.
-  const rewind = () => { if (from !== null) anchor.value = 0; };
+  const rewind = () => { if (from !== null) showOldest(); };
   return (
     <>
       <Heading title="Changes" path={pathOf(null, start.since, kind)}>
         {plural(shown.length, "change")} since {time(start.since * 1_000)}.{" "}
+        {hasGap && "Some are missing, because the node no longer had them. "}
         {mayHaveDropped && `The view keeps ${count(KEPT_MAX)} at a time. `}
         {!live ? "Paused. New ones wait until you continue." : newer !== null ? "More follow on newer pages."
           : connected ? "New ones appear at the top." : "Connecting …"}
@@ -158,7 +162,7 @@ export function Changes() {
       </div>
       {(shown.length > page.length || mayHaveDropped || from !== null) && (
         <div class="tools" role="group" aria-label="Pages of changes">
-          <button onClick={() => { anchor.value = 0; if (mayHaveDropped) setStart({ ...start }); }}>Oldest</button>
+          <button onClick={showOldest}>Oldest</button>
           <button disabled={first === 0} onClick={() => { anchor.value = shown[Math.max(0, first - DRAWN_MAX)]!.offset; }}>Older</button>
           <button disabled={newer === null} onClick={() => { anchor.value = newer; }}>Newer</button>
           <button disabled={from === null} onClick={() => { anchor.value = null; }}>Newest</button>
