@@ -93,7 +93,7 @@ enum Command {
 const SNAPSHOT_NICENESS: i32 = 10;
 
 /// Exit status of a node that was removed from its cluster. A supervisor must not start it again,
-/// because it would join again. 1 stands for all other failures, and 2 for wrong flags.
+/// because it would join again. `yakt node --help` lists the other statuses.
 const REMOVED_STATUS: u8 = 3;
 
 /// Exit status of a node whose directory contradicts its cluster. A supervisor must not start the
@@ -174,8 +174,8 @@ fn failed(error: &Failure) -> ExitCode {
     }
 }
 
-/// A client for commands about one node. It returns the node's first answer, even if that is a
-/// refusal for now.
+/// A client for commands about one node. It returns the node's first answer, and does not retry
+/// after a temporary refusal.
 fn ask_node(addr: String) -> Client<TokioEnv> {
     Client::new(TokioEnv, [addr]).without_retries()
 }

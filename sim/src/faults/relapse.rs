@@ -37,8 +37,7 @@ const TIME_LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a leader may use its last reading of a voter's clock if it cannot ask the voter again.
 const REMEMBERED: Duration = Duration::from_secs(8);
 
-/// Largest lead of cluster time over the clocks of a majority, beyond [`CLOCK_LEAD_MAX`]. The
-/// reasons are the drift of clocks, and clocks that jump back.
+/// Tolerance that is added to [`CLOCK_LEAD_MAX`], because clocks drift and jump back.
 const TIME_SLACK: Duration = Duration::from_secs(10);
 
 impl Stage {
@@ -46,13 +45,13 @@ impl Stage {
     /// If `alone` is 0, the other nodes keep running. Otherwise they are killed too, and start
     /// `alone` milliseconds after the restored nodes.
     ///
-    /// With `elects`, the leader dies after the copies are made. Its successor and the leader of
-    /// the restored nodes then write in the same term. So two histories contain different entries
-    /// with the same term and index.
+    /// With `elects`, the leader dies after the copies are made. Its successor begins a new term.
+    /// The restored nodes forget this term, and elect another leader in it. So two histories
+    /// contain different entries with the same term and index.
     ///
-    /// A majority must be restored with `alone`. It then elects a leader, which writes different
-    /// entries at indices that the other nodes have applied. If the other nodes kept running, they
-    /// would win the election, because their logs are longer.
+    /// If `count` is a majority, `alone` must be above 0. The majority then elects a leader, which
+    /// writes different entries at indices that the other nodes have applied. If the other nodes
+    /// kept running, they would win the election, because their logs are longer.
     pub(super) async fn restore(
         &self,
         (first, count): (NodeId, u64),
@@ -183,8 +182,9 @@ impl Stage {
     /// it advances with virtual time.
     ///
     /// This must be called before and after each jump, because nodes remember the readings of
-    /// clocks. For a clock that jumped less than [`REMEMBERED`] ago, the later time counts: with or
-    /// without the jump. All memberships since the last call count, even one with a single voter.
+    /// clocks. If a clock jumped less than [`REMEMBERED`] ago, this uses the later of two times:
+    /// with the jump, and without it. A majority of any membership since the last call is enough,
+    /// even if it has only one voter.
     pub(super) fn majority_time(&self) -> Duration {
         let now = rt::now::<SimEnv>();
         let mut reached = self.majority_time.lock();
@@ -224,7 +224,8 @@ impl Stage {
                     continue;
                 };
                 let stamp = Duration::from_micros(applied.state.last_stamp().micros());
-                // No command may be older than all clocks. So the first leader must ask for them.
+                // A stamp must not be earlier than every voter's clock. So the first leader must
+                // read these clocks before it stamps a command.
                 let first = applied.state.earliest_stamp().unwrap_or(applied.state.last_stamp());
                 let first = Duration::from_micros(first.micros());
                 let earliest = *self.earliest_clock.lock();

@@ -139,7 +139,7 @@ pub fn find(system: Sut, name: &str) -> Option<Scenario> {
     of(system).into_iter().find(|scenario| scenario.name == name)
 }
 
-/// The records of a run that the caller wants in addition to the outcome.
+/// The optional outputs of a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Wants {
     /// The lines of the trace.

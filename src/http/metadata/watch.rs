@@ -431,8 +431,8 @@ impl<E: Env> Watcher<E> {
     }
 }
 
-/// Appends the next records that a client wants, separated by commas, until `text` has a piece.
-/// Stops after [`EXAMINED_MAX`] records. Returns false if there are no more.
+/// Appends the next records that a client wants, separated by commas, until `text` has
+/// [`PIECE_BYTES`] bytes. Stops after [`EXAMINED_MAX`] records. Returns false if there are no more.
 fn append(text: &mut Vec<u8>, records: &mut Records, wants: impl Fn(&Record) -> bool) -> bool {
     for _ in 0..EXAMINED_MAX {
         let Some(record) = records.next() else { return false };

@@ -116,7 +116,7 @@ fn read_partitions(
     count: u64,
     topics: &Topics,
 ) -> Result<Vector<Option<Row>>, DecodeError> {
-    // All partitions use the lists of this record, which saves two allocations for each of them.
+    // One record is reused for all partitions, so its lists are allocated only once.
     let fields = PartitionRecord {
         partition_id: PartitionId::MIN,
         topic: Uuid::nil(),

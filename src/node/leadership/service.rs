@@ -125,8 +125,8 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     async fn answer_service(&self, request: Bytes) -> Option<Bytes> {
         let service = self.service.get()?;
-        // A leader that was replaced would answer from an old state. No majority answers such a
-        // leader.
+        // A leader that was replaced would answer from an old state. So this node answers only
+        // while it hears from a majority.
         let term = self.leading_term().filter(|_| self.knows_live_leader())?;
         Some(service.answer(&self.node(), term, request).await)
     }

@@ -7,8 +7,8 @@ use super::{Family, sequences};
 use crate::faults::{Cut, DiskFault, Fault, Loss, Target};
 use crate::world::rng::{SeededRng, spread};
 
-/// A clock that is ahead by a number of seconds in this range shows a time after 2106. Cluster time
-/// never follows such a clock. The upper bound is two centuries.
+/// Clock errors, in seconds, that put a clock past the year 2106. Cluster time never follows such a
+/// clock. The upper bound is two centuries.
 const INVALID_SECONDS: (u64, u64) = (2_700_000_000, 6_400_000_000);
 
 /// The cluster for which faults are generated.
@@ -308,8 +308,8 @@ fn draw_operation(rng: &mut SeededRng, target: Target, cluster: ClusterInfo) -> 
         }
         _ => {
             let (away, wiped) = (spread(rng, 100, 5_000), rng.random_range(0..3) == 0);
-            // The node is killed before it asks to join, or about when a leader accepts its
-            // request. It asks one member after another.
+            // The node is killed before it asks to join, or around the time at which a leader
+            // accepts its request. It asks one member after another.
             let up = |rng: &mut SeededRng| match rng.random_range(0..3) {
                 0 => spread(rng, 20, 2_000),
                 _ => rng.random_range(1_000..6_000),

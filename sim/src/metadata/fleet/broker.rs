@@ -29,7 +29,8 @@ pub(super) const SESSION_MILLIS: u32 = 3_000;
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
 /// Longest time that a leader delays an answer without records: Kafka's default of
-/// `replica.fetch.wait.max.ms`.
+/// `replica.fetch.wait.max.ms`. Unlike in Kafka, the delayed answer stays empty. The follower gets
+/// the new records with its next fetch.
 const FETCH_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Pause between two checks of the ISRs.

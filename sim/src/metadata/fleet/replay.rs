@@ -13,7 +13,8 @@ use crate::metadata::Metadata;
 /// Number of log entries after which the second replay begins again, from a new snapshot.
 const SNAPSHOT_INTERVAL: u64 = 32;
 
-/// Two states that only records change.
+/// Two copies of the state, built only by replaying records. No command of the fleet is so large
+/// that a node forgets its records.
 #[derive(Debug, Default)]
 pub(super) struct ReplayCheck {
     from_start: State,
@@ -21,7 +22,7 @@ pub(super) struct ReplayCheck {
 }
 
 impl ReplayCheck {
-    /// The first node has applied the entry at `index`, and is now in `state`.
+    /// Checks `state` when the entry at `index` is applied for the first time.
     ///
     /// # Errors
     ///

@@ -245,8 +245,8 @@ pub struct Shape {
     pub duration: u64,
     /// Mean pause between two operations, in microseconds.
     pub pause: u64,
-    /// Largest number of operations of one client. The remaining time becomes quiet periods between
-    /// them.
+    /// Largest number of operations of one client. If they do not fill the run, the client pauses
+    /// between bursts.
     pub operations_max: usize,
     /// The number of nodes that clients ask.
     pub nodes: NodeId,
@@ -327,8 +327,8 @@ impl Shape {
         operations
     }
 
-    /// Sometimes a client reads a topic at another node, immediately after it was created. Only a
-    /// fast client catches a node that answers from an older state.
+    /// Sometimes a client creates a topic, and immediately reads it at another node. Only a fast
+    /// client catches a node that answers from an older state.
     fn draw_look(&self, operation: &Operation, rng: &mut SeededRng) -> Option<Operation> {
         let Action::CreateTopic(topic) = operation.action else { return None };
         let (look, node) = (rng.random_range(0..3) == 0, rng.random_range(1..=self.nodes));

@@ -2,7 +2,7 @@
 //!
 //! The partitions of a topic usually have consecutive numbers. So one entry of the map covers a
 //! *block* of 64 numbers. A partition in a full block takes less than 6 bytes. With its own entry,
-//! it would take about 30.
+//! it would take about 30. In return, a topic with a single partition takes about 100 bytes.
 
 use std::sync::Arc;
 
@@ -28,8 +28,8 @@ struct Block {
 }
 
 impl Block {
-    /// The index in `slots` for the number at `place`. An error contains the index at which a
-    /// missing number belongs.
+    /// The index in `slots` for the number at `place`. If the number is missing, `Err` contains the
+    /// index at which to insert it.
     const fn find(&self, place: u32) -> Result<usize, usize> {
         let bit = 1 << place;
         let index = (self.present & (bit - 1)).count_ones() as usize;
