@@ -185,7 +185,12 @@ impl Broker {
             }
             // The shutdown must not wait for these changes, because a node may not answer them.
             let work = async {
-                self.change_isrs(session).await;
+                // The shutdown of another broker waits for this broker's progress. (Found by
+                // simulation: fleet, seed 122600001727.)
+                let mut changes = Box::pin(self.change_isrs(session));
+                while rt::timeout::<SimEnv, _>(ISR_PAUSE, &mut changes).await.is_none() {
+                    self.note(session.state(), session);
+                }
                 rt::sleep::<SimEnv>(ISR_PAUSE).await;
             };
             rt::race::<SimEnv, _, _>(Box::pin(work), Box::pin(stops.changed())).await;
