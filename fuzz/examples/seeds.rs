@@ -24,6 +24,9 @@ use yakt_fuzz::recovery::{STEP_BYTES, Step};
 fn main() {
     codec();
     commands();
+    commands_of_sessions();
+    commands_of_elections();
+    commands_of_settings();
     recovery();
     router();
 }
@@ -120,6 +123,67 @@ fn commands() {
     seed("commands", "failover", [&brokers[..], &failover[..]].concat().concat());
 }
 
+fn commands_of_sessions() {
+    let steps: &[[u8; 8]] = &[
+        [1, 1, 0, 0, 2, 0, 0, 0],   // register broker 0 with a session
+        [1, 1, 0, 1, 2, 0, 0, 0],   // register broker 1 with a session
+        [1, 1, 0, 2, 2, 0, 0, 0],   // register broker 2 with a session
+        [9, 1, 0, 0, 1, 0, 0, 0],   // unfence broker 0
+        [9, 1, 0, 1, 1, 0, 0, 0],   // unfence broker 1
+        [9, 1, 0, 2, 1, 0, 0, 0],   // unfence broker 2
+        [4, 1, 0, 0, 0, 0, 0, 0],   // create a topic
+        [5, 1, 0, 0, 7, 0, 0, 0],   // create a partition on all brokers
+        [19, 1, 0, 0, 1, 0, 0, 0],  // allocate producer ids
+        [9, 1, 0, 0, 2, 0, 0, 0],   // begin the shutdown of broker 0
+        [7, 1, 0, 0, 0, 0, 0, 0],   // check
+        [9, 1, 0, 0, 0, 0, 0, 0],   // fence it
+        [9, 1, 0, 0, 1, 224, 0, 0], // unfence it with a wrong epoch
+        [8, 1, 0, 0, 0, 0, 0, 0],   // tick
+        [1, 1, 0, 0, 2, 0, 0, 0],   // replace it
+    ];
+    seed("commands", "sessions", steps.concat());
+}
+
+fn commands_of_elections() {
+    let steps: &[[u8; 8]] = &[
+        [1, 1, 0, 0, 0, 0, 0, 0],   // register broker 0
+        [1, 1, 0, 1, 0, 0, 0, 0],   // register broker 1
+        [1, 1, 0, 2, 0, 0, 0, 0],   // register broker 2
+        [4, 1, 0, 0, 0, 0, 0, 0],   // create a topic
+        [5, 1, 0, 0, 7, 0, 0, 0],   // create a partition on all brokers
+        [12, 1, 0, 0, 3, 0, 0, 0],  // shrink the ISR
+        [15, 1, 0, 0, 35, 0, 0, 0], // reassign to brokers 1 and 0
+        [14, 1, 0, 0, 0, 0, 0, 0],  // elect the preferred leader
+        [15, 1, 0, 0, 7, 0, 0, 0],  // begin to add broker 2
+        [7, 1, 0, 0, 0, 0, 0, 0],   // check
+        [15, 1, 0, 0, 0, 0, 0, 0],  // cancel the reassignment
+        [12, 1, 0, 0, 1, 0, 0, 0],  // shrink the ISR to the leader
+        [2, 1, 0, 1, 1, 0, 0, 0],   // fence the leader
+        [14, 1, 0, 0, 1, 0, 0, 0],  // elect an unclean leader
+    ];
+    seed("commands", "elections", steps.concat());
+}
+
+fn commands_of_settings() {
+    let steps: &[[u8; 8]] = &[
+        [1, 1, 0, 0, 0, 0, 0, 0],   // register broker 0
+        [1, 1, 0, 1, 0, 0, 0, 0],   // register broker 1
+        [1, 1, 0, 2, 0, 0, 0, 0],   // register broker 2
+        [4, 1, 0, 0, 0, 67, 2, 0],  // create a topic by counts
+        [4, 1, 0, 1, 0, 194, 3, 1], // create a topic by assignments
+        [16, 1, 0, 0, 2, 0, 0, 0],  // add partitions by count
+        [16, 1, 0, 1, 1, 6, 0, 0],  // add a partition by assignment
+        [18, 1, 0, 8, 0, 3, 0, 0],  // set a config of a topic
+        [18, 1, 0, 0, 1, 2, 0, 0],  // set a default of all brokers
+        [7, 1, 0, 0, 0, 0, 0, 0],   // check
+        [18, 1, 0, 0, 1, 0, 0, 0],  // delete the default
+        [19, 1, 0, 1, 1, 1, 0, 0],  // lower the level of a feature
+        [19, 1, 0, 1, 2, 0, 0, 0],  // raise it
+        [17, 1, 0, 0, 0, 0, 0, 0],  // delete a topic
+    ];
+    seed("commands", "settings", steps.concat());
+}
+
 /// Histories of a data directory, step by step: see [`Step`].
 fn recovery() {
     use Step::{
@@ -169,13 +233,116 @@ fn recovery() {
     }
 }
 
+/// Seeds of `router` that are POST requests: the name, the path and the body.
+const POSTS: &[(&str, &str, &str)] = &[
+    (
+        "register-session",
+        "/register_broker",
+        r#"{"brokerId":4,"brokerHost":"h","brokerPort":1,"sessionTimeoutMs":9000,"listeners":[{"name":"EXTERNAL","host":"h","port":"9093","securityProtocol":"SSL"}],"logDirs":["00000000-0000-0000-0000-000000000100"],"features":{"group.version":{"min":1,"max":1},"metadata.version":{"min":7,"max":25},"transaction.version":{"min":1,"max":2}}}"#,
+    ),
+    ("heartbeat", "/broker_heartbeat", r#"{"brokerId":5,"brokerEpoch":3,"metadataOffset":9}"#),
+    ("heartbeat-fence", "/broker_heartbeat", r#"{"brokerId":1,"brokerEpoch":0,"wantFence":true}"#),
+    (
+        "heartbeat-stop",
+        "/broker_heartbeat",
+        r#"{"brokerId":1,"brokerEpoch":0,"wantShutDown":true}"#,
+    ),
+    (
+        "create-topic-placed",
+        "/create_topic",
+        r#"{"name":"a","partitions":3,"replicationFactor":2,"configs":{"retention.ms":"1"}}"#,
+    ),
+    (
+        "validate-topic",
+        "/create_topic",
+        r#"{"name":"a","assignments":[[1,2]],"validateOnly":true}"#,
+    ),
+    (
+        "create-partitions",
+        "/create_partitions",
+        r#"{"topicUUID":"00000000-0000-0000-0000-000000000001","partitions":3,"assignments":[[2,1]]}"#,
+    ),
+    ("delete-topic-by-uuid", "/delete_topic/00000000-0000-0000-0000-000000000001", ""),
+    ("unregister-broker-post", "/unregister_broker/2", ""),
+    (
+        "alter-partition",
+        "/alter_partition",
+        r#"{"topicUUID":"00000000-0000-0000-0000-000000000001","partitionId":0,"brokerId":1,"brokerEpoch":0,"leaderEpoch":0,"partitionEpoch":0,"ISR":[1],"recovering":false}"#,
+    ),
+    (
+        "elect-preferred",
+        "/elect_leaders",
+        r#"{"electionType":"PREFERRED","partitions":[{"topicUUID":"00000000-0000-0000-0000-000000000001","partitionId":2}]}"#,
+    ),
+    (
+        "elect-unclean",
+        "/elect_leaders",
+        r#"{"electionType":"UNCLEAN","partitions":[{"topicUUID":"00000000-0000-0000-0000-000000000001","partitionId":0}]}"#,
+    ),
+    (
+        "reassign-partition",
+        "/reassign_partition",
+        r#"{"topicUUID":"00000000-0000-0000-0000-000000000001","partitionId":0,"replicas":[2,5]}"#,
+    ),
+    (
+        "alter-topic-configs",
+        "/alter_configs",
+        r#"{"resourceType":"TOPIC","resourceName":"topic","configs":[{"name":"cleanup.policy","operation":"APPEND","value":"compact"},{"name":"retention.ms","operation":"DELETE"}]}"#,
+    ),
+    (
+        "alter-broker-configs",
+        "/alter_configs",
+        r#"{"resourceType":"BROKER","resourceName":"","configs":[{"name":"num.partitions","operation":"SET","value":"2"}]}"#,
+    ),
+    (
+        "update-feature",
+        "/update_feature",
+        r#"{"name":"transaction.version","featureLevel":1,"allowDowngrade":true}"#,
+    ),
+    ("allocate-producer-ids", "/allocate_producer_ids", r#"{"brokerId":1,"brokerEpoch":0}"#),
+];
+
+/// Seeds of `router`: the name and the whole request.
+const REQUESTS: &[(&str, &str)] = &[
+    ("update-broker-put", "PUT /update_broker\ncontent-type: application/json\n\n{\"brokerId\":1}"),
+    ("delete-topic", "DELETE /delete_topic/topic"),
+    ("all-brokers", "GET /get_brokers"),
+    ("describe-brokers", "GET /describe_brokers"),
+    ("topics", "GET /get_topics?prefix=t&after=a&limit=1"),
+    ("describe-topic", "GET /describe_topic/topic?first=0&limit=1"),
+    ("partitions", "GET /get_partitions?prefix=t&health=healthy&after=topic/0&limit=1"),
+    ("reassignments", "GET /get_reassignments"),
+    ("topic-configs", "GET /describe_configs?resourceType=TOPIC&resourceName=topic"),
+    ("broker-configs", "GET /describe_configs?resourceType=BROKER&resourceName=1"),
+    ("features", "GET /get_features"),
+    ("producers", "GET /get_producers?after=0&limit=1"),
+    ("poll-wait", "GET /broker_mgmt/NOW?mode=diff&wait=2"),
+    ("poll-history", "GET /client_mgmt/NOW?mode=diff&history=0123456789abcdef"),
+    ("poll-gzip", "GET /broker_mgmt/0\naccept-encoding: gzip"),
+    ("poll-zstd", "GET /broker_mgmt/0\naccept-encoding: zstd"),
+    ("watch", "GET /watch/0"),
+    ("watch-kinds", "GET /watch/0?kinds=TopicRecord,PartitionRecord&since=1700000000"),
+    ("watch-topic", "GET /watch/0?topicUUID=00000000-0000-0000-0000-000000000001"),
+    ("watch-snapshot", "GET /watch/2?history=0123456789abcdef"),
+    ("watch-again", "GET /watch/0\nlast-event-id: 3"),
+    ("cluster-watch", "GET /cluster/watch"),
+    ("console", "GET /\nif-none-match: \"0\""),
+    ("console-file-unknown", "GET /console/page.js"),
+    ("openapi", "GET /openapi.json"),
+    ("docs", "GET /docs"),
+    ("origin-member", "GET /cluster\norigin: http://localhost:5011"),
+    ("origin-foreign", "POST /delete_topic/topic\norigin: http://a\nsec-fetch-site: cross-site"),
+    ("host-illegal", "HEAD /cluster\nhost: a b"),
+    ("healthy", "GET /healthz"),
+];
+
 fn router() {
     const BROKER: &str = r#"{"brokerId":4,"brokerHost":"localhost","brokerPort":"9092","securityProtocol":"PLAINTEXT","rackId":"r"}"#;
     const PARTITION: &str = r#"{"type":"metadata","name":"PartitionRecord","fields":{"partitionId":1,"topicUUID":"00000000-0000-0000-0000-000000000001","replicas":[1,2],"ISR":[1],"removingReplicas":[],"addingReplicas":[],"leader":""},"timestamp":0.5}"#;
     let post = |path: &str, body: &str| {
         format!("POST {path}\ncontent-type: application/json\nidempotency-key: a\n\n{body}")
     };
-    for (name, request) in [
+    let mut seeds = vec![
         ("register-broker", post("/register_broker", BROKER)),
         (
             "update-broker",
@@ -206,7 +373,13 @@ fn router() {
         ("snapshot", "POST /cluster/snapshot".to_owned()),
         ("metrics", "GET /metrics".to_owned()),
         ("ready", "GET /readyz".to_owned()),
-    ] {
+    ];
+    seeds.extend(POSTS.iter().map(|&(name, path, body)| (name, post(path, body))));
+    seeds.extend(REQUESTS.iter().map(|&(name, request)| (name, request.to_owned())));
+    let inputs: Vec<_> = seeds.iter().map(|(_, request)| request.as_bytes()).collect();
+    let uncovered = yakt_fuzz::router::uncovered(&inputs);
+    assert!(uncovered.is_empty(), "these operations need a seed: {uncovered:?}");
+    for (name, request) in seeds {
         seed("router", name, request.into_bytes());
     }
 }

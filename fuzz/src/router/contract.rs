@@ -1,6 +1,7 @@
 //! The answers that `/openapi.json` describes.
 
-use axum::http::{Method, StatusCode};
+use axum::body::Body;
+use axum::http::{Method, Request, StatusCode};
 use serde_json::Value;
 
 /// The description of the API.
@@ -32,6 +33,23 @@ impl Contract {
             ),
             None => assert_eq!(status, StatusCode::METHOD_NOT_ALLOWED, "{method} {path}"),
         }
+    }
+
+    /// The described operations that match none of `requests`.
+    pub fn uncovered(&self, requests: &[Request<Body>]) -> Vec<String> {
+        let mut uncovered = Vec::new();
+        for (template, endpoint) in self.document["paths"].as_object().expect("there are paths") {
+            for method in endpoint.as_object().expect("a path has methods").keys() {
+                let method = method.to_uppercase();
+                let is_covered = requests.iter().any(|request| {
+                    request.method().as_str() == method && fits(template, request.uri().path())
+                });
+                if !is_covered {
+                    uncovered.push(format!("{method} {template}"));
+                }
+            }
+        }
+        uncovered
     }
 
     fn endpoint(&self, path: &str) -> Option<&Value> {

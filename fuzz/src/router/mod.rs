@@ -1,11 +1,13 @@
 //! Sends an HTTP request to the leader of a cluster of one, which has some brokers and topics.
 //!
 //! The input is the request as HTTP/1.1 sends it, without the version: `METHOD TARGET`, lines of
-//! `NAME: VALUE`, an empty line and the body. These claims must hold:
+//! `NAME: VALUE`, an empty line and the body. `NOW` in the target stands for the latest offset of
+//! the polls, because `?wait=` waits only at that offset. These claims must hold:
 //!
 //! - The node answers with a status that `/openapi.json` describes for this path and method. The
 //!   status is below 500, because the only node of a cluster always has a majority.
 //! - An answer with a status of 400 or more is a problem in JSON, with a code.
+//! - Every answer ends, except a stream of events.
 //! - The node continues to run, and its state satisfies all invariants.
 
 use std::cell::RefCell;
@@ -19,8 +21,11 @@ use self::host::Host;
 mod contract;
 pub mod host;
 
-/// A problem code that is not documented for single paths, because every path may return it.
-const INVALID_HOST: &[u8] = b"\"invalid_host\"";
+/// The `Host` header of a request whose input has none.
+const DEFAULT_HOST: &str = "node";
+
+/// The placeholder for the latest offset.
+const NOW: &str = "NOW";
 
 thread_local! {
     /// The node that answered the last request, if that request wrote nothing to the log.
@@ -42,24 +47,64 @@ thread_local! {
 ///
 /// When a claim does not hold.
 pub fn run(data: &[u8]) {
-    let Some(request) = parse(data) else { return };
-    let shown = format!("{} {}", request.method(), request.uri());
-    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let Some(mut request) = parse(data) else { return };
     // The slot stays empty while the node answers. So a node that panicked answers no further
     // requests.
     let host = HOST.take().unwrap_or_else(Host::start);
+    let target = request.uri().to_string();
+    if target.contains(NOW)
+        && let Ok(uri) = target.replace(NOW, &host.offset()).parse()
+    {
+        *request.uri_mut() = uri;
+    }
+    let shown = format!("{} {}", request.method(), request.uri());
+    let (method, path) = (request.method().clone(), request.uri().path().to_owned());
+    let sent = request.headers().clone();
     let (status, headers, body) = host.ask(request);
     assert!(status.as_u16() < 500, "{shown}: {status} {body:?}");
     if status.as_u16() >= 400 {
         check_problem(&shown, &method, status, &headers, &body);
     }
-    // Every path may refuse a request because of its `Host` header.
-    if !body.windows(INVALID_HOST.len()).any(|window| window == INVALID_HOST) {
+    if !is_refused_on_any_path(&method, &sent, status, &body) {
         CONTRACT.with(|contract| contract.check(&method, &path, status));
     }
     host.check();
-    if !host.has_written() {
+    // A heartbeat changes the sessions in the leader's memory, even if it writes nothing.
+    let is_heartbeat = path == "/broker_heartbeat" && status.is_success();
+    if !host.has_written() && !is_heartbeat {
         HOST.set(Some(host));
+    }
+}
+
+/// The operations of `/openapi.json` that none of `inputs` requests, such as `GET /cluster`.
+#[must_use]
+pub fn uncovered(inputs: &[&[u8]]) -> Vec<String> {
+    let requests: Vec<_> = inputs.iter().copied().filter_map(parse).collect();
+    CONTRACT.with(|contract| contract.uncovered(&requests))
+}
+
+/// Whether the answer refuses the `Host` or `Origin` header. Every path may do so, and
+/// `/openapi.json` does not list these refusals for single paths.
+fn is_refused_on_any_path(
+    method: &Method,
+    sent: &HeaderMap,
+    status: StatusCode,
+    body: &[u8],
+) -> bool {
+    let has_code = |code: &str| {
+        serde_json::from_slice::<serde_json::Value>(body).is_ok_and(|json| json["code"] == code)
+    };
+    match status {
+        StatusCode::BAD_REQUEST => {
+            let hosts = sent.get_all("host");
+            let is_default = hosts.iter().count() == 1 && sent["host"] == DEFAULT_HOST;
+            // The answer to a HEAD request has no body, so its code is unknown.
+            !is_default && (method == Method::HEAD || has_code("invalid_host"))
+        }
+        StatusCode::FORBIDDEN => {
+            method != Method::GET && sent.contains_key("origin") && has_code("cross_origin")
+        }
+        _ => false,
     }
 }
 
@@ -87,7 +132,7 @@ fn parse(data: &[u8]) -> Option<Request<Body>> {
         request = request.header(&line[..colon], line[colon + 1..].trim_ascii());
     }
     if !request.headers_ref()?.contains_key("host") {
-        request = request.header("host", "node");
+        request = request.header("host", DEFAULT_HOST);
     }
     request.body(Body::from(body.to_vec())).ok()
 }
