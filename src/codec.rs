@@ -242,6 +242,11 @@ impl<'a> Parts<'a> {
         Ok(value)
     }
 
+    /// Whether every byte was decoded.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.left.is_empty()
+    }
+
     /// Checks that every byte was decoded.
     ///
     /// # Errors

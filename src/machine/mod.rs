@@ -58,6 +58,7 @@ mod history;
 mod idempotency;
 mod proposal;
 mod replicated;
+mod terms;
 mod time;
 
 pub use history::{HistoryId, InvalidHistoryId, Position};

@@ -9,6 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::history::History;
 use super::idempotency::{IdempotencyTable, Recall, Remembered};
+use super::terms::Terms;
 use super::{
     Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IdempotencyKey, Machine, Outcome, Progress,
     Proposal, STAMP_MAX_MICROS, Timestamp,
@@ -28,6 +29,7 @@ pub struct Replicated<M> {
     pub(super) history: History,
     answered: IdempotencyTable,
     machine: M,
+    terms: Terms,
 }
 
 /// The start of a snapshot. The machine follows.
@@ -44,6 +46,14 @@ struct ReadHead {
     last_stamp: Timestamp,
     history: History,
     answered: Vec<Remembered>,
+}
+
+/// The end of a snapshot, after the machine. It is optional, because the first builds with format
+/// version 4 did not write it.
+#[derive(Serialize)]
+struct Tail<'a> {
+    #[serde(skip_serializing_if = "Terms::is_empty")]
+    terms: &'a Terms,
 }
 
 impl<M> Deref for Replicated<M> {
@@ -65,6 +75,18 @@ impl<M> Replicated<M> {
     /// Cluster time at the last applied command.
     pub const fn last_stamp(&self) -> Timestamp {
         self.last_stamp
+    }
+
+    /// Records the id of the next log entry, which may contain no command.
+    pub(crate) fn note_entry(&mut self, term: u64, index: u64) {
+        self.enter_term(term);
+        self.terms.note(term, index);
+    }
+
+    /// Whether the applied entry at `index` has the term `term`. Also true if this entry is older
+    /// than every remembered term.
+    pub(crate) fn may_contain(&self, term: u64, index: u64) -> bool {
+        self.terms.at(index).is_none_or(|known| known == term)
     }
 }
 
@@ -174,7 +196,7 @@ impl<M: Machine> Replicated<M> {
             history: &self.history,
             answered: self.answered.iter().collect(),
         };
-        (head, self.machine.written())
+        (head, self.machine.written(), Tail { terms: &self.terms })
     }
 
     /// The whole state as bytes. Equal states have equal bytes on every node.
@@ -205,9 +227,10 @@ impl<M: Machine> Replicated<M> {
         let mut parts = Parts::of(bytes)?;
         let ReadHead { last_stamp, history, answered } = parts.take()?;
         let machine = M::read(&mut parts, last_stamp)?;
+        let terms = if parts.is_empty() { Terms::default() } else { parts.take()? };
         parts.end()?;
         let answered = IdempotencyTable::from_entries(answered);
-        let state = Self { last_stamp, history, answered, machine };
+        let state = Self { last_stamp, history, answered, machine, terms };
         state.check_envelope().map_err(DecodeError::corrupt)?;
         // Decoding accepts entries in the wrong order, repeated entries and padded integers. A
         // comparison with the state's own encoding rejects them, so that each state has one valid
@@ -231,6 +254,7 @@ impl<M: Machine> Replicated<M> {
             return Err(format!("cluster time {} is after the limit {max}", self.last_stamp));
         }
         self.history.check(self.last_stamp)?;
+        self.terms.check()?;
         self.answered.check(self.last_stamp)
     }
 

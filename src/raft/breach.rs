@@ -51,9 +51,8 @@ pub enum Breach {
         /// The last entry that is committed.
         committed: EntryId,
     },
-    /// The last entry in the leader's snapshot contradicts this node's committed entries. Either
-    /// another entry is committed at that index, or one of the two logs ends at a higher index but
-    /// in an earlier term.
+    /// The leader's snapshot contradicts this node's committed entries. Either the two logs have
+    /// different entries at one index, or one log ends at a higher index but in an earlier term.
     #[error(
         "the leader's snapshot ends at {theirs}, and this node has the log committed up to {ours}: two histories of one cluster. {REMEDY}"
     )]

@@ -17,6 +17,7 @@
 //! - The metadata in a snapshot does not continue this node's metadata: the two come from different
 //!   histories (see [`Position`](crate::machine::Position)). `state_machine` detects this when it
 //!   installs the snapshot.
+//! - A snapshot lacks the last entry that this node has applied. `state_machine` detects this, too.
 //! - The leader's metadata does not continue this node's metadata, although the logs may agree in
 //!   terms and indices. A linearizable read or `/readyz` detects this (`node::read`).
 //! - This node lacks an entry that it has acknowledged to this leader. [`Guard::check_append`]
@@ -39,6 +40,9 @@
 //! - The log does not contain the ids of purged entries. The guard therefore accepts a different
 //!   entry at a purged index, if its term is not later than that of the last committed entry. A
 //!   later linearizable read or `/readyz` detects the difference if the metadata differs.
+//! - The commit point reaches the disk with the next log record, or when the node shuts down. After
+//!   a crash, a node may therefore not know that its last entries were committed. It restarts
+//!   without applying them, and a restored majority may replace them. The states do not diverge.
 //! - The guard does not detect the loss of entries that this node acknowledged to an *earlier*
 //!   leader, because the present leader does not know of this acknowledgement. If a later leader
 //!   lacks committed entries because of this loss, the nodes that know them to be committed refuse

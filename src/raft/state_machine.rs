@@ -167,6 +167,18 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         }
     }
 
+    /// Compares a snapshot with the applied state. Returns a breach if the snapshot lacks the last
+    /// applied command or the last applied entry.
+    fn contradiction(&self, meta: &SnapshotMeta, state: &Replicated<M>) -> Option<Breach> {
+        let position = self.current.state.position();
+        if position.is_some_and(|ours| !state.continues(ours)) {
+            return Some(Breach::Metadata { ours: position, theirs: state.position() });
+        }
+        let (ours, theirs) = self.current.applied.zip(meta.last_log_id)?;
+        let is_missing = !state.may_contain(ours.leader_id.term, ours.index);
+        is_missing.then_some(Breach::Snapshot { ours, theirs })
+    }
+
     fn publish(&mut self) {
         self.current.clock.observe(self.current.state.last_stamp(), rt::now::<E>());
         self.published.send_replace(Arc::new(self.current.clone()));
@@ -194,7 +206,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 "Raft must apply entries in log order, each exactly once"
             );
             self.current.applied = Some(entry.log_id);
-            self.current.state.enter_term(entry.log_id.committed_leader_id().term);
+            self.current.state.note_entry(entry.log_id.leader_id.term, entry.log_id.index);
             let reply = match &entry.payload {
                 EntryPayload::Blank => Reply(None),
                 EntryPayload::Normal(proposal) => {
@@ -240,10 +252,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         let decoded =
             self.snapshots.env().blocking(move || Replicated::<M>::decode(&bytes)).await?;
         let state = decoded.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
-        if let Some(ours) = self.current.state.position()
-            && !state.continues(ours)
-        {
-            let breach = Breach::Metadata { ours: Some(ours), theirs: state.position() };
+        if let Some(breach) = self.contradiction(meta, &state) {
             self.breaches.report(&breach);
             return Err(io::Error::other(breach));
         }
