@@ -76,8 +76,8 @@ fn append(c: &mut Criterion) {
                         result.await.expect("a result").expect("written");
                     });
                 },
-                // Each write is timed separately. The time for reading the clock is small, compared
-                // with a sync.
+                // Each write is timed separately. Reading the clock takes little time compared with
+                // a sync.
                 BatchSize::PerIteration,
             );
         });

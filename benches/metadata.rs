@@ -1,9 +1,9 @@
 //! Measures commands, snapshots and the answers of the management endpoints, for metadata of
 //! several sizes.
 //!
-//! Run it with `cargo bench --bench metadata`. A filter, such as `-- apply`, selects a part.
-//! `YAKT_BENCH_RECORDS=1000000` adds a state of a million records, which takes a gigabyte of memory
-//! and some minutes.
+//! Run it with `cargo bench --bench metadata`. A filter, such as `-- apply`, selects some of the
+//! benchmarks. `YAKT_BENCH_RECORDS=1000000` adds a state of a million records, which takes a
+//! gigabyte of memory and some minutes.
 
 use std::hint::black_box;
 
@@ -14,11 +14,10 @@ use yakt::metadata::{
     RegisterProducer, SecurityProtocol, SnapshotKind, State, UpdateBroker, Uuid,
 };
 
-/// Number of commands in one measurement. It is so large that the resolution of the clock does not
-/// matter.
+/// Number of commands in one measurement. It is large enough to hide the clock's resolution.
 const COMMANDS: u64 = 1_000;
 
-/// Partitions of a topic.
+/// Number of partitions per topic.
 const PARTITIONS: u32 = 100;
 
 /// Largest number of records, unless `YAKT_BENCH_RECORDS` is set.
@@ -127,8 +126,9 @@ fn apply(c: &mut Criterion) {
         let changes: Vec<_> = (0..COMMANDS).map(change).collect();
         group.bench_function(kind, |b| {
             b.iter_batched(
-                // As in a node, a reader holds the previous state, so changed parts are copied
-                // first.
+                // The clone shares its data with `cluster`, so commands copy each part before they
+                // change it. A real node pays the same cost while a reader holds the previous
+                // state.
                 || (cluster.clone(), changes.clone()),
                 |(mut cluster, changes)| {
                     for change in changes {

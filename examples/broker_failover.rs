@@ -5,13 +5,14 @@
 //! cargo build --release && cargo run --release --example broker_failover
 //! ```
 //!
-//! The example kills three brokers, pauses two, and restarts one of the killed. Then it kills the
-//! leader of the metadata cluster twice. It prints the time from each broker's death until the
-//! broker leads no partition.
+//! The example kills three brokers, pauses two, and restarts one of the killed brokers. Then it
+//! kills the leader of the metadata cluster twice. It prints the time from each broker's death
+//! until the broker leads no partition.
 //!
-//! At the end, every partition must have an active leader, and exactly its active replicas must be
-//! in sync. A partition whose last in-sync replica died has no leader, because elections are clean.
-//! If a partition breaks these rules, the example exits with 1.
+//! At the end, every partition must have an active leader, and its in-sync replica set (ISR) must
+//! equal its active replicas. The exception is a partition whose last in-sync replica died. That
+//! partition has no leader, because only in-sync replicas are elected. If a partition breaks these
+//! rules, the example exits with 1.
 //!
 //! The brokers store no records. Each treats the active replicas of its partitions as in sync.
 
@@ -37,10 +38,10 @@ use yakt::metadata::{BrokerId, PartitionRecord, TopicName, Uuid};
 /// cluster's nodes.
 const NODES: &str = "BROKER_FAILOVER_NODES";
 
-/// Pause between two looks at the partitions.
+/// Pause between two polls of the metadata.
 const LOOK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Pause between two changes of a leader's ISRs.
+/// Interval at which a broker updates the ISRs of the partitions that it leads.
 const ISR_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Longest wait for a change that the cluster makes without a request.
@@ -98,7 +99,7 @@ async fn serve(id: u32, nodes: &str, timeout: u32) -> Result<(), Box<dyn std::er
         if session.state() != SessionState::Active {
             continue;
         }
-        // An election or another change may come first. The next round sees it.
+        // A concurrent election or other change can make this fail. The next round tries again.
         if let Err(error) = complete_isrs(&client, &session).await {
             eprintln!("broker {id}: {error}");
         }
@@ -128,7 +129,7 @@ fn active_replicas(partition: &PartitionRecord, active: &BTreeSet<BrokerId>) -> 
     partition.replicas.iter().copied().filter(|replica| active.contains(replica)).collect()
 }
 
-/// The partitions of the topic. Empty before it is created.
+/// The partitions of the topic. Empty until the topic is created.
 async fn partitions(client: &Client<TokioEnv>) -> Result<Vec<PartitionRecord>, ClientError> {
     let described = client.describe_topic(&topic()).await?;
     let partitions = described.into_iter().flat_map(|topic| topic.partitions);
@@ -194,7 +195,8 @@ impl Fleet {
         Ok(partitions.iter().filter(|partition| partition.leader == Some(uuid)).count())
     }
 
-    /// The number of partitions without a leader. `None` while a partition breaks the rules.
+    /// The number of partitions without a leader. `None` if any partition breaks the rules in the
+    /// module documentation.
     async fn leaderless(&self) -> Result<Option<usize>, ClientError> {
         let brokers = self.client.active_brokers().await?;
         let active: BTreeSet<_> = brokers.iter().map(|broker| broker.fields.broker_id).collect();
@@ -248,7 +250,7 @@ async fn measure(args: &Args) -> Result<(), Box<dyn std::error::Error>> {
     for _ in 0..2 {
         let leader = fleet.cluster.leader();
         fleet.cluster.kill(leader);
-        // A broker would be fenced by now if the new leader did not hear it.
+        // Waits long enough for the new leader to fence any broker whose heartbeats do not arrive.
         sleep(2 * Duration::from_millis(session_timeout.into())).await;
         let active = fleet.active().await?.len();
         println!("node {leader}, the leader, is killed: {active} brokers are active");

@@ -5,7 +5,7 @@
 //! cargo build --release && (ulimit -n 16000 && cargo run --release --example fleet_scale)
 //! ```
 //!
-//! 1. **Heartbeats.** 1,000 brokers send one every two seconds.
+//! 1. **Heartbeats.** 1,000 brokers each send a heartbeat every two seconds.
 //! 2. **Watchers.** 10,000 clients follow the metadata at one node.
 //! 3. **Large changes.** One request fences a broker that leads 300,000 partitions, one creates
 //!    10,000 partitions, and one deletes a topic with 100,000. Meanwhile, a client creates topics,
@@ -56,7 +56,7 @@ const MEASURED: Duration = Duration::from_secs(20);
 /// The broker that leads many partitions, and is fenced.
 const VICTIM: u32 = 1;
 
-/// Partitions in one request. Their replicas fit into the largest body.
+/// Partitions in one request. Their replica assignments fit within the body size limit.
 const PARTITIONS_IN_REQUEST: u32 = 5_000;
 
 /// Partitions that one command can create.
@@ -119,7 +119,8 @@ async fn measure(args: &Args) -> Result<(), Failure> {
     let mut fence = UpdateBrokerRequest::new(victim.incarnation().broker_id);
     fence.broker_status = Some(BrokerStatus::Fenced);
     during(&cluster, "nothing", sleep(Duration::from_secs(5))).await;
-    // Its session must last until the request. Otherwise, the leader fences the broker first.
+    // The victim sends heartbeats until just before the request. Otherwise, its session would
+    // expire and the leader would fence it too early.
     drop(victim);
     let name = format!("fencing the leader of {victims} partitions");
     during(&cluster, &name, client.update_broker(&fence)).await?;
@@ -135,7 +136,7 @@ async fn measure(args: &Args) -> Result<(), Failure> {
     if lost > 0 { Err("a broker was fenced although it sent heartbeats".into()) } else { Ok(()) }
 }
 
-/// Prints the leader's use of a processor, and the number of log entries in the same time.
+/// Prints the leader's CPU usage, and the number of log entries applied during the measurement.
 async fn leader_load(cluster: &Cluster, name: &str) {
     let leader = cluster.node(cluster.leader());
     let pid = leader.pid().expect("a node that runs");
@@ -150,7 +151,8 @@ async fn leader_load(cluster: &Cluster, name: &str) {
     );
 }
 
-/// Registers the brokers. Each has its own connection, and the nodes get equal shares of them.
+/// Registers the brokers. Each has its own connection, and the connections are spread evenly over
+/// the nodes.
 async fn begin_sessions(cluster: &Cluster, count: u32) -> Result<Vec<BrokerSession>, Failure> {
     let mut addrs: Vec<_> = cluster.addrs().iter().map(ToString::to_string).collect();
     let mut sessions = Vec::new();
@@ -204,7 +206,7 @@ async fn watchers(
 }
 
 fn watch(addr: SocketAddr, number: usize) -> std::io::Result<TcpStream> {
-    // A node gives one client address at most half of its connections.
+    // Uses two source addresses, because one address may take at most half of a node's connections.
     let host = if number.is_multiple_of(2) { [127, 0, 0, 2] } else { [127, 0, 0, 3] };
     let socket = Socket::new(Domain::IPV4, Type::STREAM, None)?;
     socket.bind(&SocketAddr::from((host, 0)).into())?;
@@ -228,7 +230,8 @@ fn read_until(stream: &mut TcpStream, text: &str) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Creates the partitions that will be changed. Returns the number of those that the victim leads.
+/// Creates the partitions that will be changed. Returns the number of partitions in the `led-*`
+/// topics, which `VICTIM` leads.
 async fn fill(client: &Client<TokioEnv>, args: &Args) -> Result<u32, Failure> {
     let begun = Instant::now();
     let replicas = |number: u32| {
@@ -254,7 +257,7 @@ async fn fill(client: &Client<TokioEnv>, args: &Args) -> Result<u32, Failure> {
     Ok(topics * PARTITIONS_IN_REQUEST)
 }
 
-/// Runs `change`, and prints its duration and the latencies of other requests in the same time.
+/// Runs `change`, and prints its duration and the latencies of concurrent requests.
 async fn during<T>(cluster: &Cluster, name: &str, change: impl Future<Output = T>) -> T {
     let stop = Arc::new(AtomicBool::new(false));
     let leader = cluster.node(cluster.leader()).http;
@@ -286,7 +289,8 @@ async fn during<T>(cluster: &Cluster, name: &str, change: impl Future<Output = T
     done
 }
 
-/// Sends requests until `stop`, each a millisecond after the last answer. Returns the latencies.
+/// Sends requests until `stop` is set, with a pause of 1 ms after each answer. Returns the
+/// latencies.
 async fn repeat(
     addr: SocketAddr,
     stop: Arc<AtomicBool>,

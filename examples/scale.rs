@@ -41,7 +41,7 @@ const REPLICAS: u64 = 3;
 /// Connections that create the metadata.
 const FILLERS: u64 = 64;
 
-/// Deadline of one request. A complete answer is long.
+/// Deadline of one request. It allows time to download all the metadata.
 const PATIENCE: Duration = Duration::from_mins(1);
 
 /// The node that joins later.
@@ -132,7 +132,7 @@ struct Load<'a> {
 }
 
 impl<'a> Load<'a> {
-    /// Writes to the leader of `cluster`.
+    /// Creates clients that write to the leader of `cluster`.
     fn new(cluster: &Cluster, args: &'a Args) -> Self {
         Self { addr: cluster.node(cluster.leader()).http, args, next: AtomicU64::new(0) }
     }
@@ -232,9 +232,9 @@ fn fill(addr: SocketAddr, count: u64, request: impl Fn(u64) -> Request + Sync) -
     })
 }
 
-/// Compares writes to a new cluster, which has only brokers, with writes to the large cluster, in
-/// several rounds. The two measurements of a round are seconds apart, because the speed of a
-/// machine varies over minutes. Each cluster is idle while the other one is measured.
+/// Compares the write rates of the large cluster and of a new cluster that has only brokers. A
+/// machine's speed varies over minutes, so each round measures the two clusters only seconds apart.
+/// Each cluster is idle while the other one is measured.
 fn rounds(cluster: &Cluster, load: &Load<'_>, new_cluster: impl Fn() -> Cluster) {
     let (mut all_small, mut all_large) = (0, 0);
     for round in 1..=load.args.rounds {
@@ -344,7 +344,7 @@ fn take_snapshot(addr: SocketAddr) {
     });
 }
 
-/// Measures a new node that joins, and removes it again.
+/// Measures how long a new node takes to join. Then removes the node.
 fn new_node(cluster: &mut Cluster, load: &Load<'_>, quiet: &Histogram<u64>) {
     wait_until_quiet(cluster);
     let (latencies, took) = load.during(|| {
@@ -385,7 +385,7 @@ fn restarts(cluster: &mut Cluster) {
     }
 }
 
-/// Measures complete answers, as text and compressed.
+/// Measures downloads of all the metadata, with and without compression.
 fn complete_answers(cluster: &Cluster) {
     for encoding in ["identity", "gzip", "zstd"] {
         let path = "/broker_mgmt/0?consistency=stale";
@@ -411,7 +411,7 @@ fn long_answer(cluster: &Cluster, name: &str, path: &str, encoding: &str) {
     );
 }
 
-/// The ratio of two 99th percentiles: during other work, and without it.
+/// Displays the p99 latency during other work as a multiple of the usual p99 latency.
 struct Times<'a>(&'a Histogram<u64>, &'a Histogram<u64>);
 
 impl std::fmt::Display for Times<'_> {

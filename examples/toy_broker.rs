@@ -10,7 +10,7 @@
 //! ```
 //!
 //! Kill one of the three. After its session timeout of 3 s, the other two lead its partitions.
-//! Ctrl-C begins a controlled shutdown: other brokers first become leaders of its partitions.
+//! Ctrl-C begins a controlled shutdown: the broker hands over its partitions before it exits.
 //!
 //! A real broker also changes the ISRs of the partitions that it leads: see
 //! [`Client::alter_partition`].

@@ -1,4 +1,4 @@
-//! Stores the toolchain and the target for reports, because a running program cannot find them out.
+//! Embeds the toolchain and the target, which reports show. Neither is available at run time.
 
 #![expect(clippy::disallowed_methods, reason = "it runs the compiler")]
 
@@ -6,7 +6,7 @@ use std::env;
 use std::process::Command;
 
 fn main() {
-    // They change only with the compiler, and then everything is built again.
+    // This script need not watch the toolchain or target: cargo rebuilds everything if they change.
     println!("cargo::rerun-if-changed=build.rs");
     let rustc = env::var_os("RUSTC").unwrap_or_else(|| "rustc".into());
     let version = Command::new(rustc).arg("--version").output().ok();

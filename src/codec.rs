@@ -18,8 +18,8 @@ use serde::de::DeserializeOwned;
 /// The format version that this release writes, and the newest one that it reads.
 ///
 /// Increase it when a stored or sent type changes. Also increase it when a rule of a state machine
-/// changes, because all nodes must apply a command alike. [`decode_versioned`] must read every
-/// version from 4 on. It refuses versions 1 to 3, which YAKt 0.2.0 and earlier builds wrote.
+/// changes, because all nodes must apply a command in the same way. [`decode_versioned`] must read
+/// every version from 4 on. It refuses versions 1 to 3, which YAKt 0.2.0 and earlier builds wrote.
 pub const FORMAT_VERSION: u8 = 4;
 
 /// Why bytes could not be decoded.
@@ -48,15 +48,15 @@ impl DecodeError {
     }
 }
 
-/// Encodes `value` behind a [`FORMAT_VERSION`] byte.
+/// Encodes `value`, prefixed with a [`FORMAT_VERSION`] byte.
 ///
 /// # Panics
 ///
 /// When the `Serialize` implementation of `T` fails, or omits the length of a sequence. Both are
 /// bugs in `T`.
 pub fn encode_versioned<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
-    // Counting the bytes first is cheaper than a buffer that grows several times. Also, some
-    // encoded values are kept for a long time, and must not keep unused memory.
+    // Counting the bytes first is cheaper than growing the buffer several times. Also, some encoded
+    // values are kept for a long time, and must not keep unused memory.
     let bytes = postcard::experimental::serialized_size(&(FORMAT_VERSION, value)).unwrap_or(0);
     encode_versioned_to(Vec::with_capacity(bytes), value)
 }
@@ -163,7 +163,7 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> postcard::ser_flavors::Flavor for Piec
 }
 
 /// Whether [`encode_versioned`] returns `expected` for `value`. Compares byte by byte, without
-/// memory for the encoding.
+/// allocating a buffer.
 ///
 /// # Panics
 ///
@@ -203,8 +203,8 @@ pub fn decode_versioned<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeEr
     Ok(value)
 }
 
-/// Decodes a struct or a sequence that [`encode_versioned`] wrote, part by part. A caller that
-/// converts each part does not need memory for all parts at the same time.
+/// Decodes a struct or a sequence that [`encode_versioned`] wrote, part by part. The caller can
+/// convert each part as it is decoded, instead of holding all parts in memory.
 #[derive(Debug)]
 pub struct Parts<'a> {
     left: &'a [u8],

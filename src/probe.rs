@@ -31,7 +31,7 @@ pub fn installed() -> Option<&'static dyn Probes> {
 ///
 /// A sweep (many runs with different seeds) with `--coverage` counts how often the program passed
 /// here, and how often `condition` was true. With 100 seeds or more, it fails if `condition` was
-/// never true. A site that no run passed is not reported.
+/// never true. A site is not reported if no run reached it.
 ///
 /// `condition` is evaluated in simulations only, so it must not change anything.
 ///

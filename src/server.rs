@@ -1,4 +1,5 @@
-//! A whole server: a node and its HTTP API. The `yakt` command and simulated processes run it.
+//! A whole server: a node and its HTTP API. Both the `yakt` command and the simulator run this
+//! code.
 
 use std::time::Duration;
 
@@ -21,8 +22,8 @@ const _: () = assert!(
 
 /// Runs `node` and its HTTP API until the node stops.
 ///
-/// The API answers immediately after the start. So a node can report that it waits for its
-/// ensemble, and a leader still answers while it hands over its leadership.
+/// The API is served for the node's whole lifetime. So a node can report that it is waiting to join
+/// a cluster, and a leader still answers while it hands over its leadership.
 ///
 /// # Errors
 ///
@@ -36,8 +37,8 @@ pub async fn run<E: Env>(node: http::Node<E>, http_addr: &str) -> Result<(), Run
 /// Runs `node`, with any machine, and serves `router` on `http_addr` until the node stops.
 /// [`Node::stop`] stops both.
 ///
-/// The routes answer immediately after the start. So a node can report that it waits for its
-/// ensemble, and a leader still answers while it hands over its leadership.
+/// The routes are served for the node's whole lifetime. So a node can report that it is waiting to
+/// join a cluster, and a leader still answers while it hands over its leadership.
 ///
 /// ```no_run
 /// use yakt::env::TokioEnv;

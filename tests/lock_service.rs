@@ -99,7 +99,7 @@ async fn a_custom_machine_is_replicated_and_survives_restarts() {
 }
 
 /// The parts of a node see a request to stop at different times, because they run on different
-/// threads. In a simulation and in the `yakt` program, all run on one thread.
+/// threads. In a simulation and in the `yakt` program, all parts run on one thread.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_node_stops_cleanly_on_several_threads() {
     let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
@@ -111,8 +111,8 @@ async fn a_node_stops_cleanly_on_several_threads() {
     }
 }
 
-/// The bug was: requests that were under way when a node stopped kept its files open. The next node
-/// on the directory had to wait for them.
+/// The bug was: after a node had stopped, its in-flight requests kept its files open. The next node
+/// on the directory had to wait for these requests.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_node_leaves_its_directory_to_the_next_one() {
     let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));

@@ -1,5 +1,5 @@
-//! Tests [`Names`] with a scripted name service, in simulated time: names that do not resolve, that
-//! change, and that take long.
+//! Tests [`Names`] with a scripted name service, in simulated time: failed lookups, slow lookups,
+//! and addresses that change.
 
 use std::collections::VecDeque;
 use std::io;
@@ -121,8 +121,8 @@ impl Env for Scripted {
     }
 }
 
-/// Runs `main` on a host of a world in which `a`, `b` and `c` listen on port 80. Nothing listens on
-/// port 81.
+/// Runs `main` on a simulated host. The hosts `a`, `b` and `c` listen on port 80. Nothing listens
+/// on port 81.
 fn play<F>(main: impl FnOnce(Scripted, World) -> F + Send + 'static)
 where
     F: Future<Output = ()> + Send + 'static,
@@ -222,7 +222,7 @@ fn a_name_that_was_prepared_resolves_without_the_name_service() {
 }
 
 /// The bug was: a failed lookup was repeated only after 30 s, like a successful one. If the name
-/// service failed before that, the address stayed unknown.
+/// service went down during these 30 s, the address stayed unknown.
 #[test]
 fn a_name_that_did_not_resolve_is_prepared_again_soon() {
     play(|env, _| async move {

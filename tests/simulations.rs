@@ -3,14 +3,14 @@
 //!
 //! - `cargo test --test simulations NAME` selects scenarios.
 //! - `YAKT_SEED=N` runs exactly one seed.
-//! - `YAKT_SEEDS=N` sets the number of seeds for each scenario, and `YAKT_SEED_BASE=N` the first
-//!   one.
+//! - `YAKT_SEEDS=N` sets the number of seeds for each scenario, and `YAKT_SEED_BASE=N` sets the
+//!   first seed.
 //!
 //! See also `yakt_sim::suite`.
 //!
-//! Each schedule in `tests/schedules/` showed a bug that is now fixed, or shows a planted bug that
-//! few seeds trigger (see `sim/bugs`). All schedules must pass. `cargo sim shrink` creates such
-//! files.
+//! Each schedule in `tests/schedules/` is a saved run that exposes a bug. The bug is either fixed,
+//! or is a deliberately planted bug that few seeds trigger (see `sim/bugs`). All schedules must
+//! pass on the unmodified code. `cargo sim shrink` creates such files.
 
 use std::io;
 use std::path::Path;

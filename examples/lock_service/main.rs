@@ -8,8 +8,9 @@
 //! curl -s localhost:7021/locks/printer -H 'Content-Type: application/json' -d 42
 //! ```
 //!
-//! The arguments are the node's id, its Raft port on this machine, and the Raft port of a member.
-//! HTTP uses the next port. Ctrl-C stops a node. A leader first hands over its leadership.
+//! The arguments are the node's id, its Raft port on this machine, and the Raft port of an existing
+//! member. The HTTP port is the node's Raft port plus 1. Ctrl-C stops a node. A leader first hands
+//! over its leadership.
 
 mod locks;
 
@@ -41,7 +42,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             stopping.stop();
         }
     });
-    // `yakt status` and `yakt remove` need the routes about the cluster.
+    // `yakt status` and `yakt remove` need the cluster routes.
     let router = locks::routes(node.clone()).merge(cluster_router(node.clone()));
     Ok(Box::pin(yakt::server::serve(node, &http, router)).await?)
 }

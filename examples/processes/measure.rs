@@ -1,4 +1,4 @@
-//! Reads the costs of processes, and prints latencies.
+//! Reads the CPU and memory usage of processes, and prints latencies.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,7 +13,7 @@ pub(crate) fn histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, 60_000_000, 3).expect("good bounds")
 }
 
-/// The number of values in a second, and their quantiles.
+/// Displays the requests per second and the latency quantiles.
 pub(crate) struct Rate<'a>(pub(crate) &'a Histogram<u64>, pub(crate) Duration);
 
 impl std::fmt::Display for Rate<'_> {
@@ -55,7 +55,7 @@ pub(crate) fn processor_time(pid: u32) -> Duration {
     Duration::from_millis(10 * ticks.map(|ticks| ticks.parse::<u64>().expect("ticks")).sum::<u64>())
 }
 
-/// A count that is small enough to be exact.
+/// Converts `count` to a float without rounding. A count above `u32::MAX` becomes infinity.
 pub(crate) fn float(count: u64) -> f64 {
     u32::try_from(count).map_or(f64::INFINITY, f64::from)
 }

@@ -1,5 +1,5 @@
-//! Code that the examples share with the tests of real processes. [`Place`] finds the program that
-//! they run.
+//! Code that the examples share with the tests of real processes. [`Place`] finds the `yakt`
+//! binary.
 
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "../../tests/processes/client.rs"]
@@ -27,7 +27,7 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// The yakt binary and the directory. An error explains why there is no binary.
+    /// Returns the `yakt` binary and the data directory, or an error message if no binary is found.
     pub(crate) fn find(&self) -> Result<(PathBuf, PathBuf), &'static str> {
         let yakt = self.yakt.clone().or_else(sibling).ok_or(
             "there is no yakt binary beside this program: run `cargo build --release`, or give --yakt PATH",

@@ -96,8 +96,8 @@ fn codec() {
     seed("frames", "cut-off-length", frames::input(Way::Back, 30, &[&back[..], &[7, 0]].concat()));
     let huge = [&back[..], &u32::MAX.to_le_bytes(), &back[4..]].concat();
     seed("frames", "too-large", frames::input(Way::Back, 120, &huge));
-    // A frame announces an allowed length, and the bytes do not follow. The reader must not reserve
-    // memory for them.
+    // A frame announces an allowed length, but most of its body never arrives. The reader must not
+    // reserve memory for the missing bytes.
     let absent = [&(2_u32 << 20).to_le_bytes()[..], &back[4..]].concat();
     seed("frames", "absent", frames::input(Way::Back, 121, &absent));
     seed("frames", "not-a-message", frames::input(Way::There, 1, &[&there[..], &back].concat()));

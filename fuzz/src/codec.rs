@@ -64,7 +64,7 @@ pub fn input(kind: Kind, bytes: &[u8]) -> Vec<u8> {
 ///
 /// # Panics
 ///
-/// When a claim does not hold.
+/// When a decoded value does not survive a round trip, or a decoded state breaks an invariant.
 pub fn run(data: &[u8]) {
     let Some((&kind, bytes)) = data.split_first() else { return };
     match KINDS[usize::from(kind) % KINDS.len()] {
@@ -88,8 +88,8 @@ fn state(bytes: &[u8]) {
     state.check_invariants().expect("a decoded state satisfies the invariants");
 }
 
-/// Valid bytes need not be the canonical encoding of their value. Encoding the value returns the
-/// canonical bytes, and decoding and encoding those again changes nothing.
+/// Checks that a value's encoding survives a round trip. The input may be valid without being
+/// canonical, so the check starts from the re-encoded value.
 fn value<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
     let Ok(value) = decode_versioned::<T>(bytes) else { return };
     let canonical = encode_versioned(&value);

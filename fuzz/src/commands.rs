@@ -97,8 +97,8 @@ fn step([kind, when, key, a, b, c, d, e]: [u8; STEP_BYTES]) -> Step {
     Step::Apply(Plan { clock: clock(when), idempotency, change })
 }
 
-/// Usually the clock is a little later than the last command. Sometimes it is earlier, or so much
-/// later that the idempotency table forgets its outputs.
+/// Usually the clock is a little later than the last command. Sometimes the clock goes back, or
+/// jumps so far ahead that the entries of the idempotency table expire.
 fn clock(when: u8) -> Clock {
     match when {
         0..=191 => Clock::Ahead(u64::from(when) << 10),
@@ -161,7 +161,8 @@ fn brokers(bits: u8) -> Vec<Broker> {
     ids.into_iter().map(|id| Broker::Id(u32::from(id))).collect()
 }
 
-/// Names a broker by its id, or, if the second-highest bit is set, by its UUID or an unknown UUID.
+/// Selects a broker by id. If bit 6 is set, selects it by UUID instead, and the UUID may be
+/// unknown.
 fn broker(byte: u8) -> Broker {
     match byte & 0x40 {
         0 => Broker::Id(id(byte)),

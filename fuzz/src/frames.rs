@@ -5,8 +5,8 @@
 //!
 //! - Portions and pauses do not matter: the reader returns the same messages as a simple parser of
 //!   the whole stream.
-//! - The reader reports the right end of the stream: closed between two frames, cut off inside one,
-//!   or a frame that is too large or contains no message.
+//! - The reader correctly reports why the stream ended. The stream may close between frames or
+//!   inside a frame, or a frame may be too large or invalid.
 //! - A received message can be sent again, and arrives unchanged.
 
 use std::io;

@@ -1,7 +1,7 @@
 //! `cargo sim` simulates YAKt's metadata service. `cargo sim bugs` measures whether the simulator
 //! catches known bugs.
 //!
-//! See `cargo sim --help`. For each run, this program starts another process of itself.
+//! See `cargo sim --help`. For each run, this program starts itself again as a child process.
 
 use std::process::ExitCode;
 

@@ -8,8 +8,9 @@
 //! One more test runs the schedules in `tests/schedules`. Each schedule once triggered a bug, which
 //! is now fixed.
 //!
-//! Each run has its own process. To start it, the runner executes the test program again with the
-//! name of one test. That test executes the run.
+//! Each run has its own process. The runner starts that process by executing the test program again
+//! with only the `schedules` test selected. In the child process, this test performs the run
+//! instead of its usual work.
 
 #![expect(clippy::disallowed_methods, reason = "it reads schedules from files")]
 
@@ -20,7 +21,7 @@ use crate::play::scenario::Sut;
 use crate::runner::{Piece, Plan, Runner, Seeds, Sweep, Wants, Work, child};
 use crate::subject::{self, Subject};
 
-/// Number of seeds of a scenario.
+/// The number of seeds to run for each scenario.
 const SEEDS: u64 = 30;
 
 /// One in this many seeds is run twice.
@@ -29,11 +30,11 @@ const TWICE_EVERY: u64 = 10;
 /// Scenarios with runs that take seconds of real time, because they simulate hours or a full load.
 const LONG: &[&str] = &["hours", "standard", "ten_minutes"];
 
-/// Number of seeds of a long scenario.
+/// The number of seeds to run for each scenario in `LONG`.
 const SEEDS_LONG: u64 = 6;
 
-/// The name of the test that runs all schedules. In a process that the runner started for a run,
-/// this test executes that run instead.
+/// The name of the test that runs all schedules. In a child process of the runner, this test
+/// performs the requested run instead.
 const SCHEDULES: &str = "schedules";
 
 /// Runs the scenarios of one system as tests. All tests share one runner, which executes at most
@@ -64,8 +65,8 @@ impl Suite {
         Ok(Self { system: System(system), runner: Runner::new()? })
     }
 
-    /// The suite for the tests that [`tests!`](crate::tests) generates in `module` of the program
-    /// `name`.
+    /// Creates the suite for [`tests!`](crate::tests). `module` is the path of the generated test
+    /// module, and `name` is the name of the binary.
     ///
     /// # Panics
     ///
@@ -95,8 +96,8 @@ impl Suite {
         played.unwrap_or_else(|failures| panic!("{failures}"));
     }
 
-    /// Runs all schedules in the directory `tests/schedules`. In a process that the runner started
-    /// for a run, executes that run instead.
+    /// Runs all schedules in the directory `tests/schedules`. In a child process of the runner,
+    /// performs the requested run instead.
     ///
     /// # Panics
     ///
@@ -185,8 +186,8 @@ pub fn schedules(directory: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// The directory for the traces of seeds whose two runs differ. It is next to the test program, so
-/// `cargo clean` removes it.
+/// The directory where traces are saved when two runs of the same seed differ. It is next to the
+/// test program, so `cargo clean` removes it.
 fn traces() -> PathBuf {
     let program = std::env::current_exe().unwrap_or_default();
     program.with_file_name("sim-traces")

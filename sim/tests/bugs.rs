@@ -18,7 +18,7 @@ const BUGS_MIN: usize = 25;
 /// The layers of checkers, and `crash` for bugs that need no checker.
 const LAYERS: [&str; 7] = ["raft", "state", "clients", "mgmt", "fleet", "liveness", "crash"];
 
-/// The condition before each bug in the patch, up to the name of the bug.
+/// Each bug in the patch is guarded by a condition: this prefix, followed by the bug's name.
 const SWITCH: &str = "crate::planted(\"";
 
 fn root() -> PathBuf {

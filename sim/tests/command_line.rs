@@ -84,7 +84,7 @@ fn a_sweep_can_insist_on_coverage() {
     assert!(missing.contains(&"a joint membership was applied".to_owned()), "{missing:?}");
     // This event happens in every selftest.
     assert!(!missing.contains(&"a node recovered a log from its disk".to_owned()), "{missing:?}");
-    // No event is due within two seeds.
+    // A sweep of only two seeds is too short for any coverage event to be required.
     assert_eq!(code("sweep --scenario selftest-clean --seeds 2 --coverage"), 0);
 }
 

@@ -4,8 +4,8 @@
 //! modules that are below it in the map. It must not import items that `lib.rs` itself contains or
 //! re-exports.
 //!
-//! Within a folder, no modules may import each other in a circle. A module and its submodules count
-//! as one unit, so they may import each other. Tests may import everything.
+//! Within a folder, imports between modules must not form a cycle. A module and its submodules
+//! count as one unit, so they may import each other. Tests may import everything.
 
 #![expect(clippy::disallowed_methods, reason = "it reads the source code")]
 
@@ -16,10 +16,10 @@ use std::path::{Path, PathBuf};
 /// The heading of the map in a `lib.rs`.
 const MAP: &str = "//! # A map of the code";
 
-/// A module by its path from the crate's root.
+/// A module, identified by its path from the crate's root.
 type Module = Vec<String>;
 
-/// The modules of a crate, and the paths that each of them names.
+/// The modules of a crate, and the paths that each module refers to.
 struct Code {
     lib: String,
     modules: BTreeMap<Module, BTreeSet<Module>>,
@@ -72,7 +72,7 @@ impl Code {
                 let (Some(from), Some(to)) = (module.get(common), path.get(common)) else {
                     continue;
                 };
-                // Other paths name an item of the folder's own module.
+                // Skip paths that refer to an item of the parent module rather than to a sibling.
                 if self.modules.contains_key(&path[..=common]) {
                     let folder = folders.entry(&module[..common]).or_default();
                     folder.entry(from).or_default().insert(to);
@@ -157,7 +157,7 @@ fn read_tree<'a>(text: &'a str, before: &[String], paths: &mut Vec<Module>) -> &
         return read_tree(rest, &path, paths);
     }
     paths.push(path);
-    // `*`, or the new name after `as`.
+    // Skip a trailing `*` or `as Name`.
     rest.trim_start_matches(|char| !matches!(char, ',' | '}' | ';'))
 }
 
@@ -173,12 +173,12 @@ fn absolute(module: &[String], path: &[String]) -> Option<Module> {
     Some([folder, &path[up..]].concat())
 }
 
-/// The modules of one folder that are in a circle of imports or lead into one.
+/// The modules of one folder that are part of an import cycle, or depend on such a cycle.
 fn circle(imports: &BTreeMap<&String, BTreeSet<&String>>) -> Vec<String> {
     let mut left = imports.clone();
     loop {
         let names: BTreeSet<_> = left.keys().copied().collect();
-        // A module that imports none of the remaining modules is in no circle.
+        // A module that imports none of the remaining modules cannot be part of a cycle.
         left.retain(|_, imported| !imported.is_disjoint(&names));
         if left.len() == names.len() {
             return left.into_keys().cloned().collect();

@@ -19,7 +19,7 @@ use std::process::{Command, Output};
 const SERVICE: &str = include_str!("../../examples/lock_service/locks.rs");
 const SIMULATION: &str = include_str!("../examples/simulate_locks.rs");
 
-/// The line that grants a token, and its replacement with the bug.
+/// The line that grants a token, and the buggy code that replaces it.
 const GRANT: &str = "self.last_token += 1;";
 const GRANT_WITH_BUG: &str = r#"if std::env::var_os("LOCKD_BUG").is_some() {
                         self.last_token = now.micros() / 1_000_000;

@@ -1,10 +1,10 @@
 //! Opens the report of a real run in a real browser. The page must load without an error, and must
-//! show the violation, the offending operation, and the state of every node at that time. The tests
-//! beside the source of the page check the rest, with an invented recording.
+//! show the violation, the offending operation, and the state of every node at that time. The
+//! page's own tests check everything else against a synthetic recording.
 //!
 //! The test needs Chromium. If the program has an unusual name, set `YAKT_CHROMIUM` to its path.
-//! Without Chromium, the test prints that it was skipped. If `YAKT_CHROMIUM` is set, as in
-//! `.ci/run`, the test fails if the browser does not start.
+//! Without Chromium, the test prints that it was skipped. When `YAKT_CHROMIUM` is set, as in
+//! `.ci/run`, the test fails instead of being skipped.
 
 #![cfg(madsim)]
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
@@ -22,7 +22,7 @@ use yakt_sim::report::render;
 /// The usual names of the browser.
 const USUAL: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// The options with which the browser needs no display and no network.
+/// Options that let the browser run without a display or a network.
 const SWITCHES: [&str; 9] = [
     "--headless",
     "--no-sandbox",
@@ -43,7 +43,7 @@ fn browser() -> Option<PathBuf> {
     USUAL.iter().find(there).map(PathBuf::from)
 }
 
-/// Opens `page`, and returns the document after everything is drawn, and a screenshot.
+/// Opens `page`, and returns the fully rendered document and a screenshot.
 fn look(browser: &Path, dir: &Path, page: &str) -> (String, Vec<u8>) {
     let (file, picture) = (dir.join("report.html"), dir.join("report.png"));
     std::fs::write(&file, page).unwrap();
@@ -78,7 +78,8 @@ fn broken_run() -> Recording {
     recording
 }
 
-/// The page derives the state of a node from these events, and the known metadata from the changes.
+/// The report page derives each node's state from `recording.events`, and the node's metadata from
+/// `recording.changes`.
 #[test]
 fn a_recording_contains_the_state_of_every_node() {
     let recording = broken_run();

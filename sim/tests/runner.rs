@@ -209,7 +209,8 @@ fn a_difference_that_does_not_occur_under_observation_is_reported_as_such() {
     assert!(group.example.output.contains("two runs agree"), "{:?}", group.example);
 }
 
-/// Two runs that were killed cannot be compared. They count as a hang, like a single one.
+/// If both runs of a seed hang and are killed, their traces cannot be compared. The seed is
+/// reported as one hang.
 #[test]
 fn a_run_that_hangs_twice_is_a_hang() {
     let runner = runner().with_hang_limit(Duration::from_millis(300)).with_jobs(2);

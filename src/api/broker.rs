@@ -19,7 +19,7 @@ use crate::metadata::{
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct RegisterBrokerRequest {
-    /// An id that no live broker has.
+    /// The broker's id. It must not be in use by a live broker.
     pub broker_id: BrokerId,
     /// The host that the broker listens on.
     pub broker_host: Host,
@@ -30,11 +30,11 @@ pub struct RegisterBrokerRequest {
     pub security_protocol: Option<SecurityProtocol>,
     /// Its rack. Empty by default.
     pub rack_id: Option<RackId>,
-    /// How long the broker counts as alive after a heartbeat. By default, the broker sends no
-    /// heartbeats, and no timeout fences it.
+    /// How long the broker counts as alive after a heartbeat. By default, the broker has no
+    /// session, and is never fenced for missing heartbeats.
     pub session_timeout_ms: Option<SessionTimeout>,
-    /// The id of this start of the broker, chosen by the broker. A repeated registration with the
-    /// same id changes nothing. Ignored without `sessionTimeoutMs`.
+    /// The incarnation id. The broker chooses a new one each time it starts. A repeated
+    /// registration with the same id changes nothing. Ignored without `sessionTimeoutMs`.
     #[schema(value_type = Option<Uuid>)]
     #[serde(default, rename = "internalUUID", deserialize_with = "uuids::option")]
     pub uuid: Option<Uuid>,
@@ -45,14 +45,14 @@ pub struct RegisterBrokerRequest {
     #[schema(value_type = Option<Vec<Uuid>>, min_items = 1, max_items = 256)]
     #[serde(default, deserialize_with = "uuids::list")]
     pub log_dirs: Option<Vec<Uuid>>,
-    /// The levels of each feature that it supports. By default, all levels of all features. Ignored
-    /// without `sessionTimeoutMs`.
+    /// The range of levels that the broker supports for each feature. By default, all levels of all
+    /// features. Ignored without `sessionTimeoutMs`.
     #[schema(value_type = Option<BTreeMap<String, FeatureRange>>)]
     pub features: Option<BTreeMap<FeatureName, FeatureRange>>,
 }
 
 impl RegisterBrokerRequest {
-    /// A broker without heartbeats that listens on `host` and `port`.
+    /// A request to register a broker at `host` and `port`, without a heartbeat session.
     pub const fn new(broker_id: BrokerId, host: Host, port: Port) -> Self {
         Self {
             broker_id,
@@ -90,8 +90,7 @@ pub struct UpdateBrokerRequest {
     pub security_protocol: Option<SecurityProtocol>,
     /// CLOSED unregisters the broker. INIT is refused.
     pub broker_status: Option<BrokerStatus>,
-    /// The present epoch of the broker, as the client knows it. If the broker has another one, the
-    /// change is refused.
+    /// The broker's expected epoch. The change is refused if the current epoch differs.
     pub epoch: Option<Epoch>,
 }
 
@@ -149,11 +148,12 @@ pub struct HeartbeatAnswer {
     pub is_caught_up: bool,
     /// Whether the broker is fenced. A fenced broker leads no partition.
     pub is_fenced: bool,
-    /// Whether the broker may stop. It leads no partition, and every active broker knows that.
+    /// Whether the broker may stop. If `true`, it no longer leads any partition, and every active
+    /// broker knows that.
     pub should_shut_down: bool,
 }
 
-/// The schema of a port, which may be an integer.
+/// The schema of a port, which may be a string or an integer.
 fn port() -> Schema {
     port_or(AnyOfBuilder::new())
 }

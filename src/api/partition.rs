@@ -24,7 +24,7 @@ use crate::metadata::{
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct CreatePartitionRequest {
-    /// A number that no partition of the topic has.
+    /// The partition's number. It must not be in use in the topic.
     pub partition_id: PartitionId,
     /// The topic.
     #[schema(value_type = Uuid)]
@@ -32,8 +32,8 @@ pub struct CreatePartitionRequest {
     pub topic: Uuid,
     /// The live brokers that hold the partition, the preferred leader first. Empty by default.
     pub replicas: Option<Replicas>,
-    /// The in-sync replicas. By default, the replicas that are neither fenced nor shutting down, or
-    /// the first replica if there are none.
+    /// The in-sync replicas. By default, the replicas that are neither fenced nor shutting down. If
+    /// no replica qualifies, the default is the first replica alone.
     #[serde(rename = "ISR")]
     pub isr: Option<Replicas>,
     /// The replicas that a reassignment removes. Empty by default.
@@ -89,11 +89,11 @@ pub struct AlterPartitionRequest {
     pub leader_epoch: LeaderEpoch,
     /// The `partitionEpoch` of the partition, as the broker knows it.
     pub partition_epoch: PartitionEpoch,
-    /// The replicas that are in sync, the leader included. A replica that is named by its
-    /// `internalUUID` enters the ISR only if this incarnation is still registered.
+    /// The replicas that are in sync, the leader included. A replica given by `internalUUID` joins
+    /// the ISR only if its broker is still registered with that UUID.
     #[serde(rename = "ISR")]
     pub isr: Replicas,
-    /// Whether the leader still recovers from an unclean election. `false` by default.
+    /// Whether the leader is still recovering from an unclean election. `false` by default.
     pub recovering: Option<bool>,
 }
 
@@ -113,7 +113,8 @@ impl AlterPartitionRequest {
     }
 }
 
-/// Largest number of partitions in an [`ElectLeadersRequest`]. More would not fit into a body.
+/// Largest number of partitions in an [`ElectLeadersRequest`]. A request of this size fits
+/// comfortably within the 64 KiB body limit.
 pub const ELECTIONS_MAX: usize = 500;
 
 /// A request to elect leaders.
@@ -138,7 +139,7 @@ pub struct ElectLeadersRequest {
 pub enum ElectionType {
     /// The first replica becomes the leader, if it is in sync.
     Preferred,
-    /// Any active replica becomes the leader of a partition without one. Records may be lost.
+    /// If the partition has no leader, any active replica may be elected. Records may be lost.
     Unclean,
 }
 

@@ -9,7 +9,7 @@ use utoipa::{PartialSchema, ToSchema};
 use crate::metadata::BrokerRef;
 use crate::metadata::limits::REPLICAS_MAX;
 
-/// Brokers that hold a partition, each of them once.
+/// The brokers that hold a partition, without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replicas(pub Vec<BrokerRef>);
 

@@ -25,7 +25,7 @@ pub struct AlterConfigsRequest {
     pub resource_type: ResourceType,
     /// A topic's name or a broker's id. Empty for the defaults of all brokers.
     pub resource_name: String,
-    /// The changes. No config occurs twice.
+    /// The changes. Each config may appear at most once.
     #[schema(min_items = 1, max_items = 256)]
     pub configs: Vec<ConfigAlteration>,
 }
@@ -82,7 +82,7 @@ pub struct UpdateFeatureRequest {
 }
 
 impl UpdateFeatureRequest {
-    /// Sets a level that is not lower than the present one.
+    /// A request to set the feature's level. Downgrades are not allowed.
     pub const fn new(name: FeatureName, feature_level: u16) -> Self {
         Self { name, feature_level, allow_downgrade: None }
     }
@@ -116,7 +116,7 @@ pub struct FeatureDescription {
 pub struct RegisterProducerRequest {
     /// The broker that gets the id.
     pub broker_id: BrokerRef,
-    /// An id that no producer has. By default, the cluster chooses the next free id.
+    /// An unused producer id. By default, the cluster chooses the next free id.
     pub producer_id: Option<ProducerId>,
 }
 

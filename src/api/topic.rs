@@ -22,7 +22,7 @@ use crate::metadata::{ConfigName, ConfigValue, TopicName, Uuid};
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct CreateTopicRequest {
-    /// A name that no topic has.
+    /// The topic's name. It must not be in use.
     pub name: TopicName,
     /// The number of partitions. The cluster chooses their brokers. By default, the topic has no
     /// partitions. If only `replicationFactor` is given, the number is the config `num.partitions`.
@@ -39,8 +39,8 @@ pub struct CreateTopicRequest {
     /// The topic's configs, by name.
     #[schema(value_type = Option<BTreeMap<String, ConfigValue>>)]
     pub configs: Option<BTreeMap<ConfigName, ConfigValue>>,
-    /// Whether to check the request without creating the topic. `false` by default. An
-    /// `Idempotency-Key` is then ignored.
+    /// Whether to check the request without creating the topic. `false` by default. If `true`, any
+    /// `Idempotency-Key` is ignored.
     pub validate_only: Option<bool>,
 }
 

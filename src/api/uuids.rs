@@ -1,4 +1,5 @@
-//! UUIDs in requests. The errors of [`Uuid`]'s own `Deserialize` do not show the value.
+//! Deserializes UUIDs in requests. Unlike [`Uuid`]'s own `Deserialize`, these functions include the
+//! invalid value in their errors.
 
 use std::fmt;
 

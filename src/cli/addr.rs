@@ -1,4 +1,4 @@
-//! Addresses and members as the command line takes them.
+//! Parses addresses and cluster members on the command line.
 //!
 //! An [`Addr`] names one host, and is passed on to other nodes and clients. A [`Bind`] may also be
 //! the unspecified address, which is valid only for listening. [`http`] takes the URLs that
@@ -67,8 +67,8 @@ impl std::fmt::Display for Bind {
 }
 
 impl Bind {
-    /// The address that other nodes and clients receive. If the socket listens on every address of
-    /// the machine, they reach it at `host`.
+    /// The address to advertise to other nodes and clients. An unspecified address such as
+    /// `0.0.0.0` is replaced by `host`.
     pub(super) fn advertised(&self, host: &str) -> Addr {
         match self.0.ip() {
             Some(ip) if ip.is_unspecified() => Addr { host: host.to_owned(), port: self.0.port },
@@ -109,8 +109,8 @@ fn split(text: &str) -> Result<Addr, String> {
     let number = port.parse().ok().filter(|port| *port > 0);
     let port = number.ok_or_else(|| format!("{port:?} is not a port (1 to 65535)"))?;
     let addr = Addr { host: host.to_owned(), port };
-    // The resolver takes "0" for 0.0.0.0 and "127.1" for 127.0.0.1. No host name consists only of
-    // digits and dots.
+    // The resolver would read "0" as 0.0.0.0 and "127.1" as 127.0.0.1. No host name consists only
+    // of digits and dots.
     if addr.ip().is_none() && host.chars().all(|c| c.is_ascii_digit() || c == '.') {
         return Err(format!("{host} is neither an IPv4 address nor a name"));
     }
@@ -126,7 +126,7 @@ fn split(text: &str) -> Result<Addr, String> {
 }
 
 /// An `ID/HOST:PORT`, or a `HOST:PORT` without the id. Only the address is used to find the member.
-/// By the id, a node recognises its own entry.
+/// The id lets a node recognise itself in a list of members.
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub(super) id: Option<NodeId>,

@@ -3,21 +3,21 @@
 use yakt::http::{FAREWELLS_MAX, RESERVED_CONNECTIONS};
 use yakt::node::ConnectionLimits;
 
-/// Descriptors for everything but accepted connections. These are about a dozen log files, the
-/// snapshot's file, and up to five connections to each of a dozen peers. The standard streams and
-/// the runtime also need some.
+/// Descriptors reserved for uses other than accepted connections. The reserve covers about a dozen
+/// log files, the snapshot's file, and up to five connections to each of a dozen peers. The
+/// standard streams and the runtime also need some.
 const RESERVE: usize = 128;
 
-/// HTTP connections that are accepted even if they exceed the limit, because a node without any
-/// would be useless.
+/// The minimum allowance of HTTP connections, however low the descriptor limit is. A node that
+/// accepts no HTTP connections would be useless.
 const HTTP_MIN: usize = 16;
 
-/// Connections of peers that are accepted even if they exceed the limit: five for each of six
-/// peers.
+/// The minimum allowance of peer connections, however low the descriptor limit is. It covers five
+/// connections from each of six peers.
 const RAFT_MIN: usize = 32;
 
-/// Raises the soft limit on descriptors to the hard one, and returns the connections that fit below
-/// it. Warns when these are fewer than `wanted`.
+/// Raises the soft descriptor limit to the hard limit, and returns connection limits that fit
+/// within it. Warns if they are lower than `wanted`.
 pub(super) fn connections(wanted: ConnectionLimits) -> ConnectionLimits {
     let Some(descriptors) = raise() else { return wanted };
     let (limits, needed) = (fit(wanted, descriptors), needed(wanted));
@@ -34,7 +34,8 @@ pub(super) fn connections(wanted: ConnectionLimits) -> ConnectionLimits {
     limits
 }
 
-/// The limit after it was raised; `None` when there is no limit, and on systems other than Linux.
+/// Tries to raise the soft limit, and returns the resulting limit. `None` when there is no limit,
+/// and on systems other than Linux.
 #[cfg(target_os = "linux")]
 fn raise() -> Option<usize> {
     use rustix::process::{Resource, getrlimit, setrlimit};
@@ -56,13 +57,13 @@ fn raise() -> Option<usize> {
     None
 }
 
-/// Descriptors that `limits` take, the reserve included.
+/// The number of descriptors needed for `limits`, including the reserve.
 fn needed(limits: ConnectionLimits) -> usize {
     limits.http + limits.raft + RESERVED_CONNECTIONS + FAREWELLS_MAX + RESERVE
 }
 
 /// The connections that fit below a limit of `descriptors`. Peers come first: they take a quarter
-/// of the room, at least [`RAFT_MIN`] and at most the `wanted` number.
+/// of the unreserved descriptors, but at least [`RAFT_MIN`] and at most the `wanted` number.
 fn fit(wanted: ConnectionLimits, descriptors: usize) -> ConnectionLimits {
     let room = descriptors.saturating_sub(RESERVED_CONNECTIONS + FAREWELLS_MAX + RESERVE);
     let raft = wanted.raft.min((room / 4).max(RAFT_MIN));

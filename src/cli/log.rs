@@ -2,7 +2,7 @@
 //!
 //! Standard error may be full (`2>/dev/full`), closed (`2> >(head)`), or a pipe that its reader
 //! does not empty. None of these may panic, block or stop a node. So a separate thread writes the
-//! lines and ignores errors. While [`LINES_MAX`] lines wait, new lines are dropped.
+//! lines and ignores errors. New lines are dropped while the queue holds [`LINES_MAX`] lines.
 //!
 //! A panic ends the process, because a node must not continue without one of its tasks. Panics of
 //! the storage engine are an exception: its caller catches them.
@@ -21,10 +21,10 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// Lines that may wait to be written: about a megabyte.
 const LINES_MAX: usize = 4_096;
 
-/// Longest time for writing the last lines of a process.
+/// How long an exiting process waits for queued lines to be written.
 const FLUSH_LIMIT: Duration = Duration::from_secs(1);
 
-/// Pause between two checks whether the last lines are written.
+/// How often `flush` checks whether the queue is empty.
 const FLUSH_PAUSE: Duration = Duration::from_millis(5);
 
 /// The exit status after a panic: Rust's own.
@@ -98,13 +98,13 @@ impl Log {
         }
     }
 
-    /// Writes `text`, and waits for [`FLUSH_LIMIT`] at most until all lines are written.
+    /// Writes `text`, and waits up to [`FLUSH_LIMIT`] for all queued lines to be written.
     pub(super) fn line(&self, text: &str) {
         self.queue(format!("{text}\n").as_bytes());
         self.flush();
     }
 
-    /// Waits for [`FLUSH_LIMIT`] at most until all lines are written.
+    /// Waits up to [`FLUSH_LIMIT`] for all queued lines to be written.
     pub(super) fn flush(&self) {
         let deadline = Instant::now() + FLUSH_LIMIT;
         while self.waiting.load(Ordering::Acquire) > 0 && Instant::now() < deadline {
@@ -113,7 +113,7 @@ impl Log {
     }
 }
 
-/// Each event is one write.
+/// `tracing` calls `write` once per event, so each call queues a complete line.
 impl Write for Log {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         self.queue(line);

@@ -4,11 +4,11 @@ use yakt::raft::NodeId;
 
 use super::{Failure, addr, ask_node, print, status};
 
-/// Remove a node from its cluster, whether it runs or not.
+/// Remove a node from its cluster, whether or not it is running.
 ///
 /// The vote of the node does not count any more, and a new node with an empty data directory may
-/// use its id. A leader hands over its leadership before its removal. If the removed node runs, it
-/// stops. If it is started again on its old directory, it joins again.
+/// use its id. A leader hands over its leadership before its removal. A running node stops when it
+/// is removed. If it is started again on its old directory, it joins again.
 #[derive(clap::Args)]
 pub(crate) struct RemoveArgs {
     #[command(flatten)]

@@ -13,8 +13,8 @@
 //! | `yakt watch` | prints every change of the metadata |
 //! | `yakt completions` | prints a script that completes commands in a shell |
 //!
-//! Only `node` runs a node in its own process. `up` starts such processes. The others are clients
-//! of nodes.
+//! `node` runs a node in the current process, and `up` starts one `yakt node` process per node. The
+//! other commands, except `completions`, are HTTP clients.
 
 #![expect(clippy::disallowed_methods, reason = "the command line is never simulated")]
 
@@ -41,8 +41,8 @@ mod status;
 mod table;
 mod up;
 
-/// The release, and the version of its files and messages. Operators compare the latter before an
-/// upgrade.
+/// The release version, and the format version of files and messages. Operators compare format
+/// versions before an upgrade.
 static VERSION: LazyLock<String> =
     LazyLock::new(|| format!("{}, format {FORMAT_VERSION}", env!("CARGO_PKG_VERSION")));
 
@@ -87,8 +87,8 @@ enum Command {
     },
 }
 
-/// Niceness of the threads that read and write snapshots. Beside busy threads, such a thread gets
-/// about a tenth of a processor.
+/// Niceness of the threads that read and write snapshots. When competing with a busy thread, such a
+/// thread gets about a tenth of a processor.
 #[cfg(target_os = "linux")]
 const SNAPSHOT_NICENESS: i32 = 10;
 
@@ -96,11 +96,11 @@ const SNAPSHOT_NICENESS: i32 = 10;
 /// because it would join again. `yakt node --help` lists the other statuses.
 const REMOVED_STATUS: u8 = 3;
 
-/// Exit status of a node whose directory contradicts its cluster. A supervisor must not start the
-/// node again, because it would stop again.
+/// Exit status of a node whose data directory lacks data that the cluster relies on. A supervisor
+/// must not start the node again, because it would stop again.
 const CONDEMNED_STATUS: u8 = 4;
 
-/// An error for people.
+/// An error that is printed for the user.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 pub(crate) fn main() -> ExitCode {
@@ -180,7 +180,7 @@ fn ask_node(addr: String) -> Client<TokioEnv> {
     Client::new(TokioEnv, [addr]).without_retries()
 }
 
-/// Ends when the process is asked to stop, by Ctrl-C, SIGTERM or SIGHUP.
+/// Completes when the process is asked to stop, by Ctrl-C, SIGTERM or SIGHUP.
 async fn asked_to_stop() -> std::io::Result<()> {
     use tokio::signal::unix::{SignalKind, signal};
     let mut terminate = signal(SignalKind::terminate())?;
@@ -200,11 +200,10 @@ async fn asked_to_stop() -> std::io::Result<()> {
     Ok(())
 }
 
-/// Whether SIGHUP was ignored when this process started, as `nohup` arranges. A handler would undo
-/// that.
+/// Whether SIGHUP was ignored when this process started, as `nohup` arranges. Installing a handler
+/// would defeat `nohup`.
 fn ignores_hangup() -> bool {
-    // Signal N is bit N - 1 of the hexadecimal mask, and SIGHUP is 1. Other systems have no such
-    // file.
+    // Signal N is bit N - 1 of the hexadecimal mask, and SIGHUP is 1. Only Linux has this file.
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
     mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok())

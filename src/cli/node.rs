@@ -17,37 +17,38 @@ use super::log::Log;
 /// The log's filter, unless `RUST_LOG` sets one.
 ///
 /// openraft logs every vote at `info`, and every attempt to reach a dead peer at `warn`: 27 lines a
-/// second. `yakt` itself reports such a peer in a few lines. `raft_inner` logs an error for every
-/// request to a Raft that has stopped: 40 a second. The node itself says why it stopped.
+/// second. `yakt` itself reports such a peer in a few lines. openraft's `raft_inner` module logs an
+/// error for every request after Raft has stopped: 40 lines a second. The node itself says why it
+/// stopped.
 ///
-/// `management` logs an error for each change of members that Raft refuses: 80 a second while a
-/// leader hands over, and nodes with new addresses ask it to record them. The asking node receives
-/// and reports each of these errors.
+/// openraft's `management` module logs an error for each refused membership change. That is 80
+/// lines a second if nodes try to register new addresses during a leadership transfer. The
+/// requesting node already reports these errors.
 const LOG_FILTER: &str = "warn,openraft=error,openraft::raft::raft_inner=off,\
     openraft::raft::api::management=off,yakt=info";
 
 /// Run one node of a cluster.
 ///
 /// Without -e, a node with an empty data directory creates a cluster of one node. With -e, the node
-/// joins the cluster of these members, and tries again until it can. A node whose directory belongs
-/// to a cluster returns to this cluster. Then -e only helps to find its members.
+/// joins the cluster of the listed members, and retries until it succeeds. A node whose directory
+/// belongs to a cluster returns to this cluster. Then -e only helps to find its members.
 ///
-/// SIGTERM, SIGINT (Ctrl-C) and SIGHUP stop it cleanly. A leader first hands over its leadership.
-/// The exit code is 0 after a clean stop, 2 after wrong flags, 3 after the removal from the
-/// cluster, 4 if the directory contradicts the cluster, and 1 after any other failure.
+/// SIGTERM, SIGINT (Ctrl-C) and SIGHUP stop the node cleanly. A leader first hands over its
+/// leadership. The exit code is 0 after a clean stop, 2 after wrong flags, 3 after removal from the
+/// cluster, 4 if the directory lacks data that the cluster relies on, and 1 after any other
+/// failure.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// This node's id, 1 or more, unique in the cluster
     #[arg(short = 'i', long, value_parser = clap::value_parser!(u64).range(1..))]
     id: NodeId,
-    /// The address or name of this machine and the port for Raft, at which the other nodes reach
-    /// this node
+    /// The host and Raft port at which other nodes reach this node
     #[arg(short = 'a', long, value_name = "HOST:PORT")]
     addr: Addr,
     /// Members of the cluster to join
     #[arg(short = 'e', long, value_name = "ID/HOST:PORT,…", value_delimiter = ',')]
     ensemble: Vec<Member>,
-    /// The address and port for HTTP; with 0.0.0.0 or [::], other nodes are told the host of -a
+    /// The address and port for HTTP; with 0.0.0.0 or [::], the node advertises the host of -a
     /// [default: the host of -a, and the Raft port + 1]
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<Bind>,
@@ -65,7 +66,8 @@ pub(crate) struct Args {
     /// Stop when standard input ends; `yakt up` sets this, so that its nodes end with it
     #[arg(long, hide = true)]
     stop_with_stdin: bool,
-    /// The name of this process in its answers; `yakt up` sets it, to recognise its own nodes
+    /// The id that this process returns in HTTP responses; `yakt up` sets it, to recognise its own
+    /// nodes
     #[arg(long, hide = true, value_name = "UUID")]
     instance: Option<Uuid>,
 }

@@ -1,4 +1,4 @@
-//! Output that cannot end the program.
+//! Printing to standard output and standard error without panicking.
 //!
 //! `println!` and `eprintln!` panic when the reader of a pipe is gone or a disk is full.
 
@@ -19,12 +19,12 @@ pub(super) fn result(result: impl Display) -> Result<(), Failure> {
     }
 }
 
-/// Reports the command's progress on standard output, if that can be written.
+/// Reports the command's progress on standard output. Ignores write errors.
 pub(super) fn news(line: impl Display) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 
-/// Reports the command's progress or failure on standard error, if that can be written.
+/// Reports the command's progress or failure on standard error. Ignores write errors.
 pub(super) fn notice(text: impl Display) {
     let mut out = std::io::stderr().lock();
     let _ = write!(out, "{text}").and_then(|()| out.flush());

@@ -26,7 +26,7 @@ use super::{CONDEMNED_STATUS, Failure, REMOVED_STATUS, print};
 /// Pause between two checks of the nodes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Longest time that a node may take to describe its condition.
+/// Longest time that a node may take to answer a readiness or status request.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Longest time that a cluster may take to start.
@@ -59,7 +59,7 @@ pub(crate) struct Args {
     /// The directory for the nodes' data directories and logs
     #[arg(long, value_name = "DIR", default_value = "yakt-data")]
     data: PathBuf,
-    /// Restart a node that died, unless it was removed, or its directory contradicts the cluster
+    /// Restart a node that died, unless it was removed or lacks data that the cluster relies on
     #[arg(long)]
     restart: bool,
 }
@@ -78,8 +78,8 @@ struct Process {
     /// address returns another id, or none.
     instance: Uuid,
     died: Option<Instant>,
-    /// Whether the child would end again, because its node was removed from the cluster, or its
-    /// directory contradicts the cluster.
+    /// Whether the node must not be restarted. It was either removed from the cluster, or lacks
+    /// data that the cluster relies on.
     stays_down: bool,
 }
 
@@ -99,8 +99,8 @@ impl Process {
     }
 
     /// The `-e` list of this node: the other nodes that belong to a cluster. If there are none, the
-    /// list contains only node 1, which creates a cluster. So if node 1 lost its directory, it
-    /// joins the others, and creates no second cluster.
+    /// list contains only node 1, which creates a cluster. If node 1 later loses its directory, it
+    /// joins the other nodes instead of creating a second cluster.
     fn ensemble(&self) -> Vec<String> {
         let claimed: Vec<_> = self.others.iter().filter(|(.., data)| is_claimed(data)).collect();
         let first: Vec<_> = self.others.iter().filter(|(id, ..)| *id == 1).collect();
@@ -134,8 +134,8 @@ impl Process {
         self.get("/readyz").await.is_some()
     }
 
-    /// The status of the cluster, from the child or from a process that a user started instead of
-    /// it.
+    /// The cluster status as reported by the child. After the child has exited, accepts an answer
+    /// from any process at its address, because the user may have restarted the node by hand.
     async fn status(&self) -> Option<ClusterStatus> {
         let (instance, answer) = self.ask("/cluster").await?;
         // Another cluster may answer while the child starts.
@@ -149,8 +149,8 @@ impl Process {
         (instance == self.instance).then_some(answer)
     }
 
-    /// The successful answer to a GET request at the address of the node, and the process that sent
-    /// it.
+    /// Sends a GET request to the node's address. On success, returns the instance id of the
+    /// responding process and the body.
     async fn ask(&self, path: &str) -> Option<(Uuid, Bytes)> {
         let mut connection = Connection::new(TokioEnv, &self.http).with_limit(ANSWER_LIMIT);
         let request = Request::get(path).body(Bytes::new()).ok()?;

@@ -13,7 +13,8 @@ use crate::metadata::{Incarnation, RecordOffset, RegisterBrokerRecord, Stamped};
 /// default of `initial.broker.registration.timeout.ms`.
 const REGISTRATION_LIMIT: Duration = Duration::from_mins(1);
 
-/// The number of heartbeats in a session timeout. Some may be lost, and the session continues.
+/// The number of heartbeats in a session timeout. The session can therefore survive a lost
+/// heartbeat.
 const HEARTBEATS: u32 = 4;
 
 /// Pause between heartbeats while the broker waits for a change of its state.
@@ -22,8 +23,9 @@ const IMPATIENT_PAUSE: Duration = Duration::from_millis(200);
 /// The state of a broker, as far as the broker knows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionState {
-    /// The broker leads no partition, and serves no clients. It is also in this state after a
-    /// session timeout without an answer, because the cluster has fenced it by then.
+    /// The broker leads no partition, and serves no clients. The broker also assumes this state if
+    /// no heartbeat is answered for a whole session timeout, because the cluster may have fenced
+    /// it.
     Fenced,
     /// The broker serves clients.
     Active,
@@ -76,13 +78,13 @@ pub struct BrokerSession {
 }
 
 impl BrokerSession {
-    /// Registers a broker, and begins to send heartbeats. If an earlier session of the same broker
-    /// is not over yet, this waits for its end, for at most a minute.
+    /// Registers a broker, and begins to send heartbeats. If the broker still has an earlier
+    /// session, waits up to a minute for that session to end.
     ///
     /// `applied` is the offset after the last record that the broker has applied, such as 0 for a
     /// new broker. The broker becomes active when it has applied its own registration: see
-    /// [`report_applied`](Self::report_applied). With `None`, for a broker that does not follow the
-    /// metadata, it becomes active immediately.
+    /// [`report_applied`](Self::report_applied). Pass `None` if the broker does not follow the
+    /// metadata. Such a broker becomes active immediately.
     ///
     /// # Errors
     ///
@@ -129,7 +131,7 @@ impl BrokerSession {
         &self.record
     }
 
-    /// The broker and its epoch, for requests in its name.
+    /// The broker and its epoch, for requests made on its behalf.
     pub const fn incarnation(&self) -> Incarnation {
         let RegisterBrokerRecord { broker_id, broker_epoch, .. } = self.record.fields;
         Incarnation { broker_id, broker_epoch }
@@ -174,8 +176,8 @@ struct Heart<E: Env> {
 
 impl<E: Env> Heart<E> {
     async fn beat(mut self) {
-        // The time at which the last answered heartbeat was sent. The leader counts the session
-        // from its arrival, so the session ends here first.
+        // The time at which the last answered heartbeat was sent. The leader starts its timeout
+        // only when the heartbeat arrives, so the session expires on the broker first.
         let mut renewed = rt::now::<E>();
         loop {
             let report = *self.report.borrow_and_update();

@@ -56,7 +56,7 @@ struct Lists {
     partitions: Vec<Stamped<PartitionRecord>>,
 }
 
-/// `None` instead of an error with this code.
+/// Converts an error with this `code` to `Ok(None)`.
 fn optional<T>(answer: Result<T, ClientError>, code: &str) -> Result<Option<T>, ClientError> {
     match answer {
         Ok(answer) => Ok(Some(answer)),
@@ -94,13 +94,13 @@ changes! {
     create_partitions: "/create_partitions", CreatePartitionsRequest => PartitionRecord;
     /// Creates one partition.
     create_partition: "/create_partition", CreatePartitionRequest => PartitionRecord;
-    /// Changes the ISR of a partition, in the name of its leader.
+    /// Changes the ISR of a partition, on behalf of its leader.
     alter_partition: "/alter_partition", AlterPartitionRequest => PartitionRecord;
     /// Elects leaders of partitions. Returns the first partition that changed.
     elect_leaders: "/elect_leaders", ElectLeadersRequest => PartitionRecord;
     /// Moves a partition to other brokers, or cancels such a move.
     reassign_partition: "/reassign_partition", ReassignPartitionRequest => PartitionRecord;
-    /// Changes configs of a topic or broker. Returns the first one.
+    /// Changes configs of a topic or broker. Returns the first config record.
     alter_configs: "/alter_configs", AlterConfigsRequest => ConfigRecord;
     /// Sets the level of a feature.
     update_feature: "/update_feature", UpdateFeatureRequest => FeatureLevelRecord;
@@ -111,7 +111,7 @@ changes! {
         => ProducerIdBlockRecord;
 }
 
-/// Changes of objects that are named in the path.
+/// Deletions and heartbeats.
 impl<E: Env> Client<E> {
     /// Unregisters a broker permanently.
     ///
@@ -179,14 +179,15 @@ impl<E: Env> Client<E> {
         optional(self.get(&format!("/get_broker_by_id/{broker}")).await, UNKNOWN_BROKER)
     }
 
-    /// The topics whose names begin with `prefix`, sorted by name. Takes a request for each 1,000
+    /// The topics whose names begin with `prefix`, sorted by name. Sends one request per 1,000
     /// topics.
     ///
     /// # Errors
     ///
     /// See [`ClientError`].
     pub async fn topics(&self, prefix: &str) -> Result<Vec<Stamped<TopicRecord>>, ClientError> {
-        // Other characters occur in no topic name, and would need an encoding.
+        // Topic names contain only these characters. Any other character cannot match, and might
+        // need URL encoding.
         let is_legal = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
         if !prefix.chars().all(is_legal) {
             return Ok(Vec::new());
@@ -203,7 +204,7 @@ impl<E: Env> Client<E> {
         }
     }
 
-    /// A topic with all its partitions. Takes a request for each 1,000 partitions.
+    /// A topic with all its partitions. Sends one request per 1,000 partitions.
     ///
     /// # Errors
     ///
@@ -222,7 +223,7 @@ impl<E: Env> Client<E> {
             let Ok(next) = serde_json::from_value(page.next) else {
                 return Ok(Some(TopicDescription { topic, partitions }));
             };
-            // The UUID, because the topic may be deleted, and another one may get its name.
+            // Request later pages by UUID, because the topic may be deleted and its name reused.
             (first, asked) = (next, topic.fields.uuid.to_string());
         }
     }
@@ -272,9 +273,9 @@ impl<E: Env> Client<E> {
     }
 }
 
-/// Requests of operators.
+/// Cluster administration.
 impl<E: Env> Client<E> {
-    /// The members of the cluster, as the asked node sees them.
+    /// The members of the cluster, as the responding node sees them.
     ///
     /// # Errors
     ///

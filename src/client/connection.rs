@@ -36,9 +36,9 @@ impl SendError {
 
 /// A persistent connection to one node, for one request at a time.
 ///
-/// A [`Client`](super::Client) has typed methods, and repeats requests. A `Connection` sends a
-/// request once and returns the answer unchanged. Load generators use it, and callers that need an
-/// answer of a certain node.
+/// A [`Client`](super::Client) has typed methods, and retries requests. A `Connection` sends a
+/// request once and returns the answer unchanged. It suits load generators, and callers that need
+/// an answer from a specific node.
 ///
 /// ```no_run
 /// use hyper::{Request, body::Bytes};
@@ -76,8 +76,8 @@ impl<E: Env> Connection<E> {
         Self { env, addr: addr.into(), limit: ANSWER_LIMIT, open: None }
     }
 
-    /// The same connection, on which a request takes at most `limit`. The default is longer than a
-    /// node's own limit, so that the node can answer with the reason.
+    /// Sets the timeout of each request. The default exceeds the node's own request deadline, so
+    /// that the node has time to report why a request failed.
     #[must_use]
     pub fn with_limit(self, limit: Duration) -> Self {
         Self { limit, ..self }
@@ -95,7 +95,7 @@ impl<E: Env> Connection<E> {
     ///
     /// # Errors
     ///
-    /// See [`SendError`]. An answer is no error, whatever its status.
+    /// See [`SendError`]. Every HTTP response is returned as `Ok`, regardless of its status.
     pub async fn send(&mut self, request: Request<Bytes>) -> Result<Response<Bytes>, SendError> {
         let (mut open, left) = self.take_open().await?;
         let exchange = async {
@@ -109,8 +109,8 @@ impl<E: Env> Connection<E> {
         Ok(answer)
     }
 
-    /// Sends a request, and waits for the beginning of the answer. The connection ends with the
-    /// answer's body.
+    /// Sends a request, and waits for the response headers. The connection closes when the response
+    /// body ends.
     pub(super) async fn stream(
         mut self,
         request: Request<Bytes>,
@@ -120,7 +120,7 @@ impl<E: Env> Connection<E> {
         answer.ok_or(SendError::Late(self.limit)).flatten()
     }
 
-    /// Whether the next request needs no new connection.
+    /// Whether the connection is open and can be reused.
     pub(super) fn is_open(&self) -> bool {
         self.open.as_ref().is_some_and(|open| !open.sender.is_closed())
     }
@@ -149,7 +149,7 @@ impl<E: Env> Connection<E> {
 }
 
 impl Open {
-    /// Sends a request, and waits for the beginning of the answer.
+    /// Sends a request, and waits for the response headers.
     async fn begin(&mut self, request: Request<Bytes>) -> Result<Response<Incoming>, SendError> {
         let has_body = !request.body().is_empty();
         let mut request = request.map(Full::new);

@@ -6,27 +6,27 @@ use serde::Deserialize;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// The cluster refused the request. A change did not take effect.
+    /// The cluster refused the request. Nothing was changed.
     #[error("{detail} ({code})")]
     #[non_exhaustive]
     Refused {
         /// The HTTP status.
         status: u16,
-        /// The error code, for programs. `/docs` has a list of all codes.
+        /// The machine-readable error code. `/docs` has a list of all codes.
         code: String,
-        /// The error, for people.
+        /// The human-readable message.
         detail: String,
     },
-    /// No node served the request. A change did not take effect.
+    /// No node served the request. Nothing was changed.
     #[error("no node served the request: {0}")]
     NoAnswer(String),
     /// No node confirmed the change. It may have taken effect, or may still do so.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
-    /// The path of the request is malformed. It was not sent.
+    /// The request was not sent, because its path is malformed or its body cannot be serialized.
     #[error("invalid request: {0}")]
     InvalidRequest(String),
-    /// The answer is not that of a node.
+    /// The response could not be parsed. The server may not be a `yakt` node.
     #[error("the answer is not that of a node: {0}")]
     Invalid(String),
 }
@@ -43,14 +43,14 @@ impl ClientError {
     /// Whether another attempt, perhaps at another node, may succeed.
     pub(super) const fn is_transient(&self) -> bool {
         match self {
-            // The node had no leader, or no time.
+            // The node had no leader, or the request timed out.
             Self::Refused { status, .. } => matches!(status, 408 | 503 | 504),
             Self::NoAnswer(_) | Self::Unknown(_) => true,
             Self::InvalidRequest(_) | Self::Invalid(_) => false,
         }
     }
 
-    /// The reason, without the introduction that depends on the kind of error.
+    /// The error message, without the prefix that `Display` adds to `NoAnswer` and `Unknown`.
     pub(super) fn into_reason(self) -> String {
         match self {
             Self::NoAnswer(reason) | Self::Unknown(reason) => reason,

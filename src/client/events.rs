@@ -8,11 +8,11 @@ pub(super) struct Message {
     pub(super) data: String,
 }
 
-/// The text that arrived and is not an event yet.
+/// Received text that has not been parsed into events yet.
 #[derive(Default)]
 pub(super) struct Buffer {
     text: Vec<u8>,
-    /// The number of bytes that contain no end of an event.
+    /// The position in `text` where the search for `END` resumes.
     searched: usize,
 }
 
@@ -28,7 +28,7 @@ impl Buffer {
     pub(super) fn next(&mut self) -> Option<Message> {
         let rest = &self.text[self.searched..];
         let Some(end) = rest.windows(END.len()).position(|bytes| bytes == END) else {
-            // The first byte of an end may be the last one that arrived.
+            // `END` may be split across two pieces, so search the last byte again next time.
             self.searched = self.text.len().saturating_sub(END.len() - 1);
             return None;
         };
@@ -46,7 +46,7 @@ fn parse(event: &str) -> Message {
             "event" => value.clone_into(&mut message.event),
             "id" => message.id = Some(value.to_owned()),
             "data" => message.data.push_str(value),
-            // The standard asks to ignore other fields.
+            // The standard says to ignore unknown fields.
             _ => {}
         }
     }

@@ -1,8 +1,8 @@
 //! A client of the metadata's HTTP API, for any [`Env`](crate::env::Env).
 //!
 //! [`Client`] has a method for each endpoint. It asks one node of a cluster, and another one if
-//! that node does not answer. Every change has an idempotency key, so a repetition has no second
-//! effect.
+//! that node does not answer. Every change has an idempotency key, so a retry does not apply it
+//! twice.
 //!
 //! ```no_run
 //! use yakt::api::CreateTopicRequest;
@@ -24,7 +24,7 @@
 //! | [`Client`] | single requests |
 //! | [`Watch`] | the stream of all records, across lost connections |
 //! | [`BrokerSession`] | a broker's registration, heartbeats and controlled shutdown |
-//! | [`Connection`] | requests to one node, without types and repetitions |
+//! | [`Connection`] | raw requests to one node, without retries |
 
 use std::time::Duration;
 
@@ -51,8 +51,8 @@ pub const CALL_LIMIT: Duration = Duration::from_secs(10);
 /// How long a connection may take to open.
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 
-/// How long a request to one node may take, with a new connection. It is longer than the node's own
-/// limit, so that the node can answer with the reason.
+/// How long a request to one node may take, including the time to connect. It exceeds the node's
+/// own request deadline, so that the node has time to report why a request failed.
 const ANSWER_LIMIT: Duration =
     REQUEST_DEADLINE.saturating_add(CONNECT_LIMIT).saturating_add(Duration::from_millis(500));
 

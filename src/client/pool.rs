@@ -1,4 +1,4 @@
-//! The client: its connections, and the attempts of a call.
+//! The client, with its connection pool and retry loop.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -65,19 +65,19 @@ impl<E: Env> Client<E> {
         Self { env, shared, limit: CALL_LIMIT, answer_limit: ANSWER_LIMIT, retries: true }
     }
 
-    /// The same client, whose calls end after `limit`. The default is [`CALL_LIMIT`].
+    /// Sets the timeout of each call, including its retries. The default is [`CALL_LIMIT`].
     #[must_use]
     pub fn with_limit(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
 
-    /// The same client, which sends each request once. An error of the first node ends the call.
+    /// Disables retries. Each request is sent once, and the first error ends the call.
     #[must_use]
     pub fn without_retries(self) -> Self {
         Self { retries: false, ..self }
     }
 
-    /// The same client, which asks another node after `limit`, if that is shorter than the default.
+    /// Sets how long to wait for one node before trying the next. `limit` is capped at the default.
     #[must_use]
     pub(super) fn with_answer_limit(self, limit: Duration) -> Self {
         Self { answer_limit: limit.min(ANSWER_LIMIT), ..self }
@@ -106,7 +106,7 @@ impl<E: Env> Client<E> {
         self.post(path, body, key).await
     }
 
-    /// Sends a POST request. Without a `key`, the request must be one that can be repeated.
+    /// Sends a POST request. Without a `key`, the request must be safe to retry.
     pub(super) async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -123,7 +123,7 @@ impl<E: Env> Client<E> {
         self.ask(request, body.into()).await
     }
 
-    /// Sends a request that can be repeated, and reads the answer as a `T`.
+    /// Sends a request that is safe to retry, and reads the answer as a `T`.
     pub(super) async fn ask<T: DeserializeOwned>(
         &self,
         request: Builder,
@@ -133,7 +133,7 @@ impl<E: Env> Client<E> {
         serde_json::from_slice(&answer).map_err(|error| ClientError::Invalid(error.to_string()))
     }
 
-    /// Sends `request` until a node serves it, or until the limit.
+    /// Sends `request` until a node serves it, or until the call times out.
     async fn call(&self, request: &Request<Bytes>) -> Result<Bytes, ClientError> {
         let deadline = rt::now::<E>() + self.limit;
         let (mut reason, mut may_have_effect) = (String::new(), false);
@@ -144,13 +144,15 @@ impl<E: Env> Client<E> {
                 Err(error) if error.is_transient() => error,
                 end => return end,
             };
-            // Also after the last attempt. Otherwise, the next call would ask the same node.
+            // Switch nodes even after the last attempt. Otherwise, the next call would ask the same
+            // node.
             self.leave(asked);
             if !self.retries {
                 return Err(error);
             }
             may_have_effect |= matches!(error, ClientError::Unknown(_));
-            // If the limit cuts an attempt short, the reason of the last one says more.
+            // If the call's deadline shortened this attempt, keep the earlier error, which is more
+            // informative.
             if reason.is_empty() || left >= self.answer_limit {
                 reason = error.into_reason();
             }
@@ -196,8 +198,8 @@ impl<E: Env> Client<E> {
         Err(error)
     }
 
-    /// A connection to the present node, on which a request takes at most `limit`. It is open if an
-    /// earlier request has left one. Also returns the node, for [`leave`](Self::leave).
+    /// Returns a connection to the current node, with `limit` as its request timeout. Reuses an
+    /// idle connection if possible. Also returns the node, for [`leave`](Self::leave).
     pub(super) fn connection(&self, limit: Duration) -> (Asked, Connection<E>) {
         let mut state = self.shared.state.lock();
         let asked = Asked(state.current);
@@ -210,9 +212,8 @@ impl<E: Env> Client<E> {
         (asked, connection.with_limit(limit))
     }
 
-    /// Chooses the next address for the following requests, because the node at `failed` did not
-    /// serve one. Does nothing if another request has already left that node: of several requests
-    /// that fail together, only the first one moves the client.
+    /// Switches to the next address after a request to the node `failed` went unserved. Does
+    /// nothing if the client has already switched, so concurrent failures cause only one switch.
     pub(super) fn leave(&self, failed: Asked) {
         let mut state = self.shared.state.lock();
         if state.current != failed.0 {

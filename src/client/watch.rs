@@ -17,13 +17,14 @@ use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::metadata::{Record, RecordOffset};
 
-/// Longest silence of a node. It sends something every 15 s. A watch seldom waits that long: if the
-/// client's other requests have to move to another node, the watch moves with them. (Found by
-/// simulation: a node lost power, and its brokers knew no new leaders for 40 s.)
+/// The watch reconnects if its node sends nothing for this long. A healthy node sends an event at
+/// least every 15 s. This limit is seldom reached: if the client's other requests have to move to
+/// another node, the watch moves with them. (Found by simulation: a node lost power, and the
+/// brokers watching it missed leader changes for 40 s.)
 const SILENCE_MAX: Duration = Duration::from_secs(40);
 
 /// A watch waits at least this long for the first answer of a node, even if the client's other
-/// requests move to another node. Under overload, they may move many times a second.
+/// requests move to another node. Under overload, those requests may move many times a second.
 const FIRST_ANSWER_MIN: Duration = Duration::from_secs(1);
 
 /// One event of a [`Watch`].
@@ -40,7 +41,8 @@ pub enum Event {
         /// The records that the watch asked for.
         records: Vec<Record>,
     },
-    /// Discard all objects. A snapshot follows, up to [`Event::Ready`], or all records as batches.
+    /// The caller must discard all its objects. Next comes either a snapshot, which ends with
+    /// [`Event::Ready`], or a replay of all records as batches.
     Snapshot,
     /// A part of the snapshot.
     Objects(Vec<Record>),
@@ -77,11 +79,11 @@ pub struct Watch<E: Env> {
     open: Option<Open>,
 }
 
-/// The answer of a node.
+/// An open event stream from a node.
 struct Open {
     body: Incoming,
     buffer: Buffer,
-    /// Notified when the client asks another node.
+    /// Notified when the client switches to another node.
     moves: watch::Receiver<()>,
 }
 
@@ -93,9 +95,9 @@ impl<E: Env> std::fmt::Debug for Watch<E> {
 
 impl<E: Env> Client<E> {
     /// Follows the records from `offset` on: 0, or the [`Watch::offset`] of an earlier watch.
-    /// `filter` is a query as `/docs` describes it, such as `kinds=PartitionRecord`. It may be
-    /// empty. To continue an earlier watch after a restart of your program, add its
-    /// [`Watch::history`] as `history=…`.
+    /// `filter` is a query string (see `/docs`), such as `kinds=PartitionRecord`. It may be empty.
+    /// To continue an earlier watch after a restart of your program, add its [`Watch::history`] as
+    /// `history=…`.
     pub fn watch(&self, offset: RecordOffset, filter: &str) -> Watch<E> {
         Watch {
             client: self.clone(),
@@ -114,9 +116,9 @@ impl<E: Env> Watch<E> {
         self.offset
     }
 
-    /// Identifies the cluster, and the leadership that wrote the last record. With this history, a
-    /// node recognises an offset from before the cluster was rebuilt. `None` until a node has sent
-    /// one.
+    /// Identifies the cluster, and the leadership that wrote the last record. A node uses this
+    /// value to detect an offset that was issued before the cluster was rebuilt. `None` until a
+    /// node has sent a history.
     pub fn history(&self) -> Option<&str> {
         self.history.as_deref()
     }
@@ -140,7 +142,7 @@ impl<E: Env> Watch<E> {
                 }
                 self.open = None;
             }
-            // Before the choice of a node, so that the watch notices every later one.
+            // Subscribe before choosing a node, so that the watch notices every later switch.
             let mut moves = self.client.moves();
             let (asked, connection) = self.client.connection(ANSWER_LIMIT);
             let connecting = Box::pin(self.connect(connection));
@@ -154,8 +156,9 @@ impl<E: Env> Watch<E> {
             };
             match body.map(|body| self.open = Some(Open { body, buffer: Buffer::default(), moves }))
             {
-                // The last snapshot broke off, so the caller must discard its objects. If the node
-                // still has all records, it sends them, and no second snapshot.
+                // The last snapshot was interrupted, so the caller must discard its objects. The
+                // node might not send another `snapshot` event: if it still has all records, it
+                // replays them instead.
                 Ok(()) if std::mem::take(&mut self.is_partial) => return Ok(Event::Snapshot),
                 Ok(()) => {}
                 Err(error) if error.is_transient() => {
@@ -193,8 +196,8 @@ impl<E: Env> Watch<E> {
         true
     }
 
-    /// The filter of the caller. After a node has sent a `history`, it replaces the `since` and the
-    /// `history` of the caller.
+    /// The query string, based on the caller's filter. Once a node has sent a `history`, that value
+    /// replaces the filter's `since` and `history` parameters.
     fn query(&self) -> String {
         let Some(history) = &self.history else { return self.filter.clone() };
         let is_place = |part: &&str| part.starts_with("since=") || part.starts_with("history=");

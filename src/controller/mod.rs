@@ -1,10 +1,10 @@
-//! The work for brokers that only the leader does, as in KRaft's active controller.
+//! Broker management that runs only on the Raft leader, like KRaft's active controller.
 //!
 //! - **Sessions.** A broker sends heartbeats. The leader keeps their times in its memory, so a
 //!   heartbeat that changes nothing writes nothing. A broker that is silent for longer than its
 //!   timeout is fenced.
-//! - **Preferred leaders.** Every five minutes, the leader makes the first replica of each
-//!   partition its leader again, if that replica is in sync.
+//! - **Preferred leaders.** Every five minutes, the controller moves each partition's leadership
+//!   back to its first replica, if that replica is in sync.
 //!
 //! [`Controller`] is a [`LeaderService`], and every node has one. [`heartbeat`] and
 //! [`expired_session`] ask the controller of the leader.
@@ -12,15 +12,15 @@
 //! # Why a change of leaders fences no live broker
 //!
 //! Heartbeats go to the leader. Suppose that a leader was replaced, but does not know it yet. It
-//! receives no heartbeats, so its sessions expire. So a leader fences a broker in this order:
+//! receives no heartbeats, so the sessions of live brokers appear to expire. To avoid fencing these
+//! brokers, a leader takes three steps:
 //!
 //! 1. It finds an expired session.
 //! 2. A majority confirms its leadership. So there was no newer leader that could have answered the
 //!    missing heartbeats.
 //! 3. It proposes the fencing, but only in its own term.
 //!
-//! A leader that did not run for a while, such as a suspended process, extends all sessions by that
-//! time.
+//! If the leader's process was paused, the leader extends all sessions by the length of the pause.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -44,14 +44,14 @@ use crate::sync::Mutex;
 
 mod sessions;
 
-/// Pause between two searches for expired sessions. A dead broker is fenced this much later, plus
-/// the time of a write.
+/// Pause between two searches for expired sessions. Fencing a dead broker is delayed by up to this
+/// interval, plus the time of a write.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Longest time in which a majority confirms the leadership before a broker is fenced.
+/// Timeout for a majority to confirm the leadership before a broker is fenced.
 const PROOF_LIMIT: Duration = Duration::from_secs(1);
 
-/// Longest time that the leader waits for a change that a heartbeat or an expired session causes.
+/// Timeout for each change that the controller proposes.
 const CHANGE_LIMIT: Duration = Duration::from_millis(2_500);
 
 /// Pause between two searches for partitions whose preferred leader could lead: Kafka's default of
@@ -127,9 +127,9 @@ pub async fn expired_session<E: Env>(
     }
 }
 
-/// The time since the last heartbeat of each live broker with a session. A leader does not know the
-/// heartbeats before its election. So it counts from the moment when it first saw the broker, and
-/// knows nothing about brokers that were fenced before.
+/// The time since the last heartbeat of each live broker with a session. A new leader knows nothing
+/// of earlier heartbeats, so it counts from when it first saw the broker. A fenced broker is
+/// omitted unless it has sent a heartbeat to this leader.
 ///
 /// # Errors
 ///
@@ -150,14 +150,14 @@ async fn ask<E: Env>(
     limit: Duration,
 ) -> Result<Answer, ReadError> {
     let answer = node.ask_leader(encode_versioned(request).into(), limit).await?;
-    // Nodes of another format version do not talk to each other, so the answer can be decoded.
+    // Decoding should not fail, because nodes talk only to peers with the same format version.
     decode_versioned(&answer).map_err(|_| ReadError::NoLeader)
 }
 
 /// The controller of one node. It works while the node leads.
 pub struct Controller<E: Env>(Mutex<Memory<rt::Instant<E>>>);
 
-/// Everything that a leader remembers. Another term begins with an empty memory.
+/// The leader's in-memory state. It is reset when the term changes.
 struct Memory<I> {
     term: Term,
     sessions: Sessions<I>,
@@ -218,8 +218,8 @@ impl<E: Env> Controller<E> {
         work(&mut memory.sessions)
     }
 
-    /// Extends all sessions by each pause in which this process did not run. A slow write is no
-    /// such pause, because the process still answers heartbeats.
+    /// Extends all sessions by each pause in which this process did not run. A slow write does not
+    /// count as a pause, because the process still answers heartbeats.
     async fn extend_over_pauses(&self, term: Term) {
         loop {
             let begun = rt::now::<E>();
@@ -236,7 +236,7 @@ impl<E: Env> Controller<E> {
         if silent.is_empty() || !node.still_leads(term, PROOF_LIMIT).await {
             return;
         }
-        // A heartbeat may have arrived during the proof.
+        // A heartbeat may have arrived while the leadership was being confirmed.
         for (broker, timeout) in silent {
             let now = rt::now::<E>();
             if self.sessions(term, |sessions| sessions.is_over(broker, timeout, now)) {
@@ -250,7 +250,7 @@ impl<E: Env> Controller<E> {
         }
     }
 
-    /// The brokers that are not fenced although their sessions are over, and their timeouts.
+    /// The brokers whose sessions are over but that are not fenced yet, each with its timeout.
     fn silent_brokers(&self, node: &Node<E, State>, term: Term) -> Vec<(Incarnation, Duration)> {
         let Some(image) = node.image() else { return Vec::new() };
         let now = rt::now::<E>();
@@ -327,8 +327,8 @@ impl<E: Env> Controller<E> {
                 heartbeat.metadata_offset.is_none_or(|applied| applied > broker.broker_epoch);
             let is_fenced = registered.broker_status == BrokerStatus::Fenced;
             if self.sessions(term, |sessions| sessions.was_ended(broker)) {
-                // The answer was lost, or this is an older heartbeat that was delayed. It must not
-                // give partitions to a broker that has stopped.
+                // The broker was already told to stop. Either that answer was lost, or this is a
+                // delayed heartbeat. Unfencing could give partitions to a stopped broker.
                 let answer = HeartbeatAnswer { is_caught_up, is_fenced, should_shut_down: true };
                 return Answer::Heartbeat(answer);
             }
@@ -426,7 +426,8 @@ impl Step {
     }
 }
 
-/// Elects the preferred leader of each partition that has another leader.
+/// Moves leadership back to the preferred leader where possible, for up to `ELECTIONS_MAX`
+/// partitions.
 async fn restore_preferred_leaders<E: Env>(node: &Node<E, State>, term: Term) {
     let Some(image) = node.image() else { return };
     let mut partitions = Vec::new();

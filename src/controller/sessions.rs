@@ -66,8 +66,9 @@ impl<I: openraft::Instant> Sessions<I> {
         heard.is_none_or(|heard| now.saturating_duration_since(heard) >= timeout)
     }
 
-    /// The time since the last heartbeat, or since this leader first saw the broker. `None` for a
-    /// broker that `is_fenced` and has sent no heartbeat to this leader.
+    /// The time since the last heartbeat, or since this leader first saw the broker. `None` if the
+    /// session is unknown or was ended, or if the broker is fenced and has sent no heartbeat to
+    /// this leader.
     pub(super) fn silence(&self, broker: Incarnation, is_fenced: bool, now: I) -> Option<Duration> {
         let session = self.0.get(&broker.broker_id)?;
         if is_fenced && !session.has_beaten {
@@ -89,7 +90,7 @@ impl<I: openraft::Instant> Sessions<I> {
         session.is_some_and(|known| known.epoch == broker.broker_epoch && known.heard.is_none())
     }
 
-    /// Extends all sessions by `pause`, in which the leader itself did not run.
+    /// Extends all sessions by `pause`, the time for which the leader's process was paused.
     pub(super) fn extend(&mut self, pause: Duration) {
         for heard in self.0.values_mut().filter_map(|session| session.heard.as_mut()) {
             *heard += pause;
@@ -101,8 +102,9 @@ impl<I: openraft::Instant> Sessions<I> {
         self.session(broker, now).leaves_at = None;
     }
 
-    /// The offset that other brokers must have applied before `broker` may stop. `next` is the
-    /// offset after the last record; it counts if the leader saw no earlier one.
+    /// The offset that other brokers must have applied before `broker` may stop. The first call
+    /// during a shutdown stores `next`, the offset after the last record. Later calls return the
+    /// stored value.
     pub(super) fn leaves_at(
         &mut self,
         broker: Incarnation,
@@ -112,8 +114,8 @@ impl<I: openraft::Instant> Sessions<I> {
         *self.session(broker, now).leaves_at.get_or_insert(next)
     }
 
-    /// Whether `broker` has applied the records before `offset`. Also true for a broker whose last
-    /// heartbeat reported no such offset.
+    /// Whether `broker` has applied the records before `offset`. Also true if the broker's last
+    /// heartbeat did not report its position.
     ///
     /// A new leader does not know these offsets yet. So this is false until the first heartbeat.
     pub(super) fn has_applied(&self, broker: BrokerId, offset: RecordOffset) -> bool {

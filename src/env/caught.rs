@@ -2,8 +2,8 @@
 //!
 //! The storage engine panics if a file that it reads violates certain assertions. [`catch_panic`]
 //! returns such a panic as an error. A program's panic hook runs before the panic is caught. The
-//! hook calls [`panics_are_caught`] to recognise these panics. The hook of the `yakt` binary ends
-//! the process after any other panic.
+//! hook calls [`panics_are_caught`] to recognise these panics. In the `yakt` binary, the hook ends
+//! the process on any other panic.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -30,7 +30,7 @@ impl Drop for Inside {
     }
 }
 
-/// Runs `work`, and returns the message of its panic as an error.
+/// Runs `work`. If it panics, returns the panic message as an error.
 ///
 /// The caller must not reuse data that may be inconsistent after the panic.
 ///

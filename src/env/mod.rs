@@ -142,8 +142,8 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
 /// Waking this thread takes one system call; waking a thread of a pool takes several. This matters
 /// to a caller that writes a few hundred bytes to the disk and waits for the result.
 ///
-/// Pieces of work may run in any order. A caller that needs an order submits each piece after the
-/// previous one has ended.
+/// Pieces of work may run in any order. If the order matters, wait for each piece to finish before
+/// submitting the next.
 pub trait Worker: Send + Sync + 'static {
     /// Runs `work`, which may block on the disk, and passes its result to `then`, which must not
     /// block. A worker with its own thread runs both closures on that thread, and wakes no other
@@ -245,7 +245,7 @@ pub mod rt {
     /// become ready.
     pub async fn yield_now() {
         // If a task only wakes itself, tokio runs it 61 times before it checks sockets and timers.
-        // A simulation has no tokio runtime, so there this call only wakes the task.
+        // In a simulation, which has no tokio runtime, this call only wakes the task.
         tokio::task::yield_now().await;
     }
 
@@ -271,8 +271,8 @@ pub mod rt {
     }
 
     /// A UUID that begins with the wall clock's time in milliseconds, followed by random bits
-    /// (version 7). New keys of this kind go to the end of an ordered map, so their insertion
-    /// touches memory that is in the cache.
+    /// (version 7). New keys of this kind go to the end of an ordered map, so inserting them causes
+    /// few cache misses.
     #[must_use]
     pub fn time_ordered_uuid<E: Env>(env: &E) -> Uuid {
         let millis = u64::try_from(env.wall_clock().as_millis()).unwrap_or(u64::MAX);

@@ -27,8 +27,8 @@ const KEEPALIVE: TcpKeepalive =
     TcpKeepalive::new().with_time(Duration::from_secs(30)).with_interval(Duration::from_secs(10));
 
 /// Longest time that sent data may stay unacknowledged. The limit is necessary because Linux does
-/// not probe a connection while sent data is unacknowledged. It equals the time after which probes
-/// end a silent connection.
+/// not probe a connection while sent data is unacknowledged. The value matches the time that
+/// keepalive probes take to close a dead idle connection.
 #[cfg(target_os = "linux")]
 const UNACKNOWLEDGED_LIMIT: Duration = Duration::from_mins(2);
 

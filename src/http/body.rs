@@ -30,7 +30,7 @@ impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<node::Node<E, M>> for 
     }
 }
 
-/// The fields of a `T` in a body. Other fields are ignored.
+/// Parses `body` as a `T`. Unknown fields are ignored.
 pub(super) fn parse<T: DeserializeOwned>(body: &Value) -> Result<T, Problem> {
     if !body.is_object() {
         return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
@@ -52,7 +52,8 @@ pub(super) async fn read_json<E: Env>(
     let bytes = bytes.ok_or_else(late)??;
     let parsed = serde_json::from_slice::<Strict>(&bytes);
     parsed.map(|strict| strict.0).map_err(|error| {
-        // Every JSON text fits `Strict`, unless it repeats a key.
+        // `Strict` accepts any valid JSON without repeated keys, so a data error means a repeated
+        // key.
         if error.is_data() {
             return Problem::new(Code::DUPLICATE_KEY, error.to_string());
         }
@@ -99,7 +100,7 @@ fn check_content_encoding(headers: &header::HeaderMap) -> Result<(), Problem> {
 async fn collect(headers: &header::HeaderMap, body: axum::body::Body) -> Result<Bytes, Problem> {
     let announced =
         headers.get(header::CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
-    // A body that is announced as too long is refused before the client sends it.
+    // If `Content-Length` exceeds the limit, refuse the request without reading the body.
     if announced.is_some_and(|length: u64| length > BODY_BYTES_MAX as u64) {
         return Err(too_large());
     }
@@ -111,7 +112,7 @@ fn too_large() -> Problem {
     Problem::new(Code::BODY_TOO_LARGE, format!("the body exceeds {BODY_BYTES_MAX} bytes"))
 }
 
-/// The answer to a request whose limited body could not be read.
+/// The error for a body that exceeded the size limit or was cut off.
 pub(super) fn unreadable(error: &(dyn std::error::Error + 'static)) -> Problem {
     if error.is::<LengthLimitError>() {
         return too_large();

@@ -1,8 +1,8 @@
 //! The routes about the node and its cluster, and the requests of operators.
 //!
-//! A change of members or of the leader is answered with the status that `/cluster` returns, which
-//! shows the change. A node that removed itself answers with the last status that it knew. The
-//! status does not show snapshots, so the request for a snapshot is answered with 204 and no body.
+//! A request that changes the membership or the leader returns the updated `/cluster` status. A
+//! node that removed itself answers with the last status that it knew. The status does not show
+//! snapshots, so the request for a snapshot is answered with 204 and no body.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ pub(super) fn routes<E: Env, M: Machine>() -> [(&'static str, MethodRouter<Node<
     ]
 }
 
-/// Show the cluster as the asked node knows it
+/// Show the cluster as this node sees it
 #[utoipa::path(
     get,
     path = "/cluster",
@@ -89,8 +89,9 @@ async fn status<E: Env, M: Machine>(
 /// Remove a member
 ///
 /// The vote of the member does not count any more, and a node with a new data directory may use its
-/// id. A leader hands over its leadership before its removal. If the removed node runs, it stops
-/// soon, unless it reaches no other node. If it is started again on its directory, it joins again.
+/// id. A leader hands over its leadership before its removal. A running node stops soon after its
+/// removal, provided that it can reach another node. If it is restarted with the same data
+/// directory, it rejoins.
 ///
 /// The answer is 503 `not_now` while too few of the other voters answer the leader. After a 504,
 /// send the request again: 404 means that the node was removed.
@@ -152,7 +153,7 @@ async fn transfer<E: Env, M: Machine>(
     Ok(Json(node.status()))
 }
 
-/// Take a snapshot on the asked node
+/// Take a snapshot on this node
 ///
 /// The snapshot contains everything that the node had applied at the time of the request. The node
 /// then deletes the log entries that are in the snapshot, except those that it keeps for slow
@@ -183,14 +184,13 @@ async fn healthy() -> &'static str {
     "ok\n"
 }
 
-/// Longest time that `/readyz` waits for the leader's proof. It is shorter than the usual timeout
-/// of a probe, 1 s.
+/// Longest time that `/readyz` waits for the leader to confirm its leadership. It is shorter than
+/// the usual timeout of a probe, 1 s.
 pub(super) const READY_LIMIT: Duration = Duration::from_millis(900);
 
 /// Check that the node can serve requests
 ///
-/// The node can serve requests if a leader that commits entries has just proved its leadership to
-/// it.
+/// The node is ready if it reaches a leader that confirms its leadership and can commit entries.
 #[utoipa::path(
     get,
     path = "/readyz",

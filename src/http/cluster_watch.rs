@@ -1,7 +1,7 @@
 //! `/cluster/watch`: the status of a node as a stream of Server-Sent Events.
 //!
-//! A connection holds one status of about a kilobyte. The next one is made when the client has
-//! taken the last one, so a slow client skips some steps, and costs nothing meanwhile.
+//! Each connection buffers one status of about a kilobyte. The next status is built only after the
+//! client has read the previous one. So a slow client skips updates, and causes no extra work.
 
 use std::convert::Infallible;
 
@@ -22,12 +22,12 @@ refusals! {
     AnyPath: [Code::METHOD_NOT_ALLOWED];
 }
 
-/// Watch the cluster as the asked node knows it
+/// Watch the cluster as this node sees it
 ///
 /// The answer is a stream of Server-Sent Events that ends when the node stops. The `data` of each
 /// event contains the answer of `/cluster`, and also `leaderSince`, `votedFor`, `applied`,
-/// `snapshot` and `version`. An event follows each step of an election and each change of members,
-/// and otherwise one comes every second.
+/// `snapshot` and `version`. An event follows each step of an election and each membership change.
+/// Otherwise, the node sends one event per second.
 #[utoipa::path(
     get,
     path = "/cluster/watch",
@@ -53,7 +53,7 @@ pub(super) async fn watch<E: Env, M: Machine>(State(node): State<Node<E, M>>) ->
 }
 
 fn event(status: &NodeStatus) -> Bytes {
-    // A status has only text keys, so it always has a JSON form.
+    // Serialization cannot fail, because all keys in a status are strings.
     let status = serde_json::to_string(status).unwrap_or_default();
     format!("data: {status}\n\n").into()
 }

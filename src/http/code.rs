@@ -1,6 +1,6 @@
 //! The error codes of the HTTP API: the name, the status and the meaning of each.
 //!
-//! Answers and the API's description both take them from here.
+//! This list is the source for both the error responses and the API's description.
 
 use axum::http::StatusCode;
 
@@ -48,7 +48,7 @@ codes! {
     INVALID_BODY = "invalid_body", BAD_REQUEST;
     /// The `name` in the envelope is not the record that the endpoint accepts.
     WRONG_RECORD = "wrong_record", BAD_REQUEST;
-    /// A field is missing, has the wrong type, or a value outside of its limits.
+    /// A field is missing, has the wrong type, or is out of range.
     INVALID_FIELD = "invalid_field", BAD_REQUEST;
     /// The parameter in the path has a value outside of its limits.
     INVALID_PATH = "invalid_path", BAD_REQUEST;
@@ -57,7 +57,8 @@ codes! {
     /// The Idempotency-Key is empty, too long, repeated, or contains characters that are not
     /// allowed.
     INVALID_IDEMPOTENCY_KEY = "invalid_idempotency_key", BAD_REQUEST;
-    /// A browser sent the change for a page of another origin. Every change may be refused so.
+    /// The change came from a web page of another origin. Every endpoint that makes a change may
+    /// return this code.
     CROSS_ORIGIN = "cross_origin", FORBIDDEN;
     /// The API has no such path.
     UNKNOWN_ENDPOINT = "unknown_endpoint", NOT_FOUND;

@@ -11,7 +11,7 @@ use super::problem::Problem;
 use crate::quote::quoted;
 use crate::raft::NodeId;
 
-/// A member of the cluster in a path: its id.
+/// A member's node id, taken from the request path.
 pub(super) struct MemberPath(pub(super) NodeId);
 
 impl<S: Send + Sync> FromRequestParts<S> for MemberPath {
@@ -32,7 +32,7 @@ pub(super) fn integer(text: &str) -> &str {
     text.strip_suffix(".0").unwrap_or(text)
 }
 
-/// A member of the cluster in a body: its id.
+/// A member's node id, taken from the request body.
 pub(super) struct Member(pub(super) NodeId);
 
 impl<'de> Deserialize<'de> for Member {

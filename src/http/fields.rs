@@ -1,4 +1,4 @@
-//! Reads JSON values into types, with errors for the person who sent them.
+//! Deserializes JSON values, with error messages written for API users.
 //!
 //! An error names the field, the value and the allowed values:
 //!
@@ -7,7 +7,7 @@
 //! replicas[1]: "x" is not a broker (its integer id or its internalUUID)
 //! ```
 //!
-//! The allowed values are the text that a type's visitor writes as `expecting`.
+//! The description of the allowed values comes from the `expecting` method of the type's visitor.
 
 use std::fmt::{self, Display};
 
@@ -38,7 +38,7 @@ impl FieldError {
         Self { path: String::new(), reason: reason.to_string() }
     }
 
-    /// The same error, seen from the object or list that has the value at `place`.
+    /// Prepends `place`, a key or a list index, to the error's path.
     fn inside(mut self, place: &str) -> Self {
         let separator = if self.path.is_empty() || self.path.starts_with('[') { "" } else { "." };
         self.path = format!("{place}{separator}{}", self.path);
@@ -91,7 +91,7 @@ impl de::Error for FieldError {
     }
 }
 
-/// The allowed values. The types of the standard library describe theirs by names from Rust.
+/// Translates serde's names for standard types, such as `u8`, into words for API users.
 fn in_words(expected: &str) -> &str {
     match expected {
         "u8" => "an integer from 0 to 255",

@@ -1,8 +1,8 @@
 //! Strict JSON: an object that contains a key twice is refused.
 //!
 //! RFC 8259 §4 leaves the meaning of a repeated key to the receiver. `serde_json` keeps the last
-//! value; other parsers keep the first. A proxy that judges a request and the node that executes it
-//! may then read two different requests in the same bytes.
+//! value; other parsers keep the first. So a proxy that checks a request could interpret it
+//! differently from the node that executes it.
 
 use std::fmt;
 

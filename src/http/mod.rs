@@ -7,7 +7,7 @@
 //! Rules for all endpoints:
 //!
 //! - Any node accepts any request. It forwards changes to the leader.
-//! - Reads are linearizable. With `?consistency=stale` they read the asked node's own data.
+//! - Reads are linearizable. With `?consistency=stale` they return the node's local data.
 //! - A request is answered within [`REQUEST_DEADLINE`](crate::node::REQUEST_DEADLINE) or a little
 //!   more.
 //! - Errors are [`Problem`]s with stable codes. The detail names the field, the value and the
@@ -16,8 +16,8 @@
 //! # Connections
 //!
 //! A node serves up to [`ConnectionLimits::http`](crate::node::ConnectionLimits::http) ordinary
-//! connections, and one client address has at most half of them. Idle connections therefore lock
-//! out no other client:
+//! connections, and one client address may hold at most half of them. So one client's idle
+//! connections cannot lock out the others. Further connections are handled as follows:
 //!
 //! 1. A connection beyond these limits gets one of [`RESERVED_CONNECTIONS`] slots, which last for
 //!    one request. The client has one second to send it. `/healthz`, `/readyz`, `/metrics` and
@@ -26,7 +26,7 @@
 //! 2. A connection beyond the reserved slots gets the same 503 before it sends a request, and is
 //!    closed.
 //!
-//! No connection waits without an answer. An ordinary one may be idle for 30 s.
+//! No connection is left waiting for a slot. An ordinary connection may be idle for 30 s.
 //!
 //! Limitation: an IPv6 client with many addresses counts as many clients.
 
@@ -71,12 +71,12 @@ const _: () =
 /// Largest length of a request's head in bytes.
 pub const HEAD_BYTES_MAX: usize = 16 << 10;
 
-/// Number of connections beyond the ordinary ones that are served one request each. They suffice
-/// for the probes, operators and programs that watch one node.
+/// Number of extra slots for connections that get no ordinary slot. Each such connection may send
+/// one request. This is enough for a node's health probes, operators and monitoring tools.
 pub const RESERVED_CONNECTIONS: usize = 64;
 
-/// Number of connections beyond the reserved ones that get up to a second to read their refusal.
-/// Further connections are closed immediately after the answer.
+/// Largest number of refused connections that are kept open, for up to a second, so that their
+/// clients can read the 503. Further connections are closed immediately after the answer.
 pub const FAREWELLS_MAX: usize = 64;
 
 /// The endpoints about `node` and its cluster, for any machine: `/cluster`, `/healthz`, `/readyz`,

@@ -1,8 +1,8 @@
 //! Middleware that only some requests need.
 //!
-//! A middleware of axum allocates memory for each request and clones the rest of the route. A node
-//! answers many small requests, and two checks that most requests pass would take a twentieth of
-//! its processor time. [`only`] calls a middleware only for the requests that need it.
+//! An axum middleware allocates memory for each request and clones the rest of the route. A node
+//! answers many small requests. Running the `Host` and `Origin` middleware on all of them would
+//! take 5% of its CPU time. [`only`] calls a middleware only for the requests that need it.
 
 use std::convert::Infallible;
 use std::task::{Context, Poll};
@@ -12,7 +12,7 @@ use axum::response::Response;
 use futures_util::future::Either;
 use tower::{Layer, Service};
 
-/// The middleware `layer`, for the requests for which `needs` is true.
+/// Applies the middleware `layer` to a request only if `needs` returns true.
 pub(super) const fn only<L>(needs: fn(&Request) -> bool, layer: L) -> Only<L> {
     Only { needs, layer }
 }

@@ -1,4 +1,5 @@
-//! Requests that a browser sends for a web page, and the pages that may send them.
+//! Cross-origin protection: decides which web pages may read from a node, and which may make
+//! changes.
 //!
 //! | the page comes from | reads | changes |
 //! |---|---|---|
@@ -12,18 +13,19 @@
 //!
 //! A browser marks the requests of a page with the page's `Origin`, which the page cannot change.
 //!
-//! - **Reads** (CORS). A member is named by the HTTP address that the cluster has stored for it, so
-//!   its pages are written by a program that already has all metadata. Other pages do not see
-//!   the answers. No request needs a cookie or a password, so none are sent along.
+//! - **Reads** (CORS). The origin must match a member's HTTP address, as stored by the cluster.
+//!   Such a page was served by a node, which already has all metadata. Other pages do not see the
+//!   answers. No request needs a cookie or a password, so none are sent along.
 //! - **Changes.** No node answers the browser's preflight request. So another origin can send only
 //!   changes that need no preflight, such as a `POST` without a body. [`check`] refuses them, by
 //!   the rule of Go's `http.CrossOriginProtection`. Before this check existed, any page on the web
-//!   could delete a topic of a node on the reader's machine.
+//!   could delete a topic on a node running on the visitor's machine.
 //!
-//! Programs send no `Origin`, and are not affected.
+//! Clients other than browsers send no `Origin`, and are not affected.
 //!
-//! Limitation: a page whose host name is pointed at a node's address after it was loaded (DNS
-//! rebinding) counts as a page of the node. A proxy that accepts only known host names prevents it.
+//! Limitation: an attacker can point a loaded page's host name at a node's address (DNS rebinding).
+//! The page then counts as the node's own. A proxy that accepts only known host names prevents this
+//! attack.
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, header};
@@ -70,10 +72,10 @@ pub(super) async fn check<E: Env, M: Machine>(
     answer
 }
 
-/// Whether the page that sent a request comes from the address to which it sent the request.
+/// Whether the request is same-origin, that is, sent by one of this node's own pages.
 fn is_own(headers: &HeaderMap, origin: &HeaderValue) -> bool {
-    // Browsers send this header to secure addresses and to this machine. It is also right behind a
-    // proxy that replaces the `Host`.
+    // Browsers send this header only over HTTPS and to localhost. It stays correct even if a proxy
+    // rewrites `Host`.
     if let Some(site) = headers.get("sec-fetch-site") {
         return site == "same-origin" || site == "none";
     }
@@ -89,7 +91,7 @@ fn is_page_of(origin: &HeaderValue, http: &str) -> bool {
 }
 
 /// The host and port in a form that can be compared. An origin omits the port 80. `localhost` is
-/// the name under which people open a node on their own machine.
+/// treated as `127.0.0.1`, because people use that name to open a local node.
 fn canonical(authority: &str) -> (String, &str) {
     let port = authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']'));
     let (host, port) = port.unwrap_or((authority, "80"));

@@ -41,7 +41,7 @@ const FAREWELL_LIMIT: Duration = Duration::from_secs(1);
 /// takes microseconds.
 const BRIEF_LIMIT: Duration = Duration::from_millis(100);
 
-/// Bytes of a refused request that are read, so that the refusal is not lost. If a connection is
+/// The server reads and discards up to this many bytes of a refused request. If a connection is
 /// closed with unread bytes, the operating system resets it, and the client may never see the
 /// answer.
 const FAREWELL_BYTES_MAX: u64 = (HEAD_BYTES_MAX + BODY_BYTES_MAX) as u64;
@@ -49,8 +49,8 @@ const FAREWELL_BYTES_MAX: u64 = (HEAD_BYTES_MAX + BODY_BYTES_MAX) as u64;
 /// The end of a request's head.
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
-/// Whether a reserved slot serves requests to `path`. It serves those that watch a node or repair
-/// its cluster, except the stream, which would keep its slot.
+/// Whether a reserved slot serves requests to `path`. Monitoring and cluster administration are
+/// allowed. `/cluster/watch` is excluded, because its stream would hold on to the slot.
 fn is_privileged(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics" | "/cluster")
         || (path.starts_with("/cluster/") && path != "/cluster/watch")
@@ -137,14 +137,14 @@ pub(super) async fn refuse<E: Env>(mut stream: impl AsyncRead + AsyncWrite + Unp
 /// answer. The task that accepts connections calls this, so it takes [`BRIEF_LIMIT`] at most.
 pub(super) async fn refuse_briefly<E: Env>(mut stream: impl AsyncWrite + Unpin + Send) {
     let refusing = async {
-        // The buffer of a new connection takes the whole answer.
+        // The whole answer fits into the send buffer of a new connection.
         stream.write_all(&refusal()).await?;
         stream.shutdown().await
     };
     drop(rt::timeout::<E, _>(BRIEF_LIMIT, refusing).await);
 }
 
-/// The complete answer to a request that is not parsed.
+/// The raw bytes of a 503 response, which is sent without parsing the request.
 fn refusal() -> Vec<u8> {
     let body = overloaded().to_json();
     let head = format!(

@@ -76,7 +76,7 @@ impl Problem {
         Self::new(Code::NO_LEADER, detail)
     }
 
-    /// The problem of a read that takes `?consistency=`.
+    /// Converts a read error for an endpoint that accepts `?consistency=`.
     #[cfg(feature = "metadata")]
     pub(super) fn of_read(error: ReadError) -> Self {
         match error {

@@ -3,16 +3,17 @@
 //!
 //! Raft names an entry by term and index. After an operator has restored a majority of the nodes
 //! from a backup, a new leader may use the same terms and indices again for other commands. Terms
-//! and indices then no longer distinguish the two histories. Stamps distinguish them, because the
-//! new leader's commands have later stamps than the lost commands. The id of an epoch is therefore
-//! a hash of four values: the previous epoch's id and last stamp, and its own term and first stamp.
+//! and indices then no longer distinguish the two histories. Stamps (the commands' timestamps) do
+//! distinguish them, because the new leader's commands have later stamps than the lost commands.
+//! The id of an epoch is therefore a hash of four values: the previous epoch's id and last stamp,
+//! and its own term and first stamp.
 //!
 //! This module answers two questions:
 //!
-//! - Did this history issue an offset? An offset is the stamp of a command, which a poller received
-//!   and sends back. So this history never issued an offset that lies before the first epoch,
-//!   between two epochs, or after the last stamp. An offset from another history may fall into an
-//!   epoch of this one. The history id detects it.
+//! - Did this history issue an offset? An offset is a command's stamp, which a polling client
+//!   receives and later sends back. The answer is no if the offset lies before the first epoch,
+//!   between two epochs, or after the last stamp. An offset from another history may still fall
+//!   inside a local epoch. Comparing history ids detects this case.
 //! - Is another state a prefix of this one? Within one epoch, one leader appended one sequence of
 //!   commands. So a state that ends inside an epoch of this history is a prefix of it.
 //!
@@ -28,9 +29,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Replicated, Timestamp};
 
-/// Largest number of former epochs that a state remembers. They take 32 KiB of a snapshot. A
-/// cluster that elects a leader every minute keeps them for 17 hours, much longer than the ten
-/// minutes for which a poller can get a diff.
+/// Largest number of former epochs that a state remembers. They take 32 KiB of a snapshot. Even
+/// with an election every minute, they cover 17 hours. A poller can get a diff only for the last
+/// ten minutes.
 pub(super) const EPOCHS_MAX: usize = 1_024;
 
 /// The id of a history epoch and everything before it, displayed as 16 hexadecimal digits.
@@ -234,8 +235,8 @@ impl<M> Replicated<M> {
         former.front().map(|epoch| epoch.first).or(current.map(|epoch| epoch.first))
     }
 
-    /// The stamp of the first command in the Raft term `term`, shortly after the election of its
-    /// leader. `None` unless the last command is from this term.
+    /// The stamp of the first command in the Raft term `term`. It approximates the time of that
+    /// term's election. `None` unless the last command is from this term.
     pub fn first_stamp_in(&self, term: u64) -> Option<Timestamp> {
         self.history.current.filter(|current| current.term == term).map(|current| current.first)
     }

@@ -2,7 +2,8 @@
 //!
 //! The table is a part of the replicated state and of snapshots. So every node recognises a retry,
 //! even after a change of leaders. Both limits, [`IDEMPOTENCY_RETENTION`] and
-//! [`IDEMPOTENCY_ENTRIES_MAX`], are applied by stamp, so that every node forgets the same outputs.
+//! [`IDEMPOTENCY_ENTRIES_MAX`], are enforced using the commands' timestamps, so that every node
+//! forgets the same outputs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +30,8 @@ pub const IDEMPOTENCY_ENTRIES_MAX: usize = 100_000;
 /// without a leader would have to remove all outputs.
 const PRUNE_MAX: usize = 16;
 
-/// A client's name for one intended command, and a hash of the request that contained this name.
+/// A key that the client chose to identify one command, and a hash of the request that carried the
+/// key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "(String, u64)", into = "(String, u64)")]
 pub struct IdempotencyKey {
@@ -111,7 +113,8 @@ pub(super) enum Recall {
     Reused,
 }
 
-/// The outputs, ordered by stamp so that the oldest is forgotten first, and the stamp of each key.
+/// The remembered outputs, with an index from key to stamp. Outputs are ordered by stamp, so that
+/// the oldest is forgotten first.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct IdempotencyTable {
     by_stamp: OrdMap<Timestamp, Arc<Remembered>>,

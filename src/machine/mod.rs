@@ -9,9 +9,9 @@
 //! - **The idempotency table.** A command and its retries with the same [`IdempotencyKey`] take
 //!   effect once. The table remembers at most [`IDEMPOTENCY_ENTRIES_MAX`] keys, each for
 //!   [`IDEMPOTENCY_RETENTION`].
-//! - **The history.** The commands that one leader appended in one term are a *history epoch*. The
-//!   ids of these epochs show nodes and clients that a cluster was restored from a backup
-//!   ([`Position`], [`HistoryId`]).
+//! - **The history.** The commands that one leader appended in one term are a *history epoch*.
+//!   Nodes and clients use the ids of these epochs to detect that a cluster was restored from a
+//!   backup ([`Position`], [`HistoryId`]).
 //! - **Snapshots and digests.** They cover the machine's state and the three parts above.
 //!
 //! Applying a command does no I/O, reads no clock, generates no random number and uses no floats.

@@ -13,7 +13,8 @@ pub const COMMAND_BYTES_MAX: usize = 120 << 10;
 
 /// The part of a log entry that the state machine receives.
 ///
-/// The command is encoded, because consensus stores and sends it without knowing the machine.
+/// The command is kept as bytes, because the Raft layer stores and sends it without knowing its
+/// type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// The proposing leader's reading of cluster time.

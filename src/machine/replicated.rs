@@ -77,7 +77,7 @@ impl<M> Replicated<M> {
         self.last_stamp
     }
 
-    /// Records the id of the next log entry, which may contain no command.
+    /// Records the id of the next log entry, whether or not it contains a command.
     pub(crate) fn note_entry(&mut self, term: u64, index: u64) {
         self.enter_term(term);
         self.terms.note(term, index);
@@ -174,9 +174,9 @@ impl<M: Machine> Replicated<M> {
             .expect("encoded values can be decoded, and there is no idempotency key")
     }
 
-    /// Sets cluster time to `clock`. If `clock` is not later, or beyond [`CLOCK_MAX_MICROS`], adds
-    /// one microsecond instead. A clock beyond that limit is broken. Cluster time never goes back,
-    /// so it could not recover from such a reading.
+    /// Sets cluster time to `clock`. If `clock` is not after the last stamp, or exceeds
+    /// [`CLOCK_MAX_MICROS`], advances cluster time by one microsecond instead. A clock beyond that
+    /// limit is broken. Cluster time never goes back, so it could not recover from such a reading.
     ///
     /// Refused commands and ticks get a stamp, too. So a stamp that a poller has received is
     /// smaller than the stamp of every later entry.

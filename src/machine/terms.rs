@@ -1,7 +1,7 @@
 //! The log index at which each Raft term begins, like Kafka's leader epoch cache (KIP-101).
 //!
-//! With this list, a node checks that a snapshot contains the last entry that the node has applied.
-//! The [`history`](super::history) is not enough, because it describes only commands. It omits
+//! A node uses this list to check that a snapshot includes the node's last applied entry. The
+//! [`history`](super::history) is not enough, because it describes only commands. It omits
 //! membership changes and the blank entry of a new leader. (Found by simulation: swarm, seed
 //! 122500003114.)
 

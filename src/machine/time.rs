@@ -14,7 +14,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub const CLOCK_MAX_MICROS: u64 = (1 << 32) * 1_000_000 - (1 << 40);
 
 /// The largest stamp, in microseconds: 2⁵³ − 1. Above it, a float cannot represent every
-/// microsecond. A trillion commands after [`CLOCK_MAX_MICROS`] do not reach it.
+/// microsecond. Stamps stay below this limit even if a trillion commands follow
+/// [`CLOCK_MAX_MICROS`].
 pub const STAMP_MAX_MICROS: u64 = (1 << 53) - 1;
 
 const MICROS_PER_SECOND: f64 = 1e6;
@@ -22,8 +23,8 @@ const MICROS_PER_SECOND: f64 = 1e6;
 /// A moment of cluster time, in seconds since the Unix epoch, exact to the microsecond.
 ///
 /// JSON shows it as float seconds. Up to 2106 ([`CLOCK_MAX_MICROS`]), the float is exact to the
-/// microsecond, so an offset that a client sends back is the same stamp. The state machine uses
-/// integers only, so that no two nodes can round differently.
+/// microsecond, so a client can send a timestamp back without loss of precision. The state machine
+/// uses integers only, so that no two nodes can round differently.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "http", schema(value_type = f64, minimum = 0, examples(1_766_016_000.25)))]

@@ -9,8 +9,9 @@ use std::time::Duration;
 /// the Kafka protocol read them as signed 32-bit integers.
 pub const ID_MAX: u32 = i32::MAX as u32;
 
-/// Largest epoch of a broker, record offset and producer id, 2⁵³ − 1: the largest integer that
-/// every JSON reader reads exactly. A million changes per second reach it in 285 years.
+/// Upper limit for a broker's epoch, a record offset and a producer id. 2⁵³ − 1 is the largest
+/// integer that every JSON parser reads exactly. A million changes per second reach it in 285
+/// years.
 pub const EPOCH_MAX: u64 = (1 << 53) - 1;
 
 /// Largest number of characters in a topic name: Kafka's limit.
@@ -52,7 +53,7 @@ pub const FEATURES_MAX: usize = 256;
 /// Largest number of configs that one command changes.
 pub const CONFIG_CHANGES_MAX: usize = 256;
 
-/// Shortest session timeout of a broker. The cluster needs about as long to elect its own leader.
+/// Shortest session timeout of a broker. A Raft election takes about this long.
 pub const SESSION_TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// Longest session timeout of a broker.
@@ -61,27 +62,29 @@ pub const SESSION_TIMEOUT_MAX: Duration = Duration::from_hours(1);
 /// Number of producer ids in a block, as in Kafka (KIP-730).
 pub const PRODUCER_ID_BLOCK_LEN: u64 = 1_000;
 
-/// Largest age of an offset, in cluster time, for which a poller gets a diff.
+/// A poller can get a diff if its offset (a timestamp in cluster time) is at most this old.
 pub const HISTORY_WINDOW: Duration = Duration::from_mins(10);
 
-/// Largest age of an offset, in cluster time, for which a poller gets the current snapshot.
+/// A poller gets the current snapshot if its offset is at most this old, in cluster time. Otherwise
+/// it gets the complete snapshot.
 pub const CURRENT_SNAPSHOT_AGE_MAX: Duration = Duration::from_mins(10);
 
-/// Largest number of deleted topics that are remembered for diffs. More deletions in ten minutes
-/// make the state forget the oldest ones. A poller with an offset before a forgotten deletion gets
-/// the complete snapshot.
+/// Largest number of deleted topics that are remembered for diffs. If more topics are deleted
+/// within ten minutes, the oldest deletions are forgotten. A poller with an offset before a
+/// forgotten deletion gets the complete snapshot.
 pub const REMOVED_TOPICS_MAX: usize = 100_000;
 
 /// Largest number of recent records that are kept for watchers.
 pub const RECORDS_KEPT_MAX: usize = 20_000;
 
-/// Largest number of records of one command that are kept for watchers. A larger batch is not kept.
+/// A batch (the records of one command) is kept for watchers only if it has at most this many
+/// records.
 pub const BATCH_KEPT_MAX: usize = 10_000;
 
 /// Largest size of the records that are kept for watchers, in bytes.
 pub const KEPT_BYTES_MAX: usize = 64 << 20;
 
-/// Largest size of the records of one command that are kept for watchers, in bytes.
+/// A batch is kept for watchers only if it takes at most this many bytes.
 pub const BATCH_KEPT_BYTES_MAX: usize = 32 << 20;
 
 const _: () = assert!(

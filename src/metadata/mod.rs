@@ -14,7 +14,7 @@
 //!
 //! 1. `decide` compares the command with the state. The result is a [`Rejection`], or a list of
 //!    [`Record`]s.
-//! 2. [`State::replay`] applies each record. Nothing else changes the state.
+//! 2. [`State::replay`] applies each record. Every change of the state is described by a record.
 //! 3. The answer is the main record, such as the record of a new topic.
 //!
 //! Records have offsets without gaps. The records of one command are a [`Batch`].
@@ -35,7 +35,7 @@
 //!
 //! # Modules
 //!
-//! Each module depends only on the modules below it.
+//! Each module depends only on the modules below it in this table.
 //!
 //! | module | contents |
 //! |---|---|
@@ -49,9 +49,9 @@
 //!
 //! # Two views
 //!
-//! The *live image* contains all existing objects, without closed brokers. The *complete metadata*
-//! also contains the closed brokers and all changes of registrations. [`snapshot_kind`] decides
-//! which view a poller gets.
+//! The *live image* contains all existing objects, except closed (unregistered or replaced)
+//! brokers. The *complete metadata* also contains the closed brokers and all changes of
+//! registrations. [`snapshot_kind`] decides which view a poller gets.
 
 mod command;
 mod config;

@@ -1,7 +1,7 @@
 //! The reasons for refusing a command.
 //!
-//! A rejection is an output like any other. Every node computes the same rejection, and a retry
-//! with the same idempotency key returns it again. A rejected command writes no record.
+//! A rejection is an ordinary output of the state machine. Every node computes the same rejection,
+//! and a retry with the same idempotency key returns it again. A rejected command writes no record.
 
 use std::fmt;
 
@@ -42,7 +42,7 @@ pub enum RejectionKind {
 
 macro_rules! codes {
     ($($(#[doc = $meaning:literal])+ $name:ident = $text:literal, $kind:ident, $kafka:literal;)*) => {
-        /// The reason of a rejection. Its name on the wire is part of the API.
+        /// The reason for a rejection. Its name on the wire is part of the API.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[non_exhaustive]
         pub enum RejectionCode {
@@ -104,11 +104,11 @@ codes! {
     IllegalStatus = "illegal_status", Conflict, 42;
     /// The list of replicas contains a broker twice, or too many brokers.
     InvalidReplicas = "invalid_replicas", Invalid, 39;
-    /// The ISR contains a broker twice or a broker that is not a replica, or lacks the leader.
+    /// The ISR repeats a broker, contains a broker that is not a replica, or lacks the leader.
     InvalidIsr = "invalid_isr", Invalid, 42;
     /// The leader is not in the ISR, or not active.
     InvalidLeader = "invalid_leader", Invalid, 42;
-    /// The removing or adding replicas contain a broker twice, or a broker that is not a replica.
+    /// `removingReplicas` or `addingReplicas` repeats a broker, or contains a non-replica.
     InvalidReassignment = "invalid_reassignment", Invalid, 39;
     /// The broker epoch does not belong to the broker's current registration.
     StaleBrokerEpoch = "stale_broker_epoch", Conflict, 77;

@@ -4,11 +4,11 @@
 //! the reading into a stamp that is greater than every earlier stamp (see [`crate::machine`]). A
 //! reading is the larger of two times:
 //!
-//! - The wall clock of this machine. With it, stamps show the real time if the clocks are correct.
+//! - The wall clock of this machine. It keeps stamps close to real time, if the clocks are correct.
 //! - The node's estimate of cluster time, which continues from the last stamps without a wall clock
-//!   ([`ClusterClock`](crate::raft::ClusterClock)). With it, cluster time continues to advance if
-//!   the clock of a new leader is behind the clock of its predecessor. While cluster time is ahead
-//!   of the wall clock, the estimate runs a little slower, until the wall clock has caught up.
+//!   ([`ClusterClock`](crate::raft::ClusterClock)). The estimate keeps cluster time advancing when
+//!   a new leader's clock is behind its predecessor's. While cluster time is ahead of the wall
+//!   clock, the estimate runs a little slower, until the wall clock has caught up.
 //!
 //! # Wrong clocks
 //!
@@ -17,7 +17,7 @@
 //! - A wall clock beyond [`CLOCK_MAX_MICROS`] (the year 2106) is invalid. Its reading is ignored
 //!   and logged.
 //! - A wall clock that is more than [`CLOCK_LEAD_MAX`] ahead of the clocks of a majority of the
-//!   voters is wrong. The clock of the majority counts instead. The leader asks the voters for
+//!   voters is wrong. The leader uses the majority's time instead. The leader asks the voters for
 //!   their clocks whenever it proves its leadership (see `leadership::proof`). Until a majority has
 //!   answered, only the estimate moves cluster time. Before this rule, each new leader with a fast
 //!   clock could move cluster time further ahead. (Found by simulation: swarm, seed 5200000024.)
@@ -27,14 +27,14 @@
 //!   asks the voters for their clocks before it proposes its first command. (Found by simulation:
 //!   swarm, seed 8500000164.)
 //!
-//! The leader of every term asks the voters, and not only the first leader of the cluster. After an
+//! Every new leader asks the voters for their clocks, not just the cluster's first leader. After an
 //! outage of all nodes, a leader's estimate continues from the last stamp before the outage. If the
 //! leader did not know the voters' clocks, its first commands would have stamps from the beginning
 //! of the outage. Later, cluster time would jump over the outage, and the idempotency keys of these
 //! commands would expire too early. (Found by simulation: swarm, seed 80000001764.)
 //!
-//! The same happens if the machine of a leader was suspended, because the estimate does not include
-//! that time. A leader whose own clock has jumped therefore asks the voters again.
+//! The same happens if the machine of a leader was suspended, because the estimate does not advance
+//! during a suspension. A leader whose own clock has jumped therefore asks the voters again.
 //!
 //! A majority of wrong clocks still moves cluster time. `yakt_cluster_time_ahead_seconds` shows how
 //! far cluster time is ahead of a node's own clock. The cluster still works, because ages are
@@ -58,7 +58,7 @@ pub(super) struct Clocks<I> {
 
 #[derive(Debug)]
 struct Reports<I> {
-    /// The term of the leader that asked.
+    /// The term in which this node asked for the clocks.
     term: Term,
     /// The wall clock of each voter, and the time of the report.
     clocks: BTreeMap<NodeId, (Timestamp, I)>,
@@ -78,8 +78,8 @@ impl<I> Default for Clocks<I> {
 }
 
 impl<I: openraft::Instant> Clocks<I> {
-    /// Records that the wall clock of `voter` showed `clock` at the time `at`. The record counts
-    /// only in `term`, in which the leader asked for it.
+    /// Records that the wall clock of `voter` showed `clock` at the time `at`. The report is valid
+    /// only during `term`, the term in which the leader requested it.
     pub(super) fn note(&self, term: Term, voter: NodeId, clock: Timestamp, at: I) {
         let mut reports = self.reports.lock();
         if reports.term > term {
@@ -109,14 +109,15 @@ impl<I: openraft::Instant> Clocks<I> {
     }
 
     /// Records that this node's clock is wrong. If the caller should log this now, returns the
-    /// number of lines that were left out since the last one. Logging may be slow, so the caller
-    /// does it after this function has released the lock.
+    /// number of log lines suppressed since the last one was written. Logging may be slow, so the
+    /// caller does it after this function has released the lock.
     fn note_wrong(&self, now: I) -> Option<u64> {
         self.reports.lock().lines.note(now)
     }
 
-    /// Cluster time now, if this node leads `term`. `own` contains the id and the wall clock of
-    /// this node. `estimate` is the node's estimate of cluster time, which uses no wall clock.
+    /// The current cluster time. Valid only if this node leads in `term`. `own` contains the id and
+    /// the wall clock of this node. `estimate` is the node's estimate of cluster time, which uses
+    /// no wall clock.
     pub(super) fn reading(
         &self,
         own: (NodeId, Timestamp),

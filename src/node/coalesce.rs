@@ -11,8 +11,8 @@ use crate::sync::Mutex;
 /// Runs at most one round of work at a time.
 ///
 /// Every caller gets the result of a round that *began after* its call. A caller that asks during a
-/// round waits for the next one. So linearizable reads can share a round: its proof of leadership
-/// is younger than each of these reads.
+/// round waits for the next one. So linearizable reads can share a round: the round proves
+/// leadership after all of these reads have arrived.
 #[derive(Debug)]
 pub(super) struct Coalesce<T> {
     waiting: Arc<Mutex<Waiting<T>>>,
@@ -79,7 +79,8 @@ impl<T> Runner<'_, T> {
 impl<T> Drop for Runner<'_, T> {
     fn drop(&mut self) {
         if !self.done {
-            // A round panicked. Its callers get the default, and the next caller starts a new run.
+            // A round panicked. All waiting callers get the default, and the next caller starts a
+            // new run.
             *self.waiting.lock() = Waiting { callers: Vec::new(), running: false };
         }
     }

@@ -35,8 +35,8 @@ pub enum RunError {
         /// The Raft address of the other process.
         addr: String,
     },
-    /// This node would create a second cluster. Another cluster has this node as a member, with
-    /// another data directory.
+    /// This node would create a second cluster. An existing cluster already lists this node as a
+    /// member, with a different data directory.
     #[error(
         "cluster {cluster} expects node {node} at {addr} with another data directory: no second \
          cluster is founded here. To bring the node back, remove it from cluster {cluster} (`yakt \
@@ -97,15 +97,15 @@ pub(super) fn already_runs(node: NodeId, addr: &str) -> String {
     )
 }
 
-/// The reason why a command has no output.
+/// The reason why a proposal failed, or has an unknown outcome.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ProposeError {
     /// No leader accepted the command before the deadline. It was not applied.
     #[error("no leader could be reached")]
     NoLeader,
-    /// This node already processes [`PROPOSALS_MAX`](super::PROPOSALS_MAX) proposals. The command
-    /// was not applied.
+    /// This node is already processing [`PROPOSALS_MAX`](super::PROPOSALS_MAX) proposals. The
+    /// command was not applied.
     #[error("too many requests are under way")]
     Overloaded,
     /// The idempotency key was used with another request. The command was not applied.

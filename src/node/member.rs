@@ -66,16 +66,16 @@ pub(super) struct TaskState<E: Env> {
     pub(super) stalled: AtomicBool,
     /// Held by a leader during a change of members, because Raft allows one at a time (Raft §6).
     pub(super) changing_members: Mutex<()>,
-    /// Limits how often a copy of this node's directory is logged.
+    /// Rate-limits the log line about another process that runs on a copy of this node's directory.
     pub(super) copy_lines: crate::sync::Mutex<Quiet<rt::Instant<E>>>,
-    /// The last term in which this node led and was asked to commit a member's new address. Also
-    /// the time of the first such request in that term.
+    /// When this leader was first asked to commit a member's new address: the term and the time.
+    /// The first such request of a later term replaces the value.
     pub(super) first_move: crate::sync::Mutex<Option<(Term, rt::Instant<E>)>>,
     /// Another cluster whose members call this node: see `membership::founding`.
     pub(super) expected_by: watch::Sender<Option<Uuid>>,
 }
 
-/// The leadership of a node, before a majority confirms it: see `leadership::proof`.
+/// A node's claim to be the leader, before a majority confirms it: see `leadership::proof`.
 #[derive(Clone, Debug)]
 pub(super) struct Claim {
     pub(super) leadership: Ballot,

@@ -88,7 +88,7 @@ impl<E: Env, M: Machine> std::fmt::Debug for Node<E, M> {
     }
 }
 
-/// The life of a node.
+/// The lifecycle of a node.
 impl<E: Env, M: Machine> Node<E, M> {
     /// A node that does nothing until [`run`](Self::run) is called.
     #[must_use]
@@ -100,8 +100,9 @@ impl<E: Env, M: Machine> Node<E, M> {
         }
     }
 
-    /// Runs the node until [`stop`](Self::stop) is called, and stops it cleanly. Then another node
-    /// may use the directory, even if requests to this one are still under way.
+    /// Runs the node until [`stop`](Self::stop) is called, and stops it cleanly. After this
+    /// returns, another node may use the directory, even if requests to the stopped node are still
+    /// in progress.
     ///
     /// # Errors
     ///
@@ -113,10 +114,10 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// Only if two calls open the data directory, which its lock prevents.
     pub async fn run(&self) -> Result<(), RunError> {
         let result = self.start_and_run().await;
-        // Also after a failed start. Otherwise, the streams of the node's status would never end.
+        // Signal the stop even after a failed start. Otherwise status streams would never end.
         self.setup.stop();
         if !matches!(result, Err(RunError::StoppedLate)) {
-            // The files are open after this only if the disk hangs.
+            // This wait times out only if the disk hangs.
             rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.setup.files.closed()).await;
         }
         result
@@ -149,7 +150,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         self.setup.id()
     }
 
-    /// The name of this process: [`NodeOptions::instance`].
+    /// The id of this process: [`NodeOptions::instance`].
     #[must_use]
     pub fn instance(&self) -> Uuid {
         self.setup.instance
@@ -223,7 +224,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Like [`read`](Self::read), for callers that need the cluster time. A linearizable read
-    /// returns a state whose last stamp is at most [`TIME_RESOLUTION`] old.
+    /// returns a state whose last stamp (the cluster time of its last command) is at most
+    /// [`TIME_RESOLUTION`] old.
     ///
     /// # Errors
     ///
@@ -242,8 +244,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// leader's clock lead to different decisions, the leader first moves cluster time forward.
     ///
     /// A stale read uses the last stamp that this node has applied. If `earlier` came from another
-    /// node, this node may not have applied it yet. Then the read waits for at most half a second
-    /// until this node has caught up.
+    /// node, this node may not have reached that stamp yet. Then the read waits for at most half a
+    /// second until this node has caught up.
     ///
     /// # Errors
     ///
@@ -260,7 +262,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Waits until this node has applied a state that is `ready`, and returns that state. `None` if
-    /// the node stops before, or has not opened its directory yet.
+    /// the node stops first, or has not opened its directory yet.
     ///
     /// The call checks the state after each batch of log entries, so `ready` must be cheap.
     pub async fn wait_for(
@@ -287,8 +289,9 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// A leader hands over its leadership before its removal, so the cluster is not without a
     /// leader (Raft's dissertation §4.2.2).
     ///
-    /// If the node is not a member, this returns [`MemberError::UnknownMember`]. After a call that
-    /// returned [`MemberError::Unknown`], this error means that the removal succeeded.
+    /// If the node is not a member, this returns [`MemberError::UnknownMember`]. If an earlier call
+    /// returned [`MemberError::Unknown`], then `UnknownMember` on a retry means that the removal
+    /// succeeded.
     ///
     /// # Errors
     ///
@@ -308,7 +311,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Takes a snapshot of everything that this node has applied at the time of the call. Raft then
-    /// drops the log entries in the snapshot, except the last
+    /// drops the log entries that the snapshot covers, except the last
     /// [`log_entries_kept`](crate::raft::config::RaftOptions::log_entries_kept) ones. Other nodes
     /// are not affected.
     ///
@@ -336,16 +339,16 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Whether this node is a member, knows a live leader, has applied all entries that it knows to
-    /// be committed, and does not stop.
+    /// be committed, and is not stopping.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.member().is_some_and(Member::is_ready)
     }
 
-    /// Whether this node would serve a request now: within `limit`, a leader that can commit
-    /// entries proves its leadership to this node, and this node applies all entries that were
-    /// committed before. This costs one round of a linearizable read, shared by all callers that
-    /// ask at the same time. `false` while the node stops.
+    /// Whether this node could serve a request now. It must complete a linearizable read within
+    /// `limit`, and the leader must be able to commit entries. This costs one round of a
+    /// linearizable read, shared by all callers that ask at the same time. `false` while the node
+    /// is stopping.
     pub async fn serves(&self, limit: Duration) -> bool {
         match self.member() {
             Some(member) if !self.setup.is_stopping() => member.reaches_working_leader(limit).await,
@@ -368,7 +371,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 /// Access to the parts of a node, for checkers and benchmarks.
 #[cfg(feature = "inspect")]
 impl<E: Env, M: Machine> Node<E, M> {
-    /// The Raft of this node. `None` before it has opened its directory.
+    /// The Raft handle of this node. `None` before it has opened its directory.
     #[must_use]
     pub fn raft(&self) -> Option<&crate::raft::Raft<E>> {
         self.member().map(|member| &member.raft)

@@ -11,8 +11,8 @@ use crate::raft::observe::Observer;
 /// Default limit on ordinary HTTP connections. Each takes a file descriptor and about 20 KiB.
 pub const HTTP_CONNECTIONS_MAX: usize = 4_096;
 
-/// Default limit on connections from other nodes. A peer opens up to five, so 128 suffice for a
-/// cluster of a dozen nodes whose former connections have not timed out yet.
+/// Default limit on connections from other nodes. A peer opens up to five. So 128 suffice for a
+/// dozen nodes, even while their old connections have not timed out yet.
 pub const RAFT_CONNECTIONS_MAX: usize = 128;
 
 /// The settings of a node.
@@ -74,7 +74,7 @@ impl NodeOptions {
         }
     }
 
-    /// Shows every step of the node to `observer`.
+    /// Reports every step of the node to `observer`.
     #[cfg(feature = "inspect")]
     #[must_use]
     pub fn observed(self, observer: Observer) -> Self {

@@ -1,4 +1,5 @@
-//! Watches the other members: looks up their names, and checks whether silent ones answer again.
+//! Watches the other members: resolves their host names, and checks whether silent ones answer
+//! again.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -26,9 +27,9 @@ const NAME_AGE_MAX: Duration = Duration::from_secs(30);
 impl<E: Env, M: Machine> Member<E, M> {
     /// Looks up members' names before they are needed, and sends requests to unreachable members
     /// until they answer again. Without these requests, a node that never calls a member would
-    /// report it as unreachable forever. A change of the members ends the pause between two rounds:
-    /// if the name service and then the leader fail, an election needs the addresses of the new
-    /// members.
+    /// report it as unreachable forever. A membership change starts the next round immediately, so
+    /// that new members' addresses are cached early. An election can then succeed even if the name
+    /// service fails.
     pub(super) async fn watch_peers(&self) -> Infallible {
         let network = &self.network;
         loop {

@@ -27,14 +27,15 @@ impl<E: Env, M: Machine> Member<E, M> {
             self.leave_joint_membership().await;
             let (term, now) = (self.term(), rt::now::<E>());
             if surveyed.is_none_or(|(of, at)| of != term || now - at >= SURVEY_PAUSE) {
-                // The answers of the voters contain their clocks.
+                // The voters' responses include their clock readings.
                 if self.prove_leadership(PERIODIC_PAUSE).await.is_some() {
                     surveyed = Some((term, now));
                 }
             }
             let last = self.images.borrow().state.last_stamp();
             if self.cluster_time().saturating_since(last) >= IDLE_TICK {
-                // The next round repeats a failed tick.
+                // A tick is an empty command that advances cluster time. If it fails, the next
+                // round retries.
                 let _ = self.tick().await;
             }
         }

@@ -34,8 +34,8 @@ pub(super) fn encode<M: Machine>(command: &M::Command) -> Result<Bytes, ProposeE
     Ok(command)
 }
 
-/// Checks a command before it enters the log. A command that a node cannot decode would stop that
-/// node, and a command that fits into no message would stop replication.
+/// Checks a command before it enters the log. An undecodable command would stop every node that
+/// applies it. A command too large for a message would stop replication.
 fn check<M: Machine>(command: &Bytes) -> Result<(), String> {
     if command.len() > COMMAND_BYTES_MAX {
         return Err(format!(
@@ -62,8 +62,8 @@ pub(super) fn output<M: Machine>(applied: &Applied) -> Result<M::Output, Propose
 }
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Replicates an encoded command, or a tick if there is no `command`. Repeats attempts until
-    /// `deadline`, as long as that is safe.
+    /// Replicates an encoded command, or a tick (an entry that only advances cluster time) if
+    /// `command` is `None`. Repeats attempts until `deadline`, as long as that is safe.
     pub(super) async fn submit(
         &self,
         command: Option<Bytes>,
@@ -146,8 +146,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    /// Asks the voters for their clocks if this leader does not know them, such as before its first
-    /// command: see `clock`. Returns false if it cannot.
+    /// Asks the voters for their clock readings if this leader lacks them, for example before its
+    /// first command (see `clock`). Returns false if that fails.
     async fn learn_clocks(&self) -> bool {
         if self.knows_clocks() {
             return true;
@@ -164,7 +164,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         self.shared.survey.join::<E, _>(round).await
     }
 
-    /// Replicates a command, if this node leads. With a `term`, only if it leads in that term.
+    /// Replicates a command, if this node leads. If `term` is given, the node must lead in that
+    /// term.
     pub(super) async fn write(
         &self,
         command: Option<Bytes>,
@@ -172,8 +173,9 @@ impl<E: Env, M: Machine> Member<E, M> {
         term: Option<Term>,
         limit: Duration,
     ) -> AttemptResult {
-        // A leader that completed its own removal and was started again still names itself as the
-        // leader, but its Raft answers no write. (Found by simulation: swarm, seed 8400001188.)
+        // After completing its own removal and restarting, a former leader still reports itself as
+        // the leader. But its Raft never answers writes. (Found by simulation: swarm, seed
+        // 8400001188.)
         if self.raft.server_metrics().borrow_watched().state != ServerState::Leader {
             return AttemptResult::NotTaken;
         }

@@ -11,12 +11,12 @@ use crate::raft::guard::Breach;
 use crate::raft::network::message::{ReadIndex, Reader, Request, Response};
 use crate::raft::state_machine::AppliedState;
 
-/// A stale read waits at most this long for a stamp that another node has returned, and that this
-/// node has not applied yet. A follower learns of a commit within milliseconds.
+/// Longest time that a stale read waits for this node to reach a stamp (a command's cluster time)
+/// that the caller saw on another node. A follower learns of a commit within milliseconds.
 const OVERTAKEN_LIMIT: Duration = Duration::from_millis(500);
 
-/// Largest difference between such a stamp and the last one that this node has applied. The read
-/// does not wait for a stamp that is further ahead, because no other node should have returned it.
+/// A stale read does not wait if the caller's stamp is more than this far ahead of this node. Such
+/// a stamp is unlikely to come from another node.
 const OVERTAKEN_MAX: Duration = Duration::from_mins(1);
 
 /// The freshness of a read.
@@ -24,7 +24,7 @@ const OVERTAKEN_MAX: Duration = Duration::from_mins(1);
 pub enum Consistency {
     /// The read sees every change that was acknowledged before the read began.
     Linearizable,
-    /// The read sees the state that the asked node has applied, which may be old.
+    /// The read sees the state that the receiving node has applied, which may be old.
     Stale,
 }
 
@@ -75,8 +75,8 @@ impl<E: Env, M: Machine> Member<E, M> {
                     if lag <= TIME_RESOLUTION && agree(last, now.max(last)) {
                         return image;
                     }
-                    // A tick goes through the log, which also proves the leadership. So no second
-                    // barrier is needed.
+                    // A tick advances cluster time by committing an entry, which also proves the
+                    // leadership. So no second barrier is needed.
                     if let Some(stamp) = self.tick().await {
                         return self.wait(|image| image.state.last_stamp() >= stamp).await;
                     }
@@ -115,7 +115,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         Some((read_index, image))
     }
 
-    /// Does one round: if this node leads, it proves its leadership, otherwise it asks the leader.
+    /// Makes one attempt to get a read index. A leader proves its own leadership; any other node
+    /// asks the leader.
     async fn read_index(&self) -> Option<ReadIndex> {
         let leader = self.leader()?;
         if leader == self.id() {

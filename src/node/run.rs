@@ -24,8 +24,8 @@ use crate::raft::storage::condemn;
 impl<E: Env, M: Machine> Member<E, M> {
     /// Runs Raft and everything around it until the node is asked to stop, or cannot continue.
     pub(super) async fn run(&self, listener: E::Listener) -> Result<(), RunError> {
-        // It is awaited twice, because it can end before this function sees why: both wait for the
-        // same request to stop, on different threads.
+        // `maybe_done` allows the server task to be awaited twice. The task and this function wait
+        // for the same stop signal on different threads, so the task may finish first.
         let mut serving = Box::pin(maybe_done(self.serve_peers(listener)));
         self.raft.run();
         let setup = self.setup.clone();
@@ -49,7 +49,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         };
         self.setup.stop();
         let shutdown = rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.join_raft()).await;
-        // A breach may also have been found after the request to stop.
+        // A breach (a violation of Raft's safety, see `raft::guard`) may also have been found after
+        // the request to stop.
         let breach = self.breaches.first();
         if breach.as_ref().is_some_and(Breach::is_forgotten) {
             // Raft has stopped, unless it needed more than `SHUTDOWN_LIMIT`. So this node no longer
@@ -68,8 +69,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         result
     }
 
-    /// Keeps this node from starting on its directory again. A later leader could not detect that
-    /// the directory lacks acknowledged entries.
+    /// Keeps this node from starting on its directory again. The directory lacks acknowledged
+    /// entries, and a later leader would be unable to detect that.
     async fn condemn_directory(&self) {
         let Setup { env, options, files, .. } = &*self.setup;
         let marked = Box::pin(condemn(env, &options.data, files));
@@ -136,7 +137,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let (fatal, work) = (Box::pin(self.fatal()), Box::pin(self.work()));
         match E::Runtime::select3(breach, fatal, work).await {
             Select3::First(breach) => RunError::Breach(breach),
-            // Raft also ends after a breach that storage reports. Then the breach is the reason.
+            // When storage reports a breach, Raft ends too. Report the breach, which is the cause.
             Select3::Second(error) => self.breaches.first().map_or(error, RunError::Breach),
             Select3::Third(error) => error,
         }
@@ -173,8 +174,8 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     async fn enter(&self) -> Result<(), RunError> {
         let fatal = |error: &dyn std::fmt::Display| RunError::Fatal(error.to_string());
-        // A founder may have crashed after it claimed its directory, and before the first entry of
-        // its log.
+        // The node that created the cluster may have crashed after claiming its directory, but
+        // before writing its first log entry.
         if self.identity.founder
             && !self.raft.is_initialized().await.map_err(|error| fatal(&error))?
         {
@@ -186,8 +187,9 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until Raft has ended, and returns the reason.
     async fn fatal(&self) -> RunError {
-        // These metrics change only with roles, and their channel closes when Raft ends. The other
-        // metrics change several times for each write, and would wake this task each time.
+        // These metrics change rarely, for example with the node's role, and their channel closes
+        // when Raft ends. The other metrics change several times for each write, and would wake
+        // this task each time.
         let mut roles = self.raft.server_metrics();
         while roles.changed().await.is_ok() {}
         // Raft has ended already, so this returns immediately.
@@ -211,7 +213,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 }
 
-/// Ends when `task` panics, and only then.
+/// Returns only if `task` panics.
 async fn until_panic<T, P>(task: impl Future<Output = Result<T, P>>) {
     if task.await.is_ok() {
         pending::<()>().await;

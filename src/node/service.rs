@@ -25,8 +25,8 @@ pub type ServiceFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// The part of a service that runs on the leader. See [`Node::serve_as_leader`].
 pub trait LeaderService<E: Env, M: Machine>: Send + Sync {
-    /// Answers a request of [`Node::ask_leader`]. `node` leads in `term`, and has applied every
-    /// entry that was committed before this term.
+    /// Answers a request sent with [`Node::ask_leader`]. `node` leads in `term`, and has applied
+    /// every entry that was committed before this term.
     fn answer<'a>(
         &'a self,
         node: &'a Node<E, M>,
@@ -34,7 +34,7 @@ pub trait LeaderService<E: Env, M: Machine>: Send + Sync {
         request: Bytes,
     ) -> ServiceFuture<'a, Bytes>;
 
-    /// Works while `node` leads in `term`. The future is dropped when the node no longer leads.
+    /// Runs while `node` leads in `term`. The future is dropped when the node no longer leads.
     fn lead<'a>(&'a self, node: &'a Node<E, M>, term: Term) -> ServiceFuture<'a, ()>;
 }
 

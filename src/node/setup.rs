@@ -21,7 +21,7 @@ pub const PROPOSALS_MAX: usize = 8_192;
 pub(super) struct Setup<E: Env> {
     pub(super) env: E,
     pub(super) options: NodeOptions,
-    /// Distinguishes this process from one on a copy of its data directory: see
+    /// Distinguishes this process from a process that runs on a copy of its data directory: see
     /// `membership::original`.
     pub(super) instance: Uuid,
     /// Resolves names for every connection to another node.

@@ -79,7 +79,7 @@ pub struct NodeStatus {
     pub applied: u64,
     /// The last log index in the node's snapshot. 0 if it has none.
     pub snapshot: u64,
-    /// The release that it runs.
+    /// The release that the node runs.
     pub version: String,
 }
 
@@ -118,14 +118,14 @@ pub struct MemberStatus {
     pub raft: String,
     /// Its HTTP address.
     pub http: String,
-    /// Its role. Only a candidate itself knows that it is one.
+    /// Its role. Only the answering node can appear as a candidate.
     pub role: Role,
     /// Whether the member votes. During a change of members, decisions need a majority of the old
     /// voters and a majority of the new ones (Raft §6). Meanwhile, only members that vote in both
     /// groups count as voters here.
     pub voter: bool,
     /// The last log index that the member is known to hold. A leader knows this index for every
-    /// member. Another node knows only its own.
+    /// member. Any other node knows only its own index.
     #[cfg_attr(feature = "http", schema(required = true))]
     pub matched: Option<u64>,
     /// The failed attempts of the answering node to reach the member. Absent if the last one
@@ -261,7 +261,8 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 }
 
-/// Whether `node` belongs to every group of voters whose majority decides now.
+/// Whether `node` is a voter. In a joint membership, it must be among both the old and the new
+/// voters.
 fn votes(membership: &Membership<NodeId, Peer>, node: NodeId) -> bool {
     membership.get_joint_config().iter().all(|voters| voters.contains(&node))
 }

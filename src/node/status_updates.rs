@@ -13,7 +13,8 @@ use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::machine::Machine;
 
-/// Longest pause between two updates. So an observer notices a broken connection soon.
+/// Longest pause between two updates. Regular updates let an observer notice a broken connection
+/// soon.
 const UPDATE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl<E: Env, M: Machine> Node<E, M> {
@@ -37,13 +38,13 @@ impl<E: Env, M: Machine> Node<E, M> {
         let due = rt::now::<E>() + UPDATE_INTERVAL;
         let mut raft = self.member().map(|member| member.raft.server_metrics());
         loop {
-            // `raft` is older than this status. So it reports every change after this line.
+            // `raft` subscribed before this status is read, so no later change is missed.
             let (status, now) = (self.node_status(), rt::now::<E>());
             if now >= due || differ(&status, last) {
                 return Some(status);
             }
-            // A starting node has no Raft yet. And whether a leader counts as alive also depends on
-            // its messages, which Raft does not report.
+            // Poll often while there is no live leader. A starting node has no Raft to watch, and
+            // Raft does not signal when a silent leader is heard again.
             let pause = if status.cluster.leader.is_none() { RETRY_PAUSE } else { due - now };
             let Some(raft) = &mut raft else {
                 if self.setup.is_stopping() {
@@ -62,7 +63,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 }
 
-/// Whether an election took a step between two statuses, or the members changed.
+/// Whether two statuses differ in term, vote, leader or members.
 fn differ(one: &NodeStatus, other: &NodeStatus) -> bool {
     let election =
         |status: &NodeStatus| (status.cluster.term, status.voted_for, status.cluster.leader);

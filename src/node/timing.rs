@@ -1,11 +1,11 @@
 //! The durations of a node that depend on each other, and the relations that must hold.
 //!
-//! Raft's own numbers are in [`raft::config`](crate::raft::config). A duration on which no other
-//! one depends is defined next to its use.
+//! Raft's own numbers are in [`raft::config`](crate::raft::config). An independent duration is
+//! defined next to its use.
 //!
-//! Most relations have one reason. A request passes through up to three nodes, and each of them
-//! stops waiting after its own limit. A caller must wait longer than the node that it calls.
-//! Otherwise it gives up while the work continues, and does not learn the outcome.
+//! Most relations exist for the same reason. A request passes through up to three nodes, and each
+//! of them stops waiting after its own limit. A caller must wait longer than the node that it
+//! calls. Otherwise it gives up while the work continues, and does not learn the outcome.
 
 use std::time::Duration;
 
@@ -57,12 +57,14 @@ const _: () = {
 /// so the node begins another round after this time.
 pub(super) const READ_ROUND_LIMIT: Duration = Duration::from_millis(500);
 
-/// Largest lag of the last stamp behind the leader's clock when a linearizable read returns cluster
-/// time. If the lag is larger, the node first proposes a tick.
+/// Largest lag of the cluster time that a linearizable read returns, relative to the leader's
+/// clock. If the lag is larger, the node first proposes a tick: an empty command that advances
+/// cluster time.
 ///
-/// An offset must be a stamp from the log. Otherwise a later leader with a slower clock could give
-/// a change a stamp before the offset, and a poller would miss that change. With one second, all
-/// pollers of an idle cluster together cause at most one log entry a second.
+/// Polling clients use the returned time as their next offset, so it must be a timestamp from the
+/// log. Otherwise a later leader with a slower clock could stamp a change with an earlier time, and
+/// the client would miss that change. With one second, all pollers of an idle cluster together
+/// cause at most one log entry a second.
 pub const TIME_RESOLUTION: Duration = Duration::from_secs(1);
 
 /// Largest lag of cluster time in an idle cluster.
@@ -78,7 +80,7 @@ pub(super) const PERIODIC_PAUSE: Duration = Duration::from_millis(500);
 /// Pause between two surveys of the voters' clocks. Linearizable reads also survey them.
 pub(super) const SURVEY_PAUSE: Duration = Duration::from_secs(5);
 
-/// Largest age at which a reading of a voter's clock counts.
+/// A reading of a voter's clock is ignored once it is older than this.
 ///
 /// Before this limit existed, the last reading of an unreachable node counted forever, even if its
 /// clock had been years ahead only for a moment. Two other wrong clocks then sufficed for a
@@ -112,11 +114,10 @@ const _: () = {
 
 // Leadership.
 
-/// A leader counts as alive until it has been silent for this many times the longest election
-/// timeout.
+/// How long a silent leader still counts as alive, in multiples of the longest election timeout.
 pub(super) const LEADER_SILENCE_MAX: u32 = 3;
 
-/// Longest time in which a leader may append entries and commit none.
+/// Longest time in which a leader may append entries without committing any.
 pub(super) const STALL_LIMIT: Duration = Duration::from_secs(4);
 
 /// Longest time that a stopping leader waits for another node to take over.
@@ -125,8 +126,8 @@ pub(super) const HANDOVER_LIMIT: Duration = Duration::from_millis(1_500);
 /// Longest time that one follower gets to take over.
 pub(super) const HANDOVER_ATTEMPT: Duration = Duration::from_millis(400);
 
-/// Longest time that Raft may take to stop. The log may then take the same time to flush, and a
-/// snapshot the same time to end.
+/// Longest time that Raft may take to stop. The same limit then applies to flushing the log, and
+/// again to finishing a snapshot in progress.
 pub(super) const SHUTDOWN_LIMIT: Duration = Duration::from_secs(3);
 
 const _: () = {
@@ -158,7 +159,7 @@ const _: () = {
 /// asks again. Meanwhile it is a learner, and continues to catch up.
 pub(super) const ADMIT_LIMIT: Duration = Duration::from_millis(1_200);
 
-/// Longest time that a member waits for the leader to which it passed a request to join.
+/// Longest time that a member waits for the leader's answer to a forwarded join request.
 pub(super) const PASS_ON_LIMIT: Duration = Duration::from_millis(1_600);
 
 /// Longest time that a joining node waits for the member that it asked. The member may have lost
@@ -168,12 +169,12 @@ pub(super) const JOIN_LIMIT: Duration = Duration::from_secs(2);
 /// Longest time that an operator's request waits at the leader for its turn.
 pub(super) const TURN_LIMIT: Duration = Duration::from_millis(1_300);
 
-/// Longest time that the leader works on an operator's request after this wait. A change that takes
-/// longer may still be made.
+/// Longest time that the leader works on an operator's request once its turn has come. A change
+/// that takes longer may still be made.
 pub(super) const CHANGE_LIMIT: Duration = Duration::from_millis(1_200);
 
-/// Longest time that the leader waits for other nodes to be fit for a change: for the next leader
-/// to answer and to catch up, or for enough voters to answer before another one is removed.
+/// Longest time that the leader waits for other nodes to be ready for a change. For a handover, the
+/// next leader must answer and catch up. For a removal, enough of the remaining voters must answer.
 pub(super) const FITNESS_LIMIT: Duration = Duration::from_millis(700);
 
 /// Longest time that another node waits for the leader's answer to an operator's request.
@@ -231,12 +232,12 @@ pub(super) const PING_LIMIT: Duration = Duration::from_millis(500);
 pub(super) const PING_ANSWER_LIMIT: Duration = Duration::from_millis(700);
 
 /// After this time, a node that moved assumes that no process runs at its silent former address. A
-/// process that is only suspended usually continues sooner. If a whole cluster moved, its first
-/// election waits for this time.
+/// process that is only suspended usually resumes within this time. If a whole cluster moved, its
+/// first election waits for this time.
 pub(super) const GONE_LIMIT: Duration = Duration::from_secs(5);
 
 /// A member counts as alive for this long after its last answer, even if its address is silent. A
-/// lost packet is sent again sooner.
+/// lost packet is retransmitted within this time.
 pub(super) const ALIVE_LIMIT: Duration = Duration::from_secs(3);
 
 const _: () = {

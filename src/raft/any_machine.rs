@@ -1,9 +1,9 @@
-//! openraft's state machine, without the type of the replicated machine.
+//! A type-erased state machine for openraft.
 //!
 //! openraft's core is generic over its state machine. If each machine had its own type here, the
-//! compiler would translate the whole core again for each machine of a program. That takes about a
-//! minute. So Raft knows one type for all machines, and reaches the machine through a pointer. It
-//! does so once for each batch of entries.
+//! whole core would be compiled again for each machine in a program. That takes about a minute. So
+//! Raft uses one type for all machines, which wraps a trait object. This costs one dynamic call per
+//! batch of entries.
 
 use std::fmt;
 use std::io;
@@ -29,7 +29,7 @@ type Answer<'a, T> = Pinned<'a, io::Result<T>>;
 
 type Entry<E> = io::Result<EntryResponder<TypeConfig<E>>>;
 
-/// The methods of [`RaftStateMachine`] that a pointer can call.
+/// A dyn-compatible version of [`RaftStateMachine`].
 trait Dynamic<E: Env>: Send + Sync {
     fn applied_state(&mut self) -> Answer<'_, (Option<EntryId>, Membership)>;
 
@@ -132,7 +132,7 @@ impl<E: Env> RaftStateMachine<TypeConfig<E>> for AnyStateMachine<E> {
     }
 }
 
-/// The method of [`RaftSnapshotBuilder`] that a pointer can call.
+/// A dyn-compatible version of [`RaftSnapshotBuilder`].
 trait DynamicBuilder<E: Env>: Send + Sync {
     fn build(&mut self) -> Answer<'_, NodeSnapshot<E>>;
 }

@@ -17,8 +17,8 @@ pub(super) const REMEDY: &str = "A node was put back to an older copy of its dir
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Breach {
-    /// A term has two leaders. Raft elects at most one (§5.2), so a majority must have returned to
-    /// older directories and used the term again. (Found by simulation: swarm, seed 16.)
+    /// A term has two leaders. Raft elects at most one (§5.2), so a majority must have been
+    /// restored from older directories and reused the term. (Found by simulation: swarm, seed 16.)
     #[error(
         "node {theirs} leads term {term}, in which this node followed node {ours}: two histories of one cluster. {REMEDY}"
     )]
@@ -35,8 +35,8 @@ pub enum Breach {
         "the leader's log has {theirs}, which contradicts the committed entry {ours} of this node: two histories of one cluster. {REMEDY}"
     )]
     Entry {
-        /// The committed entry that contradicts the leader's entry: the entry at the same index, or
-        /// the last committed entry if the former is purged.
+        /// The committed entry that contradicts the leader's entry. This is the entry at the same
+        /// index or, if that index is purged, the last committed entry.
         ours: EntryId,
         /// The leader's entry. Its index is at most that of `ours`.
         theirs: EntryId,
@@ -62,7 +62,7 @@ pub enum Breach {
         /// The last entry in the snapshot.
         theirs: EntryId,
     },
-    /// The metadata of the leader, or of its snapshot, does not continue this node's metadata.
+    /// The metadata of the leader, or of its snapshot, does not descend from this node's metadata.
     #[error(
         "this node's metadata is as of {}, which the leader's metadata, as of {}, does not continue: two histories of one cluster. {REMEDY}",
         shown(*.ours), shown(*.theirs)
@@ -84,8 +84,9 @@ pub enum Breach {
 }
 
 impl Breach {
-    /// Whether the directory lacks data, and a later leader might not notice it. Every other breach
-    /// is detected again after a restart, and then the leader's directory may be the outdated one.
+    /// Whether this breach could go undetected after a restart, because a later leader cannot tell
+    /// that the directory lacks data. Every other breach is detected again. In those cases the
+    /// fault may also lie with the leader's directory.
     pub(crate) const fn is_forgotten(&self) -> bool {
         matches!(self, Self::Lost { .. })
     }
@@ -95,7 +96,7 @@ fn shown(position: Option<Position>) -> String {
     position.map_or_else(|| "the beginning".to_owned(), |position| position.to_string())
 }
 
-/// The first breach of one node, for the task that must stop the node. Clones share this value.
+/// Passes a node's first breach to the task that stops the node. Clones share this value.
 #[derive(Clone, Debug)]
 pub struct Breaches(Arc<watch::Sender<Option<Breach>>>);
 

@@ -19,11 +19,11 @@
 //! - [`Candidacy::keep`] turns elections on and off when the membership changes. It checks the
 //!   membership inside Raft's task, so the membership cannot change between the check and the
 //!   switch.
-//! - Elections are off while Raft receives a membership with another directory under this node's id
-//!   ([`Candidacy::hand_over`]). Otherwise the node could win an election as the only voter before
-//!   [`Candidacy::keep`] has checked the membership.
+//! - Elections are off while Raft processes a membership that lists this node's id with a different
+//!   directory ([`Candidacy::hand_over`]). Otherwise the node could win an election as the only
+//!   voter before [`Candidacy::keep`] has checked the membership.
 //! - A node starts *in doubt*: another process may run on a copy of its directory. In doubt, the
-//!   node neither stands for election nor votes, because two processes with one identity could give
+//!   node neither stands for election nor votes, because two processes with one identity could cast
 //!   two votes in one term. The node also acknowledges no entries, because a leader would count
 //!   them as stored on the member's disk. (Found by simulation: swarm, seed 8400000320.)
 //!   [`Candidacy::clear_doubt`] ends the doubt.
@@ -55,8 +55,8 @@ pub struct Candidacy<E: Env> {
     raft: Raft<E>,
     node: NodeId,
     directory: Uuid,
-    /// Number of reasons to keep elections off. A reason is a [`rest`](Self::rest) that has not
-    /// ended, or a mistakable request that Raft has not answered (see
+    /// Number of reasons to keep elections off. Each running [`rest`](Self::rest) counts as one. So
+    /// does each unanswered request that could make Raft mistake this node for another voter (see
     /// [`hand_over`](Self::hand_over)).
     held: Arc<Mutex<usize>>,
     /// Whether another process may run on a copy of this node's directory.
@@ -99,16 +99,17 @@ impl<E: Env> Candidacy<E> {
         *self.in_doubt.borrow()
     }
 
-    /// Waits at most 50 ms for the end of the doubt. Returns whether the doubt has ended. If the
-    /// node's address has not changed, the doubt ends within milliseconds of the node's start.
+    /// Waits at most 50 ms until the node is no longer in doubt. Returns whether the doubt has
+    /// ended. If the node's address has not changed, the doubt ends within milliseconds of the
+    /// node's start.
     pub async fn is_certain(&self) -> bool {
         let mut in_doubt = self.in_doubt.subscribe();
         let certain = in_doubt.wait_for(|in_doubt| !in_doubt);
         rt::timeout::<E, _>(DOUBT_LIMIT, certain).await.is_some_and(|certain| certain.is_ok())
     }
 
-    /// Ends the doubt, because no other process has this node's identity. From now on, the node
-    /// votes, and stands for election if the membership allows it.
+    /// Records that no other process has this node's identity, which ends the doubt. From now on,
+    /// the node votes, and stands for election if the membership allows it.
     pub async fn clear_doubt(&self) {
         self.in_doubt.send_replace(false);
         self.review().await;
@@ -147,7 +148,8 @@ impl<E: Env> Candidacy<E> {
         }
     }
 
-    /// Whether a voter in `members` has this node's id and another directory.
+    /// Whether `members` contains a *namesake*: a voter with this node's id but a different
+    /// directory.
     pub fn is_mistakable<'a>(&self, members: impl IntoIterator<Item = &'a Members>) -> bool {
         let of = |members| standing(members, self.node, self.directory);
         members.into_iter().any(|members| of(members) == Standing::Namesake)

@@ -4,10 +4,10 @@
 //! these checksums:
 //!
 //! - **Rows of the database's table `meta`.** redb has a checksum for every page, but verifies
-//!   these checksums only when it opens a file. If a page rots later, redb does not notice the
-//!   damage. When redb then adds a row to that page, it computes a new page checksum over the
+//!   these checksums only when it opens a file. If a page is corrupted later, redb does not notice
+//!   the damage. When redb then adds a row to that page, it computes a new page checksum over the
 //!   damaged bytes. The next start would accept the page.
-//! - **Records of the log's journal.** The key contains a secret of the directory: see
+//! - **Records of the log's journal.** The key includes a per-directory secret: see
 //!   [`journal`](super::log).
 //!
 //! Checksums are not part of the versioned encoding. They are verified before the version is read.
@@ -26,8 +26,8 @@ pub(super) fn append(key: &[u8], mut bytes: Vec<u8>, from: usize) -> Vec<u8> {
     bytes
 }
 
-/// Verifies the checksum at the end of `bytes`, and returns the bytes before it. An error contains
-/// `name`, the name of the value.
+/// Verifies the checksum at the end of `bytes`, and returns the bytes before it. `name` identifies
+/// the value in error messages.
 pub(super) fn verify<'a>(key: &[u8], bytes: &'a [u8], name: &str) -> Result<&'a [u8], OpenError> {
     bytes
         .split_last_chunk::<CHECKSUM_BYTES>()

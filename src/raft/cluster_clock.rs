@@ -1,10 +1,11 @@
-//! One node's estimate of cluster time between two stamps (see [`crate::machine`]).
+//! One node's estimate of cluster time between two stamps, the timestamps of commands (see
+//! [`crate::machine`]).
 //!
 //! A stamp sets this clock only forward, never back. A command's stamp is the time of its
 //! *proposal*. When the command is applied, this time is already in the past, because the commit
-//! took a while. If every stamp set the clock, the clock would lose the duration of each commit. In
-//! a busy cluster, the clock would hardly advance whenever it runs without the leader's wall clock
-//! (see [`crate::node`]).
+//! took a while. If every stamp set the clock, the clock would lose the duration of each commit. A
+//! busy cluster's time would then hardly advance while the leader relies on this clock instead of
+//! its wall clock (see [`crate::node`]).
 
 use std::time::Duration;
 
@@ -13,8 +14,8 @@ use openraft::Instant;
 use crate::machine::Timestamp;
 
 /// The clock loses this many microseconds per second of real time. A wall clock that is behind
-/// cluster time therefore catches up. NTP corrects clocks at up to the same rate without a step
-/// (RFC 5905).
+/// cluster time therefore catches up. This is also the highest rate at which NTP slews a clock (RFC
+/// 5905).
 const SLEW_PER_MILLION: u128 = 500;
 
 /// An estimate of cluster time that needs no wall clock.

@@ -1,25 +1,25 @@
 //! Refuses messages that would make this node forget entries that it has applied or acknowledged.
 //!
 //! Raft is safe as long as a node's disk holds everything that the node has acknowledged. This
-//! condition fails if an operator puts a directory back to an older copy, if a virtual machine is
-//! rolled back, or if the last log record rots and looks like a torn write. Raft does not handle
-//! these cases, and openraft panics in some of them. The guard detects the contradictions below.
-//! The node then stops, with an error that says how to recover.
+//! condition fails if an operator restores an older copy of a directory, or if a virtual machine is
+//! rolled back. It also fails if the last log record is corrupted and looks like a torn write. Raft
+//! does not handle these cases, and openraft panics in some of them. The guard detects the
+//! contradictions below. The node then stops, with an error that says how to recover.
 //!
 //! # Detected contradictions
 //!
-//! - A leader leads a term in which this node followed another leader. The checks of an append and
-//!   of a snapshot detect this.
+//! - A leader leads a term in which this node followed another leader. Both `check_append` and
+//!   `check_snapshot` detect this.
 //! - A leader's entry differs from an entry that this node knows to be committed.
 //!   [`Guard::check_append`] detects this.
 //! - The last entry in a snapshot contradicts an entry that this node knows to be committed.
 //!   [`Guard::check_snapshot`] detects this in the snapshot's first message.
-//! - The metadata in a snapshot does not continue this node's metadata: the two come from different
-//!   histories (see [`Position`](crate::machine::Position)). `state_machine` detects this when it
-//!   installs the snapshot.
+//! - The metadata in a snapshot does not descend from this node's metadata: the two come from
+//!   different histories (see [`Position`](crate::machine::Position)). `state_machine` detects this
+//!   when it installs the snapshot.
 //! - A snapshot lacks the last entry that this node has applied. `state_machine` detects this, too.
-//! - The leader's metadata does not continue this node's metadata, although the logs may agree in
-//!   terms and indices. A linearizable read or `/readyz` detects this (`node::read`).
+//! - The leader's metadata does not descend from this node's metadata, although the logs may agree
+//!   in terms and indices. A linearizable read or `/readyz` detects this (`node::read`).
 //! - This node lacks an entry that it has acknowledged to this leader. [`Guard::check_append`]
 //!   detects this, because each append names the last acknowledged entry.
 //!
@@ -27,8 +27,8 @@
 //!
 //! The leader could send the lost entries again, but this would not be safe:
 //!
-//! - Until the entries are back, less than a majority may store them. With this node's vote, a
-//!   candidate that lacks them could win an election.
+//! - Until the entries are back, they may be stored on only a minority of the nodes. With this
+//!   node's vote, a candidate that lacks them could win an election.
 //! - The node may also have lost its latest vote. It could then vote a second time in the same
 //!   term.
 //!
@@ -42,11 +42,12 @@
 //!   later linearizable read or `/readyz` detects the difference if the metadata differs.
 //! - The commit point reaches the disk with the next log record, or when the node shuts down. After
 //!   a crash, a node may therefore not know that its last entries were committed. It restarts
-//!   without applying them, and a restored majority may replace them. The states do not diverge.
+//!   without applying them, and a majority that was restored from a backup may replace them. The
+//!   states do not diverge.
 //! - The guard does not detect the loss of entries that this node acknowledged to an *earlier*
-//!   leader, because the present leader does not know of this acknowledgement. If a later leader
-//!   lacks committed entries because of this loss, the nodes that know them to be committed refuse
-//!   its log.
+//!   leader, because the present leader does not know of this acknowledgement. This loss can
+//!   produce a leader that lacks committed entries. Nodes that know of the commit then refuse that
+//!   leader's log.
 
 use std::io;
 
@@ -71,8 +72,9 @@ impl<E: Env> Guard<E> {
         Self { log, breaches }
     }
 
-    /// Checks that `request` replaces no committed entry, and that the log contains the entry that
-    /// this node has `acknowledged` to this leader. Reports a violation to [`Breaches`].
+    /// Checks that `request` replaces no committed entry, and that the log still contains
+    /// `acknowledged`. That is the last entry that this node acknowledged to this leader. Reports a
+    /// violation to [`Breaches`].
     ///
     /// # Errors
     ///
@@ -97,8 +99,8 @@ impl<E: Env> Guard<E> {
             let ours = self.log.id_at(theirs.index)?.filter(|ours| *ours != theirs);
             // The log keeps no id of an entry below the last purged one. Terms never decrease along
             // a log (Raft §5.3). So an entry up to the last committed index cannot have a later
-            // term than the last committed entry. Without this check, openraft accepted such an
-            // entry as one that it had purged (found by simulation: swarm, seed 7000000585).
+            // term than the last committed entry. Without this check, openraft mistook such an
+            // entry for an already purged entry (found by simulation: swarm, seed 7000000585).
             let contradicted = ours.or((theirs > committed).then_some(committed));
             if let Some(ours) = contradicted {
                 return self.refuse(Breach::Entry { ours, theirs });

@@ -14,9 +14,8 @@
 //!    log order ([`state_machine`]), and the leader returns the result to the caller.
 //!
 //! Reads do not enter the log. After a linearizable read has arrived at any node, the leader
-//! confirms with a majority that it still leads (Raft dissertation §6.4, read index). The node that
-//! received the read answers after it has applied all entries that were committed when the read
-//! arrived.
+//! confirms with a majority that it still leads (Raft dissertation §6.4, read index). The receiving
+//! node first applies all entries that were committed when the read arrived, and then answers.
 //!
 //! | module | subject |
 //! |---|---|

@@ -14,7 +14,7 @@ use crate::machine::Inspect;
 /// One step of a node.
 #[derive(Clone, Copy)]
 pub enum Step<'a> {
-    /// The node opened its directory and found these data.
+    /// The node opened its directory and found this state.
     Recovered(&'a Recovered),
     /// The node appended these entries to its log in memory. They are not durable yet.
     Appended(&'a [LogEntry]),

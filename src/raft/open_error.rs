@@ -30,8 +30,8 @@ pub enum OpenError {
         asked: NodeId,
     },
     /// An earlier run found that the directory lacks acknowledged entries: see
-    /// [`Breach::Lost`](super::breach::Breach::Lost). Only the leader of that time could detect
-    /// this. A later leader would accept the directory.
+    /// [`Breach::Lost`](super::breach::Breach::Lost). That run marked the directory, because only
+    /// the leader that received the acknowledgements can detect the loss.
     #[error(
         "this directory lacks entries that the node had acknowledged, as an earlier run found. {REMEDY}. \
          To use the directory nevertheless, delete its file yakt.claimed"
@@ -52,7 +52,7 @@ impl From<io::Error> for OpenError {
     }
 }
 
-/// Decodes a value that was read from the disk. An error contains `name`, the name of the value.
+/// Decodes a value that was read from the disk. `name` identifies the value in error messages.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], name: &str) -> Result<T, OpenError> {
     codec::decode_versioned(bytes).map_err(|error| match error {
         DecodeError::NewerVersion { .. } => OpenError::Newer(format!("{name}: {error}")),

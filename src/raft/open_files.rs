@@ -1,8 +1,8 @@
 //! The open files of a data directory.
 //!
-//! A node that has stopped leaves its directory to the next one. But some of its tasks may still
-//! run at that time: one that saves a snapshot, or one that reads the directory at a start. So each
-//! file belongs to an [`OpenFiles`], and the node waits until all of them are closed.
+//! Once a node has stopped, a new node must be able to open its directory. But background tasks may
+//! still hold files open, for example to save a snapshot or to read the directory at startup. So
+//! each file belongs to an [`OpenFiles`], and a stopping node waits until all its files are closed.
 
 use std::io;
 
@@ -20,7 +20,8 @@ impl Default for OpenFiles {
 }
 
 impl OpenFiles {
-    /// A function that adds the files that `open` opens.
+    /// Wraps `open`, so that every file it opens is tracked here. The returned function also counts
+    /// as an open file until it is dropped.
     pub(super) fn adding<D>(
         &self,
         open: impl Fn(&str) -> io::Result<D> + Send + Sync + 'static,
@@ -38,7 +39,7 @@ impl OpenFiles {
 /// A file that belongs to an [`OpenFiles`].
 #[derive(Debug)]
 pub struct OpenFile<D> {
-    // Rust drops the fields in this order: the file must be closed when the receiver is dropped.
+    // Field order matters: the file must be closed before the receiver is dropped.
     disk: D,
     _files: watch::Receiver<()>,
 }

@@ -6,8 +6,8 @@
 //!   as they like, because they block nothing.
 //! - A snapshot is the encoded state. A blocking task encodes it from a clone. Raft purges log
 //!   entries only after a durable snapshot contains them.
-//! - At a start, openraft installs the latest snapshot. It then applies the entries after the
-//!   snapshot again, up to the last commit point that this node has stored.
+//! - At startup, openraft installs the latest snapshot. It then reapplies the entries after the
+//!   snapshot, up to the last commit point that this node has stored.
 
 use std::io;
 use std::ops::Deref;
@@ -78,7 +78,8 @@ pub struct StateMachine<E: Env, M: Machine> {
     current: AppliedState<rt::Instant<E>, M>,
     published: watch::Sender<Arc<AppliedState<rt::Instant<E>, M>>>,
     snapshot_entries: u64,
-    /// The index after the last entry in the latest snapshot, which may still be in progress.
+    /// The first log index that the latest snapshot does not cover. That snapshot may still be in
+    /// progress.
     snapshotted: u64,
     /// Counts the entries that were appended to the log.
     appended: Counter,
@@ -224,7 +225,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 answers.push((responder, reply));
             }
         }
-        // Publish before answering: a client that has its answer can read its write here.
+        // Publish before answering, so that a client can read its acknowledged write on this node.
         self.publish();
         for (responder, reply) in answers {
             responder.send(reply);
@@ -263,7 +264,8 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         self.current.state = state;
         self.note_snapshot();
         if is_starting {
-            // A starting node has already read the log after this snapshot. These entries count.
+            // At startup, `appended` already includes the entries that were read from the disk.
+            // They count towards the next snapshot.
             self.snapshotted_bytes = 0;
         }
         self.observe(Step::Installed(meta, &self.current.state));
@@ -302,8 +304,8 @@ impl<E: Env, M: Machine> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<
             last_membership: self.current.membership.clone(),
         };
         let state = self.current.state.clone();
-        // Encode one row at a time. The whole encoding would take additional memory, half as much
-        // as the state itself.
+        // Encode one row at a time. Buffering the whole encoding would take extra memory, half the
+        // size of the state.
         let encode = move |rows: &mut Rows<'_>| {
             state.encode_in_pieces(rows.row_bytes(), |piece| rows.push(piece))
         };

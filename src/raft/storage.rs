@@ -10,7 +10,8 @@
 //!   files of a newer format and directories of other nodes, and leaves their data unchanged.
 //! - The log and the snapshots are in separate files, so that a large snapshot does not delay the
 //!   log. Raft purges log entries only after a saved snapshot contains them.
-//! - The state machine's state is not stored. A start rebuilds it from the snapshot and the log.
+//! - The state machine's state is not stored. At startup, it is rebuilt from the snapshot and the
+//!   log.
 
 use std::io;
 use std::path::Path;
@@ -40,7 +41,7 @@ pub struct Store<E: Env> {
 
 impl<E: Env> Store<E> {
     /// Opens `dir` for `node`, and creates the directory if it does not exist. Each file of the log
-    /// grows to about `log_segment_bytes`. All files belong to `files`.
+    /// grows to about `log_segment_bytes`. `files` tracks every file that is opened.
     ///
     /// # Errors
     ///
@@ -107,8 +108,9 @@ impl<E: Env> Store<E> {
         Ok(())
     }
 
-    /// Starts the log's writer, and returns the log and the snapshots. Each row of a snapshot fills
-    /// one page of `snapshot_page_bytes`, which should be a power of two.
+    /// Starts the log's writer, and returns the log and the snapshots. A snapshot is stored as
+    /// database rows. Each row fills one page of `snapshot_page_bytes`, which should be a power of
+    /// two.
     ///
     /// # Errors
     ///
@@ -133,7 +135,7 @@ impl<E: Env> Store<E> {
     }
 }
 
-/// Marks the directory `dir`, so that no later start uses it.
+/// Marks the directory `dir`, so that nodes refuse to start on it.
 ///
 /// # Errors
 ///
@@ -166,7 +168,7 @@ mod tests {
 
     /// Entries are missing after these events:
     ///
-    /// 1. The last commit of the database rots, and redb returns to the previous commit.
+    /// 1. The last commit of the database is corrupted, and redb returns to the previous commit.
     /// 2. The snapshot in that commit ends before the first entry of the log.
     #[test]
     fn a_snapshot_older_than_the_purge_point_is_refused() {

@@ -45,8 +45,7 @@ pub struct Peer {
     /// `HOST:PORT` of the member's HTTP listener.
     pub http: String,
     /// The id of the member's data directory (KIP-853). A node that lost its disk returns with
-    /// another directory id. It does not know the votes in the lost directory, so it is not the
-    /// same voter.
+    /// another directory id. It has forgotten its earlier votes, so it is not the same voter.
     pub directory: Uuid,
 }
 

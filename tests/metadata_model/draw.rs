@@ -90,7 +90,8 @@ fn change() -> impl Strategy<Value = PlannedChange> {
     prop_oneof![3 => original(), 2 => living()]
 }
 
-/// The kinds of commands that the HTTP API offers, and ticks.
+/// The basic commands: ticks, changes to broker registrations, and the creation of topics,
+/// partitions and producers.
 fn original() -> impl Strategy<Value = PlannedChange> {
     let epoch = || prop::option::weighted(0.2, 0..4_u64);
     let reuse = || prop::option::weighted(0.08, 0..6_usize);
@@ -120,7 +121,8 @@ fn original() -> impl Strategy<Value = PlannedChange> {
     ]
 }
 
-/// The commands of a cluster whose brokers send heartbeats.
+/// The remaining commands, such as heartbeats, ISR changes, elections, reassignments and config
+/// changes.
 fn living() -> impl Strategy<Value = PlannedChange> {
     let late = || prop::bool::weighted(0.1);
     let wish = prop::sample::select(vec![Wish::Fence, Wish::Unfence, Wish::ShutDown]);

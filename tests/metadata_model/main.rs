@@ -1,9 +1,9 @@
 //! Applies random commands to the metadata and to a simple model of it, and compares the two.
 //!
 //! After every command, the test compares the outcomes and checks all invariants. At some steps and
-//! at the end, it also compares the views and the diffs from every earlier view. At other steps it
-//! encodes a snapshot, decodes it, and continues with the result. `PROPTEST_CASES` sets the number
-//! of cases.
+//! at the end, it also compares the full metadata, and checks the diff since each earlier
+//! comparison. At other steps it encodes a snapshot, decodes it, and continues with the result.
+//! `PROPTEST_CASES` sets the number of cases.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 
@@ -47,7 +47,8 @@ proptest! {
 proptest! {
     #![proptest_config(config(CASES / 10))]
 
-    /// If a damaged snapshot can be decoded, the result is a valid state, which never panics.
+    /// If a damaged snapshot can be decoded, the result is a valid state, and further commands do
+    /// not panic.
     #[test]
     fn a_damaged_snapshot_is_refused_or_sound(
         steps in steps(),

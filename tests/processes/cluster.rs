@@ -45,7 +45,7 @@ pub(crate) fn within<T>(limit: Duration, mut check: impl FnMut() -> Option<T>) -
     }
 }
 
-/// A child process. It is killed when this is dropped.
+/// A child process. It is killed on drop.
 pub(crate) struct Process {
     child: Child,
     log: PathBuf,
@@ -87,7 +87,7 @@ impl Process {
         assert!(status.success(), "cannot signal process {}", self.pid());
     }
 
-    /// Waits until the process ends without a signal.
+    /// Waits until the process exits.
     pub(crate) fn wait(&mut self) -> ExitStatus {
         wait_for("a process ends", || self.ended())
     }
@@ -125,13 +125,13 @@ impl Node {
         self.process.as_ref().expect("a node that runs").signal(name);
     }
 
-    /// The id of its process, if it runs.
+    /// The node's process id, if it is running.
     #[allow(dead_code, reason = "only examples/scale.rs needs it")]
     pub(crate) fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::pid)
     }
 
-    /// The status of its answer to `path`. 0 if there is no answer.
+    /// The HTTP status of the node's answer to a GET of `path`, or 0 if there is no answer.
     pub(crate) fn status(&self, path: &str) -> u16 {
         Request::get(path).send(self.http).map_or(0, |response| response.status)
     }
@@ -256,8 +256,8 @@ impl Cluster {
     pub(crate) fn run(&mut self, id: u64, mut command: Command) {
         let node = self.node_mut(id);
         assert!(!node.is_up(), "node {id} runs already");
-        // When this process ends, the node's standard input ends, and the node stops. So even a
-        // killed test leaves no node behind.
+        // When the test process exits, the node's standard input is closed, and the node stops. So
+        // even a killed test leaves no node behind.
         node.process = Some(Process::start(command.arg("--stop-with-stdin"), &node.log));
     }
 
@@ -274,7 +274,7 @@ impl Cluster {
         process.wait()
     }
 
-    /// Waits until node `id` stops without a signal, and returns its exit status.
+    /// Waits until node `id` exits by itself, and returns its exit status.
     pub(crate) fn wait(&mut self, id: u64) -> ExitStatus {
         let mut process = self.node_mut(id).process.take().expect("a node that runs");
         process.wait()
@@ -294,8 +294,7 @@ impl Cluster {
         });
     }
 
-    /// Waits until every node is ready, and all of them report the same leader and all nodes as
-    /// voters.
+    /// Waits until every node is ready, reports the same leader, and lists all nodes as voters.
     pub(crate) fn wait_until_whole(&mut self) {
         for id in self.nodes.iter().map(|node| node.id).collect::<Vec<_>>() {
             self.wait_until_ready(id);

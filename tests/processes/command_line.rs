@@ -10,7 +10,7 @@ use crate::cluster::{Process, voters, wait_for};
 use crate::scratch::{Directory, Ports};
 use crate::shared::Shared;
 
-/// Runs `yakt` to its end.
+/// Runs `yakt` to completion.
 fn run(args: &[&str]) -> Output {
     Command::new(crate::yakt()).args(args).output().expect("the binary")
 }
@@ -90,8 +90,8 @@ fn a_cluster_that_yakt_up_starts_again_is_the_same_cluster() {
     wait_for("its nodes stop", || pids.iter().all(|pid| !is_running(*pid)).then_some(()));
 }
 
-/// The bug was: node 1 created a second cluster, alone, while the four others continued the first
-/// one.
+/// The bug was: node 1 created a second cluster, alone, while the other four nodes kept running the
+/// original cluster.
 #[test]
 fn a_first_node_without_its_directory_founds_no_second_cluster() {
     let (ports, directory) = (Ports::new(), Directory::new(crate::scratch_dir()));
@@ -102,8 +102,8 @@ fn a_first_node_without_its_directory_founds_no_second_cluster() {
     assert!(process.wait().success(), "{}", process.log());
 
     std::fs::remove_dir_all(directory.path().join("data/node-1")).expect("a directory");
-    // In the third run, node 1 has the new directory from the second run. It names the cluster, but
-    // its directory id is not that of the member.
+    // In the third run, node 1 has the new directory from the second run. That directory has the
+    // right cluster id, but the membership lists another directory id for node 1.
     for log in ["second.log", "third.log"] {
         let (mut process, _) = up(directory.path(), ports.first(), 4, log);
         assert!(process.log().contains("node 1 did not start"), "{}", process.log());
@@ -121,7 +121,8 @@ fn a_first_node_without_its_directory_founds_no_second_cluster() {
     }
 }
 
-/// Whether process `pid`, which is no child of this one, runs. A zombie does not count.
+/// Whether process `pid` is running. It need not be a child of this process. A zombie does not
+/// count.
 fn is_running(pid: u32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with('Z'))
@@ -238,8 +239,8 @@ fn every_command_explains_itself() {
     }
 }
 
-/// `yakt bench` with all kinds of requests reports that all were answered, and finds all its
-/// topics.
+/// Runs `yakt bench` with every kind of request. It must report no errors, and find every topic
+/// that it created.
 #[test]
 fn a_bench_measures_and_finds_all_acknowledged_topics() {
     let shared = Shared::new();

@@ -20,10 +20,11 @@ use crate::cluster::{Cluster, Node, PATIENCE, wait_for, within};
 /// peers.
 const DESCRIPTORS: u32 = 320;
 
-/// Number of idle connections. It exceeds the descriptors of a node.
+/// Number of idle connections. It exceeds a node's descriptor limit.
 const IDLE: usize = 400;
 
-/// Number of ordinary slots for HTTP connections.
+/// Number of slots for HTTP connections, not counting the slots that are reserved for health
+/// probes.
 const ORDINARY: usize = 32;
 
 /// Size of one log file of a node, in bytes.
@@ -32,8 +33,8 @@ const LOG_FILE_BYTES: u64 = 16 << 20;
 /// Number of callers that send an incomplete frame.
 const CALLERS: usize = 300;
 
-/// Largest memory of a node during these calls, in bytes: 64 MiB for frames, and the same for
-/// everything else.
+/// Limit on a node's memory while it receives incomplete frames, in bytes: 64 MiB for frames, and
+/// the same for everything else.
 const MEMORY_MAX: u64 = 128 << 20;
 
 /// A cluster of one node, which has the descriptor limit.
@@ -131,7 +132,7 @@ fn a_connection_that_announces_a_large_hello_is_closed() {
     cluster.wait_until_whole();
     let mut stream = TcpStream::connect(cluster.node(1).raft).expect("a connection");
     stream.write_all(&2_000_u32.to_le_bytes()).expect("a connection");
-    // This is shorter than the deadline of a hello.
+    // The node waits longer than this for a hello, so its own timeout cannot make the test pass.
     stream.set_read_timeout(Some(Duration::from_secs(4))).expect("a socket");
     assert_eq!(stream.read(&mut [0]).expect("the node closes the connection"), 0);
 }

@@ -204,7 +204,8 @@ fn a_broker_is_updated_by_post_and_put_and_unregistered_by_delete_and_post() {
         assert_eq!((&change["brokerStatus"], &change["epoch"]), (&json!("CLOSED"), &json!(2)));
         assert_eq!(get(addr, &path)["fields"]["brokerStatus"], "CLOSED");
 
-        // The id may be registered again. It is another broker then, and the epoch continues.
+        // The id may be registered again. The broker gets a new UUID, but its epoch keeps counting
+        // up.
         let again = json!({"brokerId": id, "brokerHost": "h", "brokerPort": 1});
         let again = Request::post("/register_broker", &again).ask(addr).expect(201);
         assert_eq!(again["fields"]["epoch"], 3);
@@ -305,7 +306,8 @@ fn the_age_of_the_offset_decides_between_current_and_complete() {
                 &answer,
                 &[("snapshot", Text), ("history", Text), ("offset", Float), ("records", Object)],
             );
-            // The new offset shows the age of the previous one at the time of the decision.
+            // Offsets are timestamps. Their difference is the age of `previous` when the node chose
+            // the kind of snapshot.
             let age = answer["offset"].as_f64().expect("an offset") - previous;
             let is_issued = previous >= first && age >= 0.0;
             let expected = if age <= 600.0 && is_issued { "current" } else { "complete" };

@@ -1,4 +1,4 @@
-//! Directories on which a node refuses to start. It must not change them.
+//! Directories on which a node refuses to start. The node must leave them unchanged.
 
 use std::path::Path;
 
@@ -118,8 +118,8 @@ fn a_log_that_is_gone_is_refused() {
 /// The bug was:
 ///
 /// 1. Node 3 loses its directory and starts again under its id and address.
-/// 2. Before it has asked to join, the leader's next append reaches it, and it answers that its log
-///    is empty.
+/// 2. Before it has asked to join, the leader's next append arrives. Node 3 answers that its log is
+///    empty.
 /// 3. openraft does not expect that a follower's log shrinks, and a debug assertion stops the
 ///    leader.
 #[test]

@@ -1,4 +1,4 @@
-//! Mistakes in `-e`, and nodes that wait for a cluster.
+//! Mistakes in `-e`, the list of nodes to join, and nodes that wait for a cluster.
 
 use std::process::Command;
 
@@ -89,8 +89,8 @@ fn a_lone_founder_stops_when_a_named_node_belongs_to_another_cluster() {
     cluster.wait_until_whole();
 }
 
-/// The founder serves as long as no named node belongs to another cluster, because the named nodes
-/// may join soon.
+/// A node that founded a cluster keeps serving while the nodes in its `-e` are down, because they
+/// may join soon. It stops if one of them belongs to another cluster.
 #[test]
 fn a_lone_founder_serves_while_named_nodes_are_down_and_says_so() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 2);
@@ -108,8 +108,8 @@ fn a_lone_founder_serves_while_named_nodes_are_down_and_says_so() {
     cluster.wait_until_whole();
 }
 
-/// The bug was: the second `yakt up` asked the nodes of the first cluster, and reported "3 nodes
-/// are ready".
+/// The bug was: the second `yakt up` mistook the nodes of the first cluster for its own, and
+/// reported "3 nodes are ready".
 #[test]
 fn a_second_up_on_used_ports_fails_and_names_the_address() {
     let (ports, directory) = (Ports::new(), Directory::new(scratch_dir()));

@@ -1,4 +1,4 @@
-//! Nodes are killed, stopped and started again. Acknowledged writes stay.
+//! Nodes are killed, stopped and started again. Acknowledged writes must survive.
 
 use std::time::Duration;
 
@@ -75,8 +75,8 @@ fn three_nodes_of_five_serve_and_two_do_not() {
         assert_ne!(outcome, Outcome::Created, "two nodes of five accepted {name}");
         refused.insert(name, outcome);
 
-        // The bug was: a broker without a leader was told to send its heartbeat with
-        // `?consistency=stale`, which only reads take.
+        // The bug was: a node without a leader advised a broker to retry its heartbeat with
+        // `?consistency=stale`. Only read requests accept this parameter.
         let heartbeat = json!({"brokerId": 1, "brokerEpoch": 0});
         for (request, takes_consistency) in [
             (write, false),
@@ -130,9 +130,9 @@ fn a_node_without_a_leader_is_not_ready() {
 
 /// Two bugs filled the log of a leader while a follower was down:
 ///
-/// 1. The leader called the follower thousands of times a second. openraft pauses between attempts
-///    when the network polls the stream of requests. The network connected first, and did not poll
-///    the stream if that failed.
+/// 1. The leader called the follower thousands of times a second. openraft's backoff takes effect
+///    only when the network layer polls the stream of requests. That layer connected first, and did
+///    not poll the stream if the connection failed.
 /// 2. After this was fixed, each attempt still wrote a line, 27 a second.
 #[test]
 fn a_leader_does_not_flood_its_log_while_a_follower_is_down() {

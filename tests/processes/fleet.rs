@@ -119,7 +119,7 @@ fn a_controlled_shutdown_moves_the_leadership_before_the_broker_stops() {
     });
 }
 
-/// A new leader knows no heartbeats. It must not fence a broker because of that.
+/// A new leader has not received any heartbeats yet. It must not fence a broker because of that.
 #[test]
 fn brokers_keep_their_sessions_when_the_leader_dies() {
     let mut cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 3);
@@ -143,7 +143,8 @@ fn brokers_keep_their_sessions_when_the_leader_dies() {
         let registered = &session.record().fields;
         let broker = runtime.block_on(client.broker(registered.uuid.into())).expect("an answer");
         let broker = broker.expect("a broker").fields;
-        // The epoch counts every change. The only one was the first heartbeat's.
+        // The epoch counts every change. The broker changed only once, when its first heartbeat
+        // unfenced it.
         assert_eq!(broker.epoch, registered.epoch.next(), "{broker:?}");
     }
 }

@@ -38,7 +38,7 @@ fn write(cluster: &Cluster, id: u64, prefix: &str) {
 /// The bug was: nodes 4 and 5 truncated entries that they had applied, but kept the state, and
 /// returned it to clients. It happened in these steps:
 ///
-/// 1. Five nodes write and are stopped.
+/// 1. Five nodes commit some writes and are stopped.
 /// 2. The directories of nodes 1 to 3 are replaced with copies from before the writes.
 /// 3. Nodes 1 to 3 start. They elect a leader in a term that was used before, and write at indices
 ///    that were used before.
@@ -159,8 +159,8 @@ fn a_follower_on_an_old_copy_of_its_directory_stops() {
     assert_damaged_follower_stops(|data, old| copy(old, data));
 }
 
-/// If the last record of a log rots, the node mistakes it for a torn write at its next start, and
-/// drops it.
+/// If the last record of a log is corrupted, the node mistakes the damage for a torn write at its
+/// next start, and drops the record.
 #[test]
 fn a_follower_whose_last_log_record_rotted_stops() {
     assert_damaged_follower_stops(|data, _| {

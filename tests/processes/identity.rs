@@ -1,5 +1,5 @@
-//! The identity of nodes: copied directories, new addresses, and founders that belong to another
-//! cluster.
+//! The identity of nodes: copied directories, new addresses, and a founder (the first node of a
+//! cluster) that restarts on an empty directory.
 
 use std::path::Path;
 use std::process::Command;
@@ -26,7 +26,7 @@ fn raft_addr(view: &Value, id: u64) -> Option<String> {
     node["raft"].as_str().map(str::to_owned)
 }
 
-/// Node `id` on directory `data`, at the Raft address of node `place`.
+/// The command that runs node `id` on directory `data`, at the Raft address of node `place`.
 fn command_at(cluster: &Cluster, id: u64, place: u64, data: &Path) -> Command {
     let mut command = Command::new(crate::yakt());
     let raft = cluster.ports.raft(place).to_string();
@@ -43,8 +43,9 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// The bug was: the copy asked the leader to record its address. From then on, the leader called
-/// the copy, and never again the original, which still ran. No log mentioned this.
+/// The bug was: a process on a copied directory asked the leader to record its address. From then
+/// on, the leader called only the copy, although the original was still running. No log mentioned
+/// this.
 #[test]
 fn a_copied_directory_is_refused_while_its_original_runs() {
     let mut cluster = three();
@@ -74,8 +75,8 @@ fn a_copied_directory_is_refused_while_its_original_runs() {
     }
 }
 
-/// A node that moved can reach itself at its former address, because the new address is only
-/// another name for it, `localhost`.
+/// The node moves from `127.0.0.1` to `localhost`, so it still answers at its former address. It
+/// must not be mistaken for a second process.
 #[test]
 fn a_node_is_not_taken_for_a_copy_of_itself() {
     let mut cluster = three();
@@ -173,13 +174,14 @@ fn an_address_at_which_the_asking_node_does_not_answer_is_not_committed() {
     }
 }
 
-/// Starts node 1 with its own command line on an empty directory.
+/// Starts node 1 with its usual command line, which has no `-e`, on an empty directory.
 fn empty_the_founder(cluster: &mut Cluster) {
     std::fs::remove_dir_all(&cluster.node(1).data).expect("a directory");
     cluster.restart(1);
 }
 
-/// Waits until node 1 has stopped because the cluster of the others expects it.
+/// Waits until node 1 has stopped, and checks the reason: its original cluster still lists it as a
+/// member.
 fn assert_expected(cluster: &mut Cluster, cluster_id: &Value) {
     let status = cluster.wait(1);
     let log = cluster.node(1).log();

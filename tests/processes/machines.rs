@@ -27,8 +27,8 @@ use crate::{scratch_dir, yakt};
 /// The Raft port of every machine; HTTP is one above.
 const RAFT_PORT: u16 = 5010;
 
-/// Bytes of the largest packet that a black hole lets pass, headers included. Heartbeats are
-/// smaller.
+/// The black hole is a firewall rule that silently drops packets of more than this many bytes,
+/// headers included. Heartbeats are smaller.
 const BLACK_HOLE_BYTES: u32 = 600;
 
 /// A topic's name. Several records with names of this length, written at the same time, make an
@@ -126,7 +126,7 @@ impl Lan {
 
 impl Drop for Lan {
     fn drop(&mut self) {
-        // Errors do not matter, because the namespaces of the whole test end anyway.
+        // Errors do not matter, because the namespaces disappear when the test run ends.
         for id in 1..=self.size {
             drop(Command::new("ip").args(["netns", "delete", &self.machine(id)]).output());
         }
@@ -220,7 +220,7 @@ fn an_election_succeeds_while_no_name_resolves() {
         let answer = create(&format!("after-{number}")).send(http).ok()?;
         (answer.status == 201).then_some(())
     });
-    // The nodes call the dead one repeatedly, by a name that does not resolve.
+    // The nodes call the dead leader repeatedly, by a name that does not resolve.
     let before = names.questions();
     wait_for("the name is looked up", || (names.questions() > before + 1).then_some(()));
     for node in cluster.up() {
@@ -233,8 +233,9 @@ fn an_election_succeeds_while_no_name_resolves() {
     cluster.wait_until_whole();
 }
 
-/// The bug was: one command of a leader whose clock showed the year 2200 permanently moved cluster
-/// time to 2106. From then on, offsets did not age, and idempotency keys did not expire.
+/// The bug was: a leader's clock showed the year 2200. A single command from this leader
+/// permanently moved cluster time to 2106. From then on, offsets did not age, and idempotency keys
+/// did not expire.
 #[test]
 #[ignore = "needs faketime: see the module"]
 fn a_leader_whose_clock_is_centuries_ahead_does_not_move_cluster_time() {
@@ -268,7 +269,7 @@ fn a_leader_whose_clock_is_centuries_ahead_does_not_move_cluster_time() {
 }
 
 /// Makes the wall clock of `command` show the year 2200. The wrapper `faketime` is not used,
-/// because it would receive the signals for the node.
+/// because it would receive the signals that are meant for the node.
 fn wrong_clock(command: &mut Command) {
     let libraries = std::fs::read_dir("/usr/lib").expect("a directory of libraries");
     let library = libraries

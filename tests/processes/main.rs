@@ -18,13 +18,13 @@
 //! | `operation` | signals, removed nodes under `yakt up`, advertised addresses |
 //! | `directories` | directories that a node refuses |
 //! | `histories` | directories restored from older copies, and offsets of another history |
-//! | `identity` | copied directories, moved addresses, founders that belong to another cluster |
+//! | `identity` | copied directories, moved addresses, a first node that lost its directory |
 //! | `fleet` | brokers with sessions, their partitions, and watchers |
 //! | `machines` | networks that drop packets, and wrong clocks; needs root |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
 //!
-//! Tests run at the same time, and so may several runs of this binary: see [`scratch`]. All
-//! processes that a test starts end with it.
+//! Tests run at the same time, and so may several runs of this binary: see [`scratch`]. No process
+//! outlives the test that started it.
 
 #![expect(clippy::disallowed_methods, reason = "it tests real processes")]
 

@@ -34,7 +34,7 @@ fn code(answer: &Response) -> (u16, String) {
     (answer.status, answer.json()["code"].as_str().unwrap_or_default().to_owned())
 }
 
-/// Waits until exactly the running nodes are members, and all of them are voters.
+/// Waits until the membership consists of exactly the running nodes, and all of them are voters.
 fn wait_until_agreed(cluster: &Cluster) {
     let running: Vec<_> = cluster.up().map(|node| node.id).collect();
     wait_for(&format!("{running:?} are the members"), || {
@@ -138,7 +138,8 @@ fn a_follower_that_is_removed_stops_and_joins_again_when_it_is_started() {
     Request::get("/get_topic_by_name/meanwhile").ask(cluster.node(follower).http).expect(200);
 }
 
-/// The founder is started without `-e`, so it finds the cluster only by its own log.
+/// Node 1 founded the cluster and is started without `-e`. It can find the other nodes only through
+/// the membership in its own log.
 #[test]
 fn a_founder_that_was_removed_while_it_was_down_joins_again() {
     let mut cluster = crate::five();
@@ -194,8 +195,8 @@ fn impossible_changes_are_refused() {
         assert_eq!(code(&answer), (400, expected.to_owned()), "{body}");
     }
 
-    // Two nodes of five are dead. If another one is removed, three of the remaining four are
-    // needed, and only two answer.
+    // Two nodes of five are dead. Removing a live node would leave four voters with a quorum of
+    // three, but only two of them would be alive.
     let leader = cluster.leader();
     let others: Vec<_> = (1..=5).filter(|id| *id != leader).collect();
     cluster.kill(others[0]);

@@ -19,8 +19,8 @@ pub(crate) struct NameServer {
 }
 
 impl NameServer {
-    /// Starts the server, and makes it the only one that this mount namespace's processes ask. Its
-    /// thread ends with the process.
+    /// Starts the server, and makes it the only name server in this mount namespace. Its thread
+    /// ends with the process.
     pub(crate) fn start(directory: &Path) -> Self {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).expect("port 53");
         let server = Self { silent: Arc::default(), questions: Arc::default() };
@@ -69,7 +69,7 @@ impl NameServer {
 /// The answer to `question`, a DNS message with one question.
 fn answer(question: &[u8]) -> Option<Vec<u8>> {
     let name = question.get(HEADER_BYTES..)?.iter().position(|byte| *byte == 0)?;
-    // The name, its end, the type and the class.
+    // The name, its terminating zero, the type and the class.
     let end = HEADER_BYTES + name + 1 + 4;
     let asked = question.get(HEADER_BYTES..end)?;
     let is_a = asked[name + 1..name + 3] == TYPE_A;
@@ -79,7 +79,7 @@ fn answer(question: &[u8]) -> Option<Vec<u8>> {
     message.extend([0x81, 0x80, 0, 1, 0, u8::from(is_a), 0, 0, 0, 0]);
     message.extend(asked);
     if is_a {
-        // The name of the question, type A, class IN, valid for no time, four bytes.
+        // A pointer to the question's name, type A, class IN, TTL 0, and a data length of 4 bytes.
         message.extend([0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 0, 0, 4]);
         message.extend(Ipv4Addr::LOCALHOST.octets());
     }

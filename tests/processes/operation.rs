@@ -1,4 +1,4 @@
-//! How nodes behave under an operator: signals, removal, and addresses.
+//! How nodes react to an operator's actions: signals, removal, and addresses.
 
 use std::process::Command;
 

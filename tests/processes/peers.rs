@@ -1,4 +1,4 @@
-//! The reports of a node about the peers that it does not reach, and its lookups of peers by name.
+//! How a node reports unreachable peers, and how it looks peers up by name.
 
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::client::Request;
 use crate::cluster::{Cluster, Node, wait_for};
 
-/// The entry of member `id` at `/cluster` of `node`.
+/// The entry for member `id` in the `/cluster` answer of `node`.
 fn member(node: &Node, id: u64) -> Value {
     let cluster = node.cluster().expect("an answer");
     let members = cluster["nodes"].as_array().expect("a list").clone();
@@ -50,8 +50,8 @@ fn a_dead_follower_costs_one_line_and_is_shown_until_it_is_back() {
     });
 
     let node = cluster.node(leader);
-    // With the bug, each of these attempts wrote a line. The attempts take less than a minute,
-    // after which a second line is due.
+    // With the bug, each of these attempts wrote a line. The attempts take less than a minute, so
+    // the once-a-minute warning is not repeated.
     wait_for("many calls have failed", || {
         let failures = member(node, dead)["unreachable"]["failures"].as_u64();
         failures.filter(|failures| *failures >= 20)
@@ -108,8 +108,7 @@ fn a_follower_learns_that_a_peer_is_back() {
     }
 }
 
-/// Largest number of threads of a node: those that its runtime starts for the disk, and a few
-/// others.
+/// Limit on a node's threads: the runtime's threads for disk I/O, and a few others.
 #[cfg(target_os = "linux")]
 pub(crate) const THREADS_MAX: usize = 48;
 
@@ -132,7 +131,7 @@ pub(crate) fn named(cluster: &Cluster, id: u64, host: impl Fn(u64) -> String) ->
     command
 }
 
-/// The bug was: lookups of names blocked threads of the pool that serves the disk.
+/// The bug was: name lookups blocked threads in the pool for disk I/O.
 #[test]
 fn nodes_that_know_each_other_by_name_elect_and_keep_few_threads() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 5);

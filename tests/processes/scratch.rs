@@ -7,15 +7,15 @@ use std::sync::atomic::{AtomicU32, Ordering};
 /// The first port that tests use.
 const PORTS_FIRST: u16 = 10_000;
 
-/// The end of the ports that tests use. It is below the ephemeral ports, from which the system
-/// takes one for every outgoing connection. Otherwise such a connection could take the port of a
-/// node that is being restarted.
+/// Tests use only ports below this number. That avoids the ephemeral ports, which the system
+/// assigns to outgoing connections. Otherwise such a connection could take the port of a node that
+/// is being restarted.
 const PORTS_END: u16 = 32_000;
 
 /// Number of ports in one range.
 const RANGE: u16 = 64;
 
-/// A directory that is removed when this is dropped.
+/// A directory that is removed on drop.
 pub(crate) struct Directory(PathBuf);
 
 impl Directory {
@@ -41,8 +41,8 @@ impl Drop for Directory {
     }
 }
 
-/// A range of ports on the loopback interface. It is reserved until this is dropped, in this
-/// process and in others that use this type.
+/// A range of ports on the loopback interface. Until this value is dropped, no other `Ports` in any
+/// process can claim the range.
 pub(crate) struct Ports {
     first: u16,
     /// The last port of the range, which is bound as a lock. The system releases it even after a
@@ -76,7 +76,7 @@ impl Ports {
         loopback(self.first + 10 * (u16::try_from(id).unwrap_or(1) - 1))
     }
 
-    /// The HTTP address of node `id`, which has the next port.
+    /// The HTTP address of node `id`. Its port is the Raft port plus one.
     pub(crate) fn http(&self, id: u64) -> SocketAddr {
         loopback(self.raft(id).port() + 1)
     }

@@ -43,8 +43,8 @@ impl Drop for Shared {
     }
 }
 
-/// A broker, producer or partition id that no other test uses. The server's own choice of producer
-/// ids begins at 0.
+/// A broker, producer or partition id that no other test uses. The ids start high, because the
+/// server assigns its own producer ids from 0.
 pub(crate) fn fresh_id() -> u32 {
     static NEXT: AtomicU32 = AtomicU32::new(1_000_000);
     NEXT.fetch_add(1, Ordering::Relaxed)

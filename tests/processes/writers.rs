@@ -12,7 +12,8 @@ use serde_json::{Value, json};
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
 
-/// Largest number of attempts of a write with an idempotency key, while its outcome is unknown.
+/// A write with an idempotency key is attempted at most this many times while its outcome is
+/// unknown.
 const ATTEMPTS_MAX: u32 = 20;
 
 /// Pause after a write that did not succeed.
@@ -41,7 +42,7 @@ pub(crate) struct Writers {
 
 impl Writers {
     /// Starts a writer at each of `addrs`. Its topics have unique names that begin with `prefix`.
-    /// Every other write has an idempotency key.
+    /// Every second write has an idempotency key.
     pub(crate) fn start(prefix: &str, addrs: &[SocketAddr]) -> Self {
         let (stop, created) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let thread = |(number, &addr): (usize, &SocketAddr)| {
@@ -97,7 +98,7 @@ fn create_surely(addr: SocketAddr, name: &str) -> Outcome {
     for _ in 0..ATTEMPTS_MAX {
         match create(addr, name, Some(name)) {
             Outcome::Created => return Outcome::Created,
-            // Only this attempt was refused. An earlier one may have succeeded.
+            // A refusal is final only if no earlier attempt had an unknown outcome.
             Outcome::Refused if outcome == Outcome::Refused => return Outcome::Refused,
             Outcome::Unknown | Outcome::Refused => outcome = Outcome::Unknown,
         }

@@ -1,8 +1,8 @@
 //! A disk in memory that loses power at a chosen operation and keeps chosen sectors.
 //!
 //! Programs read the `cached` bytes. After a power loss, the disk contains the `durable` bytes and
-//! some of the `unsynced` pieces. A piece is the part of a write in one sector, or a change of a
-//! file's length.
+//! some of the `unsynced` pieces. Each write is split into pieces at sector boundaries. A change of
+//! a file's length is also a piece.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -23,7 +23,7 @@ pub enum Survivors {
     None,
     /// All pieces are on the disk.
     All,
-    /// This number of pieces, from the first one on.
+    /// The first `n` pieces.
     First(usize),
     /// All pieces except the one with this number.
     AllBut(usize),
@@ -49,7 +49,7 @@ struct File {
 #[derive(Debug, Default)]
 struct State {
     files: BTreeMap<String, File>,
-    /// The number of starts. Only handles from the last start work.
+    /// The boot number, which every boot and crash increases. Handles with an older number fail.
     life: u32,
     /// The number of changes and syncs until the power fails. `None` if it does not fail.
     fuse: Option<u32>,
@@ -95,7 +95,7 @@ impl Survivors {
 }
 
 impl Disk {
-    /// Starts the machine. Handles of earlier starts fail from now on.
+    /// Starts the machine. Returns the new boot number. Older handles fail from now on.
     pub fn boot(&self) -> u32 {
         let mut state = self.lock();
         state.life += 1;
@@ -130,8 +130,8 @@ impl Disk {
         }
     }
 
-    /// Flips a bit of `file` in a sector that is not all zeros. `place` is an index into the bytes
-    /// of these sectors, and wraps around.
+    /// Flips a bit of `file` in a sector that is not all zeros. `place` is a byte offset that skips
+    /// all-zero sectors, and wraps around.
     pub fn flip(&self, file: &str, place: usize, bit: u8) {
         let mut state = self.lock();
         let Some(File { cached, durable, .. }) = state.files.get_mut(file) else { return };
@@ -149,7 +149,7 @@ impl Disk {
         }
     }
 
-    /// Opens `path` for the start that [`boot`](Self::boot) returned.
+    /// Opens `path` under the boot number `life`, which [`boot`](Self::boot) returned.
     pub fn open(&self, life: u32, path: &str) -> Handle {
         self.lock().files.entry(path.to_owned()).or_default();
         Handle { disk: self.clone(), life, path: path.to_owned() }
@@ -191,7 +191,7 @@ impl Handle {
         })
     }
 
-    /// Whether the power fails now.
+    /// Counts one operation against the fuse. Returns whether the power fails now.
     fn burn(&self) -> io::Result<bool> {
         let mut state = self.disk.lock();
         if state.powerless || state.life != self.life {

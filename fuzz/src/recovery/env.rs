@@ -19,11 +19,11 @@ pub const WALL_CLOCK: Duration = Duration::from_secs(1_700_000_000);
 pub struct DiskEnv {
     /// The disk.
     pub disk: Disk,
-    /// The start that [`Disk::boot`] returned.
+    /// The boot number that [`Disk::boot`] returned.
     pub life: u32,
 }
 
-/// A listener without callers.
+/// A listener that never receives a connection.
 #[derive(Debug)]
 pub struct Silence;
 
@@ -67,7 +67,7 @@ impl Env for DiskEnv {
         Ok(self.disk.open(self.life, name))
     }
 
-    /// Runs `work` immediately, so that a panic in it is a panic of the target.
+    /// Runs `work` immediately, so that any panic reaches the fuzzer.
     fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,

@@ -1,12 +1,12 @@
-//! Writes to a data directory, simulates power losses and rot, and opens the directory again.
+//! Writes to a data directory, simulates power losses and bit rot, and opens the directory again.
 //!
 //! The input is a sequence of steps of [`STEP_BYTES`] bytes: see [`Step`]. These claims must hold:
 //!
 //! - On a disk that loses power but does not rot, every directory opens. It contains all
-//!   acknowledged writes. It may also contain the first of the writes that were in progress.
-//! - On a disk whose bits flip, YAKt does not panic. If a damaged directory opens, it contains the
-//!   same writes. Only the last write may be missing, because a damaged last write looks like a
-//!   torn one.
+//!   acknowledged writes. It may also contain a prefix of the writes that were in progress.
+//! - On a disk whose bits flip, YAKt does not panic. If a damaged directory opens, it still
+//!   contains the acknowledged writes. Only the last write may be missing, because a damaged last
+//!   write looks like a torn one.
 //! - No truncation removes an entry that the node knows to be committed.
 
 use std::collections::BTreeSet;
@@ -55,8 +55,8 @@ pub enum Step {
     Append,
     /// Votes for node `a` in a later term. The vote is committed if `b` is odd.
     Vote,
-    /// Truncates the last `a` entries, as far as they are not purged. The log refuses this if any
-    /// of them is known to be committed.
+    /// Truncates the last `a` entries, or all entries if fewer are left. The log refuses this if
+    /// any of them is known to be committed.
     Truncate,
     /// Purges the log up to the `a`-th entry, or, if `b` is odd, up to `a` entries after the end.
     Purge,
@@ -71,11 +71,11 @@ pub enum Step {
     Kill,
     /// Loses power now. `a` to `d` select the [`Survivors`].
     Crash,
-    /// Loses power after the next `a + 256 * b` changes and syncs, which may be during an opening.
-    /// The other arguments select the [`Survivors`].
+    /// Loses power after the next `a + 256 * b` changes and syncs. This may happen while the
+    /// directory is being opened. The other arguments select the [`Survivors`].
     Fuse,
-    /// Flips bit `d` of byte `a + 256 * b + 65536 * c` of the database, or, if `e & 2`, of a log
-    /// file. Sectors with only zeros do not count.
+    /// Flips bit `d` of byte `a + 256 * b + 65536 * c` in the database. If `e & 2`, flips the bit
+    /// in a log file instead. The byte offset skips all-zero sectors.
     Flip,
 }
 
@@ -126,7 +126,7 @@ struct Run {
     claimed: bool,
     log: History<Log>,
     saved: History<Saved>,
-    /// Commit points that were noted.
+    /// All commit points that were passed to the log.
     committed: BTreeSet<Option<EntryId>>,
     /// The last commit point that the open log knows.
     known: Option<EntryId>,
@@ -139,8 +139,8 @@ struct Run {
 struct History<T> {
     /// The possible contents, oldest first.
     states: Vec<T>,
-    /// The index of the oldest state that may return after damage, because a damaged last write
-    /// looks like a torn one.
+    /// The index of the oldest state that recovery may find after bit rot. Recovery may drop the
+    /// last acknowledged write, because a damaged last write looks like a torn one.
     floor: usize,
     /// The index of the last acknowledged state. Later states have writes that may be lost.
     sure: usize,
@@ -162,7 +162,7 @@ impl<T: Clone + Debug + Default + PartialEq> History<T> {
         }
     }
 
-    /// Keeps only the state that was `found`, and the states before it. Returns whether an
+    /// Checks that `found` is an allowed state, and discards all later states. Returns whether an
     /// acknowledged write is missing.
     fn recognise(&mut self, found: &T, rotten: bool) -> bool {
         let lowest = if rotten { self.floor } else { self.sure };
@@ -221,9 +221,8 @@ pub fn run(data: &[u8]) {
     assert!(last.is_ok() || run.rotten, "an undamaged disk was refused");
 }
 
-/// redb panics on some damage, and YAKt must survive that. So a panic in redb must unwind, but
-/// libFuzzer's hook ends the process at every panic. This function calls that hook only for other
-/// panics.
+/// redb panics on some damage, and YAKt must survive that. libFuzzer's panic hook would end the
+/// process, so this function bypasses the hook for panics in redb and lets them unwind.
 fn let_redb_panic() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -276,8 +275,7 @@ impl Run {
     /// Completes a step. Restarts the machine if the power failed, and ends the run if a damaged
     /// disk was refused.
     fn settle(&mut self, slot: &mut Option<Open>, done: Result<(), End>) -> Result<(), ()> {
-        // The step may have succeeded although the power failed: errors while files are closed are
-        // ignored.
+        // The step may have succeeded although the power failed: closing a file ignores errors.
         if self.disk.is_powerless() {
             *slot = None;
             self.disk.crash(self.survivors);
@@ -310,8 +308,8 @@ impl Run {
             "{committed:?} was never committed"
         );
         self.known = committed;
-        // `recognise` has dropped the older states, which a further fallback would need. So the run
-        // ends.
+        // The run ends if damage cost an acknowledged write. A second such loss could not be
+        // checked, because `recognise` has dropped the older states.
         if fell_back { Err(End::Refused) } else { Ok(Open { log, snapshots, runtime }) }
     }
 

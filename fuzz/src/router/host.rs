@@ -23,7 +23,7 @@ use yakt::raft::config::RaftOptions;
 use crate::recovery::disk::Disk;
 use crate::recovery::env::DiskEnv;
 
-/// Pause between two checks whether the node is ready. Time is virtual, so the pause costs nothing.
+/// Pause between two readiness checks. Time is virtual, so the pause costs nothing.
 const PAUSE: Duration = Duration::from_millis(10);
 
 /// Longest time that the node may take to start, in virtual time.
@@ -36,14 +36,15 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(70);
 /// `/cluster/watch` and a filtered `/watch` send after 1 s.
 const STREAM_TIME: Duration = Duration::from_secs(2);
 
-/// Size of a log file in bytes. It is small, because the disk is in memory and a new file is
-/// written completely.
+/// Size of a log file in bytes. It is small, because the disk is in memory and each new file is
+/// preallocated in full.
 const LOG_FILE_BYTES: u64 = 64 << 10;
 
 /// Number of brokers without a session. The last one is closed.
 pub const BROKERS: u32 = 3;
 
-/// The id of the broker with a session. It is fenced, so its timeout changes nothing.
+/// The id of the broker with a session. This broker is already fenced, so a session timeout changes
+/// nothing.
 const SESSION_BROKER: u32 = 5;
 
 /// The UUID of the broker or topic with this number. Broker 1 and the only topic have `…0001`.

@@ -1,12 +1,12 @@
 //! Sends an HTTP request to the leader of a cluster of one, which has some brokers and topics.
 //!
 //! The input is the request as HTTP/1.1 sends it, without the version: `METHOD TARGET`, lines of
-//! `NAME: VALUE`, an empty line and the body. `NOW` in the target stands for the latest offset of
-//! the polls, because `?wait=` waits only at that offset. These claims must hold:
+//! `NAME: VALUE`, an empty line and the body. `NOW` in the target stands for the latest metadata
+//! offset, because a poll with `?wait=` blocks only at that offset. These claims must hold:
 //!
 //! - The node answers with a status that `/openapi.json` describes for this path and method. The
 //!   status is below 500, because the only node of a cluster always has a majority.
-//! - An answer with a status of 400 or more is a problem in JSON, with a code.
+//! - An answer with a status of 400 or more has an `application/problem+json` body with a `code`.
 //! - Every answer ends, except a stream of events.
 //! - The node continues to run, and its state satisfies all invariants.
 
@@ -30,11 +30,11 @@ const NOW: &str = "NOW";
 thread_local! {
     /// The node that answered the last request, if that request wrote nothing to the log.
     ///
-    /// Most requests are refused or only read, and the target runs thousands of them a second. A
-    /// start takes about five milliseconds. So a node answers requests until one of them has
-    /// written an entry, even for a rejected command. Then a new node replaces it. So each input
-    /// finds the same metadata, and earlier inputs have no effect. Only the virtual time and random
-    /// numbers may differ, such as the UUIDs of new objects.
+    /// Starting a node takes about 5 ms, but the target runs thousands of requests a second. Most
+    /// are reads or are refused, so the node is reused. It is replaced after a successful heartbeat
+    /// or any write to the log, even of a rejected command. Each input therefore finds the same
+    /// metadata. Only the virtual time and random numbers may differ, such as the UUIDs of new
+    /// objects.
     static HOST: RefCell<Option<Host>> = const { RefCell::new(None) };
 
     /// The description of the API.
@@ -76,15 +76,15 @@ pub fn run(data: &[u8]) {
     }
 }
 
-/// The operations of `/openapi.json` that none of `inputs` requests, such as `GET /cluster`.
+/// The operations of `/openapi.json` that no input covers, such as `GET /cluster`.
 #[must_use]
 pub fn uncovered(inputs: &[&[u8]]) -> Vec<String> {
     let requests: Vec<_> = inputs.iter().copied().filter_map(parse).collect();
     CONTRACT.with(|contract| contract.uncovered(&requests))
 }
 
-/// Whether the answer refuses the `Host` or `Origin` header. Every path may do so, and
-/// `/openapi.json` does not list these refusals for single paths.
+/// Whether the answer refuses the `Host` or `Origin` header. Such a refusal is possible on every
+/// path, so `/openapi.json` does not list it under each one.
 fn is_refused_on_any_path(
     method: &Method,
     sent: &HeaderMap,

@@ -6,7 +6,7 @@
 //! these fields:
 //!
 //! - `name`: the name in the patch
-//! - `story`: the defect, and the damage to a user
+//! - `story`: the defect, and its effect on users
 //! - `expect`: the checkers that should catch it, or `crash`
 //! - `scenario`: the scenario to run, `swarm` by default
 //! - `schedule`: for a bug that random seeds rarely catch, a file in [`SCHEDULES`] that catches it
@@ -30,10 +30,10 @@ pub(super) const SCHEDULES: &str = "tests/schedules";
 /// The environment variable with the names of the bugs that are on, separated by commas.
 pub(super) const SWITCH: &str = "YAKT_BUGS";
 
-/// The name of a table row without a bug begins with this text.
+/// The name prefix of a control row: a row of the results table that runs with all bugs off.
 pub(super) const CONTROL: &str = "(none: ";
 
-/// A bug, or the code without a bug.
+/// A planted bug, or a control that runs with all bugs off.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(super) struct Bug {
     pub(super) name: String,
@@ -46,7 +46,7 @@ pub(super) struct Bug {
     /// The name of a schedule that catches it, without `.json`.
     #[serde(default)]
     pub(super) schedule: Option<String>,
-    /// Whether this is the code without a bug.
+    /// Whether this is a control.
     #[serde(skip)]
     pub(super) control: bool,
 }
@@ -56,7 +56,7 @@ fn swarm() -> String {
 }
 
 impl Bug {
-    /// The code without a bug, in `scenario`.
+    /// The control for `scenario`.
     pub(super) fn none(scenario: String) -> Self {
         Self {
             name: format!("{CONTROL}{scenario})"),

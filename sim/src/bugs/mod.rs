@@ -3,18 +3,19 @@
 //!
 //! `sim/bugs` contains the bugs ([`catalogue`]). A copy of the workspace ([`scratch`]) is built
 //! once with all bugs. For each bug, the copy's `sim sweep` runs consecutive seeds until one fails.
-//! It does this from several first seeds, the *bases*. Results are stored ([`results`]), so the
-//! next call continues an interrupted measurement. A table shows the results ([`table`]).
+//! The sweep is repeated from several starting seeds, the *bases*. Results are stored
+//! ([`results`]), so the next call continues an interrupted measurement. A table shows the results
+//! ([`table`]).
 //!
-//! The first rows of the table are runs of the code without a bug. If one of them fails, the other
-//! rows prove nothing. If a bug survives, the checkers or the workload have a gap, or the planted
-//! change is not a bug.
+//! The first rows of the table are *controls*, which run with all bugs off. If a control fails, the
+//! other rows prove nothing. If a bug survives, the checkers or the workload have a gap, or the
+//! planted change is not a bug.
 //!
-//! Some bugs need a rare combination of faults. If no seed catches such a bug, the schedule in its
-//! description is replayed with it.
+//! Some bugs need a rare combination of faults. If no seed catches such a bug, the command replays
+//! the schedule named in the bug's catalogue entry.
 //!
-//! With `--together N`, several bugs first share their seeds ([`together`]). The number of seeds
-//! until a bug is caught is then an upper bound.
+//! With `--together N`, one sweep first runs with `N` bugs on ([`together`]). The number of seeds
+//! until a bug is caught is then an upper bound. This mode runs no controls.
 
 #![expect(
     clippy::disallowed_methods,
@@ -90,7 +91,7 @@ pub(crate) struct Args {
     list: bool,
 }
 
-/// Runs the command. Returns success if the code without a bug is clean, and no bug survived.
+/// Runs the command. Returns success if no control failed and no bug survived.
 pub(crate) fn run(args: &Args) -> ExitCode {
     match try_run(args) {
         Ok(true) => ExitCode::SUCCESS,
@@ -170,13 +171,13 @@ fn chosen(args: &Args, mut bugs: Vec<Bug>) -> Result<Vec<Bug>, Failure> {
     Ok(bugs)
 }
 
-/// Adds a row without a bug for each scenario, before the bugs.
+/// Adds a control row for each scenario, before the bugs.
 fn with_controls(bugs: Vec<Bug>) -> Vec<Bug> {
     let scenarios: BTreeSet<_> = bugs.iter().map(|bug| bug.scenario.clone()).collect();
     scenarios.into_iter().map(Bug::none).chain(bugs).collect()
 }
 
-/// The search for the bugs of one call.
+/// The state of the search during one invocation of the command.
 struct Search<'a> {
     args: &'a Args,
     scratch: &'a Scratch,
@@ -237,8 +238,8 @@ impl Search<'_> {
         if self.args.together > 1 { 1 } else { self.args.bases }
     }
 
-    /// Tries the bugs of `group` at the same time, then each alone on the seeds that failed. If
-    /// none of these seeds fails with a bug alone, searches for this bug as usual.
+    /// Tries the bugs of `group` at the same time, then each alone on the seeds that failed. A bug
+    /// that none of these seeds catches gets its own full search.
     fn search_together(&mut self, group: Vec<Bug>) -> Result<Vec<Finding>, Failure> {
         let failed = if self.is_late() { BTreeSet::new() } else { self.failed_seeds(&group)? };
         let mut findings = Vec::new();
@@ -266,7 +267,7 @@ impl Search<'_> {
         Ok(seeds)
     }
 
-    /// The trial of the first of `seeds` that fails with `bug` alone.
+    /// Runs `seeds` with only `bug` on. Returns the trial of the first seed that fails.
     fn try_seeds(&self, bug: &Bug, seeds: &BTreeSet<u64>) -> Result<Option<Trial>, Failure> {
         for seed in seeds {
             let trial = self.scratch.sweep(bug.switch(), &bug.scenario, *seed, 1)?;

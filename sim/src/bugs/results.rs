@@ -1,6 +1,6 @@
 //! The stored results of trials.
 //!
-//! A trial is one sweep with one bug, over consecutive seeds from a first one, the *base*. The
+//! A trial is one sweep with one bug, over consecutive seeds. Its first seed is the *base*. The
 //! result is written to a file immediately. It stays valid until the code, a planted bug or the
 //! number of seeds changes.
 
@@ -28,7 +28,7 @@ pub(super) struct Sweep {
 #[derive(Debug, Deserialize)]
 pub(super) struct Replay {
     seed: u64,
-    /// `None` if the run did not fail, and so is `signature`.
+    /// This field and `signature` are `None` if the run did not fail.
     failure: Option<FailureOfReplay>,
     signature: Option<String>,
 }
@@ -70,7 +70,7 @@ struct FailedRun {
 }
 
 impl Sweep {
-    /// The seeds that failed. The sweep lists only the lowest ones of each group.
+    /// The seeds that failed. The sweep lists only the lowest seeds for each failure signature.
     pub(super) fn failed_seeds(&self) -> BTreeSet<u64> {
         let lowest = self.failures.iter().flat_map(|caught| &caught.lowest);
         lowest.map(|run| run.seed).chain(self.failures.iter().map(|caught| caught.seed)).collect()
@@ -85,8 +85,8 @@ pub(super) struct Trial {
     /// The number of seeds until the bug was caught, including the last one. `None` if no seed
     /// caught it.
     pub(super) seeds: Option<u64>,
-    /// Whether an earlier seed may also fail. This is so if the seed was found with a group of bugs
-    /// (see [`together`](super::together)).
+    /// Whether an earlier seed may also fail. True if the seed was found with several bugs on (see
+    /// [`together`](super::together)).
     #[serde(default)]
     pub(super) at_most: bool,
     /// The first run that failed.
@@ -212,8 +212,8 @@ impl Finding {
         self.status == wanted || self.status == Status::Untried
     }
 
-    /// The revisions of the trials, without repetitions. A valid result may be older than the
-    /// current commit.
+    /// The revisions of the trials, without repetitions. A stored trial may come from an earlier
+    /// commit with the same sources.
     pub(super) fn revisions(&self) -> Vec<&str> {
         let mut known = BTreeSet::new();
         let trials = self.trials.iter().chain(&self.replay);
@@ -237,10 +237,10 @@ impl Finding {
 
 /// The key of a trial.
 pub(super) struct Key<'a> {
-    /// The digest of the code and the patch. For a replay, also of the schedule.
+    /// The digest of the code and the patch. For a replay, it also covers the schedule.
     pub(super) tree: u64,
     pub(super) bug: &'a Bug,
-    /// The first seed. 0 for a replay, as is `limit`.
+    /// The first seed. For a replay, both `base` and `limit` are 0.
     pub(super) base: u64,
     pub(super) limit: u64,
 }

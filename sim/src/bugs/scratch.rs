@@ -49,7 +49,8 @@ pub(super) struct Scratch {
     digest: u64,
 }
 
-/// Runs git without the variables by which a hook or a caller may select another repository.
+/// A git command for `directory`. Clears inherited environment variables, such as those of a git
+/// hook, that could select another repository.
 pub(super) fn git(directory: &Path) -> Command {
     let mut command = Command::new("git");
     command.current_dir(directory).stdin(Stdio::null());
@@ -144,7 +145,7 @@ impl Scratch {
         Ok(())
     }
 
-    /// Sweeps `limit` seeds from `base` with the bugs `on`, until one fails.
+    /// Sweeps `limit` seeds from `base` until a seed fails. `on` names the enabled bugs.
     pub(super) fn sweep(
         &self,
         on: &str,
@@ -157,7 +158,8 @@ impl Scratch {
         Ok(Trial::new(sweep, base, started.elapsed()))
     }
 
-    /// Sweeps `limit` seeds from `base` with the bugs `on`, until `failures` of them have failed.
+    /// Sweeps `limit` seeds from `base` until `failures` seeds have failed. `on` names the enabled
+    /// bugs.
     pub(super) fn sweep_until(
         &self,
         on: &str,
@@ -178,14 +180,14 @@ impl Scratch {
         self.root.join(SCHEDULES).join(name).with_extension("json")
     }
 
-    /// Replays the schedule in `file` with the bug `on`.
+    /// Replays the schedule in `file`. `on` names the enabled bug.
     pub(super) fn replay(&self, on: &str, file: &Path) -> Result<Trial, Failure> {
         let started = Instant::now();
         let replay = read_output(self.program(on).arg("replay").arg(file))?;
         Ok(Trial::of_replay(replay, started.elapsed()))
     }
 
-    /// The program that [`build`](Self::build) has built, with the bugs `on`.
+    /// The program that [`build`](Self::build) has built. `on` names the enabled bugs.
     fn program(&self, on: &str) -> Command {
         let mut program = Command::new(self.target().join("sim/sim"));
         program.current_dir(&self.tree).env(SWITCH, on);
@@ -197,8 +199,8 @@ impl Scratch {
     }
 }
 
-/// Runs a command of the simulator, and decodes its JSON. It writes no reports, because the time of
-/// a trial must not include them.
+/// Runs a command of the simulator, and decodes its JSON. Reports are turned off, because writing
+/// them would inflate the trial's duration.
 fn read_output<T: DeserializeOwned>(command: &mut Command) -> Result<T, Failure> {
     let output = output(command.args(["--json", "--no-report"]))?;
     serde_json::from_slice(&output.stdout).map_err(|error| {

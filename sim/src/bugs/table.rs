@@ -18,13 +18,14 @@ pub(super) const BEGIN: &str = "<!-- bugs: begin -->";
 /// The marker after the table.
 pub(super) const END: &str = "<!-- bugs: end -->";
 
-/// The width of a terminal that does not report one, in columns.
+/// The table's width in columns if `COLUMNS` is not set.
 const WIDTH: u16 = 160;
 
 const HEADER: [&str; 9] =
     ["bug", "defect", "expected", "caught", "by", "seeds until caught", "median", "time", "at"];
 
-/// The columns of [`HEADER`] that a file shows. `sim/bugs/bugs.json` describes the defects.
+/// The columns of [`HEADER`] that the Markdown table shows. The omitted columns would only repeat
+/// `sim/bugs/bugs.json`.
 const IN_FILES: [usize; 7] = [0, 3, 4, 5, 6, 7, 8];
 
 /// The table for a terminal.
@@ -47,8 +48,8 @@ pub(super) fn terminal(findings: &[Finding], limit: u64) -> String {
     format!("{table}\n{}", total(findings))
 }
 
-/// Updates the table between the markers in `old`. `None` without markers. A row without a new
-/// result stays if its bug is in `names`.
+/// Updates the table between the markers in `old`. Returns `None` if a marker is missing. A row
+/// without a new result stays if its bug is in `names`.
 pub(super) fn replace(
     old: &str,
     findings: &[Finding],

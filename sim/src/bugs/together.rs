@@ -5,8 +5,9 @@
 //! second sweep for each bug alone runs only those seeds. If none of them fails, a separate search
 //! for this bug follows.
 //!
-//! A run ends at its first failure, so an early bug hides a late one. A group therefore contains
-//! bugs that were caught after similar numbers of seeds in an earlier measurement ([`medians`]).
+//! A run ends at its first failure, so an easily caught bug hides a harder one. A group therefore
+//! contains bugs that were caught after similar numbers of seeds in an earlier measurement
+//! ([`medians`]).
 //!
 //! The resulting number of seeds is an upper bound: an earlier seed may fail with the bug alone.
 
@@ -18,7 +19,7 @@ use super::table::{BEGIN, END};
 /// Maximum number of failed seeds that are collected for each bug of a group.
 pub(super) const SEEDS_PER_BUG: u64 = 4;
 
-/// The column of the median in the table of a file. Column 0 is the name of the bug.
+/// The column of the median in the Markdown table. Column 0 is the name of the bug.
 const MEDIAN_COLUMN: usize = 4;
 
 /// The median number of seeds until each bug was caught, from the table in `text`.
@@ -32,8 +33,8 @@ pub(super) fn medians(text: &str) -> BTreeMap<String, u64> {
     .collect()
 }
 
-/// Divides `bugs` into groups of at most `size`. All bugs of a group have the same scenario. Late
-/// bugs come first, and a bug without a known median counts as late.
+/// Divides `bugs` into groups of at most `size`. All bugs of a group have the same scenario. Within
+/// a scenario, bugs without a known median come first, then the others by descending median.
 pub(super) fn groups(
     mut bugs: Vec<Bug>,
     size: usize,

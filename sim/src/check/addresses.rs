@@ -1,8 +1,8 @@
 //! A committed membership contains only addresses that its members really had. This is layer 2 in
 //! [`check`](super).
 //!
-//! After a leader has committed a wrong address, peers no longer reach the member. They call an
-//! address where no process listens, or a process on a copy of the member's directory.
+//! After a leader has committed a wrong address, peers no longer reach the member. They reach
+//! either no process at all, or a process that runs on a copy of the member's directory.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -50,7 +50,7 @@ pub struct Life {
 
 impl Life {
     /// Whether the node may have passed a client's write to a leader between `from` and `until`.
-    /// This is so if it sent a write to another node, or believed that it was the leader itself. A
+    /// True if it sent a write to another node, or believed that it was the leader itself. A
     /// deposed leader appends writes until it learns of its successor.
     #[must_use]
     pub fn may_have_written_between(&self, from: u64, until: u64) -> bool {
@@ -92,12 +92,12 @@ impl Life {
 pub struct Facts {
     /// The time at which each term got its leader, and that leader's id.
     pub leaders: BTreeMap<Term, (u64, NodeId)>,
-    /// The committed memberships in the order of the log. Each has the time at which a node first
-    /// applied it, and its index.
+    /// The committed memberships in the order of the log. Each tuple holds the time at which any
+    /// node first applied the membership, its log index, and its members.
     pub committed: Vec<(u64, u64, Members)>,
     /// Every membership that was in the log of any node.
     pub known: BTreeSet<Members>,
-    /// The highest commit index that any node knew: the time and the value of each increase.
+    /// The time and the new value of each increase in the cluster's highest commit index.
     pub commits: Vec<(u64, u64)>,
     /// The events of each node.
     pub lives: BTreeMap<NodeId, Life>,
@@ -184,7 +184,7 @@ impl Facts {
         }
     }
 
-    /// Each membership that was the last committed one at some moment from `from` to `until`.
+    /// The committed memberships that were in force at any time from `from` to `until`.
     pub fn members_between(&self, from: u64, until: u64) -> impl Iterator<Item = &Members> {
         let first = self.committed.partition_point(|(at, ..)| *at <= from).saturating_sub(1);
         let begun = self.committed.iter().skip(first).take_while(move |(at, ..)| *at <= until);

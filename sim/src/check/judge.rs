@@ -40,8 +40,8 @@ pub trait Judge: Any + Debug + Send {
         Ok(())
     }
 
-    /// Checks all answers to all clients at the end of a run. Returns the number of writes with an
-    /// unknown outcome that took effect.
+    /// Checks all answers to all clients at the end of a run. Returns how many writes took effect
+    /// although their clients never learned the outcome.
     ///
     /// # Errors
     ///

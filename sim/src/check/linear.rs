@@ -4,8 +4,9 @@
 //! linearizability", 2017), as in Porcupine.
 //!
 //! Each object is checked separately, which keeps each search small (P-compositionality: Herlihy
-//! and Wing, theorem 1). The only maintained alternative is the tester of the crate stateright. It
-//! has no cache of earlier attempts, and does not finish with a few dozen concurrent operations.
+//! and Wing, theorem 1). The only maintained alternative to this module is the tester in the
+//! `stateright` crate. It has no cache of earlier attempts, and does not finish with a few dozen
+//! concurrent operations.
 //!
 //! An operation without an answer may take effect at any time after it began, or never. The search
 //! therefore gives such an operation no end, and a model must accept it in every state.
@@ -25,13 +26,13 @@ pub trait Model {
     /// The state after `operation`, or `None` if its answer is impossible in `state`.
     fn step(state: &Self::State, operation: &Self::Operation) -> Option<Self::State>;
 
-    /// A number that no operation decreases, such as the number of changes.
+    /// The *height* of a state: a number that never decreases, such as the number of changes.
     fn height(_state: &Self::State) -> u64 {
         0
     }
 
-    /// The greatest height that the state can have before `operation`, if the answer shows a limit.
-    /// The search abandons a state that exceeds the limit of an answer that is not explained yet.
+    /// An upper bound on the height just before `operation`, if its answer implies one. The search
+    /// abandons an order if the height exceeds the bound of any operation still to be placed.
     fn height_before(_operation: &Self::Operation) -> Option<u64> {
         None
     }
@@ -83,8 +84,8 @@ impl From<Contradiction> for Violation {
     }
 }
 
-/// Limit of the steps in one search. A history of 1,000 operations with little concurrency takes a
-/// few thousand.
+/// Maximum number of steps in one search. A history of 1,000 operations with little concurrency
+/// takes a few thousand.
 const STEPS_MAX: usize = 2_000_000;
 
 /// The beginning or the end of an operation, in a doubly linked list.
@@ -111,7 +112,7 @@ impl Marks {
             order.push((operation.begun, false, position));
             order.push((operation.ended.unwrap_or(u64::MAX), true, position));
         }
-        // At the same time, beginnings come before ends. So an operation that begins when another
+        // If times are equal, beginnings sort before ends. So an operation that begins when another
         // ends is concurrent with it.
         order.sort_unstable();
         let last = order.len();
@@ -168,7 +169,7 @@ fn add_height(heights: &mut BTreeMap<u64, usize>, height: Option<u64>) {
     }
 }
 
-/// For each unanswered operation: the last equal unanswered operation that began before it, if any.
+/// Links each unanswered operation to the previous equal unanswered operation, by start time.
 ///
 /// If two equal unanswered operations have both begun, either of them may take effect first, with
 /// the same result. The search therefore tries only the orders in which the earlier one comes
@@ -188,9 +189,9 @@ fn earlier_equals<O: PartialEq>(history: &[Timed<O>]) -> Vec<Option<usize>> {
 /// Searches for an order of `history` that `M` allows.
 ///
 /// Unanswered operations are tried last, and only if they change the state. If no answer depends on
-/// such an operation, the search may leave it out, as if it took effect after all answers. Of equal
-/// unanswered operations, only the earliest is tried. In a linearizable history, unanswered
-/// operations therefore cost little.
+/// such an operation, the search may leave it out, as if it took effect after all answers. Equal
+/// unanswered operations are tried only in the order in which they began. In a linearizable
+/// history, unanswered operations therefore cost little.
 pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> Outcome {
     let mut marks = Marks::new(history);
     let mut state = M::State::default();
@@ -203,8 +204,7 @@ pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> Outcome {
     let before = |operation: usize| {
         M::height_before(&history[operation].operation).filter(|_| !is_open(operation))
     };
-    // The limits of the answers that are not explained yet (`height_before`), and the number of
-    // answers with each limit.
+    // Counts the operations still to be placed, by their `height_before` bound.
     let mut heights: BTreeMap<u64, usize> = BTreeMap::new();
     for height in (0..history.len()).filter_map(before) {
         *heights.entry(height).or_default() += 1;
@@ -382,7 +382,7 @@ mod tests {
 
     #[test]
     fn unanswered_operations_that_explain_nothing_cost_nothing() {
-        // Forty writes that may have happened at any time have too many orders to try them all.
+        // These forty unanswered writes have more possible orders than the search could try.
         let mut operations: Vec<_> = (100..140).map(|value| (Op::Write(value), 0, None)).collect();
         for turn in 0..100_u32 {
             let begun = u64::from(turn) * 10 + 1;
@@ -423,7 +423,8 @@ mod tests {
         let counts: Vec<_> = (0..60).map(count).collect();
         let up = [counts.clone(), vec![see(0, 1), see(3, 3), see(3, 5), see(40, 7)]].concat();
         assert_eq!(check::<Counter>(&up), Outcome::Linearizable);
-        // The search cannot try all orders that lead to 3, and the counter never decreases.
+        // The second read sees 2, and the counter never decreases. So the search gives up on every
+        // order that reaches 3 first.
         let back = [counts, vec![see(3, 1), see(2, 3)]].concat();
         assert!(matches!(check::<Counter>(&back), Outcome::Illegal { .. }));
     }

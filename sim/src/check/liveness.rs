@@ -1,8 +1,8 @@
 //! After the last fault, the cluster recovers within a limit of virtual time. This is layer 4 in
 //! [`check`](super).
 //!
-//! There is one exception: the voters that kept their disks are not a majority. No cluster could
-//! recover from this, so the run counts as unrecoverable.
+//! There is one exception: so many disks were lost that the remaining voters are not a majority. No
+//! cluster could recover from this, so the run counts as unrecoverable.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -61,8 +61,7 @@ pub fn disorder(views: &[View], members: &BTreeSet<NodeId>, idle: bool) -> Optio
     None
 }
 
-/// Whether the voters that are not in `destroyed` are too few for a majority of `voters`. The nodes
-/// in `destroyed` lost their disks.
+/// Whether too few `voters` remain for a majority after the nodes in `destroyed` lost their disks.
 #[must_use]
 pub fn is_unrecoverable(voters: &BTreeSet<NodeId>, destroyed: &BTreeSet<NodeId>) -> bool {
     let left = voters.difference(destroyed).count();

@@ -12,8 +12,8 @@
 //! | 4 | [`liveness`], [`spin`] | the cluster recovers in time; no loop retries without a pause |
 //!
 //! Layers 1 and 2 see every step of every node through its observer ([`Watch`]). Layer 3 checks all
-//! exchanges at the end of a run. [`liveness`] checks the cluster while a scenario waits for its
-//! recovery. A run reports its first violation.
+//! exchanges (requests and their answers) at the end of a run. [`liveness`] checks the cluster
+//! while a scenario waits for its recovery. A run reports its first violation.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -84,7 +84,7 @@ struct Busy {
     installing: bool,
     building: bool,
     /// Whether this process has applied an entry or installed a snapshot. If not, the next install
-    /// is the load of a snapshot from the node's own disk.
+    /// only loads a snapshot from the node's own disk.
     begun: bool,
 }
 
@@ -113,8 +113,8 @@ impl Watch {
     }
 
     /// Waits until `node` takes a step of this kind, and returns the node's id. `None` waits for
-    /// any node. The caller continues immediately after the step. Only tasks that are ready by then
-    /// may run before it.
+    /// any node. The caller continues immediately after the step. Only tasks that are already
+    /// runnable may run first.
     pub async fn next_step(&self, node: Option<NodeId>, kind: StepKind) -> NodeId {
         match self.steps.next(node, kind).await {
             Ok(node) => node,
@@ -267,8 +267,8 @@ impl Watch {
     }
 
     fn spun(&self, node: NodeId, act: Act, count: u64, last: &str) {
-        // A checker that writes a log line already holds this lock. To wait for the lock here would
-        // be a deadlock.
+        // If a checker itself logged the line, this thread already holds the lock, and waiting
+        // would deadlock.
         let Some(mut seen) = self.seen.try_lock() else { return };
         if let Err(mut what) = seen.spin.act(node, act, Duration::from_nanos(nanos()), count) {
             if !last.is_empty() {
@@ -297,7 +297,7 @@ impl Watch {
         self.lock().facts.starts(nanos(), node);
     }
 
-    /// `node` leads `term`. Returns whether this is new.
+    /// `node` leads `term`. Returns `true` if the term had no known leader before.
     pub fn leads(&self, node: NodeId, term: Term) -> bool {
         let mut seen = self.lock();
         seen.facts.leads(nanos(), node, term);
@@ -332,14 +332,15 @@ impl Watch {
         self.lock().raft.is_unrecoverable(rotten, replaced)
     }
 
-    /// The directory of `node` returned to an earlier state, or lost the last record of its log.
+    /// The data directory of `node` was rolled back to an earlier state, or lost the last record of
+    /// its log.
     pub fn relapsed(&self, node: NodeId) {
         self.lock().raft.relapsed(node);
     }
 
-    /// Whether directories lost more data than Raft tolerates. In this case, committed entries may
-    /// be lost, and two nodes may get different histories. A node must never silently change from
-    /// one history to the other.
+    /// Whether the nodes' data directories lost more data than Raft tolerates. In this case,
+    /// committed entries may be lost, and two nodes may get different histories. A node must never
+    /// silently change from one history to the other.
     #[must_use]
     pub fn has_forked(&self) -> bool {
         self.lock().raft.has_forked()
@@ -351,8 +352,8 @@ impl Watch {
     }
 
     /// Checks all answers to clients and operators, and the last `state`. The state is `None` if
-    /// the cluster could not recover. Returns the number of writes with an unknown outcome that
-    /// took effect.
+    /// the cluster could not recover. Returns how many writes took effect although their clients
+    /// never learned the outcome.
     ///
     /// # Errors
     ///
@@ -433,7 +434,8 @@ impl Seen {
         state: &dyn Inspect,
     ) -> Result<(), String> {
         self.raft.applied(node, entry.log_id)?;
-        // A judge follows one history, and may panic on the entries of another one.
+        // A judge assumes a single history, so it may panic on entries that are applied after a
+        // fork.
         if !self.raft.has_forked() {
             self.state.applied(node, entry.log_id, reply, state, self.judge.as_mut())?;
         }
@@ -444,9 +446,9 @@ impl Seen {
     }
 
     fn report(&mut self, violation: Violation) {
-        // A fork of the history also breaks other guarantees. One guarantee must still hold: a node
-        // does not silently replace entries that it has applied. Only violations of this guarantee
-        // are reported.
+        // After a fork of the history, most guarantees are expected to break. One must still hold:
+        // a node does not silently replace entries that it has applied. Only violations of this
+        // guarantee are reported.
         if self.raft.has_forked() && !violation.what.starts_with(raft::HISTORY) {
             return;
         }

@@ -21,8 +21,8 @@ use crate::record::exchanges::{Effect, Exchange};
 use crate::record::hosts::node_of;
 use crate::record::request::NoAnswer;
 
-/// Tolerance for recorded times. Exchanges that begin or end at the same time are recorded one
-/// nanosecond apart, so some recorded times are too late.
+/// Tolerance for recorded times. Simultaneous events are recorded one nanosecond apart to keep
+/// their order, so a recorded time may be slightly later than the real one.
 pub const SLACK_NANOS: u64 = 1_000_000;
 
 /// The node that `exchange` asks to remove.
@@ -31,7 +31,7 @@ fn removed_by(exchange: &Exchange) -> Option<NodeId> {
     (exchange.request.method == Method::DELETE).then(|| id.parse().ok()).flatten()
 }
 
-/// The first and the last moment of `exchange`, in nanoseconds and with tolerance.
+/// The first and the last moment of `exchange`, in nanoseconds, widened by `SLACK_NANOS`.
 pub(super) fn span(exchange: &Exchange) -> (u64, u64) {
     let ended = exchange.ended.unwrap_or(u64::MAX - SLACK_NANOS);
     (exchange.begun.saturating_sub(SLACK_NANOS), ended + SLACK_NANOS)

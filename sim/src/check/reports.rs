@@ -1,6 +1,6 @@
 //! The answers of `/cluster` must agree with the events of the run.
 //!
-//! - The leader that the answer names for a term is the node that was elected in this term.
+//! - The leader in the answer really was elected in the reported term.
 //! - The members and voters in the answer are those of a membership in some node's log.
 //! - The commit index in the answer was known to some node when the answer arrived.
 

@@ -1,4 +1,4 @@
-//! No loop retries without a pause: the actions of a node in one virtual second are limited.
+//! Detects retry loops that never pause, by limiting each node's actions per virtual second.
 //!
 //! A loop without a pause breaks no other rule. But on a real machine, the loop occupies a
 //! processor, fills the disk with log lines, and hides its own cause. For each node and virtual
@@ -24,24 +24,24 @@ use yakt::raft::NodeId;
 use yakt::raft::config::RECONNECT_PAUSE;
 use yakt::raft::observe::Message;
 
-/// Limit of the requests that a node sends to all its peers per second.
+/// Maximum number of requests that a node sends to all its peers per second.
 pub const REQUESTS_MAX: u64 = 20_000;
 
-/// Limit of the repetitions of one append to one peer per second. A different append to this peer
-/// resets the count.
+/// Maximum number of times per second that a node sends the same append to one peer. A different
+/// append to this peer resets the count.
 pub const RESENT_MAX: u64 = 30;
 
 /// Largest number of peers of a node. Simulated clusters have at most nine nodes.
 const PEERS_MAX: u64 = 8;
 
-/// Limit of the connections that a node tries to open per second. A node has three channels to each
-/// peer, and each channel makes up to 20 attempts. The rest of the limit is for nodes that join or
-/// search for another node.
+/// Maximum number of connections that a node tries to open per second. A node has three channels to
+/// each peer, and each channel makes up to 20 attempts. The rest of the limit is for nodes that
+/// join or search for another node.
 pub const CONNECTS_MAX: u64 = 3 * PEERS_MAX * 20 + 60;
 
 const _: () = assert!(1_000 / RECONNECT_PAUSE.as_millis() <= 20);
 
-/// Limit of the log lines that a node writes per second.
+/// Maximum number of log lines that a node writes per second.
 pub const LINES_MAX: u64 = 40;
 
 /// The actions that are counted.
@@ -151,7 +151,7 @@ impl SpinCheck {
     }
 }
 
-/// Hashes a text without building it.
+/// Hashes the formatted `text` without allocating a string.
 fn hash(text: &dyn fmt::Display) -> u64 {
     struct Hasher(Xxh3);
     impl Write for Hasher {
@@ -174,7 +174,7 @@ mod tests {
         Message { number: 1, peer, kind: "append", what }
     }
 
-    /// This bug is fixed: a follower had lost acknowledged entries, and the leader sent it the same
+    /// Regression test: a follower had lost acknowledged entries, and the leader sent it the same
     /// append 9,000 times per second.
     #[test]
     fn a_leader_that_resends_the_same_append_without_a_pause_is_caught() {

@@ -21,8 +21,8 @@ use crate::world::trace::fnv1a;
 /// interval between digests doubles when the number of objects doubles.
 const OBJECTS_EVERY_INDEX: usize = 128;
 
-/// The states of all nodes. The first three maps contain, for each index, the first node that
-/// reached it, and a hash from this node.
+/// The states of all nodes. For each index, `answers`, `digests` and `changes` store the first node
+/// that reported a hash, and that hash.
 #[derive(Clone, Debug, Default)]
 pub struct StateCheck {
     answers: BTreeMap<u64, (NodeId, u64)>,
@@ -231,7 +231,7 @@ mod tests {
         clock.micros()
     }
 
-    /// A checker that compared two nodes with the same state, and this state. The state is so large
+    /// Returns a checker and a state that nodes 1 and 2 have both reached. The state is so large
     /// that only every fourth index has a digest.
     fn with_large_state() -> (StateCheck, Replicated<Set>) {
         let (mut check, mut state) = (StateCheck::default(), Replicated::<Set>::default());
@@ -255,8 +255,8 @@ mod tests {
         let caught = check.applied(2, id(index), &Reply(None), &other, &mut Largest).unwrap_err();
         assert!(caught.contains("differently"), "{caught}");
         assert_eq!(check.compared(), compared, "index {index} has no digest");
-        // Node 3 begins at this index. The checker does not know the state before, and accepts any
-        // change.
+        // Node 3 begins at this index. The checker does not know its previous state, and accepts
+        // any change.
         let begun = restarted.applied(3, id(index), &Reply(None), &other, &mut Largest);
         assert_eq!(begun, Ok(()));
     }

@@ -1,4 +1,5 @@
-//! Lists scenarios and sites, and prints the schedules of seeds.
+//! Lists the scenarios and the coverage sites (rare events that sweeps count). Also prints the
+//! schedule that a seed generates.
 
 use clap::Args;
 use comfy_table::{CellAlignment, Table, presets};
@@ -36,7 +37,7 @@ pub(super) fn table(header: &[&str]) -> Table {
     table
 }
 
-/// Aligns all columns except the first, because they contain numbers.
+/// Right-aligns all columns except the first, because they contain numbers.
 pub(super) fn align_numbers(table: &mut Table) {
     for column in table.column_iter_mut().skip(1) {
         column.set_cell_alignment(CellAlignment::Right);

@@ -36,17 +36,18 @@ mod summary;
 mod sweep;
 pub mod text;
 
-/// The sweep had no failure, but a coverage site that was due never fired.
+/// The sweep had no failure, but a rare event that was expected within this many seeds never
+/// happened.
 const EXIT_COVERAGE: u8 = 15;
 
 /// The arguments are invalid. clap uses the same code.
 const EXIT_USAGE: u8 = 2;
 
-/// The scenario if the arguments name none.
+/// The default scenario.
 const DEFAULT_SCENARIO: &str = "swarm";
 
-/// The directory of reports and traces if the arguments name none. It is relative to the current
-/// directory, which is the project's root for `cargo sim`.
+/// The default directory for reports and traces. It is relative to the current directory, which is
+/// the project's root for `cargo sim`.
 const DEFAULT_DIR: &str = "target/sim";
 
 /// The result of a command: an exit code, or an error.
@@ -106,7 +107,7 @@ impl Limits {
     }
 }
 
-/// A command that a program has in addition to those of every simulator.
+/// A subcommand that one simulator adds to the shared commands.
 pub struct Extra {
     /// The name, arguments and help.
     pub command: clap::Command,
@@ -193,8 +194,8 @@ fn read_schedule(path: &PathBuf) -> Result<Schedule, UsageError> {
     }
 }
 
-/// The name of a file about a run, without its extension. In a schedule file, the name of the
-/// scenario can be any text. The result must therefore not lead to another directory.
+/// The name of a run's output file, without the extension. A schedule file may contain any scenario
+/// name, so special characters are replaced to prevent path traversal.
 fn file_stem(scenario: &str, seed: u64) -> String {
     let allowed = |char: char| char.is_ascii_alphanumeric() || "-_".contains(char);
     let name = scenario.replace(|char| !allowed(char), "_");

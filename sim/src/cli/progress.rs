@@ -55,7 +55,7 @@ impl Progress {
         }
     }
 
-    /// Reports a failure with a new signature.
+    /// Prints a failure the first time that the sweep fails in this way.
     pub(super) fn report(&self, case: Case, failure: &Failure) {
         let first_line = failure.what.lines().next().unwrap_or_default();
         let text = indented(

@@ -1,7 +1,8 @@
 //! Runs one seed, or one schedule from a file.
 //!
 //! A run with a report takes more than twice as long, and a clean run needs no report. So only a
-//! failed run is repeated to write its report. The second run is equal to the first.
+//! failed run is repeated to write its report. Runs are deterministic, so the second run fails in
+//! the same way.
 
 #![expect(clippy::disallowed_methods, reason = "it writes reports")]
 
@@ -48,7 +49,7 @@ pub(super) struct Replay {
     limits: Limits,
 }
 
-/// The output about a run. After a crash or a hang, there is a report but no trace.
+/// The output options of a run. After a crash or a hang, there is a report but no trace.
 #[derive(Args)]
 struct Show {
     /// Writes a page that shows the run in a browser [default: target/sim/SCENARIO-SEED.html if the
@@ -130,7 +131,7 @@ impl Show {
     }
 }
 
-/// If `work` failed with `end`, repeats it to write its report. `stem` is the name of the page
+/// If `end` is a failure, runs `work` again to write a report. `stem` is the name of the page
 /// without `.html`.
 fn show_failure(
     runner: &Runner,
@@ -176,7 +177,7 @@ struct Json<'a> {
     exit_code: u8,
     #[serde(skip_serializing_if = "Option::is_none")]
     failure: Option<&'a Failure>,
-    /// The common part of failures with the same cause, as in the output of `sweep --json`.
+    /// The key that groups failures with the same cause, as in the output of `sweep --json`.
     #[serde(skip_serializing_if = "Option::is_none")]
     signature: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]

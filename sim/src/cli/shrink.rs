@@ -108,13 +108,13 @@ impl Shrink {
 struct Shrunk<'a> {
     scenario: &'a str,
     seed: u64,
-    /// The signature of the failure, which both schedules have.
+    /// Identifies the failure. The original and the shrunk schedule have the same signature.
     signature: &'a Signature,
     before: Size,
     after: Size,
     runs: u64,
     real_seconds: f64,
-    /// Whether the search ended at its time limit, so that a smaller schedule may exist.
+    /// Whether the search ended at its time limit. If so, a smaller schedule may exist.
     time_was_up: bool,
     file: &'a Path,
     reproduce: String,

@@ -31,9 +31,9 @@ pub(super) struct Summary<'a> {
 #[derive(Default)]
 pub(super) struct Missing {
     sites: Vec<Site>,
-    /// Sites that the code under test declares.
+    /// Coverage sites (named rare events) that the code under test declares.
     declared: Vec<String>,
-    /// Points of the system's interface.
+    /// Parts of the API that no client reached, such as a certain error of a certain request.
     points: Vec<String>,
 }
 
@@ -50,7 +50,8 @@ impl Missing {
         self.sites.is_empty() && self.declared.is_empty() && self.points.is_empty()
     }
 
-    /// The names of all missing sites, each with the number of seeds within which it was due.
+    /// The names of all missing sites, each with the number of seeds that should suffice to trigger
+    /// it.
     fn sites(&self) -> impl Iterator<Item = (&str, u64)> {
         let declared = self.declared.iter().map(|name| (name.as_str(), DECLARED_SEEDS));
         self.sites.iter().map(|site| (site.name(), site.seeds())).chain(declared)

@@ -19,10 +19,10 @@ use crate::play::scenario::Sut;
 use crate::runner::sweep::Event;
 use crate::runner::{self, Build, Piece, Plan, Runner, Seeds, Wants, Work};
 
-/// The number of seeds without `--seeds` and `--time`.
+/// The number of seeds if neither `--seeds` nor `--time` is given.
 const SEEDS: u64 = 100;
 
-/// Maximum number of groups of failures that get a report.
+/// Maximum number of reports. Failures with the same cause form a group, which gets one report.
 const REPORTS_MAX: usize = 20;
 
 /// `cargo sim sweep`.

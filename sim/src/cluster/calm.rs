@@ -8,15 +8,16 @@ use super::Cluster;
 use crate::record::hosts::host;
 
 impl Cluster {
-    /// For each running node, the number of processes that it has had. A restart increases it.
+    /// For each running node, the number of times that it has been started.
     #[must_use]
     pub fn lives(&self) -> BTreeMap<NodeId, u64> {
         let inner = self.lock();
         inner.processes.iter().map(|(id, process)| (*id, process.life)).collect()
     }
 
-    /// Whether all nodes except `except` run with working disks and links, and know every node as a
-    /// voter. Other faults, such as failed lookups or missing file descriptors, are ignored.
+    /// Whether every node other than `except` is running with a working disk and working links.
+    /// Each must also see all nodes as voters. Other faults, such as failed lookups or missing file
+    /// descriptors, are ignored.
     #[must_use]
     pub fn is_undisturbed(&self, except: Option<NodeId>) -> bool {
         let nodes: Vec<NodeId> = (1..=self.size()).filter(|id| Some(*id) != except).collect();

@@ -41,8 +41,8 @@ impl Cluster {
         }
     }
 
-    /// Records that one fault of the disk of node `id` is over. The current process may still end
-    /// with an error.
+    /// Records that one disk fault on node `id` has ended. The current process may still end with
+    /// an error.
     pub fn end_failing(&self, id: NodeId) {
         self.lock().failing.end(id);
     }
@@ -83,8 +83,8 @@ impl Cluster {
         }
     }
 
-    /// Records that node `id` or its disk becomes slow. From now on, the node's process may exceed
-    /// its time limit when it stops.
+    /// Records that node `id` or its disk becomes slow. From now on, the node's process may miss
+    /// its shutdown deadline.
     pub fn begin_slow(&self, id: NodeId) {
         self.end_copy(id);
         let mut inner = self.lock();
@@ -94,8 +94,8 @@ impl Cluster {
         }
     }
 
-    /// Records that one fault that slows node `id` down is over. The current process may still
-    /// exceed its time limit when it stops.
+    /// Records that one slowdown of node `id` has ended. The current process may still miss its
+    /// shutdown deadline.
     pub fn end_slow(&self, id: NodeId) {
         self.lock().slow.end(id);
     }
@@ -153,8 +153,8 @@ impl Cluster {
         std::mem::take(&mut self.lock().ended)
     }
 
-    /// Records that the operator has removed node `id` from the cluster, so the loss of its disk no
-    /// longer counts.
+    /// Records that the operator has removed node `id` from the cluster, so its lost disk no longer
+    /// counts towards an unrecoverable cluster.
     pub fn note_removed(&self, id: NodeId) {
         self.lock().destroyed.remove(&id);
     }
@@ -165,12 +165,12 @@ impl Cluster {
         self.lock().leaving.insert(id);
     }
 
-    /// Whether the disks of a majority of the voters are lost, or directories lost more data than
-    /// Raft tolerates.
+    /// Whether too few voters still have their disks to form a majority, or directories lost more
+    /// data than Raft tolerates.
     ///
-    /// A node that refuses its damaged data counts as a node without a disk. A node with a new disk
-    /// counts again as soon as the disk contains a part of the log. The same applies to a node that
-    /// refused to start because the membership contains its former data directory again.
+    /// A node that refuses to start on damaged data counts as having no disk. A replacement disk
+    /// counts as soon as it contains a part of the log. This holds even if the node refused to
+    /// start because the membership lists its former data directory again.
     #[must_use]
     pub fn is_unrecoverable(&self) -> bool {
         let (rotten, replaced) = {

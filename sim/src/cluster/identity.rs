@@ -1,12 +1,13 @@
 //! The Raft addresses of nodes, and copies of their directories.
 //!
-//! A node always runs on its own host. Its Raft address may be another port of that host, or the
-//! former address of another node, which then leads to this host. The address may also be wrong: a
-//! loopback address, by which every caller reaches itself.
+//! A node always runs on its own host. It may move to another port of that host. It may also take
+//! over another node's address, which the network then redirects to this host. Finally, it may
+//! wrongly advertise a loopback address, so that each peer connects to its own host instead.
 //!
 //! A copy of node `K` is a process on host `copyK`, with a copy of the node's directory. When a
 //! fault affects the original, the copy is killed ([`Cluster::end_copy`]). Otherwise, the copy
-//! could become the member, because the directory does not show which process is the original.
+//! could take the original's place in the cluster, because the directory does not show which
+//! process is the original.
 
 use std::sync::Arc;
 
@@ -25,7 +26,7 @@ use crate::world::env::SimEnv;
 /// The Raft ports that a node can use. The first one is the default.
 const PORTS: [u16; 3] = [5_010, 6_010, 7_010];
 
-/// The end of a copy that was not killed.
+/// Describes how a copy exited, if it was not killed.
 #[derive(Clone, Debug)]
 pub struct End {
     /// Whether the copy stopped because it found its original.
@@ -56,7 +57,7 @@ impl Copy {
         self.id
     }
 
-    /// The end of the copy, if it has ended and was not killed.
+    /// How the copy exited. `None` if it is still running or was killed.
     #[must_use]
     pub fn ended(&self) -> Option<End> {
         self.ended.lock().clone()
@@ -104,7 +105,7 @@ impl Cluster {
         }
     }
 
-    /// From their next starts on, the two nodes have each other's addresses.
+    /// Swaps the addresses of two nodes. Each uses its new address from its next start.
     pub fn swap(&self, a: NodeId, b: NodeId) {
         let (at_a, at_b) = (self.right_addr(a), self.right_addr(b));
         self.readdress(a, at_b);
@@ -117,9 +118,9 @@ impl Cluster {
         self.lock().addrs.insert(id, addr);
     }
 
-    /// From its next start on, node `id` believes that its address is a loopback address, by which
-    /// every caller reaches itself. If `lost`, the port is also wrong, so peers do not reach the
-    /// node at its right address.
+    /// From its next start on, node `id` advertises a loopback address, so each peer that uses it
+    /// connects to its own host. If `lost`, the port is also wrong, so peers do not reach the node
+    /// at its right address.
     pub fn misplace(&self, id: NodeId, lost: bool) {
         let right = self.right_addr(id);
         let (_, port) = split(&right);
@@ -138,8 +139,8 @@ impl Cluster {
         self.lock().misplaced.remove(&id);
     }
 
-    /// The number of voters, if the leader has applied a membership with the right addresses of all
-    /// nodes and no other change is pending.
+    /// The number of voters, or `None` if the membership has not settled. It has settled when the
+    /// leader has applied every node's right address and no other change is pending.
     #[must_use]
     pub fn settled_voters(&self) -> Option<usize> {
         let node = self.node(self.leader()?)?;

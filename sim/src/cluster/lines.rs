@@ -4,7 +4,7 @@
 //! This is a `tracing` subscriber for the thread of a simulation. It takes the lines that pass the
 //! program's default filter, and assigns each one to the process that runs at that moment.
 //!
-//! A failing log sink is not simulated. The sink belongs to the program, and a node only passes
+//! A failing log sink is not simulated. The `yakt` binary owns the sink, and a node only passes
 //! events to `tracing`. `tests/processes` closes and fills the real sink.
 
 use std::fmt::{self, Write};

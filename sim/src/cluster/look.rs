@@ -1,4 +1,4 @@
-//! The status of the nodes, and functions that wait for a status.
+//! Reads the status of the nodes, and waits for conditions such as an elected leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -37,7 +37,8 @@ impl Cluster {
         self.node(id)?.applied()?.last
     }
 
-    /// The leader. If several nodes believe that they lead, the one in the highest term.
+    /// The leader. If several nodes consider themselves leader, returns the node with the highest
+    /// term.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {
         let inner = self.lock();
@@ -127,7 +128,7 @@ impl Cluster {
             .collect()
     }
 
-    /// The applied states of all nodes that have one.
+    /// The applied state of each running node. Skips nodes that have no state yet.
     fn all_applied(&self) -> Vec<(NodeId, Applied)> {
         let inner = self.lock();
         inner
@@ -175,7 +176,7 @@ impl Cluster {
         }
     }
 
-    /// Checks that all ready nodes with the same last index have the same state.
+    /// Checks that all ready nodes with the same applied index have the same state.
     ///
     /// # Errors
     ///

@@ -4,8 +4,8 @@
 //! cluster, and the others join it.
 //!
 //! It is a violation if a process ends without being killed or told to stop. There are a few
-//! exceptions, such as a failing disk, damaged data, or the removal of the node. After such an end,
-//! a supervisor starts the node again ([`Cluster::take_ended`]), or the operator replaces it
+//! exceptions, such as a failing disk, damaged data, or the removal of the node. In these cases, a
+//! supervisor starts the node again ([`Cluster::take_ended`]), or the operator replaces it
 //! ([`Cluster::refused`]).
 //!
 //! Several faults may keep one node down at the same time. Each of them calls
@@ -39,7 +39,7 @@ mod tests;
 
 pub use identity::{Copy, copy_host};
 
-/// Pause between two checks of a condition that the caller waits for.
+/// Polling interval of the functions that wait for a condition.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A cluster. Clones share it.
@@ -49,7 +49,8 @@ pub struct Cluster {
     watch: Watch,
     exchanges: Exchanges,
     raft: RaftOptions,
-    /// Whether a joining node is told the address of the founder only, instead of all addresses.
+    /// Whether a joining node is given only the address of the founder (node 1), instead of all
+    /// addresses.
     founder_only: bool,
     size: NodeId,
     service: &'static dyn Service,
@@ -75,12 +76,12 @@ struct Inner {
     exhausted: Counts,
     /// The number of faults that slow each node down or pause it.
     slow: Counts,
-    /// Nodes with damaged data. They may end at any time, and need not start again.
+    /// Nodes with damaged data. They may exit at any time, and may refuse to restart.
     rotten: BTreeSet<NodeId>,
     /// Nodes whose disks contain only a part of a write after a power loss.
     torn: BTreeSet<NodeId>,
-    /// Nodes that refused to start and must be replaced. Either their data is damaged, or the
-    /// membership contains their former data directory again.
+    /// Nodes that refused to start and must be replaced. Either their data is damaged, or a delayed
+    /// join request has put their lost data directory back into the membership.
     refused: BTreeSet<NodeId>,
     /// Nodes that lost their disk, and whose removal from the cluster is not certain yet.
     destroyed: BTreeSet<NodeId>,
@@ -88,9 +89,10 @@ struct Inner {
     /// paused node may delay the request. A delayed request may remove a node that has joined
     /// again. (Found by simulation: swarm, seed 5000116.)
     leaving: BTreeSet<NodeId>,
-    /// Nodes that lost their first disk.
+    /// Nodes that have lost a disk at least once.
     replaced: BTreeSet<NodeId>,
-    /// Nodes whose directories returned to an earlier state, or lost their last log record.
+    /// Nodes that were restored from an older copy of their directory, or that lost their last log
+    /// record.
     relapsed: BTreeSet<NodeId>,
     /// The number of disks that each node has lost.
     generations: BTreeMap<NodeId, u64>,
@@ -98,7 +100,7 @@ struct Inner {
     ended: BTreeSet<NodeId>,
     /// The Raft addresses of nodes that moved.
     addrs: BTreeMap<NodeId, String>,
-    /// The wrong addresses that nodes believe to be their own.
+    /// For each misconfigured node, the wrong address that it uses as its own.
     misplaced: BTreeMap<NodeId, String>,
     /// Nodes with a running copy of their directory.
     copies: BTreeSet<NodeId>,
@@ -209,8 +211,8 @@ impl Cluster {
         Self { raft, ..self }
     }
 
-    /// The same cluster. If `founder_only`, joining nodes are told the address of the founder only.
-    /// Call this before any node is started.
+    /// Sets whether joining nodes are given only the address of the founder (node 1). Call this
+    /// before any node is started.
     #[must_use]
     pub fn knowing_founder_only(self, founder_only: bool) -> Self {
         Self { founder_only, ..self }

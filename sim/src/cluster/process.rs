@@ -21,8 +21,8 @@ use crate::world::env::SimEnv;
 /// the time limits of all steps of a clean stop.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 
-/// A part of the error of a node that joins with an empty disk, although its id still belongs to a
-/// member.
+/// Part of the error message when a node tries to join with an empty disk while its id still
+/// belongs to a member.
 const OTHER_DIRECTORY: &str = "is a member with another data directory; remove that member first";
 
 impl Cluster {
@@ -61,12 +61,13 @@ impl Cluster {
         }));
     }
 
-    /// The options of node `id`. Node 1 creates the cluster. If it has a new disk, it must join
-    /// like the others.
+    /// The options of node `id`. Node 1 creates the cluster. If node 1 has lost its disk, it must
+    /// join like the others.
     fn options(&self, id: NodeId) -> NodeOptions {
-        // The founder finds the others in its log. A replaced node is told all addresses, as
-        // `docs/operations.md` says, because the founder may have been removed. After any node has
-        // moved, every node is told all addresses. (Found by simulation: swarm, seed 96000000914.)
+        // The founder (node 1) finds the others in its log. A replaced node is told all addresses,
+        // as `docs/operations.md` says, because the founder may have been removed. After any node
+        // has moved, every node is told all addresses. (Found by simulation: swarm, seed
+        // 96000000914.)
         let is_told_all = self.has_moved() || self.lock().replaced.contains(&id);
         let known = match id {
             _ if is_told_all => self.size(),
@@ -88,8 +89,8 @@ impl Cluster {
         let life = inner.lives.entry(id).or_default();
         *life += 1;
         let life = *life;
-        // Without free file descriptors, a node may fail to open its files when it starts. Later,
-        // this does not end the node.
+        // Without free file descriptors, a node may fail to open its files when it starts. A node
+        // that is already running must survive the shortage.
         let may_fail =
             inner.failing.any(id) || inner.exhausted.any(id) || inner.rotten.contains(&id);
         let may_stop_late = inner.slow.any(id);
@@ -226,7 +227,7 @@ async fn serve(env: &SimEnv, node: &dyn Server) -> Result<(), RunError> {
     node.serve(listener).await
 }
 
-/// Reports every role of a process to the checkers, and every membership that it shows.
+/// Reports each change of the node's role or membership to the checkers.
 async fn watch_leadership(node: Arc<dyn Server>, cluster: Cluster) {
     let mut metrics = loop {
         if let Some(metrics) = node.server_metrics() {

@@ -1,7 +1,7 @@
 //! The service under test: its nodes, its checkers, and a few requests that every service has.
 //!
-//! A cluster knows Raft, disks, clocks and HTTP. Only the [`Service`] knows which state machine its
-//! nodes replicate.
+//! The simulated cluster deals only with Raft, disks, clocks and HTTP. The [`Service`] supplies the
+//! state machine that the nodes replicate.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::record::request::Request;
 use crate::world::env::SimEnv;
 use crate::world::net::SimListener;
 
-/// A future that a method of a trait object returns.
+/// A boxed future, for the async methods of trait objects.
 pub type Pinned<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A replicated service.
@@ -68,7 +68,8 @@ pub trait Service: Sync {
         None
     }
 
-    /// The last reads of a run. Checkers compare their answers with all earlier exchanges.
+    /// The read requests to send at the end of a run. Checkers compare the answers with all earlier
+    /// requests and answers.
     fn last_reads(&self) -> Vec<Request> {
         Vec::new()
     }
@@ -100,7 +101,7 @@ pub struct Applied {
     pub state: Box<dyn Inspect>,
 }
 
-/// A node with any state machine.
+/// A node, with the type of its state machine erased.
 pub trait Server: Send + Sync {
     /// See [`Node::id`].
     fn id(&self) -> NodeId;

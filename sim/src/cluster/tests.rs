@@ -47,7 +47,8 @@ fn verdict_on<F: Future<Output = ()>>(act: impl FnOnce(Cluster) -> F + Send + 's
     })
 }
 
-/// Makes the disk of node 2 fail, and kills node 1. The remaining nodes have to store a vote.
+/// Makes the disk of node 2 fail, and kills node 1. The election that follows forces node 2 to
+/// write its vote to the failing disk.
 fn fail_disk(cluster: &Cluster) {
     cluster.world().disk(&host(2)).inject(FaultKind::SyncError);
     cluster.kill(1);
@@ -140,7 +141,8 @@ fn a_node_that_still_runs_after_a_command_to_stop_is_caught() {
     assert_eq!(stuck, Err(Violation::liveness("stop: node 2 was told to stop, and still runs")));
 }
 
-/// The violation of a cluster of three that does not recover after `act`.
+/// Calls `act` on a cluster of three, and returns the violation that reports its failure to
+/// recover.
 fn disorder_after(act: impl FnOnce(&Cluster) + Send + 'static) -> String {
     let disorder = with_three(|cluster| async move {
         act(&cluster);

@@ -19,7 +19,8 @@ use crate::world::env::SimEnv;
 /// Length of a long name in bytes. A topic's name has at most 249.
 const LONG_NAME_BYTES: usize = 240;
 
-/// Largest number of attempts to read at a node that answers with a server error, or not at all.
+/// Largest number of attempts for one read. A read is retried after a server error or a missing
+/// answer.
 const READS_MAX: usize = 20;
 /// Pause between two such attempts.
 const READ_PAUSE: Duration = Duration::from_millis(10);
@@ -97,7 +98,7 @@ impl Stage {
     }
 
     /// Reads at node `id` until the answer is not a server error. Gives up after [`READS_MAX`]
-    /// attempts, or when the time for faults is over.
+    /// attempts, or when the run's fault phase is over.
     ///
     /// The time limit is necessary because the fault that calls this function may keep a node down.
     /// If the cluster needs that node for a majority, no read succeeds before the fault ends, and
@@ -128,8 +129,8 @@ impl Stage {
         drop(reading.await);
     }
 
-    /// Makes a client ask node `at` to remove node `id`. The client sends one request. The
-    /// simulated operator would repeat it, and also ask other nodes.
+    /// Makes a client ask node `at` to remove node `id`. Unlike the simulated operator, the client
+    /// does not retry or ask other nodes.
     pub(super) async fn ask_removal(&self, id: NodeId, at: NodeId) {
         self.cluster.expect_removal(id);
         let (stage, number) = (self.clone(), self.next_client());

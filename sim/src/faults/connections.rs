@@ -13,11 +13,11 @@ use crate::record::coverage::Site;
 use crate::record::hosts::{client_host, host};
 use crate::world::env::SimEnv;
 
-/// Longest time that a reset waits for a frame to interrupt: a few heartbeats.
+/// Longest time that a reset is delayed until a frame is in transit: a few heartbeat intervals.
 const FRAME_LIMIT: Duration = Duration::from_millis(300);
 
-/// Longest time that a reset waits for a client's request. A client pauses between requests, and
-/// also asks other nodes.
+/// Longest time that a reset waits for a client's request. The limit is generous because a client
+/// pauses between requests, and also calls other nodes.
 const REQUEST_LIMIT: Duration = Duration::from_secs(2);
 
 /// Pause between two checks for a frame or a request.

@@ -2,7 +2,7 @@
 //!
 //! A running process has its files and connections open. It can work without new ones, so it must
 //! not stop. A bug once broke this rule: idle connections used up the descriptors of three of five
-//! nodes. Their logs could not open the next file, and the nodes stopped.
+//! nodes. These nodes could not open their next log file, and stopped.
 
 use yakt::raft::NodeId;
 

@@ -15,8 +15,8 @@ use crate::record::steps::StepKind;
 use crate::world::disk::{CrashMode, FaultKind, SimDisk};
 use crate::world::env::SimEnv;
 
-/// Longest time that [`Stage::crash_in_write`] waits for a write to interrupt. After this time, the
-/// power fails without a write.
+/// Longest time that [`Stage::crash_in_write`] waits for the chosen disk write. After this time,
+/// the power is cut anyway.
 const WRITE_LIMIT: Duration = Duration::from_secs(5);
 
 /// Longest time that [`Stage::crash`] waits for a disk to be in use.
@@ -50,8 +50,8 @@ impl DiskFault {
 
 impl Stage {
     /// Cuts the power of `nodes` at the same time, and starts them again after `down` milliseconds.
-    /// An idle disk loses nothing. So half of these power losses wait until clients have caused a
-    /// disk access.
+    /// An idle disk loses nothing. So half of the calls first send client writes, and wait briefly
+    /// until a disk is busy.
     pub(super) async fn crash(&self, nodes: &[NodeId], loss: Loss, down: u64) {
         for id in nodes {
             self.cluster.hold(*id);
@@ -86,8 +86,8 @@ impl Stage {
         let in_write = rt::timeout::<SimEnv, _>(WRITE_LIMIT, disk.power_failed()).await.is_some();
         self.cluster.crash(id, loss.mode());
         self.cluster.end_failing(id);
-        // A node purges its log after it has stored a snapshot. So a power loss after this step
-        // hits the purge.
+        // A node purges its log after it has stored a snapshot. So if the sequence has just waited
+        // for `SnapshotStored`, the power loss hits the purge.
         let awaited = self.sequence.as_ref().and_then(|sequence| sequence.awaited);
         let site = match awaited {
             Some(StepKind::SnapshotStored) => Site::PowerLossInPurge,
@@ -144,8 +144,8 @@ impl Stage {
         self.outlast_slow_disk(id, latency).await;
     }
 
-    /// Restores the disk's latency, and waits until all earlier disk accesses have ended. They are
-    /// still slow. Until they end, the node may hang, and a leader may lose its leadership.
+    /// Restores the disk's normal latency, and waits for the accesses in progress, which keep their
+    /// high latency. Until they end, the node may hang, and a leader may lose its leadership.
     pub(super) async fn outlast_slow_disk(&self, id: NodeId, latency: u64) {
         self.world().disk(&host(id)).set_latency(micros(self.settings.disk_micros));
         rt::sleep::<SimEnv>(around(latency).end).await;

@@ -1,7 +1,7 @@
 //! Nodes that return at other addresses, and copies of data directories.
 //!
-//! Voters look for each other at their last addresses, so a majority must not move at the same
-//! time. Therefore, these faults do nothing while an earlier move is not committed.
+//! Voters look for each other at their last known addresses, so a majority must not move at the
+//! same time. Therefore, these faults do nothing while an earlier move is not committed.
 
 use std::time::Duration;
 
@@ -21,8 +21,9 @@ const FOUND_LIMIT_MILLIS: u64 = 10_000;
 /// Pause between two checks of that address, in milliseconds.
 const LOOK_MILLIS: u64 = 20;
 
-/// How long a copy of a directory may run while its original is undisturbed. The copy opens the
-/// directory, which may take many slow disk accesses, and asks the original once.
+/// How long a copy (a process on a copied directory) may run while the original node has no fault.
+/// The copy must first open the directory, which may take many slow disk accesses. Then it contacts
+/// the original once.
 const COPY_LIMIT: Duration = Duration::from_secs(5);
 
 /// How long a copy may run if it cannot reach its original. After a longer time, the copy would
@@ -100,9 +101,9 @@ impl Stage {
     /// Starts a copy of node `id`'s directory while the node runs. With `unseen`, the copy cannot
     /// reach the node.
     ///
-    /// A copy that cannot reach the node depends on the leader, which then asks the node. If the
-    /// node also refused the leader's connections, it would look as if it had moved. So no fault
-    /// may affect the node's links during that time.
+    /// If the copy cannot reach the original node, the leader checks whether the original still
+    /// runs. If the original refused the leader's connections, the leader would conclude that the
+    /// node had moved. So no fault may affect the node's links during that time.
     pub(super) async fn copy(&self, id: NodeId, unseen: bool) {
         // The copy looks for its original at the address in its log. It does not find an original
         // that has moved since: see the limits in `yakt::node::membership::original`.
@@ -148,8 +149,8 @@ impl Stage {
             return;
         }
         let guilty = match copy.ended() {
-            // The copy ended for another reason. Until then, it acted as the member, and may have
-            // voted.
+            // A copy that ended without detecting its original is a violation. Until it ended, it
+            // acted as the member, and may have voted.
             Some(end) => (!end.by_itself).then_some(end.how),
             None => (rt::now::<SimEnv>() >= deadline)
                 .then(|| format!("the copy still runs after {limit:?}")),

@@ -119,7 +119,8 @@ impl Stage {
             Fault::Sequence { of, steps } => self.play_sequence(node(of), steps).await,
             Fault::Meanwhile(fault) => self.inject_meanwhile(*fault),
             Fault::Wait(length) => self.wait(length).await,
-            // `play_sequence` handles these steps. Outside of a sequence, they have no effect.
+            // `play_sequence` handles `UntilStep` itself. Outside a sequence, no fault depends on
+            // this wait.
             Fault::UntilStep { of, step } => _ = self.reaches(of.map(node), step).await,
             Fault::Write { target, count, gap, reader } => {
                 drop(self.write(node(target), (count, gap), reader.map(node)).await);

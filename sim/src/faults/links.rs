@@ -1,8 +1,8 @@
 //! Links that drop large packets, and hosts that refuse connections in one direction.
 //!
-//! Heartbeats are small, so they pass. A leader whose link drops large packets therefore stays the
-//! leader. It must detect that it commits nothing. A follower that does not reach its leader must
-//! not report that it is ready. [`Stage::probe`] checks this throughout a run.
+//! Heartbeats are small enough to get through. A leader whose link drops large packets therefore
+//! stays the leader. It must notice that it cannot commit anything. A follower that does not reach
+//! its leader must not report that it is ready. [`Stage::probe`] checks readiness throughout a run.
 
 use std::iter;
 use std::time::Duration;
@@ -17,17 +17,17 @@ use crate::record::coverage::Site;
 use crate::record::hosts::host;
 use crate::world::env::SimEnv;
 
-/// Longest time without a successful write while large packets of the leader vanish, and no other
-/// fault is active. The leader detects this after 4 s. Then an election follows, and a few writes
-/// time out after 3 s each.
+/// Longest time without a successful write if the only fault is that the leader's large packets are
+/// dropped. The leader notices the stall after 4 s. Then an election follows, and a few writes time
+/// out after 3 s each.
 const BLACK_HOLE_LIMIT: Duration = Duration::from_secs(20);
 
 /// Number of heartbeat intervals that are added to [`BLACK_HOLE_LIMIT`]. A leader needs up to 20 of
 /// them to detect the fault, and an election takes up to 15.
 const BLACK_HOLE_HEARTBEATS: u32 = 40;
 
-/// Longest time without a successful write in a healthy cluster with this heartbeat interval, while
-/// large packets of its leader vanish.
+/// Longest time without a successful write while the leader's large packets are dropped. Assumes an
+/// otherwise healthy cluster with this heartbeat interval.
 pub(crate) fn black_hole_limit(heartbeat_interval: Duration) -> Duration {
     BLACK_HOLE_LIMIT + heartbeat_interval * BLACK_HOLE_HEARTBEATS
 }
@@ -40,8 +40,8 @@ impl Stage {
         (1..=self.cluster.size()).filter(move |other| *other != id)
     }
 
-    /// Drops all writes of more than `bytes` bytes from node `id` to the other nodes, for `length`
-    /// milliseconds.
+    /// Drops all socket writes of more than `bytes` bytes from node `id` to the other nodes, for
+    /// `length` milliseconds.
     pub(super) async fn black_hole(&self, id: NodeId, bytes: u64, length: u64) {
         let (begun, bytes) = (rt::now::<SimEnv>(), usize::try_from(bytes).unwrap_or(usize::MAX));
         self.note("network", Some(id), || format!("packets over {bytes} bytes vanish"));
@@ -63,9 +63,9 @@ impl Stage {
         self.note("heal", Some(id), || "packets of any size arrive".to_owned());
     }
 
-    /// Waits until the lease from before the fault has ended. If node `id` still leads, checks that
-    /// the cluster accepts writes. `fault` completes the message "node 3, the leader, …". In a
-    /// sequence, this checks nothing, because the writes would disturb the other steps.
+    /// Waits until any leader lease granted before the fault has expired. If node `id` still leads,
+    /// checks that the cluster accepts writes. `fault` completes the message "node 3, the leader,
+    /// …". In a sequence, this checks nothing, because the writes would disturb the other steps.
     pub(super) async fn expect_writes_if_leader(&self, id: NodeId, fault: &str) {
         if self.sequence.is_some() {
             return;
@@ -77,12 +77,13 @@ impl Stage {
         }
     }
 
-    /// Reports a violation if no write succeeds in time while only `leader` has a fault. `fault`
-    /// describes it in the message. Returns whether a write succeeded before another fault began.
+    /// Reports a violation if no write succeeds in time while only `leader` has a fault. The
+    /// message includes the text `fault`. Returns whether a write succeeded before another fault
+    /// began.
     ///
     /// The first write goes to the leader, because the leader may refuse the connections of all
-    /// other nodes. In that case, it receives no forwarded writes. Only this write shows the leader
-    /// that it commits nothing.
+    /// other nodes. In that case, it receives no forwarded writes. Without a direct write, the
+    /// leader would never notice that it cannot commit.
     async fn expect_writes(&self, leader: NodeId, fault: &str) -> bool {
         let limit = black_hole_limit(Duration::from_millis(self.settings.heartbeat_millis));
         let (lives, deadline) = (self.cluster.lives(), rt::now::<SimEnv>() + limit);

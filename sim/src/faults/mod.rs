@@ -1,8 +1,9 @@
-//! A run as data: its faults and the operations of its clients, generated from a seed and then run.
+//! Schedules. A schedule describes one run as data: the faults and the operations of the clients.
+//! It is generated from a seed, and then executed.
 //!
-//! A schedule can be written to a file, replayed and shrunk. After a change of the code, it usually
-//! still causes the same situation, because it says "the leader loses power at 1.2 s". A seed alone
-//! may then give another run.
+//! A schedule can be written to a file, replayed and shrunk. It lists explicit events, such as "the
+//! leader loses power at 1.2 s", so it usually reproduces the same situation after a code change. A
+//! seed alone may produce a different run.
 //!
 //! | module | subject |
 //! |---|---|
@@ -59,13 +60,13 @@ pub struct Schedule {
     pub clients: Vec<Vec<Operation>>,
 }
 
-/// The settings of a cluster and its world. The name of each time ends with its unit.
+/// The settings of a cluster and its world. The names of time fields end with their unit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
     /// The number of nodes.
     #[serde(default = "nodes")]
     pub nodes: NodeId,
-    /// Duration of the faults, from the moment when the cluster is formed.
+    /// Length of the fault phase, from the moment when the cluster is formed.
     pub duration_millis: u64,
     /// [`yakt::raft::config::RaftOptions::heartbeat_interval`]. Election timeouts keep their ratio
     /// to it.
@@ -88,7 +89,7 @@ pub struct Settings {
     pub clock_millis: Vec<i64>,
     /// The drift of each node's clock. A clock with a positive drift is fast.
     pub drift_ppm: Vec<i32>,
-    /// Whether nodes are given only the founder's address, as in the README's start lines.
+    /// Whether nodes are given only the founder's address, as in the README's example commands.
     /// Otherwise they are given all addresses.
     #[serde(default)]
     pub founder_only: bool,
@@ -127,8 +128,8 @@ pub enum Target {
     Leader,
     /// The node whose id is greater than the leader's by this number. Ids wrap around.
     Follower(NodeId),
-    /// In a sequence: like [`Self::Follower`], but the number is added to the id of the chosen
-    /// node.
+    /// In a sequence: like [`Self::Follower`], but the number is added to the id of the sequence's
+    /// `of` node.
     Chosen(NodeId),
 }
 
@@ -231,12 +232,12 @@ pub enum Fault {
     SlowDisk { target: Target, latency: u64, length: u64 },
     /// A power loss, after which bits of older data are flipped.
     Rot { target: Target, bits: u64, down: u64 },
-    /// The directories of several nodes return to their contents of `age` milliseconds earlier. If
-    /// `alone` is 0, the other nodes keep running. Otherwise they are killed too, and start `alone`
-    /// milliseconds after the restored nodes.
+    /// The directories of `count` nodes are copied, and are restored from these copies `age`
+    /// milliseconds later. If `alone` is 0, the other nodes keep running. Otherwise they are killed
+    /// too, and start `alone` milliseconds after the restored nodes.
     ///
-    /// With `elects`, the leader dies after the copies are made. So the restored nodes elect a
-    /// leader in a term that was already used.
+    /// With `elects`, the leader dies after the copies are made. The restored nodes forget the
+    /// resulting election, and elect a leader in the same term again.
     ///
     /// This is one fault and not a sequence, because it makes the copies at its start and uses them
     /// at its end.
@@ -264,8 +265,8 @@ pub enum Fault {
     Jump { target: Target, millis: i64 },
     /// A node loses its disk. The operator removes it, and starts a new node under its id.
     Lose { target: Target, down: u64 },
-    /// The operator removes a node, and starts it again after a while. With `wiped`, its disk is
-    /// empty then.
+    /// The operator removes a node, and starts it again after a while. With `wiped`, it restarts on
+    /// an empty disk.
     Remove { target: Target, away: u64, wiped: bool },
     /// A node is killed, and returns at another port of its host after a while.
     Move { target: Target, down: u64 },
@@ -276,7 +277,7 @@ pub enum Fault {
     Misplace {
         target: Target,
         length: u64,
-        /// Whether nothing listens at the right address until then.
+        /// Whether nothing listens at the right address until the second restart.
         lost: bool,
     },
     /// A copy of a node's directory is started on another host while the node runs.
@@ -287,14 +288,15 @@ pub enum Fault {
     },
     /// The operator transfers leadership.
     Transfer { to: Target },
-    /// Host names do not resolve on any node. With `hangs`, lookups do not return. With `kill`,
-    /// the leader dies `gap` milliseconds later, and stays down.
+    /// Host names do not resolve on any node. With `hangs`, lookups do not return. With `kill`, the
+    /// leader dies `gap` milliseconds later, and stays down until the outage ends.
     ///
-    /// This is one fault and not a sequence, because it also checks the election. It does so only
-    /// if names resolved before the outage. Otherwise, the nodes may not know each other's
-    /// addresses.
+    /// This is one fault and not a sequence, because it also checks that a new leader is elected.
+    /// The check runs only if names resolved before the outage. Otherwise, the nodes may not know
+    /// each other's addresses.
     FailNames { hangs: bool, kill: bool, gap: u64, length: u64 },
-    /// Writes of more than `bytes` bytes from a node to the others vanish. Smaller ones arrive.
+    /// The network drops a node's socket writes to other nodes if they exceed `bytes` bytes.
+    /// Smaller ones arrive.
     BlackHole { target: Target, bytes: u64, length: u64 },
     /// The leader refuses the connections that a node opens. With `by_all`, every other node
     /// refuses them.

@@ -15,12 +15,12 @@ use crate::record::coverage::Site;
 use crate::record::hosts::host;
 use crate::world::env::SimEnv;
 
-/// The election is judged only if names resolved for this time before the outage. A node repeats
-/// failed lookups every 5 s.
+/// The election is checked only if lookups had worked for this long before the outage. A node
+/// repeats failed lookups every 5 s.
 const RESOLVED: Duration = Duration::from_secs(8);
 
-/// The election is judged only if the cluster had a leader and was undisturbed for this time before
-/// the outage. A node looks up the names of new members immediately.
+/// The election is checked only if the cluster had a leader and no faults for this long before the
+/// outage. A node looks up the names of new members immediately.
 const SETTLED: Duration = Duration::from_secs(1);
 
 /// Longest time without a leader after the old one died, if no other fault is active. With long
@@ -99,7 +99,7 @@ impl Stage {
     /// - a fault affects a node other than `victim`;
     /// - a leader is elected, if there is a `victim`;
     /// - no node leads, if there is no `victim`;
-    /// - the time of the faults is over.
+    /// - the run's fault phase is over.
     async fn is_undisturbed_for(&self, duration: Duration, victim: Option<NodeId>) -> bool {
         let deadline = rt::now::<SimEnv>() + duration;
         while rt::now::<SimEnv>() < deadline {

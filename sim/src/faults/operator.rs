@@ -26,7 +26,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// How long the operator repeats a removal before it checks whether there still is a majority.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// How long the target of a transfer may take to lead.
+/// How long the target of a transfer may take to become leader.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(2);
 
 /// The operator. Clones share one lock, so the operator does one task at a time.
@@ -125,7 +125,8 @@ impl Operator {
                 break;
             }
         }
-        // If the cluster has only one node, this node would create a new cluster on its empty disk.
+        // The node of a one-node cluster stays down, because it would create a new cluster on its
+        // empty disk.
         if self.cluster.size() > 1 {
             self.cluster.release(id);
         }

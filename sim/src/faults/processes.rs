@@ -31,8 +31,8 @@ impl Stage {
     pub(super) async fn stop(&self, id: NodeId, down: u64) {
         self.cluster.hold(id);
         if let Err(violation) = self.cluster.stop_and_wait(id).await {
-            // A node that is paused or waits for its disk cannot stop. It is killed, as by a
-            // supervisor.
+            // A node that is paused or waits for its disk cannot stop. Kill it, as a supervisor
+            // would.
             self.note("note", Some(id), || violation.what.clone());
             self.cluster.kill(id);
         }
@@ -48,7 +48,7 @@ impl Stage {
                 _ if self.is_over() => Ok(()),
                 _ => Err("not ready".to_owned()),
             };
-            // The restart continues even if the node is not ready. Operators may also be impatient.
+            // Like an impatient operator, move on to the next node even if this node is not ready.
             drop(self.cluster.wait_for(READY_LIMIT, ready).await);
         }
     }

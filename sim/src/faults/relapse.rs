@@ -1,4 +1,5 @@
-//! Directories that return to earlier contents, logs with a damaged last record, and wrong clocks.
+//! Directories that are restored from older copies, logs with a damaged last record, and wrong
+//! clocks.
 //!
 //! Two checks run in the background. A node that says that it is ready must serve reads, and
 //! cluster time must follow the clocks of a majority.
@@ -24,11 +25,12 @@ use crate::world::env::SimEnv;
 /// Pause between two readiness checks of all nodes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The same pause in heartbeat intervals. It is longer in runs of hours, which have long intervals.
+/// The same pause, counted in heartbeat intervals. The longer of the two applies, so runs with slow
+/// heartbeats are probed less often.
 const PROBE_HEARTBEATS: u64 = 50;
 
-/// A node may give this many wrong answers in a row, because its state may change just after it has
-/// said that it is ready.
+/// How many times in a row a node may report ready and then refuse a read. A few times are allowed,
+/// because its state may change between the two requests.
 const WRONG_ANSWERS_MAX: u32 = 3;
 
 /// Pause between two checks of cluster time.
@@ -41,7 +43,7 @@ const REMEMBERED: Duration = Duration::from_secs(8);
 const TIME_SLACK: Duration = Duration::from_secs(10);
 
 impl Stage {
-    /// Puts the directories of `count` nodes back to their contents of `age` milliseconds earlier.
+    /// Copies the directories of `count` nodes, and restores these copies `age` milliseconds later.
     /// If `alone` is 0, the other nodes keep running. Otherwise they are killed too, and start
     /// `alone` milliseconds after the restored nodes.
     ///
@@ -169,7 +171,7 @@ impl Stage {
         drop(probing.await);
     }
 
-    /// Makes the clock of node `id` jump, and updates the time of the majority before and after.
+    /// Makes the clock of node `id` jump, and calls `majority_time` before and after the jump.
     fn jump(&self, id: NodeId, millis: i64) {
         self.majority_time();
         let before = (id, self.world().clock(&host(id)).now(), rt::now::<SimEnv>());
@@ -182,9 +184,9 @@ impl Stage {
     /// it advances with virtual time.
     ///
     /// This must be called before and after each jump, because nodes remember the readings of
-    /// clocks. If a clock jumped less than [`REMEMBERED`] ago, this uses the later of two times:
-    /// with the jump, and without it. A majority of any membership since the last call is enough,
-    /// even if it has only one voter.
+    /// clocks. If a clock jumped less than [`REMEMBERED`] ago, its time is computed with and
+    /// without the jump, and the later value counts. Every membership in force since the last call
+    /// is considered, even one with a single voter.
     pub(super) fn majority_time(&self) -> Duration {
         let now = rt::now::<SimEnv>();
         let mut reached = self.majority_time.lock();
@@ -224,8 +226,8 @@ impl Stage {
                     continue;
                 };
                 let stamp = Duration::from_micros(applied.state.last_stamp().micros());
-                // A stamp must not be earlier than every voter's clock. So the first leader must
-                // read these clocks before it stamps a command.
+                // A command's timestamp must not be earlier than the slowest voter's clock. So the
+                // first leader must read these clocks before it stamps a command.
                 let first = applied.state.earliest_stamp().unwrap_or(applied.state.last_stamp());
                 let first = Duration::from_micros(first.micros());
                 let earliest = *self.earliest_clock.lock();

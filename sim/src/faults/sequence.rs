@@ -1,4 +1,5 @@
-//! Faults that wait for each other, or for a step of a node.
+//! Faults that wait for each other, or for a step of a node (an event such as a vote or an
+//! election).
 
 use std::time::Duration;
 
@@ -63,8 +64,8 @@ impl Stage {
         }
     }
 
-    /// Waits for the next step of this kind, for at most `limit` and until the time of the faults
-    /// is over. Returns the node that takes the step.
+    /// Waits for the next step of this kind. Gives up after `limit`, or when the run's fault phase
+    /// ends. Returns the node that takes the step.
     async fn next_step(
         &self,
         of: Option<NodeId>,
@@ -76,7 +77,8 @@ impl Stage {
         step.filter(|_| !self.is_over())
     }
 
-    /// Injects `fault` in the background. The planned fault to which it belongs ends after it.
+    /// Injects `fault` in the background. The enclosing top-level fault does not end until `fault`
+    /// has ended.
     pub(super) fn inject_meanwhile(&self, fault: Fault) {
         let injected = madsim::task::spawn(self.clone().inject_boxed(fault));
         self.background.lock().push(injected);

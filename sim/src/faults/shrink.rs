@@ -5,7 +5,7 @@ use super::{Fault, Schedule, Settings};
 
 /// Runs smaller schedules.
 pub trait Trial {
-    /// Whether `schedule` fails in the same way as the first one.
+    /// Whether `schedule` fails in the same way as the original schedule.
     fn fails(&mut self, schedule: &Schedule) -> bool;
 
     /// Whether there is time for another attempt.
@@ -45,7 +45,8 @@ pub fn size(schedule: &Schedule) -> (usize, usize, u64) {
     (schedule.faults.len(), operations, schedule.settings.duration_millis)
 }
 
-/// Removes the operations of whole clients. The empty clients stay, so the others keep their names.
+/// Tries to remove all operations of one client at a time. The empty clients stay, so the others
+/// keep their names.
 fn shrink_clients(best: &mut Schedule, trial: &mut impl Trial) {
     for client in 0..best.clients.len() {
         if best.clients[client].is_empty() {
@@ -59,7 +60,7 @@ fn shrink_clients(best: &mut Schedule, trial: &mut impl Trial) {
     }
 }
 
-/// Removes the steps of sequences that the failure does not need.
+/// Removes from each sequence the steps that are not needed to reproduce the failure.
 fn shrink_sequences(best: &mut Schedule, trial: &mut impl Trial) {
     for place in 0..best.faults.len() {
         let Fault::Sequence { of, steps } = best.faults[place].fault.clone() else { continue };
@@ -102,8 +103,8 @@ fn shrink_settings(best: &mut Schedule, trial: &mut impl Trial) {
     }
 }
 
-/// Returns a subset of `items` that still fails. If there was enough time, the failure needs every
-/// item of this subset.
+/// Returns a subset of `items` that still fails. Unless time ran out, removing any single item from
+/// the subset makes the failure disappear.
 fn minimal<T: Clone, R: Trial>(
     mut items: Vec<T>,
     trial: &mut R,

@@ -3,7 +3,7 @@
 //!
 //! When the schedule's time is over, all faults end immediately. Then all other damage is repaired,
 //! and the caller checks that the cluster recovers and serves. An operator takes part: it replaces
-//! nodes whose disks are lost or rotten, one at a time.
+//! nodes whose disks are lost or corrupt, one at a time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -119,8 +119,8 @@ pub async fn play(
         past_clocks: Arc::default(),
         over,
     };
-    // Cluster time may already have followed the clocks, so their times before these jumps also
-    // count.
+    // Record the clocks before `set_clocks` makes them jump, because cluster time may already be
+    // based on their current values.
     stage.majority_time();
     stage.settings.set_clocks(cluster.world());
     let attendants = [
@@ -153,7 +153,7 @@ pub async fn play(
     Ok((workload, Attendants(attendants)))
 }
 
-/// The state of a sequence of faults, for the faults in it.
+/// The context that a sequence passes to each of its faults.
 #[derive(Clone)]
 pub(super) struct Sequence {
     /// The node that the sequence affects.
@@ -170,7 +170,7 @@ pub(super) struct Stage {
     pub(super) cluster: Cluster,
     pub(super) operator: Operator,
     pub(super) settings: Arc<Settings>,
-    /// The number of clients that faults started. Each has its own host.
+    /// The number of clients started by faults. Each has its own host.
     pub(super) clients: Arc<AtomicU64>,
     /// The names of the acknowledged writes of these clients, in the order of the answers.
     pub(super) acknowledged: Arc<Mutex<Vec<String>>>,
@@ -193,7 +193,8 @@ impl Stage {
         rt::now::<SimEnv>() >= self.over
     }
 
-    /// Waits for `millis` milliseconds, or until the time of the faults or the sequence is over.
+    /// Waits for `millis` milliseconds, but returns early when the fault phase or the current
+    /// sequence ends.
     pub(super) async fn wait(&self, millis: u64) {
         let until = self.over.min(rt::now::<SimEnv>() + Duration::from_millis(millis));
         let left = until.saturating_duration_since(rt::now::<SimEnv>());
@@ -205,7 +206,7 @@ impl Stage {
         }
     }
 
-    /// Waits until the time of the faults is over, or a checker finds a violation.
+    /// Waits until the fault phase is over, or a checker finds a violation.
     async fn sleep_until_over(&self) -> Result<(), Violation> {
         while !self.is_over() {
             if let Some(violation) = self.cluster.watch().violation() {
@@ -254,7 +255,7 @@ impl Stage {
     }
 
     /// Makes the operator replace nodes that refuse to start. This is not a part of `supervise`,
-    /// because a replacement may need a process that `supervise` restarts.
+    /// because a replacement may block until `supervise` has restarted another node.
     async fn replace_rotten(self) {
         loop {
             rt::sleep::<SimEnv>(SUPERVISOR_INTERVAL).await;

@@ -32,7 +32,7 @@ pub struct Client {
     exchanges: Exchanges,
 }
 
-/// A connection with its number in the recorded exchanges.
+/// A connection, and the number that identifies it in the recorded exchanges.
 struct Connection {
     number: u64,
     sender: SendRequest<Full<Bytes>>,
@@ -46,7 +46,7 @@ impl Client {
         Self { env, connections: BTreeMap::new(), patience: PATIENCE, exchanges }
     }
 
-    /// The same client. It records its requests and the answers in `exchanges`.
+    /// Makes the client record its requests and the answers in `exchanges`.
     #[must_use]
     pub fn noting(self, exchanges: Exchanges) -> Self {
         Self { exchanges, ..self }
@@ -142,7 +142,7 @@ async fn exchange(
     let bytes = response.into_body().collect().await.ok()?.to_bytes();
     let body = match decode(&bytes, encoding.as_deref(), request.accept_encoding) {
         Ok(bytes) => parse(&bytes),
-        // Checkers report this text, because they do not find an answer in it.
+        // This text is not a valid answer, so a checker will report it.
         Err(why) => Value::String(format!("the body cannot be decoded: {why}")),
     };
     Some((Answer { status, body }, encoding))

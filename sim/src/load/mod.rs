@@ -29,7 +29,7 @@ pub trait Clients: Sync {
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>>;
 
     /// Generates a steady mix of operations for `clients` clients, which call nodes 1 to `nodes`.
-    /// The plans must last longer than any script.
+    /// The plans must outlast every scripted scenario.
     fn draw_steady(
         &self,
         rng: &mut SeededRng,
@@ -48,7 +48,7 @@ pub trait Clients: Sync {
         false
     }
 
-    /// Called before the clients of a drawn run begin. A service can start its own hosts here, and
+    /// Called before the clients of a run start. A service can start its own hosts here, and
     /// [attach](Cluster::attach) them to the run.
     fn begin(&self, _cluster: &Cluster) {}
 
@@ -61,11 +61,11 @@ pub trait Clients: Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Client `number` of a run. Numbers begin at 1.
+    /// Creates the session for client `number` of a run. Numbers begin at 1.
     fn session(&self, number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session>;
 
-    /// The points of the service's API that `exchanges` covered. A point is, for example, a certain
-    /// error of a certain request.
+    /// The API coverage points that `exchanges` reached. For example, one point may be a specific
+    /// error from a specific endpoint.
     fn points(&self, _exchanges: &[Exchange]) -> Vec<String> {
         Vec::new()
     }
@@ -85,7 +85,7 @@ pub trait Clients: Sync {
 pub const RUSH_OPERATIONS: usize = 1_600;
 
 /// The length of a client's plan in a steady mix. At one operation in 30 ms, the plan lasts two
-/// minutes, which is longer than any script.
+/// minutes, which is longer than any scripted scenario.
 pub const STEADY_OPERATIONS: usize = 4_000;
 
 /// The amount of work for the clients of a run. Times are in milliseconds.
@@ -93,8 +93,8 @@ pub const STEADY_OPERATIONS: usize = 4_000;
 pub struct Demand<'a> {
     /// The duration of the work.
     pub duration: u64,
-    /// The times of the rushes: all clients work at these times, and are idle between them. If
-    /// there are none, the clients work all the time.
+    /// The start times of request bursts. All clients send during a burst, and are idle between
+    /// bursts. If the list is empty, the clients send continuously.
     pub rushes: &'a [u64],
     /// Largest number of operations of one client.
     pub operations_max: usize,

@@ -19,7 +19,7 @@ use crate::record::Violation;
 use crate::record::hosts::client_host;
 use crate::world::env::SimEnv;
 
-/// Longest pause of a client before it checks again whether it should stop.
+/// A pausing client checks at least this often whether it should stop.
 const PAUSE_SLICE: Duration = Duration::from_millis(500);
 
 /// Longest time for the last operations, after the clients have been told to stop.

@@ -78,7 +78,7 @@ impl Service for MetadataService {
 
     fn written(&self, state: &dyn Inspect) -> Vec<Value> {
         let state = machine::<State>(state);
-        // All records of a command have its stamp.
+        // All records written by one command carry that command's timestamp.
         let before = Timestamp::from_micros(state.last_stamp().micros().saturating_sub(1));
         let batches = state.batches_from(state.offset_after(before));
         let records = batches.into_iter().flatten().flat_map(yakt::metadata::Batch::into_records);

@@ -1,6 +1,7 @@
-//! Tests the ten-minute rule to the microsecond: an offset up to ten minutes old gets the current
-//! snapshot, and an older one gets the complete snapshot. The rule depends only on cluster time,
-//! and not on the clocks of single nodes.
+//! Tests the ten-minute rule to the microsecond. A poller sends an offset, which is the cluster
+//! time of its previous answer. An offset up to ten minutes old gets the *current* snapshot, which
+//! contains the live objects. An older offset gets the *complete* snapshot, which also contains
+//! closed brokers. The rule depends only on cluster time, not on any node's clock.
 
 use std::time::Duration;
 
@@ -67,8 +68,9 @@ pub(super) async fn play(run: Run) -> Result<Run, Violation> {
         for (second, expected) in [(599, "current"), (600, ""), (601, "complete")] {
             sleep_until(begun + Duration::from_secs(second)).await;
             let poll = poller.poll(endpoint, offset, "").await?;
-            // A new leader with a fast clock may have moved cluster time ahead. Then the age
-            // depends on the offset in the answer, which `check::mgmt` compares.
+            // A new leader with a fast clock may have moved cluster time ahead. The offset can then
+            // be over ten minutes old after only 599 s. `check::mgmt` still checks that answer
+            // against the offset's age in cluster time.
             let may_be_older = clocks == Clocks::Apart && second == 599;
             if !expected.is_empty() && poll.kind != expected && !may_be_older {
                 let what = format!(
@@ -79,9 +81,9 @@ pub(super) async fn play(run: Run) -> Result<Run, Violation> {
             }
             check_contents(endpoint, &poll)?;
         }
-        // The next check polls with an offset from exactly ten minutes ago. The pause ensures that
-        // this moment is after the leader change, because offsets from the time without a leader
-        // were never issued.
+        // The next check polls with an offset from exactly ten minutes ago. That offset must not
+        // fall into the leaderless period, or it would count as never issued and get a complete
+        // snapshot. The pause moves it past the leader change.
         rt::sleep::<SimEnv>(Duration::from_mins(1)).await;
         poller.exact_boundary(endpoint).await?;
     }
@@ -176,8 +178,9 @@ impl Poller {
         Ok(())
     }
 
-    /// Checks the limit of ten minutes to the microsecond, on a node whose cluster time does not
-    /// advance between two ticks.
+    /// Checks the ten-minute boundary to the microsecond. A stale read returns the cluster time of
+    /// the last applied entry. Consecutive polls therefore usually see the same time, which allows
+    /// offsets of an exact age.
     async fn exact_boundary(&self, endpoint: &str) -> Result<(), Violation> {
         const WINDOW: u64 = 600 * MICROS_PER_SECOND;
         let mut checked = 0;
@@ -204,7 +207,9 @@ impl Poller {
         Err(Violation::liveness("cluster time never stood still between two polls"))
     }
 
-    /// No client writes for an hour. A poller that asks every five minutes gets current snapshots.
+    /// Checks polls during an hour without writes. In the first half hour, a poll every five
+    /// minutes must get the current snapshot. After another half hour without polls, the last
+    /// offset must get the complete snapshot.
     async fn idle_hour(&self) -> Result<(), Violation> {
         let mut offset = self.poll("broker_mgmt", 0, "").await?.offset;
         for _ in 0..6 {
@@ -232,7 +237,7 @@ impl Poller {
 
     /// An offset that was never issued gets a complete snapshot. This check sends four such
     /// offsets: one from the future, one in milliseconds instead of seconds, one from before the
-    /// cluster existed, and one of another history.
+    /// cluster existed, and one with a wrong history id.
     async fn foreign_offset(&self) -> Result<(), Violation> {
         let now = self.poll("client_mgmt", 0, "").await?.offset;
         let foreign = [

@@ -21,8 +21,8 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     for _ in 0..8 {
         run.pause(50..500).await;
         for id in 1..=run.cluster.size() {
-            // On a slow disk, an answer that is sent too early reaches the candidate before the
-            // vote is stored. This reveals a node that answers before its vote is on the disk.
+            // On a slow disk, a premature answer reaches the candidate before the vote is stored.
+            // This reveals a node that answers before its vote is on the disk.
             let latency = if run.one_in(2) { 15_000..60_000 } else { 100..2_000 };
             let latency = Duration::from_micros(latency.start)..Duration::from_micros(latency.end);
             run.cluster.world().disk(&host(id)).set_latency(latency);

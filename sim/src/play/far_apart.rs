@@ -1,5 +1,5 @@
-//! Nodes on different continents, with longer heartbeats. In the first part, the leader must stay
-//! the same. Then leaders stop or die repeatedly.
+//! Nodes on different continents, with a longer heartbeat interval. In the first part, the leader
+//! must stay the same. Then leaders stop or die repeatedly.
 
 use std::time::Duration;
 
@@ -11,8 +11,8 @@ use crate::record::Violation;
 use crate::record::hosts::host;
 
 /// Latency between two nodes in one direction, in milliseconds. For each pair of nodes, it varies
-/// by up to an eighth. The round trip is too long for the default heartbeat interval, and short
-/// enough for the longest one.
+/// by up to an eighth. The round trip is too long for the default heartbeat interval, but short
+/// enough for the maximum interval.
 const LATENCY: std::ops::Range<u64> = 25..63;
 
 pub(super) async fn play(run: Run) -> Result<Run, Violation> {

@@ -1,4 +1,5 @@
-//! The leader dies repeatedly, sometimes together with a follower. It returns soon or late.
+//! The leader dies repeatedly, sometimes together with a follower. Each restarts after a random
+//! delay.
 
 use super::run::Run;
 use crate::record::Violation;

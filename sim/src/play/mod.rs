@@ -1,4 +1,5 @@
-//! Executes runs: the scenarios of every system, and the checks at the end of a run.
+//! Executes runs: the scenarios common to all systems under test, and the checks at the end of a
+//! run.
 //!
 //! A *scripted* scenario is a function that injects faults in a fixed order, and ends with
 //! [`Run::finish`]. In a *drawn* scenario, each run has a [`Schedule`], which is generated from the
@@ -61,12 +62,12 @@ const SWARM: Theme = Theme {
     is_varied: false,
 };
 
-/// The swarm on clusters of other sizes. Faults also wait for steps of nodes, such as a stored
-/// vote.
+/// Like `SWARM`, but the cluster size varies. Some faults are triggered by a step of a node, such
+/// as granting a vote.
 const SIZES: Theme = Theme { name: "sizes", is_varied: true, duration_long: None, ..SWARM };
 
-/// The swarm over hours. Clients come and go, so that their offsets often become older than ten
-/// minutes.
+/// Like `SWARM`, but lasting hours. Clients pause for long periods, so their poll offsets often
+/// become more than ten minutes old.
 const HOURS: Theme = Theme {
     name: "hours",
     duration: (Duration::from_hours(1), Duration::from_hours(4)),
@@ -113,7 +114,7 @@ const ALL: &[(&str, &str, Source)] = &[
     ),
 ];
 
-/// The scripts that need more than one node, and their smallest number of nodes.
+/// The scripts that need more than one node, each with its minimum cluster size.
 const NODES_NEEDED: [(&str, NodeId); 4] =
     [("snapshot_catch_up", 3), ("elections", 3), ("partitions", 5), ("nameless", 5)];
 

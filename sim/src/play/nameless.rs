@@ -24,8 +24,8 @@ const ELECTION_LIMIT: Duration = Duration::from_secs(10);
 const BETWEEN_OUTAGES: Duration = Duration::from_secs(8);
 
 pub(super) async fn play(run: Run) -> Result<Run, Violation> {
-    // Only the founder's address is configured, because a node resolves all configured addresses at
-    // its start.
+    // A node resolves all configured addresses at startup. Only the first node's address is
+    // configured, so the other names must be resolved later.
     let mut run = Run { cluster: run.cluster.knowing_founder_only(true), ..run };
     run.cluster.form(run.cluster.size()).await?;
     let workload = run.start_clients(3, run.cluster.size());

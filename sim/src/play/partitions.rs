@@ -36,10 +36,11 @@ fn cut(run: &mut Run, node: u64) {
         .collect();
     let hosts: Vec<&str> = hosts.iter().map(String::as_str).collect();
     match run.rng.random_range(0..8) {
-        // The node is alone, or with one follower.
+        // The node is cut off, alone or together with one other node.
         0 | 1 => net.partition(&[&hosts[..1], &hosts[1..]]),
         2 => net.partition(&[&hosts[..2], &hosts[2..]]),
-        // The node is with two followers. In a cluster of five, these three are the majority.
+        // The node is cut off together with two other nodes. In a cluster of five, these three are
+        // the majority.
         3 => net.partition(&[&hosts[..3], &hosts[3..]]),
         // The other nodes receive nothing from the node, or the node receives nothing from them.
         4 => hosts[1..].iter().for_each(|other| net.block(hosts[0], other)),

@@ -63,8 +63,8 @@ impl std::fmt::Debug for Scenario {
 }
 
 impl Scenario {
-    /// A scenario in which seeds determine the faults, and the operations of the clients of
-    /// `system`.
+    /// A *drawn* scenario of `system`: its faults and client operations are generated from the
+    /// seed.
     #[must_use]
     pub const fn drawn(system: Sut, theme: Theme, about: &'static str) -> Self {
         Self { name: theme.name, about, source: Source::Drawn(theme), system }
@@ -100,7 +100,7 @@ impl Scenario {
     }
 }
 
-/// A run before its start.
+/// The description of a run to execute.
 #[derive(Clone, Debug)]
 pub enum Script {
     /// A scenario with a seed.
@@ -119,7 +119,8 @@ impl Script {
         }
     }
 
-    /// The system that the scenario belongs to. `default` knows all scenarios.
+    /// The system that the scenario belongs to. A schedule only names its scenario, so the name is
+    /// looked up in `default`. Returns `default` if the name is unknown.
     #[must_use]
     pub fn system(&self, default: Sut) -> Sut {
         match self {

@@ -1,4 +1,4 @@
-//! The checks at the end of a run, in short runs that fail them.
+//! Tests the end-of-run checks with short runs that are designed to fail them.
 
 use std::sync::Arc;
 

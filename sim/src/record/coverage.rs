@@ -1,4 +1,5 @@
-//! Fault coverage: counts how often each *site* is reached, and how often it fires, in a sweep.
+//! Fault coverage: counts how often each *site* is reached, and how often it fires, across many
+//! seeds.
 //!
 //! A site is a rare event that simulations should produce. It is *reached* when the event could
 //! happen, for example when a node starts. It *fires* when the event does happen, for example when
@@ -59,7 +60,8 @@ sites! {
     TornWrite = "a power loss tore or reordered unsynced writes", within 500;
     /// Fires: a node starts on the result of such a power loss.
     TornRecovery = "a torn write was read back at recovery", within 500;
-    /// Reached: the power is to fail in a certain write. Fires: the node makes this write.
+    /// Reached: a power loss is scheduled for a future disk write. Fires: the node gets as far as
+    /// that write.
     PowerLossInCommit = "the power failed in the middle of a commit", within 60;
     /// Reached: a vote is requested. Fires: a snapshot is being installed at that time.
     VoteWhileInstalling = "a vote was requested while a snapshot was installing", within 2000;
@@ -67,8 +69,8 @@ sites! {
     VoteWhileSnapshotting = "a vote was requested while a snapshot was being taken", within 500;
     /// Reached: a leader is paused. Fires: another node leads before it resumes.
     LeaseExpiredInPause = "a leader was paused beyond its lease, and another took over", within 60;
-    /// Reached: a client writes at one node and reads at another. Fires: the node that it reads
-    /// from believes that it leads, although another node does.
+    /// Reached: a client writes at one node and reads at another. Fires: the second node has been
+    /// deposed, but still believes that it is the leader.
     ReadAtDeposed = "a deposed leader was read from while it received late answers", within 60;
     /// Reached: a leader is killed. Fires: it had completed its own removal.
     RemovedLeader = "a leader completed its own removal and was killed", within 120;
@@ -93,8 +95,7 @@ sites! {
     Replacement = "a voter with a lost disk was replaced", within 60;
     /// Reached: the operator requests a transfer. Fires: the target leads.
     Transfer = "leadership was transferred", within 60;
-    /// Reached: a node stops without a command, for an allowed reason. Fires: the reason was a disk
-    /// fault.
+    /// Reached: a node stops by itself, for an allowed reason. Fires: the reason was a disk fault.
     DiskFaultStop = "a node stopped because its disk failed", within 60;
     /// Reached: bits of older data flip. Fires: the node refuses to start on the damaged data.
     BitRotRefused = "a node refused to start on rotten data", within 60;
@@ -123,18 +124,18 @@ sites! {
     /// Reached: two members return with exchanged addresses. Fires: the leader has both new
     /// addresses.
     Swapped = "two members returned with exchanged addresses and were found", within 120;
-    /// Reached: a member has a wrong address for itself for some time. Fires: it ran until the end
-    /// of that time.
+    /// Reached: a member temporarily advertises a wrong address. Fires: it is still running when
+    /// the address is corrected.
     Misplaced = "a member ran with an address that leads to another host", within 120;
-    /// Reached: a copy of a member's directory was started. Fires: it stopped because it found its
-    /// original.
+    /// Reached: a copy of a member's directory was started. Fires: the copy stopped because it
+    /// found the original member running.
     CopyEnded = "a copied directory was refused while its original ran", within 60;
-    /// Fires: the directories of nodes return to an earlier state.
+    /// Fires: data directories are rolled back to an earlier state.
     Restored = "directories returned to an earlier state", within 120;
     /// Fires: the last record of one of a log's files was damaged.
     TailDamaged = "the last record of a log file was damaged", within 120;
-    /// Fires: a node stops because it lost entries that it had acknowledged, or found another
-    /// history.
+    /// Fires: a node stops because it lost entries that it had acknowledged, or found that its
+    /// history has diverged.
     BreachStop = "a node stopped because its directory had lost entries", within 500;
     /// Reached: a client sends a key that is more than ten minutes old. Fires: the cluster treats
     /// it as new.
@@ -142,7 +143,7 @@ sites! {
     /// Fires: a client decoded a compressed answer.
     Compressed = "a compressed answer was read", within 10;
     /// Reached: a client creates topics in bulk. Fires: their names have 900,000 bytes in total,
-    /// and chunks and files have the sizes of production.
+    /// and chunks and files have their production sizes.
     LargeState = "the state grew to a megabyte", within 300;
     /// Fires: a follower of a healthy cluster returns after an absence.
     FollowerBack = "a follower returned to a healthy cluster", within 60;
@@ -189,24 +190,23 @@ pub struct Coverage(Arc<Mutex<Counts>>);
 struct Counts {
     /// The counters, in the order of [`Site::ALL`].
     sites: Vec<Count>,
-    /// Points of the service's API ([`Clients::points`](crate::load::Clients::points)), each with
-    /// the number of runs that reached it.
+    /// The number of runs that reached each *point* of the service's API, such as an operation or
+    /// an error code. See [`Clients::points`](crate::load::Clients::points).
     points: BTreeMap<String, u64>,
     /// Sites that the code under test declares ([`yakt::probe`]), by name.
     declared: BTreeMap<String, Count>,
 }
 
-/// The prefix of API points among the names of sites.
+/// The key prefix of API points in serialized coverage.
 const POINT: &str = "contract: ";
 
-/// The prefix of declared sites among the names of sites.
+/// The key prefix of declared sites in serialized coverage.
 const DECLARED: &str = "declared: ";
 
-/// A declared site is due within this number of seeds: by then, its condition should have been true
-/// at least once.
+/// Every declared site should fire at least once within this number of seeds.
 pub const DECLARED_SEEDS: u64 = 100;
 
-/// The prefix of fault points among the names of declared sites.
+/// The name prefix that marks a declared site as a fault point (`buggify!`).
 pub const FAULT_POINT: &str = "buggify: ";
 
 impl From<Coverage> for BTreeMap<String, Count> {
@@ -271,7 +271,7 @@ impl Coverage {
         }
     }
 
-    /// Counts that the code under test passed a site that it declares.
+    /// Counts one visit to a site declared in the code under test.
     pub(super) fn reach_declared(&self, name: &str, fired: bool) {
         let mut counts = self.lock();
         let count = Count { reached: 1, fired: u64::from(fired) };
@@ -282,14 +282,14 @@ impl Coverage {
         }
     }
 
-    /// The counters of the sites that the code under test declares and that a run passed.
+    /// The counters of all declared sites that were reached.
     #[must_use]
     pub fn declared(&self) -> BTreeMap<String, Count> {
         self.lock().declared.clone()
     }
 
-    /// The declared sites whose condition was never true, although they are due within `seeds`
-    /// seeds. Fault points need not fire.
+    /// The declared sites that should have fired within `seeds` seeds, but did not. Fault points
+    /// need not fire.
     #[must_use]
     pub fn missing_declared(&self, seeds: u64) -> Vec<String> {
         let mut missing = self.declared();
@@ -326,7 +326,7 @@ impl Coverage {
         }
     }
 
-    /// The sites that never fired, although they are due within `seeds` seeds.
+    /// The sites that should have fired within `seeds` seeds, but did not.
     #[must_use]
     pub fn missing(&self, seeds: u64) -> Vec<Site> {
         let due = Site::ALL.iter().copied().filter(|site| site.seeds() <= seeds);

@@ -8,11 +8,11 @@ use yakt::sync::Mutex;
 
 use crate::record::request::{Answer, NoAnswer, Request};
 
-/// Client errors that show nothing about the cluster, because the request did not reach it.
+/// The 4xx statuses with which a node rejects a request before processing it.
 const WITHOUT_EFFECT: [StatusCode; 2] =
     [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
 
-/// Whether `status` is a client error that shows nothing about the cluster.
+/// Whether `status` is 408 or 429, which means that the request was never processed.
 #[must_use]
 pub fn is_without_effect(status: StatusCode) -> bool {
     WITHOUT_EFFECT.contains(&status)
@@ -23,7 +23,7 @@ pub fn is_without_effect(status: StatusCode) -> bool {
 pub struct Exchange {
     /// The client's host.
     pub client: String,
-    /// `HOST:PORT` of the asked node.
+    /// `HOST:PORT` of the target node.
     pub addr: String,
     /// The request.
     pub request: Request,
@@ -31,7 +31,8 @@ pub struct Exchange {
     pub begun: u64,
     /// The time when the answer arrived or the client gave up. `None` while the client waits.
     pub ended: Option<u64>,
-    /// The connection of the answer. All answers of one connection come from the same process.
+    /// The connection on which the answer arrived. All answers on one connection come from the same
+    /// process.
     pub connection: Option<u64>,
     /// The answer, or the reason why there is none.
     pub answer: Option<Result<Answer, NoAnswer>>,
@@ -40,7 +41,7 @@ pub struct Exchange {
 /// The known effect of a request.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Effect<'a> {
-    /// The cluster decided, with this answer.
+    /// The request has a definite outcome: this success or rejection.
     Decided(&'a Answer),
     /// The request certainly had no effect.
     None,

@@ -59,7 +59,8 @@ impl Recorder {
         }
     }
 
-    /// Records that the log or the snapshot of `node` contains `members`. Their entry is `id`.
+    /// Records a membership found in the log or snapshot of `node`. `id` is the log entry that
+    /// introduced it.
     pub(super) fn members(&self, node: NodeId, id: EntryId, members: &Membership<NodeId, Peer>) {
         self.entry(node, "membership", id, || describe(members));
     }
@@ -119,7 +120,8 @@ mod tests {
         LogEntry { log_id: EntryId::new_term_index(term, index), payload }
     }
 
-    /// Nodes 1 and 2 vote, then nodes 2 and 3. Node 4 is a learner.
+    /// A joint membership with the old voters 1 and 2, and the new voters 2 and 3. Node 4 is a
+    /// learner.
     fn joint() -> Payload {
         let peer = Peer { raft: String::new(), http: String::new(), directory: Uuid::nil() };
         let nodes: BTreeMap<_, _> = (1..=4).map(|id| (id, peer.clone())).collect();

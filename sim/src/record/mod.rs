@@ -85,7 +85,7 @@ pub struct Violation {
     pub broken: Broken,
     /// A description: the rule, a colon, and how it was broken.
     pub what: String,
-    /// The numbers of the clients' exchanges that show the violation.
+    /// The indexes of the client exchanges that show the violation.
     #[serde(default)]
     pub exchanges: Vec<usize>,
 }
@@ -102,7 +102,7 @@ impl Violation {
     }
 }
 
-/// The number of the exchange that breaks a rule, and a description.
+/// The index of the exchange that breaks a rule, and a description.
 pub type Blame = (usize, String);
 
 impl Violation {

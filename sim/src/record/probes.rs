@@ -77,7 +77,7 @@ pub(crate) fn begin(coverage: Coverage, seed: u64) {
     RUN.set(Some(RunProbes { coverage, seed, fault_points: BTreeMap::new() }));
 }
 
-/// Counts points of the service's API for the run of this thread, each at most once.
+/// Marks these API coverage points as reached by this thread's run. Each counts once per run.
 pub(crate) fn reach_points(points: impl IntoIterator<Item = String>) {
     RUN.with_borrow(|run| {
         if let Some(RunProbes { coverage, .. }) = run {

@@ -60,7 +60,7 @@ struct Recorded {
     exchanges: Exchanges,
     describe: Option<Describe>,
     written: Option<Written>,
-    /// The records that each entry wrote, by index and term. All nodes write the same.
+    /// The records that each entry wrote, by index and term. They are identical on all nodes.
     changes: BTreeMap<(u64, u64), Vec<Value>>,
     /// The time and the message of the first panic.
     crash: Option<(f64, String)>,
@@ -106,7 +106,7 @@ impl Messages {
         self.kept.push_back((id, message));
     }
 
-    /// Ends the wait for the answer to message `id`. Returns the message if it is kept.
+    /// Marks message `id` as answered. Returns the message, unless it has been evicted.
     fn answered(&mut self, id: MessageId) -> Option<&mut RecordedMessage> {
         let place = self.waiting.remove(&id)?.checked_sub(self.left_out)?;
         self.kept.get_mut(place).map(|(_, message)| message)
@@ -218,7 +218,8 @@ impl Recorder {
                 let text = describe.map(|describe| describe(entry, reply)).unwrap_or_default();
                 let id = entry.log_id;
                 self.entry(node, "apply", id, || shorten(format!("applied {id}: {text}")));
-                // Other entries contain no command, so the last records are older.
+                // Skip entries without a command. For them, the state's latest records belong to an
+                // earlier entry.
                 if reply.0.is_some() {
                     self.changed(id, *state);
                 }
@@ -261,8 +262,8 @@ impl Recorder {
         }
     }
 
-    /// Adds the records that the command in the entry `id` wrote to `state`. Does nothing if
-    /// another node has applied this entry before.
+    /// Saves the metadata records that entry `id` wrote to `state`. Does nothing if another node
+    /// has applied this entry before.
     fn changed(&self, id: EntryId, state: &dyn Inspect) {
         let key = (id.index, id.committed_leader_id().term);
         let mut written = None;
@@ -289,7 +290,7 @@ impl Recorder {
         });
     }
 
-    /// Directories lost more data than Raft tolerates, so the history may fork.
+    /// Notes that the nodes lost more data than Raft tolerates, so their histories may diverge.
     pub fn fork(&self) {
         self.forked.store(true, Ordering::Relaxed);
     }
@@ -342,7 +343,7 @@ impl Recorder {
         Some(self.finish_at(at, frame, &exchanges, &[]))
     }
 
-    /// The recording of a run that ended. `offending` contains the numbers of the exchanges that
+    /// The recording of a run that ended. `offending` contains the indexes of the exchanges that
     /// show the violation.
     #[must_use]
     pub fn finish(
@@ -469,7 +470,7 @@ mod tests {
         for number in 0..count {
             recorder.step(1, &Step::Sent(message(number, &number)));
         }
-        // The first message that is kept, the last one that is not, and the last one of all.
+        // Answer the oldest kept message, the last evicted message, and the newest message.
         for number in [more, more - 1, count - 1] {
             recorder.step(1, &Step::Heard(message(number, &7)));
         }

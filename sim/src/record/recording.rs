@@ -53,10 +53,10 @@ pub struct RecordedEvent {
     /// The kind of event, such as `start`, `exit`, `kill`, `crash`, `pause`, `resume`, `role`,
     /// `vote`, `disk`, `clock`, `network`, `heal`, `operator`, `violation` or `note`.
     ///
-    /// These kinds have an `index`, and determine the log of a node: `append` (to the log in
-    /// memory), `sync` (the same entries are on the disk), `commit`, `apply`, `truncate`, `purge`
-    /// and `install`. A `membership` is in the log at its `index`. A `ballot` is a saved vote for
-    /// the host in `others`.
+    /// The following kinds have an `index`, and determine the log of a node: `append` (to the log
+    /// in memory), `sync` (the same entries are on the disk), `commit`, `apply`, `truncate`,
+    /// `purge` and `install`. For a `membership` event, `index` identifies the log entry with that
+    /// membership. A `ballot` is a saved vote for the host in `others`.
     pub kind: String,
     /// A description.
     pub text: String,
@@ -69,7 +69,7 @@ pub struct RecordedEvent {
     /// The log index, if the event has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
-    /// The other hosts of the event, such as the other ends of cut links.
+    /// The other hosts involved in the event, such as the other ends of cut links.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<String>,
 }

@@ -59,12 +59,12 @@ impl std::fmt::Debug for Raw {
     }
 }
 
-/// The answer that the API's contract requires for a request that breaks the contract.
+/// The error that the API must return for an invalid request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal {
     /// The status.
     pub status: StatusCode,
-    /// The problem's code.
+    /// The `code` field of the error body.
     pub code: &'static str,
     /// The part of the system that refuses the request.
     pub by: Refuser,
@@ -73,8 +73,8 @@ pub struct Refusal {
 /// The part of the system that refuses a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Refuser {
-    /// The asked node. It can refuse the request without another node, so no other answer is
-    /// allowed.
+    /// The node that receives the request. It needs no other node to decide, so the refusal is the
+    /// only valid answer.
     Door,
     /// The cluster, which may be unavailable.
     Cluster,

@@ -60,8 +60,8 @@ impl StepKind {
         Self::Membership,
     ];
 
-    /// Whether `step` is of this kind. [`Elected`](Self::Elected) is not a step of an observer: see
-    /// [`Steps::elected`].
+    /// Whether `step` is of this kind. Always false for [`Elected`](Self::Elected), because `Step`
+    /// has no variant for elections. They are reported through [`Steps::elected`] instead.
     fn is(self, step: Step<'_>) -> bool {
         let stored = |wanted: fn(&Stored) -> bool| match step {
             Step::Stored(changes) => changes.iter().any(wanted),
@@ -109,7 +109,8 @@ struct Waiting {
 }
 
 impl Steps {
-    /// Returns a channel for the id of the node that takes the next step of this kind.
+    /// Subscribes to the next step of this kind on `node`, or on any node if `None`. The channel
+    /// receives the id of the node that took the step.
     pub(crate) fn next(&self, node: Option<NodeId>, kind: StepKind) -> oneshot::Receiver<NodeId> {
         let (sender, receiver) = oneshot::channel();
         self.0.lock().push(Waiting { node, kind, sender });

@@ -4,8 +4,8 @@
 //! under test. They are read when they are needed. So they are wrong if the sources have changed
 //! since the build. `cargo run` prevents this, because it builds changed sources first.
 //!
-//! A build script could not replace this. It would have to run after every commit, and could only
-//! see this package.
+//! A build script cannot collect this information instead. It would have to run after every commit,
+//! and could only see this package.
 
 #![expect(clippy::disallowed_methods, reason = "it reads the checkout and runs git")]
 

@@ -79,7 +79,8 @@ fn play(job: &str, system: Sut) -> Result<ExitCode, Box<dyn Error>> {
     };
     *hang_report.lock() = Some(Box::new(hung));
     let play = || part.play(system, trace_lines, recorder.clone());
-    // After a panic, only the recorder is used. It supports this.
+    // `AssertUnwindSafe` is justified: of the run's state, only the recorder is used after a panic,
+    // and it is designed for that.
     let played = panic::catch_unwind(AssertUnwindSafe(play)).unwrap_or_else(|panic| {
         let _lock = hang_report.cancel();
         if excused.load(Ordering::Relaxed) {
@@ -137,17 +138,17 @@ fn report_panics(recorder: Recorder) -> Arc<AtomicBool> {
 
 /// Whether the panic shows only that the cluster lost more data than Raft tolerates.
 ///
-/// With debug assertions, openraft asserts that a leader has all committed entries. This is wrong
-/// after a majority returned to older directories: a node then gets a snapshot that its log
-/// contradicts. Builds without debug assertions install the snapshot, and the cluster has one
-/// history again. (Found by simulation: swarm, seed 40000000527.)
+/// With debug assertions, openraft asserts that a leader has all committed entries. The assertion
+/// can fail after a majority of the data directories were rolled back. A node then gets a snapshot
+/// that contradicts its log. Builds without debug assertions install the snapshot, and the cluster
+/// has one history again. (Found by simulation: swarm, seed 40000000527.)
 ///
 /// The assertion in openraft's `log_state_reader.rs` is not excused. It fails if a node accepts
 /// other entries in place of committed ones. In a build without debug assertions, the node would
 /// serve a mixture of two histories. Nodes must prevent this even after a fork.
 fn is_excused(panic: &Panic, has_forked: bool) -> bool {
-    // The message of the second assertion begins with its condition. It fails if a leader learns
-    // that it was a candidate in a later term, which its directory has forgotten. (Found by
+    // One openraft assertion has a message that starts with `leader.vote(`. It fails if a leader
+    // learns of its own candidacy in a later term, which a rollback erased from its disk. (Found by
     // simulation: fleet, seed 83000000019.)
     let is_assertion = ["assertion", "leader.vote("].iter().any(|it| panic.message.starts_with(it));
     let replaces_committed = panic.place.contains("/log_state_reader.rs");
@@ -255,7 +256,7 @@ fn panic_of(info: &panic::PanicHookInfo<'_>) -> Panic {
         message.push('…');
     }
     let place = info.location().map_or_else(|| "an unknown place".to_owned(), ToString::to_string);
-    // Without the directory of cargo's registry, which differs between machines.
+    // Strip the path of cargo's registry, which differs between machines.
     let place = place.split_once("/registry/src/").map_or(&*place, |(_, file)| file).to_owned();
     Panic { message, place }
 }

@@ -1,7 +1,7 @@
 //! The first difference between two runs of one seed.
 //!
-//! A sweep compares only the hashes of the traces. If they differ, both seeds are run again with
-//! their traces in files, and the files are compared. The files stay for further investigation.
+//! A sweep compares only the hashes of the traces. If they differ, the seed is run twice more, and
+//! the full traces are written to files and compared. The files are kept for further investigation.
 
 #![expect(clippy::disallowed_methods, reason = "traces are compared outside of any simulation")]
 
@@ -32,11 +32,11 @@ struct Difference {
     second: Vec<String>,
 }
 
-/// The failure that only the comparison of two runs of one seed shows. `None` if the runs agree, or
-/// if `first` hung.
+/// Compares two runs of one seed, and returns their difference as a failure. `None` if the runs
+/// agree, or if `first` hung.
 ///
-/// A run that hung was ended by the real clock, so it cannot be compared. If one of the two runs
-/// hung, the pair counts as a hang.
+/// A run that hung was killed by a wall-clock timeout, so it cannot be compared. If one of the two
+/// runs hung, the pair counts as a hang.
 pub(super) fn failure(first: &End, second: &End) -> Option<Failure> {
     let (kind, what) = match (first, second) {
         // The hang of the first run is already counted.

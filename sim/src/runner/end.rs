@@ -1,4 +1,4 @@
-//! The ends of runs, and the signatures by which failures are grouped.
+//! The ways in which a run can end, and the signatures by which failures are grouped.
 
 use std::fmt;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub enum End {
     Played(Box<Outcome>),
     /// The process of the run died.
     Crashed(Crash),
-    /// The run had not ended after this real time, and was killed.
+    /// The run exceeded this wall-clock limit, and was killed.
     Hung(Duration),
 }
 
@@ -84,7 +84,7 @@ pub struct Failure {
     pub kind: Kind,
     /// A description.
     pub what: String,
-    /// The place of a crash.
+    /// The source location of a crash.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub place: Option<String>,
     /// Further output: the last lines of a crash, or the first difference of two traces.
@@ -97,8 +97,8 @@ pub struct Failure {
 pub struct Signature {
     /// The kind of failure.
     pub kind: Kind,
-    /// The rule that was broken, or the message and place of a panic, without the parts that differ
-    /// between runs.
+    /// The broken rule, or the message and source location of a panic. Numbers and ids that vary
+    /// between runs are masked.
     pub text: String,
 }
 
@@ -149,8 +149,8 @@ impl End {
         }
     }
 
-    /// Whether two runs of one seed had the same result. A run that hung agrees with no other,
-    /// because the real clock ended it.
+    /// Whether two runs of one seed had the same result. Always false if either run hung, because a
+    /// wall-clock timeout stops a run at an arbitrary point.
     #[must_use]
     pub fn agrees_with(&self, other: &Self) -> bool {
         match (self, other) {
@@ -175,7 +175,7 @@ impl Failure {
         let text = match (&self.place, self.kind) {
             (Some(place), _) => {
                 let message = self.what.lines().next().unwrap_or_default();
-                // The place keeps its digits, because they distinguish crashes.
+                // Line and column numbers are kept, because they distinguish crashes.
                 format!("{} at {place}", without_numbers(message))
             }
             (None, Kind::Hang) => "no end".to_owned(),

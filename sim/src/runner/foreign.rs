@@ -1,12 +1,12 @@
-//! Explains the panics that calls to tokio's runtime cause in the code under test. A simulation has
-//! no such runtime.
+//! A simulation has no tokio runtime, so calls such as `tokio::spawn` panic in the code under test.
+//! This module explains those panics.
 
 #![expect(clippy::disallowed_methods, reason = "it reads the source file of a panic")]
 
 use std::fs::read_to_string;
 use std::panic::Location;
 
-/// The start of the panic message of a call to tokio's runtime.
+/// The start of tokio's panic message when there is no runtime.
 const NO_RUNTIME: &str = "there is no reactor running";
 
 /// The name of each call, and its replacement.
@@ -21,7 +21,8 @@ const REPLACEMENTS: &[(&str, &str)] = &[
     ("spawn_blocking", "yakt::env::Env::blocking"),
 ];
 
-/// If `message` comes from such a panic, returns a sentence with the call and its replacement.
+/// If `message` reports a missing tokio runtime, returns a sentence that names the call and its
+/// replacement.
 pub(super) fn explain(message: &str, place: Option<&Location<'_>>) -> Option<String> {
     if !message.starts_with(NO_RUNTIME) {
         return None;
@@ -41,7 +42,7 @@ pub(super) fn explain(message: &str, place: Option<&Location<'_>>) -> Option<Str
 }
 
 /// Reads the file `path`. The path is relative to the directory in which the compiler ran, which is
-/// the current directory or one above it.
+/// the current directory or an ancestor of it.
 fn read_source(path: &str) -> Option<String> {
     let current = std::env::current_dir().ok()?;
     current.ancestors().find_map(|dir| read_to_string(dir.join(path)).ok())

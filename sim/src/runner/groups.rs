@@ -1,4 +1,4 @@
-//! Many failures, grouped by their signatures.
+//! Groups failures by signature: the part of a failure that does not vary between runs.
 //!
 //! A group keeps the number of its failures, its lowest seeds, and the full failure of its lowest
 //! seed. So the result of a sweep does not depend on the order in which its runs ended.
@@ -16,8 +16,8 @@ use serde::Serialize;
 use super::end::{Failure, Kind, Signature};
 use crate::play::scenario::{Sut, run_command};
 
-/// Maximum number of groups. More would mean that signatures contain parts that differ between
-/// runs.
+/// Maximum number of groups. It should be reached only if signatures accidentally contain
+/// run-specific details.
 pub const GROUPS_MAX: usize = 200;
 
 /// Maximum number of seeds that a group keeps.

@@ -5,9 +5,9 @@
 //! runner has ended or has stopped waiting. The process then writes its report up to that point, if
 //! one was requested, and ends.
 //!
-//! The process prints its messages to standard output, each as a line of `MARK` and JSON: every
-//! panic, a note that the report is written, and the outcome at the end. Other output may be
-//! between them. The exit code repeats the outcome:
+//! The process prints each message to standard output as one line: `MARK`, followed by JSON. A
+//! message reports a panic, a finished report file, or the final outcome. Other output may appear
+//! between messages. The exit code repeats the outcome:
 //!
 //! | code | meaning |
 //! |---|---|
@@ -64,7 +64,7 @@ impl Piece {
         }
     }
 
-    /// The schedule of `seed` for `system`. `None` for a script.
+    /// The schedule of `seed` for `system`. `None` for scripted scenarios and most selftests.
     pub fn draw(self, system: Sut, seed: u64) -> Option<Schedule> {
         match self {
             Self::Scenario(scenario) => scenario.draw(seed),

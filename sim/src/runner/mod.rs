@@ -1,6 +1,6 @@
 //! Executes each run in a separate process, and summarizes the failures of many runs.
 //!
-//! tokio's primitives use random numbers, which depend on counters of the process. So a run is
+//! tokio's primitives use random numbers, which depend on process-wide counters. So a run is
 //! reproducible only in a new process, and a [`Runner`] starts a child process from its own
 //! executable for every run. This also limits the effects of panics, endless loops and memory
 //! leaks.
@@ -24,10 +24,10 @@
 //! - A runner always learns how a run ended: by an outcome, by the message and place of a panic, by
 //!   a signal, or by a timeout. It kills a run after [`Runner::hang_limit`] of real time.
 //! - When a runner ends, its processes also end, even those in an endless loop.
-//! - At most [`Runner::jobs`] processes of one runner exist at a time. The number of threads that
-//!   request runs does not matter.
-//! - The memory of a sweep is bounded. The number of failures and the length of their output do not
-//!   matter.
+//! - At most [`Runner::jobs`] processes of one runner exist at a time, however many threads request
+//!   runs.
+//! - A sweep uses bounded memory, regardless of the number of failures and the size of their
+//!   output.
 //!
 //! # Not supported
 //!
@@ -81,7 +81,8 @@ pub struct Wants<'a> {
     /// The file for its trace, with one line for each event.
     pub trace: Option<&'a Path>,
     /// The file for its report: see [`report`](crate::report). After a panic or a hang, the report
-    /// covers the time until then. A process that dies without a message writes none.
+    /// covers the time until then. No report is written if the process dies without a panic, for
+    /// example by a signal.
     pub report: Option<&'a Path>,
     /// The command that the report shows. By default, it contains the scenario and the seed.
     pub command: Option<&'a str>,

@@ -22,7 +22,7 @@ const STDERR_BYTES_MAX: usize = 64 * 1024;
 /// Maximum number of lines of a crashed run's standard error that are shown.
 const STDERR_LINES_MAX: usize = 30;
 
-/// The time for a run that hangs to write its report.
+/// How long a hung run may take to write its report.
 pub(super) const HANG_REPORT_TIME: Duration = Duration::from_secs(20);
 
 /// The text by which the first line of a panic is recognized.
@@ -32,8 +32,8 @@ const PANICKED: &str = " panicked at ";
 /// thousand crashes.
 const BACKTRACE: &str = "RUST_BACKTRACE";
 
-/// Makes the allocator keep freed memory. A run is short. Without this setting, it spends a tenth
-/// of its time on returning and clearing memory.
+/// Makes the allocator keep freed memory. Runs are short, so this is harmless. Without this
+/// setting, a run spends a tenth of its time on returning and clearing memory.
 const KEEP_MEMORY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 
 /// Runs `work` in a separate process.
@@ -208,7 +208,7 @@ fn excerpt(stderr: &[u8]) -> String {
     lines[start..].iter().take(STDERR_LINES_MAX).copied().collect::<Vec<_>>().join("\n")
 }
 
-/// The end of a process that was not killed.
+/// Determines how a process ended, if the runner did not kill it.
 fn ended(status: ExitStatus, messages: Messages, stderr: &str) -> io::Result<End> {
     let crash = |message: String, place: String| {
         End::Crashed(Crash { message, place, output: stderr.to_owned() })

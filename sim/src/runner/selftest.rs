@@ -20,15 +20,15 @@ use crate::world::trace::Trace;
 /// Number of events that every selftest records.
 const EVENTS: u64 = 100;
 
-/// A selftest fails before this event.
+/// The index of the event at which a selftest crashes, hangs or diverges.
 const FAILS_AT: u64 = 50;
 
-/// Number of lines that [`Selftest::Flood`] prints to each stream. A pipe cannot hold them.
+/// Number of lines that [`Selftest::Flood`] prints to each stream. They exceed a pipe's buffer.
 const FLOOD_LINES: u64 = 20_000;
 
 macro_rules! selftests {
     ($($(#[$doc:meta])* $name:ident = $text:literal,)*) => {
-        /// A run that fails on purpose. Each kind fails in another way.
+        /// A run that fails on purpose. Each kind fails in a different way.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Selftest { $($(#[$doc])* $name),* }
 

@@ -1,4 +1,4 @@
-//! Many seeds in parallel, some of them twice.
+//! A *sweep* runs many seeds in parallel. Some seeds run twice, to detect non-determinism.
 //!
 //! A sweep continues after failures, so that a common failure does not hide a rare one. It ends
 //! when every seed was run, when its time is up, or when enough runs have failed. Seeds start in
@@ -22,8 +22,8 @@ use crate::play::scenario::Sut;
 use crate::record::Verdict;
 use crate::record::coverage::{Coverage, Site};
 
-/// Maximum number of differences between two runs that a sweep investigates. Each investigation
-/// needs two more runs, and disk space for their traces.
+/// Maximum number of non-deterministic runs that a sweep investigates. Each investigation needs two
+/// more runs, and disk space for their traces.
 const EXPLANATIONS_MAX: u32 = 5;
 
 /// Maximum number of ended runs that wait to be counted.
@@ -39,8 +39,8 @@ pub struct Plan {
     pub pieces: Vec<Piece>,
     /// The seeds.
     pub seeds: Seeds,
-    /// One seed in this many is run twice, beginning with the first, and the traces are compared. 0
-    /// means none.
+    /// Every n-th seed is run twice, beginning with the first, and the traces are compared. The
+    /// value 0 disables second runs.
     pub twice_every: u64,
     /// The time after which no new run starts.
     pub time: Option<Duration>,
@@ -82,8 +82,8 @@ pub struct Sweep {
     pub virtual_time: Duration,
     /// The virtual time of all processes, including second runs.
     pub virtual_time_played: Duration,
-    /// The processor time of all processes of this sweep. Where it is unknown, the sum of their
-    /// real time.
+    /// The processor time of all processes of this sweep. If the operating system does not report
+    /// it, this is the sum of their wall-clock times.
     pub core_time: Duration,
     process_time: Duration,
     /// The real time of the sweep.
@@ -167,8 +167,7 @@ impl Sweep {
         }
     }
 
-    /// The sites that `system` can reach and that never fired, although they are due within the
-    /// number of seeds that were run.
+    /// The coverage sites of `system` that should have fired in a sweep of this size, but did not.
     #[must_use]
     pub fn missing(&self, system: Sut, plan: &Plan) -> Vec<Site> {
         let mut missing = self.coverage.missing(self.seeds(plan));
@@ -176,15 +175,15 @@ impl Sweep {
         missing
     }
 
-    /// The sites that the code under test declares and whose condition was never true, although
-    /// they are due within the number of seeds that were run.
+    /// The `sometimes!` conditions that should have been true at least once in a sweep of this
+    /// size, but never were.
     #[must_use]
     pub fn missing_declared(&self, plan: &Plan) -> Vec<String> {
         self.coverage.missing_declared(self.seeds(plan))
     }
 
-    /// The points of `system`'s API that no client reached, although they are due within the number
-    /// of seeds that were run.
+    /// The API coverage points of `system` that clients should have reached in a sweep of this
+    /// size, but did not.
     #[must_use]
     pub fn missing_points(&self, system: Sut, plan: &Plan) -> Vec<String> {
         let due = plan.systems(system).flat_map(|system| system.points_due(self.seeds(plan)));
@@ -197,13 +196,13 @@ impl Sweep {
         self.runs / (plan.pieces.len() as u64).max(1)
     }
 
-    /// Runs per second of real time, without second runs.
+    /// Runs per second of real time, not counting repeats.
     #[expect(clippy::cast_precision_loss, reason = "the rate is only printed")]
     pub fn per_second(&self) -> f64 {
         self.runs as f64 / self.elapsed.as_secs_f64().max(1e-3)
     }
 
-    /// Virtual seconds per second of one core.
+    /// Simulated seconds per second of CPU time.
     #[expect(clippy::cast_precision_loss, reason = "the rate is only printed")]
     pub fn virtual_per_core(&self) -> f64 {
         let millis = |duration: Duration| duration.as_millis() as f64;

@@ -53,7 +53,7 @@ struct Planned<O> {
     operation: O,
 }
 
-/// The request of `operation`. The judge reads the operation from the request.
+/// Builds the request for `operation`, and attaches the operation so that the judge can read it.
 fn request<S: Subject>(
     subject: &S,
     operation: &S::Operation,
@@ -117,7 +117,8 @@ impl<S: Subject> Service for Adapter<S> {
         self.write_named(name)
     }
 
-    /// A subject has no separate reads. A write replaces the read, because both are linearizable.
+    /// `Subject` defines no read probe, so this sends the write probe. Like a linearizable read, a
+    /// write succeeds only with a quorum.
     fn read(&self, name: &str) -> Request {
         self.write_named(name)
     }

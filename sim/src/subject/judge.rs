@@ -43,8 +43,8 @@ impl<S: Subject> Model for Steps<S> {
     }
 }
 
-/// A call that equals another one with the same operation, request and answer. Its times do not
-/// count, because they always differ. The search skips orders that differ only in equal calls.
+/// Wraps a call so that equality compares its operation, request and answer, but not its times. The
+/// linearizability search can then skip orders that merely swap equal calls.
 #[derive(Debug)]
 struct Judged<O>(Call<O>);
 
@@ -57,7 +57,7 @@ impl<O: PartialEq> PartialEq for Judged<O> {
     }
 }
 
-/// The calls that may have had an effect, each with the number of its exchange.
+/// The calls that may have had an effect, each with the index of its exchange.
 fn calls<S: Subject>(
     exchanges: &[Exchange],
 ) -> Result<Vec<(usize, Call<S::Operation>)>, Violation> {

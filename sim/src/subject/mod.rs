@@ -18,8 +18,8 @@
 //! | the last state and all answers | [`Subject::check_end`] | at the end of a run |
 //! | recovery | [`Subject::recovery_limit`] | after the last fault |
 //!
-//! A state is checked once, on the first node that reaches it. Checking a large state takes long.
-//! From 256 objects on ([`Machine::object_count`]), at most every second state is checked.
+//! A state is checked once, on the first node that reaches it. Checking a large state is slow. With
+//! 256 or more objects ([`Machine::object_count`]), at most every second state is checked.
 //!
 //! A service without HTTP needs neither routes nor requests. This is the complete simulation of a
 //! replicated counter:
@@ -125,7 +125,7 @@ pub trait Subject: Send + Sync + 'static {
         Router::new()
     }
 
-    /// Generates an operation. It may use no other randomness than `rng`.
+    /// Generates an operation. `rng` must be the only source of randomness.
     fn draw(&self, rng: &mut SeededRng) -> Self::Operation;
 
     /// A write that succeeds at every healthy node, even if it is repeated. If the service has
@@ -183,8 +183,8 @@ pub trait Subject: Send + Sync + 'static {
         0
     }
 
-    /// The largest [`progress`](Self::progress) that the model can have before `call`, if the
-    /// answer shows a limit.
+    /// An upper bound on the model's [`progress`](Self::progress) just before `call`. `None` if the
+    /// call's answer implies no bound.
     fn progress_before(_call: &Call<Self::Operation>) -> Option<u64> {
         None
     }
@@ -268,7 +268,7 @@ mod tests {
     use crate::play::{Wants, find, play};
     use crate::record::Verdict;
 
-    /// The sum of all steps, and their number. With `LOSES`, every tenth step is not added.
+    /// The sum of all increments, and their count. With `LOSES`, every tenth increment is lost.
     #[derive(Clone, Default, Serialize, Deserialize)]
     struct Counter<const LOSES: bool>(u64, u64);
 

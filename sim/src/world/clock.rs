@@ -19,8 +19,8 @@ pub struct HostClock {
     error: Arc<Mutex<ClockError>>,
 }
 
-/// The difference from true time: `ahead` nanoseconds at `since`. Since then, it has grown by
-/// `drift_ppm` microseconds per second.
+/// The clock's offset from true time. The offset was `ahead` nanoseconds at time `since`, and grows
+/// by `drift_ppm` microseconds per second.
 #[derive(Clone, Copy, Debug, Default)]
 struct ClockError {
     ahead: i128,

@@ -18,8 +18,8 @@ use crate::world::net::{Interface, SimListener, SimStream};
 use crate::world::rng::{SeededRng, draw_duration};
 use crate::world::runtime::{SimRuntime, SimSleep};
 
-/// The [`Env`] of one process, created by [`World::start`](crate::World::start). The death of the
-/// process fences every handle that this environment has created.
+/// The [`Env`] of one process, created by [`World::start`](crate::World::start). When the process
+/// dies, its files and sockets are fenced: operations on them fail or hang.
 #[derive(Clone)]
 pub struct SimEnv {
     interface: Interface,
@@ -82,8 +82,8 @@ impl Env for SimEnv {
         self.disk.open(self.incarnation, &dir.join(name).to_string_lossy())
     }
 
-    /// Runs `work` in a separate task, at a random moment within the latency of the host's disk.
-    /// `work` itself takes no virtual time, and its result is returned at the end of the latency.
+    /// Draws a disk latency, and runs `work` in a separate task at a random moment within that
+    /// period. `work` itself takes no virtual time. Its result is returned when the period ends.
     ///
     /// Therefore, a process may die before `work` runs, or between `work` and its result. If the
     /// power fails before `work` runs, a part of it may still take effect. A panic in `work` ends

@@ -15,7 +15,7 @@
 //! | [`trace`] | the events of a run, line by line, and their hash | |
 //!
 //! The world uses only madsim's executor, nodes, time and randomness. [`net`] and [`disk`] replace
-//! madsim's network and file system, because real failures are worse than theirs. With madsim, a
+//! madsim's network and file system, whose failures are milder than real ones. With madsim, a
 //! cut-off peer refuses connections immediately, and no unsynced write is ever lost.
 //!
 //! # Processes
@@ -110,8 +110,8 @@ impl fmt::Debug for World {
 }
 
 impl World {
-    /// Creates a world without hosts. Must be called inside a simulation, whose seed also decides
-    /// the world's random numbers.
+    /// Creates a world without hosts. Must be called inside a simulation. The world's random
+    /// numbers derive from the simulation's seed.
     #[must_use]
     pub fn new(config: WorldConfig) -> Self {
         let trace = Trace::new();
@@ -160,10 +160,10 @@ impl World {
         self.lock().hosts.get(host).is_some_and(|host| host.process.is_some())
     }
 
-    /// The host of the process whose task runs now. `None` outside of processes.
+    /// The host that the current task runs on. `None` if the task belongs to no simulated process.
     pub(crate) fn current_host(&self) -> Option<HostName> {
         let node = madsim::plugin::node();
-        // A log line may be written while the world changes. Then the lock is held.
+        // Logging calls this function, possibly while the lock is already held.
         let state = self.state.try_lock()?;
         let of = |host: &Host| host.process.is_some_and(|process| process.node == node);
         state.hosts.iter().find(|(_, host)| of(host)).map(|(name, _)| name.clone())

@@ -2,9 +2,9 @@
 //!
 //! [`SimRng`] uses madsim's generator and works only inside a simulation. Nodes use it.
 //!
-//! [`SeededRng`] also works outside of a simulation. The models of network and disk each own one,
-//! whose seed comes from madsim's generator. `Drop` code uses these models after the simulation has
-//! ended, and tests use a disk without a simulation.
+//! [`SeededRng`] also works outside of a simulation. The network and disk models each own one,
+//! seeded from madsim's generator. They cannot use `SimRng`, because `Drop` code calls them after
+//! the simulation has ended, and some disk tests run without a simulation.
 
 use std::convert::Infallible;
 use std::ops::Range;
@@ -87,7 +87,7 @@ pub(crate) fn draw_bool(rng: &mut impl Rng) -> bool {
     rng.next_u64() >> 63 == 1
 }
 
-/// A number from `low` to `high`. Its logarithm is uniformly distributed.
+/// A number from `low` to `high`. Its logarithm is roughly uniformly distributed.
 pub(crate) fn spread(rng: &mut SeededRng, low: u64, high: u64) -> u64 {
     let doublings = u64::from((high / low.max(1)).max(1).ilog2());
     let base = low << rng.random_range(0..=doublings);

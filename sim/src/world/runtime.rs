@@ -4,15 +4,15 @@
 //! need no tokio runtime. [`SimRuntime`] promises two things that [`AsyncRuntime`] does not
 //! require:
 //!
-//! - Polling a timer often is cheap. madsim adds a timer at every poll of a pending sleep and never
-//!   removes one. A loop that selects over a long timeout would collect thousands of them.
-//!   [`SimSleep`] registers one timer per waker.
+//! - It is cheap to poll a timer repeatedly. madsim adds a timer at every poll of a pending sleep
+//!   and never removes one. A loop that selects over a long timeout would collect thousands of
+//!   them. [`SimSleep`] registers one timer per waker.
 //! - The memory for finished tasks is bounded. A madsim node forgets finished tasks only when its
 //!   tasks are counted, so [`SimRuntime`] counts them regularly.
 //!
 //! A panic in a task ends the whole simulation instead of becoming a `JoinError`, because in a test
-//! a panic is always a bug. `spawn_blocking` runs its closure in place, because the seed would not
-//! control a thread. [`crate::SimEnv`] models the time that the disk takes.
+//! a panic is always a bug. `spawn_blocking` runs its closure inline, because a real thread would
+//! be nondeterministic. [`crate::SimEnv`] models the time that the disk takes.
 
 use std::cell::Cell;
 use std::fmt;
@@ -72,7 +72,7 @@ where
     simulation.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// A timer that registers one madsim timer per waker: see the [module documentation](self).
+/// A sleep future that registers one madsim timer per waker: see the [module documentation](self).
 #[derive(Debug)]
 #[must_use = "futures do nothing unless awaited"]
 pub struct SimSleep {

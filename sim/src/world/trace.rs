@@ -5,7 +5,8 @@
 //! <event>`. The events are network deliveries and resets, disk syncs and faults, starts and kills
 //! of processes, and the events that a scenario adds.
 //!
-//! The hash is always computed. Lines are kept only on request, because their memory is unbounded.
+//! The hash is always computed. Lines are kept only on request, because they can use unbounded
+//! memory.
 
 use std::fmt::{self, Write};
 use std::sync::{Arc, MutexGuard};

@@ -9,10 +9,11 @@ use serde::Serialize;
 use super::load::{Load, get};
 use crate::cli::Failure;
 
-/// Largest number of topics that are read, evenly spread over all.
+/// Maximum number of topics to read back. If there are more, an evenly spaced sample is read.
 const TOPICS_MAX: usize = 20_000;
 
-/// Attempts to read one topic. The check does not measure latencies, so it can repeat reads.
+/// Maximum number of attempts to read one topic. The check does not measure latencies, so it can
+/// repeat reads.
 const ATTEMPTS: usize = 5;
 
 /// The result of the check.

@@ -1,5 +1,5 @@
 //! The cost of writes for the cluster: syncs of logs, frames between nodes, and the bytes of both.
-//! The numbers are differences of the nodes' own counters.
+//! The nodes' own counters are read before and after the measurement.
 
 use std::fmt;
 
@@ -32,7 +32,7 @@ pub(super) struct PerWrite {
 
 impl Counters {
     /// Reads the counters of every member that the node at `addr` knows. `None` if a member does
-    /// not answer, or if the node knows no member.
+    /// not answer or lacks one of the counters.
     pub(super) async fn of_cluster(addr: &str) -> Option<(usize, Self)> {
         let status = ask_node(addr.to_owned()).cluster().await.ok()?;
         let mut all = Self::default();
@@ -48,8 +48,8 @@ impl Counters {
 }
 
 impl PerWrite {
-    /// The cost of each of `writes` writes between two readings. `None` if a node started in
-    /// between.
+    /// The counters' increase between two readings, divided by `writes`. `None` if there were no
+    /// writes, or if a counter decreased because a node restarted.
     pub(super) fn between(
         (nodes, before): (usize, Counters),
         (_, after): (usize, Counters),

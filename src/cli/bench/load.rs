@@ -15,17 +15,17 @@ use super::measurements::Measurements;
 use super::mix::{Kind, Mix};
 use crate::cli::Failure;
 
-/// Bytes of a topic's name, so that a write is about 300 bytes long.
+/// The length of topic names, chosen so that a write is about 300 bytes long.
 const NAME_BYTES: usize = 220;
 
 /// Pause of a worker after an error, or while there is no topic to read.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
-/// The end of the load.
+/// When the workers stop.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stop {
     At(Duration),
-    /// When the workers have created this number of topics together.
+    /// When the workers have sent this many topic creations in total.
     After(u64),
 }
 
@@ -35,11 +35,11 @@ pub(super) struct Load {
     consistency: &'static str,
     /// The beginning of every topic's name in this run.
     prefix: String,
-    /// The next topic's number.
+    /// The next topic's sequence number.
     next: AtomicU64,
-    /// Numbers of topics whose creation was acknowledged.
+    /// The sequence number of each topic whose creation was acknowledged.
     created: Mutex<Vec<u64>>,
-    /// The offset of the last poll.
+    /// The metadata offset from which each worker starts polling.
     offset: Mutex<String>,
     answered: AtomicU64,
     errors: AtomicU64,
@@ -59,12 +59,12 @@ impl Load {
         }
     }
 
-    /// Answers and errors so far.
+    /// The counts of successful and failed requests so far.
     pub(super) fn answered(&self) -> (u64, u64) {
         (self.answered.load(Ordering::Relaxed), self.errors.load(Ordering::Relaxed))
     }
 
-    /// Numbers of the topics that were acknowledged.
+    /// The sequence numbers of the acknowledged topics.
     pub(super) fn created(&self) -> Vec<u64> {
         self.lock_created().clone()
     }
@@ -192,7 +192,7 @@ impl Load {
 ///
 /// # Panics
 ///
-/// When `path` is malformed. The paths of this program are not.
+/// When `path` is malformed. This program only builds valid paths.
 pub(super) fn get(path: &str) -> Request<Bytes> {
     Request::get(path).body(Bytes::new()).expect("a path of this program is valid")
 }

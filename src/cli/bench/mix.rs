@@ -26,7 +26,7 @@ impl Kind {
     }
 }
 
-/// Relative frequencies of the kinds, in their order.
+/// Relative frequencies of the request kinds, in the order of `Kind::ALL`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Mix([u32; 3]);
 

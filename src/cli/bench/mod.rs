@@ -1,9 +1,9 @@
 //! `yakt bench`: puts load on a cluster, and measures it.
 //!
 //! The load is a closed loop: each connection sends its next request after the answer to the last
-//! one, so a slow server gets fewer requests. Latencies are those of answered requests, as the
-//! client sees them. Errors are counted by status code, without a latency. At the end, the
-//! acknowledged topics are read.
+//! one, so a slow server gets fewer requests. Latency is measured at the client, for successful
+//! requests only. Errors are counted by status code, without a latency. At the end, acknowledged
+//! topics are read back to check that they exist.
 
 use std::io::IsTerminal;
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub(crate) struct Args {
 enum Consistency {
     /// Shows every change that was acknowledged before the read
     Linearizable,
-    /// Shows the data of the asked node, which may be old
+    /// Shows the queried node's local data, which may be out of date
     Stale,
 }
 
@@ -139,7 +139,7 @@ async fn play(
     Ok((all, took))
 }
 
-/// Prints a line about the last second, every second. On a terminal, it replaces the last line.
+/// Prints a progress line every second. On a terminal, each line overwrites the previous one.
 async fn show(load: Arc<Load>, begun: Instant) {
     let terminal = std::io::stderr().is_terminal();
     let mut before = load.answered();

@@ -36,7 +36,7 @@ pub(super) struct Report {
     kinds: Vec<Row>,
     /// Errors by status code, or by the error of the connection.
     errors: BTreeMap<String, u64>,
-    /// Processors that this program kept busy. If this is close to
+    /// The average number of processors that this program kept busy. If this is close to
     /// [`processors`](Self::processors), the program itself limited the result.
     generator_processors: Option<f64>,
     processors: usize,

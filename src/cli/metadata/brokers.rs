@@ -9,7 +9,7 @@ use super::{Args, Failure};
 pub(crate) enum Command {
     /// List all brokers except unregistered ones
     List,
-    /// Unregister a broker permanently. Other brokers become leaders of its partitions
+    /// Unregister a broker permanently. The partitions that it leads get new leaders where possible
     Remove {
         /// The broker's id
         broker: BrokerRef,

@@ -9,7 +9,7 @@ use super::{Args, Failure};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Show the values in force
+    /// Show the effective values
     Describe {
         #[command(flatten)]
         owner: Owner,

@@ -31,11 +31,11 @@ pub(crate) enum Command {
         /// The partition's number
         partition: u32,
     },
-    /// Make the first replica of each partition its leader, if it is in sync
+    /// Elect each partition's first replica as leader, if that replica is in sync
     Elect {
         /// The topic's name
         topic: TopicName,
-        /// Give partitions without a leader any active replica as their leader. Records may be lost
+        /// If a partition has no leader, elect any active replica. Records may be lost
         #[arg(long)]
         unclean: bool,
     },

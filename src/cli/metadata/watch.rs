@@ -9,8 +9,8 @@ use super::{Common, Failure, print};
 
 /// Print every change of the metadata as a line of JSON.
 ///
-/// The first lines contain the present objects, if the node no longer has the records after the
-/// offset.
+/// If the node no longer has the records at the requested offset, the output starts with a snapshot
+/// of the current metadata.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -18,7 +18,7 @@ pub(crate) struct Args {
     /// The offset of the first record
     #[arg(long, value_name = "OFFSET", default_value_t = 0)]
     from: u64,
-    /// Print only these records
+    /// Print only these kinds of records
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = Record::NAMES.to_vec())]
     kinds: Vec<String>,
     /// Print only records of this topic

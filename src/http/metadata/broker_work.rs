@@ -1,4 +1,4 @@
-//! The work and the heartbeats of the brokers.
+//! `/describe_brokers`: each broker's partition counts, and the age of its last heartbeat.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ refusals! {
     DescribeRefusals: READ;
 }
 
-/// The work of the brokers that are not closed.
+/// The load on the brokers that are not closed.
 #[derive(Serialize, ToSchema)]
 #[schema(examples(json!({
     "offset": 1_766_016_000.25,
@@ -39,7 +39,7 @@ pub(super) struct BrokerWork {
     brokers: Vec<Work>,
 }
 
-/// The work of a broker.
+/// The load on a broker.
 #[derive(Serialize, ToSchema)]
 #[schema(examples(json!({ "brokerId": 1, "leads": 12, "inSync": 36, "silentMs": 840 })))]
 #[serde(rename_all = "camelCase")]
@@ -48,18 +48,19 @@ pub(super) struct Work {
     broker_id: BrokerId,
     /// The number of partitions that it leads.
     leads: usize,
-    /// The number of partitions whose ISR contains it, including those that it leads.
+    /// The number of partitions whose ISR contains the broker, including those that it leads.
     in_sync: usize,
     /// Milliseconds since its last heartbeat. A new leader of the cluster counts from its election.
-    /// `null` for a broker without a session, and if the leader has not heard from it.
+    /// `null` if the broker has no session, or if it is fenced and has sent no heartbeat to this
+    /// leader.
     #[schema(required = true)]
     silent_ms: Option<u64>,
 }
 
-/// Describe the work of the brokers
+/// Describe the load on the brokers
 ///
 /// This shows how many partitions each broker leads, and when its last heartbeat arrived. With
-/// `consistency=stale`, the time of the heartbeats is missing if no leader can be asked.
+/// `consistency=stale`, `silentMs` is `null` if no leader can be reached.
 #[utoipa::path(
     get,
     path = "/describe_brokers",

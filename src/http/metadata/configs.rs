@@ -35,7 +35,7 @@ refusals! {
         rejections([RejectionCode::UnknownTopic, RejectionCode::UnknownBroker]);
 }
 
-/// The change at `index` of a request.
+/// Converts one entry of a request's `configs`. `index` is used only in the error message.
 fn change(index: usize, config: ConfigAlteration) -> Result<ConfigChange, Problem> {
     let operation = match (config.operation, config.value) {
         (ConfigOperationType::Delete, _) => ConfigOperation::Delete,
@@ -51,8 +51,7 @@ fn change(index: usize, config: ConfigAlteration) -> Result<ConfigChange, Proble
     Ok(ConfigChange { name: config.name, operation })
 }
 
-/// The resource with this type and name. An illegal name is unknown like any other that no topic
-/// or broker has.
+/// The resource with this type and name. An invalid name is reported as an unknown topic or broker.
 fn resource(resource_type: ResourceType, name: String) -> Result<ConfigResource, Problem> {
     let detail = format!("there is no {} {}", kind(resource_type), quoted(&name));
     let name = ResourceName { resource_type, resource_name: name };
@@ -112,7 +111,8 @@ pub(super) async fn alter<E: Env>(
 pub(super) struct DescribeQuery {
     /// The type of the resource.
     resource_type: ResourceType,
-    /// A topic's name or a broker's id. Empty by default, for the defaults of all brokers.
+    /// A topic's name or a broker's id. If it is empty or omitted, it selects the defaults for all
+    /// brokers.
     #[serde(default)]
     resource_name: String,
 }
@@ -140,8 +140,8 @@ pub(super) struct Configs<'a> {
 
 /// Describe the configs of a topic or broker
 ///
-/// The answer has every config that the resource can have, with its value in force and the source
-/// of this value.
+/// The answer lists every config that applies to the resource, with its effective value and the
+/// source of that value.
 #[utoipa::path(
     get,
     path = "/describe_configs",

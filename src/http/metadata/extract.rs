@@ -33,7 +33,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
         for (name, value) in pairs.0 {
             let value = match parameters.remove(&name) {
                 None => Value::String(value),
-                // No parameter is a list, so `T` refuses this.
+                // A repeated parameter becomes a list, which no field of `T` accepts.
                 Some(first) => Value::Array(vec![first, Value::String(value)]),
             };
             parameters.insert(name, value);
@@ -49,7 +49,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
 #[into_params(parameter_in = Query)]
 pub(super) struct Consistency {
     /// `linearizable` shows every change that was acknowledged before the request. `stale` shows
-    /// the data of the asked node, which may be behind the leader.
+    /// this node's local data, which may be behind the leader.
     #[param(inline)]
     #[serde(default)]
     consistency: Level,
@@ -81,12 +81,12 @@ impl Consistency {
         }
     }
 
-    /// The metadata, as recent as the request wants it.
+    /// Reads the metadata at the requested consistency level.
     pub(super) async fn read<E: Env>(&self, node: &Node<E>) -> Result<Image<E>, Problem> {
         node.read(self.level(), REQUEST_DEADLINE).await.map_err(Problem::of_read)
     }
 
-    /// Like [`read`](Self::read), for answers with an offset.
+    /// Like [`read`](Self::read), for answers that report the cluster time as their `offset`.
     pub(super) async fn read_with_time<E: Env>(&self, node: &Node<E>) -> Result<Image<E>, Problem> {
         node.read_with_time(self.level(), REQUEST_DEADLINE).await.map_err(Problem::of_read)
     }
@@ -104,7 +104,7 @@ impl Consistency {
     }
 }
 
-/// The largest number of records in a list that has several pages.
+/// The largest number of records in one page of a list.
 const PAGE_RECORDS_MAX: usize = 1_000;
 
 /// The length of a page.
@@ -155,7 +155,7 @@ impl<S: Send + Sync> FromRequestParts<S> for BrokerPath {
     }
 }
 
-/// A topic name in a path. Any text is accepted, because no topic has an invalid name.
+/// A topic name in a path. The name is not validated: an invalid name simply matches no topic.
 pub(super) struct TopicPath(pub(super) String);
 
 impl<S: Send + Sync> FromRequestParts<S> for TopicPath {

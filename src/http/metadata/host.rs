@@ -37,7 +37,7 @@ fn objection(version: Version, headers: &HeaderMap) -> Option<String> {
         return Some(format!("the request has {count} Host headers; send exactly one"));
     }
     let legal = host.to_str().is_ok_and(|host| {
-        // A client that has no authority sends an empty value (RFC 9110 §7.2).
+        // The value is empty if the target URI has no authority (RFC 9110 §7.2).
         host.is_empty() || (!host.contains('@') && host.parse::<Authority>().is_ok())
     });
     (!legal).then(|| format!("the Host header is {host:?}; expected HOST or HOST:PORT"))

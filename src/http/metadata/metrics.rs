@@ -1,8 +1,8 @@
-//! `/metrics`: the node's own numbers as Prometheus text exposition, format 0.0.4.
+//! `/metrics`: this node's metrics in the Prometheus text format, version 0.0.4.
 //!
 //! Each scrape samples the node's status, its log and its applied metadata. Only the counters are
-//! kept between two scrapes, and they begin at 0 with the process. Every scrape contains every
-//! metric. A metric without a value is 0. A scrape costs O(brokers). The number of topics and
+//! kept between two scrapes, and they reset to 0 when the process restarts. Every scrape contains
+//! every metric. A metric without a value is 0. A scrape costs O(brokers). The number of topics and
 //! partitions does not matter.
 
 use std::collections::BTreeMap;
@@ -46,7 +46,7 @@ pub(super) async fn metrics<E: Env>(State(node): State<Node<E>>) -> impl IntoRes
     ([(header::CONTENT_TYPE, CONTENT_TYPE)], sample.to_string())
 }
 
-/// The values at one moment. `Display` writes them as text exposition.
+/// The values at one moment. `Display` writes them in the Prometheus text format.
 struct Sample {
     node: NodeId,
     leader: Option<NodeId>,

@@ -4,18 +4,18 @@
 //! A poller sends the `offset` of its last answer. If that offset is at most ten minutes old in
 //! cluster time, the new answer is the current snapshot. With `?mode=diff`, it contains only the
 //! changes since the offset. For older offsets, the answer is the complete snapshot. The `offset`
-//! of the new answer is the present cluster time. So `offset − previous_offset` is the age, and
-//! every later change has a later stamp.
+//! of the new answer is the present cluster time. So `offset − previous_offset` is the age of the
+//! poller's offset. Every later change has a timestamp after the new `offset`.
 //!
-//! If this cluster never issued the offset, the answer is the complete snapshot, for any age. Such
-//! an offset may be in milliseconds, in the future, or older than the cluster. Or the leader that
-//! issued it lost its writes, because a majority was restored from a backup.
+//! If this cluster never issued the offset, the answer is the complete snapshot, regardless of the
+//! offset's age. Such an offset may be in milliseconds, in the future, or older than the cluster.
+//! It may also refer to writes that were lost when a majority was restored from a backup.
 //!
 //! The answer's `history` identifies the leadership that issued its `offset`. If a poller sends it
 //! back as `?history=`, the node also recognises offsets of a former cluster on the same addresses.
 //!
-//! With `?wait=SECONDS`, the node sends an empty diff only after that time, and any other diff
-//! immediately. So a poller learns of a change immediately, without many requests.
+//! With `?wait=SECONDS`, the node holds back an empty diff until a change arrives or the time is
+//! up. So a poller learns of a change immediately, without polling often.
 
 use std::time::Duration;
 
@@ -102,8 +102,8 @@ type Poll = (OffsetPath, Query<Consistency>, Query<PollQuery>);
 
 /// Poll the metadata as a broker
 ///
-/// An offset of the last 10 minutes of cluster time gets the current snapshot, an older one the
-/// complete snapshot. An offset that this cluster never issued gets the complete snapshot.
+/// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
+/// the complete snapshot if the offset is older, or if this cluster never issued it.
 #[utoipa::path(
     get,
     path = "/broker_mgmt/{previous_offset}",
@@ -132,8 +132,8 @@ pub(super) async fn brokers<E: Env>(
 
 /// Poll topics, partitions and brokers as a client
 ///
-/// An offset of the last 10 minutes of cluster time gets the current snapshot, an older one the
-/// complete snapshot. An offset that this cluster never issued gets the complete snapshot.
+/// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
+/// the complete snapshot if the offset is older, or if this cluster never issued it.
 #[utoipa::path(
     get,
     path = "/client_mgmt/{previous_offset}",

@@ -140,7 +140,7 @@ fn routes<E: Env>(
     metadata.into_iter().chain(cluster::routes::<E, State>())
 }
 
-/// Makes `route` answer in gzip or zstd, with the feature `compression`.
+/// Compresses the answers of `route` with gzip or zstd, if the `compression` feature is enabled.
 fn compressed<E: Env>(route: MethodRouter<Node<E>>) -> MethodRouter<Node<E>> {
     #[cfg(feature = "compression")]
     let route = route.layer(compression::layer());

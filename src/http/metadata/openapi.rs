@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(codes, expected);
     }
 
-    /// The type must read each example, and write it in the same form.
+    /// Each example must survive a round trip through its type unchanged.
     #[test]
     fn the_examples_of_records_are_records() {
         fn check<R: Fields>(document: &Value) {

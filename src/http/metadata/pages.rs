@@ -1,7 +1,8 @@
 //! Renders lists of records as JSON, one page at a time: snapshots, diffs and other lists.
 //!
-//! An answer may contain the whole metadata, so a node holds only one page of text for each poller.
-//! All pages of an answer show the same state: the one at the time of the request.
+//! An answer may contain all the metadata. To limit memory use, a node renders only one page of
+//! text at a time for each request. All pages of an answer show the same state: the one at the time
+//! of the request.
 
 use std::vec;
 
@@ -17,10 +18,11 @@ use crate::http::problem::Problem;
 use crate::machine::Position;
 use crate::metadata::{Deleted, Deletions, Diff, Image, Record, Records, Timestamp};
 
-/// A page ends after the record that reaches this number of bytes.
+/// A page ends as soon as it has at least this many bytes. Records are never split.
 pub(super) const PAGE_BYTES: usize = 64 << 10;
 
-/// The rest of an answer. Its members are objects, which contain lists of records.
+/// The part of an answer that is not rendered yet. Each remaining top-level JSON member is an
+/// object that contains lists of records.
 pub(super) struct Pages {
     /// The beginning of the next page.
     begun: Vec<u8>,
@@ -110,8 +112,8 @@ impl Pages {
         Self::new(&Head::of_poll("diff", offset, position), members)
     }
 
-    /// `{"offset":OFFSET,"next":NEXT,"records":{NAME:[RECORD…]…}}`. `next` is where the next
-    /// request begins, and null if the lists are complete.
+    /// `{"offset":OFFSET,"next":NEXT,"records":{NAME:[RECORD…]…}}`. `next` is the cursor for the
+    /// next request. Pass null if the lists are complete; the answer then omits it.
     pub(super) fn of_lists(
         offset: Timestamp,
         next: Value,
@@ -132,7 +134,7 @@ impl Pages {
 
     fn new(head: &Head<'_>, members: Vec<(&'static str, Lists)>) -> Result<Self, Problem> {
         let mut begun = serde_json::to_vec(head).map_err(|_| Problem::internal())?;
-        // The members follow before the closing brace.
+        // Remove the closing brace, because more members follow.
         begun.pop();
         let members = members.into_iter();
         Ok(Self { begun, members, lists: None, list: None, preceded: true, over: false })

@@ -63,9 +63,8 @@ fn after<'de, D: Deserializer<'de>>(
 /// List the partitions of all topics
 ///
 /// With `health`, this finds the partitions that need attention. An answer has at most `limit`
-/// partitions. It has fewer, or even none, if the node had to examine very many partitions. As long
-/// as an answer has a `next`, there may be more partitions: `next` is the `after` of the next
-/// request.
+/// partitions. It has fewer, or even none, if the node had to examine very many partitions. If the
+/// answer contains `next`, there may be more partitions. Pass that value as `after` to continue.
 #[utoipa::path(
     get,
     path = "/get_partitions",

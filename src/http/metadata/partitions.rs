@@ -149,7 +149,8 @@ pub(super) async fn alter<E: Env>(
 /// Elect leaders of partitions
 ///
 /// Partitions that need no election, or have no candidate, stay as they are. The answer is the
-/// first partition that changed. If none changed, the answer is the error of the first one.
+/// first partition that changed. If none changed, the answer is the error for the first partition
+/// in the request.
 #[utoipa::path(
     post,
     path = "/elect_leaders",

@@ -114,8 +114,8 @@ pub(super) struct ListQuery {
 
 /// List the producers by id
 ///
-/// An answer has at most `limit` producers. If there are more, it has a `next`, which is the
-/// `after` of the next request.
+/// An answer has at most `limit` producers. If there are more, the answer contains `next`. Pass
+/// that value as `after` to continue.
 #[utoipa::path(
     get,
     path = "/get_producers",

@@ -31,7 +31,7 @@ pub(super) trait RecordRequest: DeserializeOwned + ToSchema {
 /// The body of a [`RecordRequest`].
 pub(super) struct Body<T> {
     pub(super) request: T,
-    /// The client's name for this change, if the request has one.
+    /// The idempotency key, if the request has one.
     pub(super) idempotency: Option<IdempotencyKey>,
 }
 
@@ -64,7 +64,7 @@ fn check_name<R: Fields>(envelope: &Value) -> Result<(), Problem> {
     Err(Problem::new(Code::WRONG_RECORD, detail))
 }
 
-/// The schema of both forms.
+/// The schema accepts both the flat fields and the envelope.
 impl<T: RecordRequest> PartialSchema for Body<T> {
     fn schema() -> RefOr<Schema> {
         let name =

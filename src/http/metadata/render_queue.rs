@@ -8,8 +8,8 @@ use crate::env::rt::yield_now;
 
 /// Allows one request at a time to render a part of a long answer. Clones share the queue.
 ///
-/// All tasks of a node share one thread. If many requests rendered 250 kB each at the same time, a
-/// heartbeat would wait for all of them at each of its steps. Before this queue existed, 500
+/// All tasks of a node share one thread. If many requests rendered 250 kB each at the same time,
+/// every step of handling a heartbeat would wait behind all of them. Before this queue existed, 500
 /// connections that read 1,000 brokers in a loop caused elections.
 #[derive(Clone, Debug)]
 pub(super) struct RenderQueue(Arc<Semaphore>);
@@ -24,7 +24,7 @@ impl RenderQueue {
     /// Runs `work`, which should take about a millisecond. Every task that is ready runs before the
     /// next `work`.
     pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
-        // The semaphore is never closed, so this is always a permit.
+        // The semaphore is never closed, so `acquire` cannot fail.
         let _permit = self.0.acquire().await;
         let done = work();
         yield_now().await;

@@ -1,5 +1,5 @@
-//! The schemas and lists of errors that the descriptions of several endpoints share: the records'
-//! envelopes, the answers that are written piece by piece, and fields that take several types.
+//! Schemas and error lists shared by the descriptions of several endpoints. The schemas cover
+//! record envelopes and streamed answers.
 
 use serde_json::{Map, json};
 use utoipa::openapi::schema::{
@@ -81,7 +81,7 @@ lists! {
     /// A topic, and its partitions by number.
     TopicAndPartitions: [TopicRecord::NAME, PartitionRecord::NAME],
         next: Some("The `first` of the next request. Absent if there are no more partitions.");
-    /// Partitions, sorted by the name of the topic and the number, and their topics.
+    /// Partitions and their topics. The partitions are sorted by topic name, then by number.
     PartitionPage: [TopicRecord::NAME, PartitionRecord::NAME],
         next: Some("The `after` of the next request. Absent if there are no more partitions.");
     /// Producers by id, and the block of ids that was issued last.
@@ -91,7 +91,8 @@ lists! {
     PartitionList: [PartitionRecord::NAME], next: None;
 }
 
-/// The schema of lists with these records, and of the `next` with this description.
+/// The schema of an answer with one list for each name in `records`. If the answer is paginated,
+/// `next` is the description of its `next` field.
 fn list(description: &str, records: &[&'static str], next: Option<&str>) -> RefOr<Schema> {
     let empty: Map<_, _> = records.iter().map(|name| ((*name).to_owned(), json!([]))).collect();
     let object = ObjectBuilder::new()

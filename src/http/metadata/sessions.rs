@@ -1,4 +1,4 @@
-//! The sessions of brokers: their part of a registration, and heartbeats.
+//! Broker sessions: building the session for a registration, and handling heartbeats.
 
 use std::collections::BTreeMap;
 
@@ -49,9 +49,9 @@ fn all_features() -> BTreeMap<FeatureName, FeatureRange> {
 
 /// Renew a broker's session
 ///
-/// A broker sends this several times in each session timeout. The first heartbeat after the
-/// registration makes the broker ALIVE. If the heartbeats stop, the broker is fenced. For a
-/// controlled shutdown, a broker sends `wantShutDown` until `shouldShutDown` is true.
+/// A broker sends this several times in each session timeout. A newly registered broker becomes
+/// ALIVE with its first heartbeat after it has caught up. If the heartbeats stop, the broker is
+/// fenced. For a controlled shutdown, a broker sends `wantShutDown` until `shouldShutDown` is true.
 #[utoipa::path(
     post,
     path = "/broker_heartbeat",

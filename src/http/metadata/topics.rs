@@ -164,8 +164,8 @@ pub(super) struct TopicsQuery {
 
 /// List topics by name
 ///
-/// An answer has at most `limit` topics. If there are more, it has a `next`, which is the `after`
-/// of the next request.
+/// An answer has at most `limit` topics. If there are more, the answer contains `next`. Pass that
+/// value as `after` to continue.
 #[utoipa::path(
     get,
     path = "/get_topics",
@@ -204,8 +204,8 @@ pub(super) struct PartitionsQuery {
 
 /// Read a topic and its partitions
 ///
-/// An answer has at most `limit` partitions. If there are more, it has a `next`, which is the
-/// `first` of the next request.
+/// An answer has at most `limit` partitions. If there are more, the answer contains `next`. Pass
+/// that value as `first` to continue.
 #[utoipa::path(
     get,
     path = "/describe_topic/{topic}",
@@ -307,8 +307,8 @@ pub(super) async fn delete<E: Env>(
     let image = node.read(node::Consistency::Linearizable, REQUEST_DEADLINE).await?;
     let uuid = match find(&image.state, &topic) {
         Some(topic) => topic.fields.uuid,
-        // An earlier request with this key may have deleted the topic. The state machine remembers
-        // its answer. Otherwise it refuses this UUID, which no topic has.
+        // An earlier request with this key may have deleted the topic. If so, the state machine
+        // returns the remembered answer. Otherwise it rejects the nil UUID as an unknown topic.
         None if idempotency.is_some() => Uuid::nil(),
         None => return Err(unknown(&topic)),
     };

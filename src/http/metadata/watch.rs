@@ -61,29 +61,30 @@ use crate::node::{Consistency, REQUEST_DEADLINE};
 use crate::probe::buggify;
 use crate::quote::quoted;
 
-/// Longest time in which a watcher must take a piece of text.
+/// A watcher is disconnected if it does not accept the next piece of text within this time.
 const STALL_LIMIT: Duration = Duration::from_secs(30);
 
-/// Size of a piece of text, in bytes. Its last record may exceed it. It is small, because each of
-/// 10,000 watchers may hold a few pieces.
+/// Target size of one piece of the response, in bytes. The last record of a piece may run past this
+/// size. Pieces are small, because each of 10,000 watchers may hold a few pieces.
 const PIECE_BYTES: usize = 8 << 10;
 
 /// Pause between two groups of events.
 const GROUP_PAUSE: Duration = Duration::from_millis(100);
 
-/// Number of records that are examined before other tasks run. A filter may want one record in a
-/// million.
+/// Number of records that are examined before other tasks run. A filter may match only one record
+/// in a million.
 const EXAMINED_MAX: usize = 1_000;
 
-/// Longest delay before a client learns that its filter excluded records. Until then, a broker
-/// reports an old offset to the cluster, and the shutdown of another broker may wait for it.
+/// Longest delay before a client learns its new offset after the filter has skipped records. Until
+/// then, a watching broker reports an old offset, which can delay another broker's controlled
+/// shutdown.
 const UNTOLD_MAX: Duration = Duration::from_secs(1);
 
 /// Delay of a slow client in simulations.
 const SLOW_READ: Duration = Duration::from_millis(300);
 
-/// Longest silence. Then the watcher gets its current offset, so that both sides notice a broken
-/// connection.
+/// After this long without an event, the node sends the watcher its current offset, so that both
+/// sides notice a broken connection.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
 refusals! {
@@ -103,9 +104,9 @@ pub(super) struct Filter {
     #[param(value_type = Option<Uuid>)]
     #[serde(default, rename = "topicUUID", deserialize_with = "uuids::option")]
     topic: Option<Uuid>,
-    /// Begins with the first record after this time, which is an `offset` of the polls. The offset
-    /// in the path does not count then. If the node no longer has all records since that time, it
-    /// begins with the oldest one that it has.
+    /// Begins with the first record after this time, given in seconds like the `offset` of a poll.
+    /// The offset in the path is then ignored. If the node no longer has all records since that
+    /// time, it begins with the oldest one that it has.
     #[param(value_type = Option<f64>)]
     #[serde(default, deserialize_with = "since")]
     since: Option<Timestamp>,
@@ -184,7 +185,7 @@ struct ServerSentEvent {
 /// The answer is an endless stream of Server-Sent Events. Each `batch` has the records of one
 /// command. If the records after the offset are no longer kept, the stream begins with a snapshot:
 /// the events `snapshot`, `objects` and `ready`. The `id` of an event is the offset to continue
-/// from, also as the header `Last-Event-ID`.
+/// from. Send it in the path or in the `Last-Event-ID` header.
 #[utoipa::path(
     get,
     path = "/watch/{offset}",
@@ -226,7 +227,8 @@ pub(super) async fn watch<E: Env>(
         }
         None => None,
     };
-    // The watcher may come from another node. This read waits until this node has the same records.
+    // The watcher may have switched from a node that is further ahead. A linearizable read waits
+    // until this node has caught up.
     let image = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
     let offset = match (continued, filter.since) {
         (Some(offset), _) => offset,
@@ -239,7 +241,7 @@ pub(super) async fn watch<E: Env>(
         let stamp = image.state.stamp_before(offset);
         stamp.is_some_and(|stamp| !image.state.has_issued(stamp, Some(history)))
     });
-    // No record has this offset, so the watcher gets a snapshot.
+    // An offset from another history becomes `MAX`, which no record has. This forces a snapshot.
     let offset = if is_foreign { RecordOffset::MAX } else { offset };
     drop(image);
     let (pieces, taken) = mpsc::channel(1);
@@ -277,14 +279,14 @@ pub(super) async fn watch<E: Env>(
 enum End {
     /// The client is gone.
     Gone,
-    /// The reason that the client receives.
+    /// The node ends the stream, and sends this reason to the client.
     Because(&'static str),
-    /// The same, after the beginning of a batch.
+    /// Like `Because`, but part of a batch was already sent.
     InBatch(&'static str),
 }
 
 impl End {
-    /// This end, after the beginning of a batch.
+    /// Marks the stream as having ended in the middle of a batch.
     fn in_batch(self) -> Self {
         if let Self::Because(reason) = self { Self::InBatch(reason) } else { self }
     }
@@ -296,7 +298,7 @@ struct Watcher<E: Env> {
     filter: Filter,
     /// The offset of the next record that the client needs.
     offset: RecordOffset,
-    /// The last offset that the client received, and the time.
+    /// The last offset that the client received, and when it was sent.
     told: (RecordOffset, rt::Instant<E>),
     pieces: mpsc::Sender<Bytes>,
 }
@@ -330,11 +332,10 @@ impl<E: Env> Watcher<E> {
         }
     }
 
-    /// Sends the records of one command that the client wants.
+    /// Sends the records of `batch` that match the filter.
     async fn send_batch(&mut self, state: &Replicated<Metadata>, batch: Batch) -> Result<(), End> {
         let (next, term) = (batch.next_offset(), state.term_at(batch.stamp));
-        // Most batches have a few records. To examine them takes less time than a turn in the
-        // queue.
+        // Most batches are small. Checking them here is faster than waiting in the render queue.
         let wants = |record: &Record| self.filter.wants(state, record);
         if batch.records().len() <= EXAMINED_MAX && !batch.records().any(wants) {
             self.offset = next;
@@ -377,8 +378,9 @@ impl<E: Env> Watcher<E> {
     async fn send_snapshot(&mut self, state: &Replicated<Metadata>) -> Result<(), End> {
         let next = state.next_offset();
         let offset = json!({ "offset": next });
-        // The watcher has forgotten all objects. If the stream ends before `ready`, it must not
-        // continue from its former offset. (Found by simulation: fleet, seed 83000000079.)
+        // This event makes the watcher discard all objects, so its id is 0. If the stream ends
+        // before `ready`, the watcher must not continue from its former offset. (Found by
+        // simulation: fleet, seed 83000000079.)
         self.send(event("snapshot", Some(RecordOffset::ZERO), &offset)).await?;
         let lists = state.image(SnapshotKind::Current, Audience::Broker).lists().into_iter();
         let mut objects: Records = Box::new(lists.flat_map(|(_, records)| records));
@@ -390,7 +392,8 @@ impl<E: Env> Watcher<E> {
             let piece = [b"event: objects\ndata: {\"records\":[", &*text, b"]}\n\n"].concat();
             self.send(piece).await?;
             // In simulations, all objects fit into the buffers, so a slow client does not prolong
-            // the snapshot. This pause does, so that records change meanwhile.
+            // the snapshot. This pause prolongs it instead, so that records can change while it is
+            // sent.
             if buggify!("a client reads a snapshot of the metadata slowly") {
                 rt::sleep::<E>(SLOW_READ).await;
             }
@@ -401,8 +404,8 @@ impl<E: Env> Watcher<E> {
         self.send(event("ready", Some(next), &ready)).await
     }
 
-    /// The next records that the client wants, separated by commas: a piece of text. Empty if there
-    /// are no more. Also returns whether there may be more records after these.
+    /// Renders the next piece: matching records as JSON, separated by commas. The piece is empty if
+    /// no matching record is left. Also returns whether there may be more records after these.
     async fn wanted(
         &self,
         state: &Metadata,

@@ -50,10 +50,11 @@ impl IntoParams for KeyHeader {
     }
 }
 
-/// A change that is not a record: a JSON object with the fields of a `T`.
+/// The body of a change request that has no record envelope: a JSON object with the fields of a
+/// `T`.
 pub(super) struct Keyed<T> {
     pub(super) request: T,
-    /// The client's name for this change, if the request has one.
+    /// The idempotency key, if the request has one.
     pub(super) idempotency: Option<IdempotencyKey>,
 }
 
@@ -112,8 +113,8 @@ pub(super) async fn commit<E: Env>(
     commit_since(rt::now::<E>(), node, change, idempotency, success).await
 }
 
-/// Like [`commit`], for a request that began with another step at `begun`. Both steps together have
-/// the deadline of one request.
+/// Like [`commit`], for a request that has already done other work. The deadline counts from
+/// `begun`, the start of that work.
 pub(super) async fn commit_since<E: Env>(
     begun: rt::Instant<E>,
     node: &Node<E>,

@@ -11,12 +11,14 @@ use crate::metadata::{
 
 /// Registers a broker.
 ///
-/// Without a session, the broker is `ALIVE` immediately, and no timeout fences it. With a session,
-/// it is `FENCED` until [`Change::UnfenceBroker`](super::Change::UnfenceBroker).
+/// Without a session, the broker is `ALIVE` immediately, and is never fenced for missing
+/// heartbeats. With a session, it is `FENCED` until
+/// [`Change::UnfenceBroker`](super::Change::UnfenceBroker).
 ///
-/// If an incarnation with a session registers again, nothing changes, and the answer is its record.
-/// A new incarnation replaces a live one only if the live one has a session, is fenced, and is the
-/// one that [`Session::replaces`] names.
+/// An incarnation is one registration of a broker id, identified by its UUID. If an incarnation
+/// with a session registers again, nothing changes, and the answer is its record. A live
+/// incarnation can be replaced only if it has a session, is fenced, and is named by
+/// [`Session::replaces`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterBroker {
     /// The internal UUID of the new incarnation. A broker with a session may choose this UUID
@@ -48,8 +50,8 @@ pub struct Session {
     /// The levels of each feature that it supports. A missing feature counts as unsupported.
     pub features: BTreeMap<FeatureName, FeatureRange>,
     /// The broker epoch of an earlier incarnation whose session is over. Only the leader knows
-    /// this, because sessions exist only in its memory. Without this field, a new incarnation could
-    /// replace one that was registered a moment before.
+    /// whether a session is over, because sessions exist only in its memory. Without this field, a
+    /// new incarnation could replace one that was registered a moment before.
     pub replaces: Option<RecordOffset>,
 }
 

@@ -1,7 +1,7 @@
 //! The commands of the metadata.
 //!
 //! The proposer chooses all values that could differ between nodes, such as random ids and seeds,
-//! and stores them in the command. So the decision depends only on the command, its stamp and the
+//! and stores them in the command. So the outcome depends only on the command, its stamp and the
 //! state. The log stores commands in postcard. The HTTP layer has its own request types, and
 //! converts them to commands.
 
@@ -38,8 +38,8 @@ pub enum Change {
     CreatePartition(CreatePartition),
     /// See [`RegisterProducer`].
     RegisterProducer(RegisterProducer),
-    /// Fences a broker whose session expired, that asks to be fenced, or that may now shut down.
-    /// The broker leaves every ISR in which it is not the last member.
+    /// Fences a broker because its session expired, it asked to be fenced, or it is ready to shut
+    /// down. The broker leaves every ISR, except where it is the only member.
     FenceBroker(Incarnation),
     /// Makes a fenced broker active, because it has caught up.
     UnfenceBroker(Incarnation),

@@ -13,7 +13,7 @@ use super::Incarnation;
 pub struct RegisterProducer {
     /// The broker.
     pub broker: BrokerRef,
-    /// The id. By default the next free one.
+    /// The producer id. Defaults to the next free id.
     pub producer_id: Option<ProducerId>,
 }
 
@@ -51,10 +51,10 @@ pub enum ConfigOperation {
     Set(ConfigValue),
     /// Resets the config to its default.
     Delete,
-    /// Adds these items, separated by commas, to a list. Items that the list already contains are
-    /// skipped.
+    /// Appends these comma-separated items to a list config. Items that the list already contains
+    /// are skipped.
     Append(ConfigValue),
-    /// Removes these items, separated by commas, from a list.
+    /// Removes these comma-separated items from a list config.
     Subtract(ConfigValue),
 }
 

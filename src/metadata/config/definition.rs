@@ -1,4 +1,4 @@
-//! The definition of a config, and the check of its values.
+//! The definition of a config, and the validation of its values.
 
 use serde::Serialize;
 
@@ -38,7 +38,7 @@ pub enum ConfigType {
     /// Items separated by commas. The slice contains the allowed items. If it is empty, all items
     /// are allowed.
     List(&'static [&'static str]),
-    /// A secret text. The metadata cannot contain one, because every reader would see it.
+    /// A secret. It cannot be stored in the metadata, because every reader would see it.
     Password,
 }
 

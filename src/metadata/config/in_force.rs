@@ -1,4 +1,4 @@
-//! The value that applies for a config, and the source of this value.
+//! The effective value of a config, and where that value comes from.
 
 use serde::Serialize;
 use utoipa::ToSchema;

@@ -1,12 +1,11 @@
 //! The configs of topics and brokers: their definitions, and their values in force.
 //!
-//! The tables have Kafka's names, types, ranges and defaults. The cluster itself uses three
-//! configs: `unclean.leader.election.enable`, `num.partitions` and `default.replication.factor`. It
-//! stores all others for the brokers.
+//! The definition tables use Kafka's names, types, ranges and defaults. The cluster itself uses
+//! three configs: `unclean.leader.election.enable`, `num.partitions` and
+//! `default.replication.factor`. It stores all others for the brokers.
 //!
-//! Every node must reach the same decision about a command. Changing a table therefore changes the
-//! log's format: see
-//! [`FORMAT_VERSION`](crate::codec::FORMAT_VERSION).
+//! Commands are validated against the tables, and every node must reach the same decision. So
+//! changing a table changes the log's format: see [`FORMAT_VERSION`](crate::codec::FORMAT_VERSION).
 
 mod broker;
 mod definition;

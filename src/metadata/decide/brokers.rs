@@ -2,8 +2,8 @@
 //!
 //! Every change of a registered broker increments the broker's epoch. The change writes the
 //! broker's new record and a [`RegistrationChangeBrokerRecord`]. The id of a closed broker may be
-//! registered again. The new incarnation has another UUID, and its epoch continues from the old
-//! one.
+//! registered again. This creates a new *incarnation* with a different UUID. Its epoch continues
+//! from the previous incarnation's epoch.
 //!
 //! When a broker stops being active, it leaves the ISRs before its own record changes. When it
 //! becomes active, its record changes first. Then partitions without a leader may elect it.
@@ -57,8 +57,8 @@ impl Decider<'_> {
         if let Some(session) = &change.session {
             self.check_session(id, session)?;
         }
-        // The previous incarnation is fenced. So it is in an ISR only as the last member, and stays
-        // there.
+        // Closing the previous incarnation changes no partition. It is fenced, so it has already
+        // left every ISR, except where it is the last member.
         let closed = live.map(|live| RegisterBrokerRecord {
             broker_status: BrokerStatus::Closed,
             epoch: live.fields.epoch.next(),
@@ -160,8 +160,8 @@ impl Decider<'_> {
         Ok(self.set_status(before, BrokerStatus::Fenced, false))
     }
 
-    /// Changes nothing if the broker is in a controlled shutdown. A late heartbeat must not give it
-    /// partitions again.
+    /// Changes nothing if the broker is in a controlled shutdown. A late heartbeat must not make
+    /// the broker a partition leader again.
     pub(super) fn unfence_broker(&self, broker: Incarnation) -> Result<Decision, Rejection> {
         let before = self.session(broker)?;
         if before.fields.broker_status != BrokerStatus::Fenced {

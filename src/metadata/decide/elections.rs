@@ -13,7 +13,8 @@ impl Replicas {
         self.isr.contains(&id) && is_active(id)
     }
 
-    /// Keeps the leader if it is eligible. Otherwise elects the first eligible replica, or none.
+    /// Keeps the leader if it is eligible. Otherwise elects the first eligible replica. If no
+    /// replica is eligible, the partition is left without a leader.
     pub(super) fn elect(&mut self, is_active: impl Fn(BrokerId) -> bool) {
         let is_eligible = |id: &BrokerId| self.is_eligible(*id, &is_active);
         if !self.leader.as_ref().is_some_and(is_eligible) {
@@ -56,8 +57,8 @@ impl Decider<'_> {
     /// The record of a partition after `broker` has left its ISR.
     ///
     /// The last member of an ISR stays in it, since it is known to have all records. Only its
-    /// leadership ends. (KRaft does the same while eligible leader replicas, KIP-966, are turned
-    /// off.)
+    /// leadership ends. (KRaft does the same when the Eligible Leader Replicas feature of KIP-966
+    /// is off.)
     pub(super) fn partition_without(&self, slot: Slot, broker: BrokerId) -> Option<Record> {
         let mut next = self.replicas_in(slot);
         next.isr.retain(|id| *id != broker);
@@ -81,8 +82,8 @@ impl Decider<'_> {
 
     /// The next record of a partition, or `None` if nothing changes.
     ///
-    /// The leader epoch grows when the partition gets another leader or none, and when a replica is
-    /// removed. It does not grow when the ISR shrinks.
+    /// The leader epoch is incremented when the leader changes (including to no leader), and when a
+    /// replica is removed. A change of the ISR alone does not increment it.
     pub(super) fn next_partition(&self, slot: Slot, next: Replicas) -> Option<Record> {
         let row = self.state.partitions.row(slot);
         let before = row.lists();

@@ -10,7 +10,8 @@
 //! thousand partitions, so that the node can do other work between the parts.
 //!
 //! The rules are those of Kafka's `ClusterControlManager`, `ReplicationControlManager` and
-//! `PartitionChangeBuilder`. A function whose rule differs documents the difference.
+//! `PartitionChangeBuilder`. Where a rule differs from Kafka's, the function's documentation says
+//! so.
 
 use std::collections::VecDeque;
 
@@ -80,7 +81,8 @@ impl Decision {
     }
 }
 
-/// Chooses the records that `change` writes, or refuses it. `now` is the stamp of the command.
+/// Chooses the records that `change` writes, or refuses it. `now` is the command's stamp: its
+/// unique timestamp in cluster time.
 pub(super) fn decide(
     state: &State,
     now: Timestamp,

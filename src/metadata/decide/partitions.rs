@@ -144,8 +144,8 @@ impl Decider<'_> {
 
     /// Accepts the new ISR of a partition from its leader.
     ///
-    /// Unlike KRaft, stores the ISR in the order of the replicas, which takes less memory. The
-    /// order has no meaning.
+    /// Unlike KRaft, this stores the ISR in replica order, so that it can usually be kept as a bit
+    /// mask. The order has no meaning.
     pub(super) fn alter_partition(&self, change: &AlterPartition) -> Result<Decision, Rejection> {
         let AlterPartition { topic, partition_id, leader, broker_epoch, .. } = change;
         self.session(Incarnation { broker_id: *leader, broker_epoch: *broker_epoch })?;
@@ -170,7 +170,8 @@ impl Decider<'_> {
         }
     }
 
-    /// Compares the epochs that the leader sent with those of the partition, in KRaft's order.
+    /// Compares the epochs in the request with the partition's epochs. The checks run in the same
+    /// order as in KRaft.
     fn check_epochs(&self, slot: Slot, change: &AlterPartition) -> Result<(), Rejection> {
         let row = self.state.partitions.row(slot);
         let (leader_epoch, epoch) = (row.leader_epoch(), row.partition_epoch());
@@ -207,7 +208,8 @@ impl Decider<'_> {
         Err(Rejection::new(code, message))
     }
 
-    /// The ids of the new ISR, checked in KRaft's order.
+    /// Validates the new ISR and returns its broker ids. The checks run in the same order as in
+    /// KRaft.
     fn new_isr(&self, now: &Replicas, change: &AlterPartition) -> Result<Vec<BrokerId>, Rejection> {
         let invalid = |message: String| Err(Rejection::new(RejectionCode::InvalidIsr, message));
         let mut isr = Vec::with_capacity(change.isr.len().min(REPLICAS_MAX));
@@ -324,7 +326,7 @@ pub(super) fn unknown_topic(topic: &Uuid) -> Rejection {
     Rejection::new(RejectionCode::UnknownTopic, message)
 }
 
-/// `ids` as a text for messages. There are at most [`REPLICAS_MAX`].
+/// Formats `ids` for an error message. The list has at most [`REPLICAS_MAX`] ids.
 fn listed(ids: &[BrokerId]) -> String {
     if ids.is_empty() {
         return "none".to_owned();

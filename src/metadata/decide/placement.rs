@@ -1,8 +1,7 @@
 //! The choice of brokers for new partitions.
 //!
 //! 1. The replicas of a partition are in different racks, if there are enough racks.
-//! 2. Each broker of a rack gets the same number of replicas, and leads the same number of
-//!    partitions.
+//! 2. Replicas and leaderships are spread evenly over the brokers of a rack.
 //! 3. Brokers that are not active are chosen last, and lead no partition.
 //!
 //! The choice is a pure function of the brokers and a seed. The seed selects the first broker, so
@@ -66,12 +65,12 @@ impl Placer {
 }
 
 impl Racks {
-    /// The brokers in the order in which a partition prefers them: one of each rack, then a second
-    /// one of each rack, and so on.
+    /// The brokers in order of preference for `partition`: one broker from each rack, then a second
+    /// broker from each rack, and so on.
     ///
     /// The first rack changes with every partition. Once every rack has been first, each rack
-    /// begins with its next broker. Once every broker has been first, the combinations of brokers
-    /// change.
+    /// begins with its next broker. Once every broker has been first, the racks shift against each
+    /// other, so that different brokers share a partition.
     fn order(&self, partition: usize) -> impl Iterator<Item = BrokerId> {
         let racks = self.racks.len().max(1);
         let turn = partition / racks;

@@ -1,7 +1,7 @@
-//! Moves of partitions to other brokers (KIP-455).
+//! Reassignments, which move a partition to other brokers (KIP-455).
 //!
-//! 1. The partition gets the new replicas (the *target*), followed by the old replicas that will be
-//!    removed.
+//! 1. The partition's replica list becomes the new replicas (the *target*), followed by the old
+//!    replicas that will be removed.
 //! 2. The leader reports, through `AlterPartition`, that the new replicas are in sync.
 //! 3. The old replicas are removed.
 //!
@@ -94,15 +94,15 @@ impl Decider<'_> {
 
 /// Begins the move to `target`, or changes the target of a move in progress.
 ///
-/// If the new list of replicas to add or to remove is empty, KRaft keeps the previous list. So it
-/// can remove a replica that the new target contains. Here, both lists follow from the new target.
+/// Both `adding` and `removing` are recomputed for the new target. KRaft instead keeps the previous
+/// list if the recomputed one is empty, so it can remove a replica that the new target contains.
 fn begin(replicas: &mut Replicas, target: Vec<BrokerId>) -> Result<(), Rejection> {
     let without = |ids: &[BrokerId], others: &[BrokerId]| -> Vec<BrokerId> {
         let mut ids: Vec<_> = ids.iter().copied().filter(|id| !others.contains(id)).collect();
         ids.sort_unstable();
         ids
     };
-    // A replica that an unfinished reassignment adds is still an added one.
+    // A replica that is still being added stays in `adding` if the new target contains it.
     let settled = without(&replicas.all, &replicas.adding);
     replicas.removing = without(&replicas.all, &target);
     replicas.adding = without(&target, &settled);
@@ -116,8 +116,8 @@ fn begin(replicas: &mut Replicas, target: Vec<BrokerId>) -> Result<(), Rejection
 }
 
 /// Cancels a reassignment: drops the `adding` replicas, and keeps the `removing` ones. If the
-/// target was changed before, `removing` also contains replicas of the first target. They also
-/// stay.
+/// target changed during the reassignment, `removing` may include replicas from an earlier target.
+/// Those replicas are also kept.
 ///
 /// If only added replicas are in sync, the first remaining replica leads and may lack records. This
 /// needs `is_unclean_allowed`.

@@ -77,8 +77,8 @@ impl Decider<'_> {
         Ok(Decision { answer, ..Decision::records(changed) })
     }
 
-    /// For each config, its record after the change. The second value is the same record if the
-    /// config changed, and `None` otherwise.
+    /// Returns a pair for each config: its resulting record, and the record to write. The latter is
+    /// `None` if the config is unchanged.
     pub(super) fn changed_configs(
         &self,
         resource: &ConfigResource,
@@ -136,7 +136,7 @@ impl Decider<'_> {
                 }
                 let present = self.state.configs.value(resource, name).or(definition.default);
                 let mut list: Vec<_> = items(present.unwrap_or_default()).collect();
-                // Sets, because each list can have thousands of items.
+                // Use sets for the lookups, because each list can have thousands of items.
                 if matches!(operation, ConfigOperation::Subtract(_)) {
                     let removed: BTreeSet<_> = items(changed.as_str()).collect();
                     list.retain(|item| !removed.contains(item));

@@ -17,14 +17,14 @@ pub(super) enum Step {
     Return { slots: vec::IntoIter<Slot> },
     /// Creates partitions of a topic, with consecutive numbers from `next`.
     Create { topic: Uuid, next: PartitionId, replicas: vec::IntoIter<Vec<BrokerId>> },
-    /// Removes the partitions of a topic, some at a time. Replaying the topic's removal afterwards
-    /// would also remove them, but all at the same time.
+    /// Removes the partitions of a topic incrementally. Otherwise the `RemoveTopic` record that
+    /// follows would remove them all in one call, and block the node.
     Clear(TopicNumber),
 }
 
 impl Step {
-    /// Continues the step, and returns whether it is complete. `left` is the number of partitions
-    /// that may still change in this part.
+    /// Continues the step, and returns whether it is complete. `left` is the remaining budget: how
+    /// many more partitions may be processed before the command pauses.
     pub(super) fn take(&mut self, state: &mut State, now: Timestamp, left: &mut usize) -> bool {
         match self {
             Self::Replay(record) => {
@@ -56,14 +56,14 @@ impl Step {
     }
 }
 
-/// The number after `id`. Returns the largest number for itself. Callers create no partition after
-/// it.
+/// The partition id after `id`, saturating at the largest id. Callers never create a partition
+/// beyond that id.
 pub(super) fn next_id(id: PartitionId) -> PartitionId {
     PartitionId::try_from(id.get() + 1).unwrap_or(PartitionId::MAX)
 }
 
-/// Replays the record that `record` returns for each of the next items. Returns whether no items
-/// are left.
+/// Calls `record` on up to `left` items, and replays each record that it returns. Returns true once
+/// `items` is exhausted.
 fn replay_some<T>(
     items: &mut vec::IntoIter<T>,
     state: &mut State,

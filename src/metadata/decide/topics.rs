@@ -1,4 +1,4 @@
-//! The rules for topics: creation, more partitions, and deletion.
+//! The rules for topics: creating them, adding partitions, and deleting them.
 
 use super::partitions::unknown_topic;
 use super::placement::Placer;
@@ -18,8 +18,8 @@ impl Decider<'_> {
     /// Creates a topic.
     ///
     /// KRaft refuses a name that differs from an existing one only in `.` and `_`. Here, this rule
-    /// applies only to topics that are created with partitions or configs. Commands without them
-    /// existed before the rule.
+    /// applies only to topics that are created with partitions or configs. Creating an empty topic
+    /// is exempt, because that command predates the rule.
     pub(super) fn create_topic(&self, change: &CreateTopic) -> Result<Decision, Rejection> {
         let CreateTopic { uuid, name, layout, configs } = change;
         if let Some(topic) = self.state.topics.named(name.as_str()) {

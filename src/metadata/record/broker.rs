@@ -30,7 +30,7 @@ use crate::metadata::{
 })))]
 #[serde(rename_all = "camelCase")]
 pub struct RegisterBrokerRecord {
-    /// The id of this incarnation.
+    /// The UUID of this incarnation. Each new registration of a broker id is a new incarnation.
     #[serde(rename = "internalUUID")]
     pub uuid: Uuid,
     /// The broker's id, chosen by its operator.
@@ -45,17 +45,18 @@ pub struct RegisterBrokerRecord {
     pub broker_status: BrokerStatus,
     /// Its rack.
     pub rack_id: RackId,
-    /// The number of changes of the broker, counted across the incarnations of its id.
+    /// A counter that is incremented whenever the broker changes. It continues across incarnations.
     pub epoch: Epoch,
-    /// The offset of its registration, KRaft's broker epoch.
+    /// The record offset of its registration. KRaft calls this the broker epoch.
     pub broker_epoch: RecordOffset,
-    /// The timeout of its session. `null` for a broker without heartbeats, which no timeout fences.
+    /// The timeout of its session. `null` if the broker has no session. Such a broker is never
+    /// fenced for missing heartbeats.
     #[schema(required = true)]
     pub session_timeout_ms: Option<SessionTimeout>,
     /// Whether the broker is in a controlled shutdown. It still runs, but may neither lead
     /// partitions nor enter ISRs.
     pub in_controlled_shutdown: bool,
-    /// All addresses at which it listens.
+    /// The listeners that it registered. Empty if the broker has no session.
     pub listeners: Vec<Listener>,
     /// The ids of its log directories.
     pub log_dirs: Vec<Uuid>,
@@ -71,7 +72,7 @@ impl RegisterBrokerRecord {
             && !self.in_controlled_shutdown
     }
 
-    /// Whether the broker was unregistered.
+    /// Whether the broker was unregistered, or replaced by a new incarnation.
     pub const fn is_closed(&self) -> bool {
         matches!(self.broker_status, BrokerStatus::Closed)
     }

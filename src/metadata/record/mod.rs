@@ -1,13 +1,14 @@
 //! The records that the metadata consists of, and their two encodings.
 //!
-//! *Deciding* a command produces a list of records. Only *replaying* records changes the state, as
-//! in KRaft's controller (KIP-631). A record contains the complete new value of its object. So a
-//! reader treats all records alike: it replaces or removes the object with the record's key.
+//! *Deciding* a command produces a list of records. *Replaying* these records applies them to the
+//! state, as in KRaft's controller (KIP-631). A record contains the complete new value of its
+//! object. So a reader treats all records alike: it replaces or removes the object with the
+//! record's key.
 //!
 //! In JSON a record is an envelope,
-//! `{"type":"metadata","name":NAME,"fields":{…},"timestamp":SECONDS}`. In postcard, for answers and
-//! snapshots, it is the timestamp and the fields. In JSON, the fields are in the order of the
-//! struct.
+//! `{"type":"metadata","name":NAME,"fields":{…},"timestamp":SECONDS}`. Stored answers and snapshots
+//! use the binary postcard format, in which a record is its timestamp followed by its fields. In
+//! JSON, the fields are in declaration order.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -36,7 +37,8 @@ const ENVELOPE_TYPE: &str = "metadata";
 
 /// The fields of one kind of record.
 pub trait Fields: Serialize + DeserializeOwned {
-    /// The `name` in the envelope. A list of such records has the same name.
+    /// The `name` in the envelope. JSON snapshots and diffs also use it as the key for a list of
+    /// these records.
     const NAME: &'static str;
 }
 
@@ -244,7 +246,8 @@ impl<'de> Deserialize<'de> for Record {
     }
 }
 
-/// Writes `None` as `""` in JSON, like the system from which YAKt took its HTTP API.
+/// Writes `None` as `""` in JSON, for compatibility with the original HTTP API that YAKt
+/// reimplements.
 mod uuid_or_empty {
     use serde::de::Error as _;
     use serde::{Deserialize, Deserializer, Serialize, Serializer};

@@ -23,7 +23,7 @@ pub struct ProducerIdsRecord {
     /// The broker's internal UUID.
     #[serde(rename = "brokerId")]
     pub broker: Uuid,
-    /// The broker's epoch at that time.
+    /// The broker's epoch when the id was issued.
     pub broker_epoch: Epoch,
     /// The id.
     pub producer_id: ProducerId,
@@ -63,7 +63,7 @@ pub struct ConfigRecord {
     pub value: Option<ConfigValue>,
 }
 
-/// The fields of a [`ConfigRecord`] as they are written.
+/// The fields of a [`ConfigRecord`] in their serialised form.
 #[derive(Serialize, Deserialize, ToSchema)]
 #[schema(as = ConfigRecordFields, examples(json!({
     "resourceType": "TOPIC",

@@ -44,7 +44,7 @@ pub struct PartitionRecord {
     /// The brokers that store it, the preferred leader first.
     #[schema(max_items = 64)]
     pub replicas: Vec<BrokerId>,
-    /// The replicas that are in sync. If there is only one, it may be fenced.
+    /// The replicas that are in sync. The last member stays in the ISR even if it is fenced.
     #[schema(max_items = 64)]
     #[serde(rename = "ISR")]
     pub isr: Vec<BrokerId>,
@@ -62,7 +62,7 @@ pub struct PartitionRecord {
     pub leader: Option<Uuid>,
     /// The number of changes of the partition.
     pub partition_epoch: PartitionEpoch,
-    /// A number that grows with each change of the partition's leadership.
+    /// A counter that is incremented when the leader changes or a replica is removed.
     pub leader_epoch: LeaderEpoch,
     /// Whether the leader was elected uncleanly, and has not reported yet that its log is
     /// consistent.

@@ -1,4 +1,5 @@
-//! The brokers, with all former incarnations and all changes.
+//! The brokers and their history. Each registration of a broker id is an *incarnation* with its own
+//! UUID.
 
 use std::sync::Arc;
 
@@ -103,8 +104,8 @@ impl Brokers {
         self.changes.push_back(change);
     }
 
-    /// A live or closed broker. An id finds its latest incarnation, and a UUID exactly one
-    /// incarnation.
+    /// A live or closed broker. An id selects the broker's latest incarnation. A UUID selects one
+    /// specific incarnation.
     pub(in crate::metadata) fn get(&self, broker: &BrokerRef) -> Option<&BrokerEntry> {
         match broker {
             BrokerRef::Id(id) => self.latest.get(id),
@@ -117,7 +118,7 @@ impl Brokers {
         self.latest.get(&id)
     }
 
-    /// The id of an incarnation, if it is the latest one.
+    /// The broker id for `uuid`. `None` if that incarnation is unknown or was replaced.
     pub(in crate::metadata) fn id_of_latest(&self, uuid: &Uuid) -> Option<BrokerId> {
         self.index.ids.get(uuid).copied()
     }
@@ -173,7 +174,7 @@ impl Brokers {
         self.get(&BrokerRef::Uuid(*uuid)).filter(|broker| broker.timestamp == *stamp)
     }
 
-    /// Whether the index equals the one that would be derived at the time `now`.
+    /// Whether rebuilding the index at the time `now` would produce the same index.
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
         let Index { ids, log_dirs, recent } = self.indexed(now);
         let is_latest = |change: &RecentChange<Uuid>| self.latest_change(change).is_some();

@@ -1,9 +1,9 @@
 //! Builds persistent maps and sets whose entries are all known beforehand.
 //!
-//! imbl splits a full leaf into two halves. Sorted insertion never adds to the left half again. So
-//! all leaves of a map that is read from a snapshot would stay half empty. The functions here first
-//! insert every second entry, and then the entries between them, which fill the leaves. Both passes
-//! are sorted, because a million insertions in random order take several times as long.
+//! imbl splits a full leaf into two halves. Sorted insertion never adds to the left half again.
+//! Snapshots are sorted, so loading one in order would leave every leaf half empty. The functions
+//! here first insert every second entry, and then the entries between them, which fill the leaves.
+//! Both passes are sorted, because a million insertions in random order take several times as long.
 
 use imbl::{OrdMap, OrdSet};
 

@@ -227,7 +227,7 @@ impl State {
 }
 
 /// Checks the lists of a partition. `brokers` contains the id of each broker and whether it is
-/// active, sorted by id. A search in this array is faster than one in a map of `imbl`.
+/// active, sorted by id. Searching this slice is faster than a lookup in an `imbl` map.
 fn check_lists(lists: &Lists<'_>, brokers: &[(BrokerId, bool)]) -> Check {
     let Lists { all, isr, removing, adding, leader, recovering } = lists;
     ensure!(all.len() <= REPLICAS_MAX, "it has {} replicas, more than {REPLICAS_MAX}", all.len());

@@ -16,11 +16,11 @@ use crate::metadata::{Record, RegisterBrokerRecord, Timestamp};
 #[derive(Clone, Debug, Default)]
 pub(in crate::metadata) struct KeptRecords {
     records: Vector<Record>,
-    /// The weight of all records, in bytes: see [`weight`].
+    /// The estimated size of all records, in bytes: see [`weight`].
     bytes: usize,
     /// The number of records in the latest batch.
     latest_len: usize,
-    /// Their weight.
+    /// The estimated size of the latest batch, in bytes.
     latest_bytes: usize,
     /// The stamp of the latest batch if it is too long to be kept.
     skipped: Option<Timestamp>,
@@ -64,7 +64,7 @@ impl KeptRecords {
     }
 }
 
-/// A lower bound for the memory that a record takes, in bytes. Most records are small. Only a few
+/// A rough estimate of the memory that a record takes, in bytes. Most records are small. Only a few
 /// kinds contain long texts or lists.
 fn weight(record: &Record) -> usize {
     const FIELDS: usize = 128;

@@ -1,20 +1,24 @@
 //! The state of the metadata, and how records change it.
 //!
-//! [`State::replay`] applies one record. Nothing else changes the state. So every node that replays
-//! the same records reaches the same state, whether it begins with the first record or with a
-//! snapshot.
+//! [`State::replay`] applies one record. Every node that replays the same records reaches the same
+//! state, whether it begins with the first record or with a snapshot. Only one change bypasses
+//! `replay`: `Step::Clear` removes a deleted topic's partitions incrementally, ahead of the
+//! `RemoveTopic` record. The resulting state is the same.
 //!
 //! All collections are persistent (`imbl`). Cloning the state copies only some pointers. Readers
 //! and snapshots use a clone while the node replays the next records. Replaying a record costs
-//! O(log n).
+//! O(log n), except for `RemoveTopic`, which is linear in the number of the topic's remaining
+//! partitions.
 //!
 //! # Contents
 //!
 //! The state contains the latest record of every topic, partition, config, feature and producer. It
-//! also contains every broker that was ever registered, and every change of a registration. A
-//! poller whose offset is more than ten minutes old gets all of them, as a complete snapshot. A
-//! diff for a more recent offset must show deleted topics, so the state remembers them for ten
-//! minutes. It never forgets unregistered brokers.
+//! also contains every broker that was ever registered, and every change of a registration.
+//!
+//! Brokers and clients poll for changes with an *offset*: the timestamp that their previous poll
+//! returned. If the offset is more than ten minutes old, the poller gets a complete snapshot, which
+//! includes unregistered brokers. Otherwise it can get a diff. Diffs must report deleted topics, so
+//! the state remembers each deletion for ten minutes.
 //!
 //! | file | contents |
 //! |---|---|
@@ -53,13 +57,13 @@ pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 /// [`replay`](Self::replay) asserts some of them. `check_invariants` checks those that can be seen
 /// in a single state.
 ///
-/// - Broker ids are unique among live brokers, and UUIDs among all incarnations. Of each broker id,
-///   all incarnations except the latest are closed. No two live brokers have the same log
-///   directory.
+/// - Broker ids are unique among live brokers. Each registration of an id (an *incarnation*) has a
+///   unique UUID. Only the latest incarnation of an id can be live; the others are closed. No two
+///   live brokers have the same log directory.
 /// - Epochs never decrease. A broker's epoch also never decreases from one incarnation to the next.
 /// - Topic names are unique. Partitions and configs belong to existing topics.
-/// - The replicas of a partition are distinct. The ISR and the removing and adding replicas are
-///   subsets of them.
+/// - The replicas of a partition are distinct. The lists `isr`, `removing` and `adding` are subsets
+///   of the replicas.
 /// - If an ISR has several members, all of them are active. The last member stays in the ISR when
 ///   it is fenced or closed, because it is known to have all data.
 /// - The leader of a partition is active and in the ISR.
@@ -169,8 +173,9 @@ impl State {
         Stamped { timestamp: row.stamp(), fields }
     }
 
-    /// The record that a partition would have with these replicas. The leader's UUID is that of the
-    /// latest incarnation of its id, because a closed broker leads nothing.
+    /// The record that a partition would have with these replicas. `replicas` names the leader only
+    /// by broker id. The record uses the latest incarnation's UUID, because earlier incarnations
+    /// are closed and cannot lead.
     pub(super) fn partition_record(&self, row: &Row, replicas: Replicas) -> PartitionRecord {
         let Replicas { all, isr, removing, adding, leader, recovering } = replicas;
         let TopicRecord { uuid: topic, .. } = self.topics[row.topic()].fields;

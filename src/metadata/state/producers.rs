@@ -1,7 +1,7 @@
 //! The producer ids that were issued.
 //!
-//! Each id is issued only once. All ids come from one counter, which never decreases and skips the
-//! ids that clients chose. Closing a broker does not free its ids.
+//! Each id is issued only once. A client may choose its own id. All other ids come from one
+//! counter, which never decreases and skips the chosen ids. Closing a broker does not free its ids.
 
 use std::sync::Arc;
 
@@ -51,7 +51,7 @@ impl Producers {
         let previous = self.entries.insert(id, producer);
         assert!(previous.is_none(), "producer id {id} was issued twice");
         self.skip_issued();
-        // Every entry is the latest, because a producer never changes.
+        // No entry ever becomes stale, because a producer never changes.
         self.recent.push((stamp, id), self.entries.len(), |_| true);
     }
 
@@ -84,7 +84,7 @@ impl Producers {
     /// left.
     ///
     /// The ids that clients chose can leave gaps that are too short for a block. After `GAPS_MAX`
-    /// such gaps, the block begins after the last chosen id, so that no command searches for long.
+    /// such gaps, the block begins after the highest chosen id. This bounds the search.
     pub(in crate::metadata) fn next_block(&self) -> Option<(ProducerId, ProducerId)> {
         const GAPS_MAX: usize = 1_000;
         let after = |id: ProducerId| ProducerId::try_from(id.get() + 1).ok();
@@ -121,7 +121,7 @@ impl Producers {
         changes.filter_map(|(_, id)| self.entries.get(&id))
     }
 
-    /// Whether `next` and `recent` equal those that would be derived at the time `now`.
+    /// Whether `next` and `recent` would be the same if they were rebuilt at the time `now`.
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
         let derived =
             Self::restore(now, self.entries.values().cloned().collect(), self.block.clone());

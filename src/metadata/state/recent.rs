@@ -1,24 +1,24 @@
 //! The changes of the last ten minutes, from which diffs are made.
 //!
-//! Every change adds an entry with the object's key and the stamp. If the object changes again, the
-//! older entry becomes *stale*. Readers recognise it by its old stamp, and skip it. Searching for a
-//! stale entry immediately would take too long. Instead, once most entries are stale, each further
-//! change checks a few entries and removes the stale ones. This spreads the work over many
-//! commands.
+//! Every change adds an entry with the object's key and the change's timestamp (its *stamp*). If
+//! the object changes again, the older entry becomes *stale*. Readers recognise it by its old
+//! stamp, and skip it. Searching for a stale entry immediately would take too long. Instead, once
+//! most entries are stale, each further change checks a few entries and removes the stale ones.
+//! This spreads the work over many commands.
 
 use imbl::Vector;
 
 use crate::metadata::Timestamp;
 use crate::metadata::limits::HISTORY_WINDOW;
 
-/// The removal of stale entries begins above this number of entries, plus two for each object.
+/// Stale entries are removed once the total number of entries exceeds `STALE_MIN + 2 * objects`.
 const STALE_MIN: usize = 1_000;
 
 /// Number of entries that each change checks. It must exceed 1, because each change also adds an
 /// entry.
 const CHECKED_PER_CHANGE: usize = 4;
 
-/// Largest number of entries older than ten minutes that each change removes.
+/// Each change removes at most this many expired entries (ten minutes or older).
 const FORGOTTEN_PER_CHANGE: usize = 2;
 
 /// The stamp of a change, and the key of the changed object.
@@ -27,7 +27,7 @@ pub(in crate::metadata) type RecentChange<K> = (Timestamp, K);
 /// The changes of the objects of one kind, ordered by stamp and key.
 #[derive(Clone, Debug)]
 pub(in crate::metadata) struct RecentChanges<K> {
-    /// Entries that the current search has checked and kept. They are older than those in
+    /// Entries that have survived the current sweep for stale entries. They are older than those in
     /// `unchecked`.
     checked: Vector<RecentChange<K>>,
     unchecked: Vector<RecentChange<K>>,
@@ -39,7 +39,7 @@ impl<K> Default for RecentChanges<K> {
     }
 }
 
-/// Whether no diff at `now` or later can contain a change with this `stamp`.
+/// Whether a change at `stamp` is too old to appear in any diff from `now` on.
 fn is_outdated(now: Timestamp, stamp: Timestamp) -> bool {
     now.saturating_since(stamp) >= HISTORY_WINDOW
 }
@@ -89,7 +89,8 @@ impl<K: Ord + Clone> RecentChanges<K> {
 
     fn check_some(&mut self, now: Timestamp, is_latest: impl Fn(&RecentChange<K>) -> bool) {
         for _ in 0..CHECKED_PER_CHANGE {
-            // The command with the stamp `now` may still insert entries before its last one.
+            // Stop at the entries of the current command. It may still insert entries among them,
+            // and `insert` searches only `unchecked`.
             let is_older = |change: &RecentChange<K>| change.0 < now;
             let Some(change) = self.unchecked.front().filter(|change| is_older(change)).cloned()
             else {

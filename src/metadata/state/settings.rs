@@ -23,7 +23,7 @@ type ConfigKey = (ConfigResource, ConfigName);
 #[derive(Clone, Debug, Default)]
 pub(in crate::metadata) struct Configs {
     entries: Entries,
-    /// The number of entries, derived from them.
+    /// The total number of configs in `entries`.
     len: usize,
     /// The changes of the last ten minutes, derived from the entries.
     recent: RecentChanges<ConfigKey>,

@@ -1,8 +1,8 @@
 //! The form in which a state is written to a snapshot.
 //!
-//! Every node writes equal states as equal bytes. Topics are ordered by number, and partitions by
-//! slot, because numbers and slots are part of the state. Indexes are not written. They are derived
-//! when a snapshot is read.
+//! Every node writes equal states as equal bytes. Topics and partitions are written in the order of
+//! their in-memory vectors. Their positions there (topic numbers and partition slots) are part of
+//! the state. Indexes are not written. They are derived when a snapshot is read.
 //!
 //! A snapshot whose state breaks an invariant is refused.
 

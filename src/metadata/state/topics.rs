@@ -17,7 +17,7 @@ use crate::metadata::{RemoveTopicRecord, Stamped, Timestamp, TopicName, TopicRec
 pub(in crate::metadata) type TopicEntry = Arc<Stamped<TopicRecord>>;
 pub(in crate::metadata) type RemovedTopicEntry = Arc<Stamped<RemoveTopicRecord>>;
 
-/// Largest number of deletions older than ten minutes that the state forgets with each record.
+/// Replaying a record drops at most this many expired deletions (ten minutes or older).
 const FORGOTTEN_PER_RECORD: usize = 4;
 
 /// The number of a topic.
@@ -41,7 +41,8 @@ pub(in crate::metadata) struct Topics {
     entries: Vector<Option<TopicEntry>>,
     /// The topics deleted in the last ten minutes, in the order of the log.
     removed: Vector<RemovedTopicEntry>,
-    /// `removed` contains every deletion after this stamp that is less than ten minutes old.
+    /// The stamp of the last deletion that was dropped because `removed` was full. Later deletions
+    /// are kept for the full ten minutes.
     removed_since: Timestamp,
     index: Index,
 }
@@ -131,8 +132,8 @@ impl Topics {
         }
     }
 
-    /// Forgets some deletions that no diff at `now` or later shows. Replaying any record calls
-    /// this, so that the same records always lead to the same state.
+    /// Forgets a few deletions that are too old for any diff from `now` on. This runs once per
+    /// replayed record, so the same records always lead to the same state.
     pub(super) fn forget_removed(&mut self, now: Timestamp) {
         for _ in 0..FORGOTTEN_PER_RECORD {
             let oldest = self.removed.front().map(|removed| removed.timestamp);
@@ -210,7 +211,7 @@ impl Topics {
             .filter_map(|(stamp, number)| self.get(number).filter(|topic| topic.timestamp == stamp))
     }
 
-    /// Whether the index equals the one that would be derived at the time `now`.
+    /// Whether rebuilding the index at the time `now` would produce the same index.
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
         let Index { free, by_uuid, by_name, by_collision_key, recent } = &self.index;
         let derived = self.indexed(now);
@@ -228,7 +229,7 @@ fn is_latest(entries: &Vector<Option<TopicEntry>>, change: &RecentChange<TopicNu
     topic.is_some_and(|topic| topic.timestamp == change.0)
 }
 
-/// The topic with a number that is in use.
+/// Looks up a topic by number. Panics if the number is not in use.
 impl std::ops::Index<TopicNumber> for Topics {
     type Output = TopicEntry;
 

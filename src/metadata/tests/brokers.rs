@@ -91,8 +91,8 @@ fn a_log_directory_has_one_owner() {
     assert_eq!(register(2, dir(501)), Ok(()));
 }
 
-/// The bug was: a repeated `UnfenceBroker`, sent before the shutdown, made the broker `ALIVE`, and
-/// it got partitions while it stopped.
+/// The bug was: a duplicate `UnfenceBroker` arrived after the shutdown had begun. It made the
+/// broker `ALIVE` again, so the broker was given partitions while it was stopping.
 #[test]
 fn a_late_heartbeat_does_not_cancel_a_shutdown() {
     let mut cluster = Cluster::of(1);

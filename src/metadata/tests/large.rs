@@ -4,7 +4,7 @@ use super::*;
 use crate::machine::Progress;
 use crate::metadata::{DeleteTopic, RecordOffset};
 
-/// Applies `change` in parts. Returns their number.
+/// Applies `change` in parts. Returns the number of parts.
 fn parts(cluster: &mut Cluster, change: &Change) -> usize {
     cluster.clock += 1;
     let now = Timestamp::from_micros(cluster.clock);

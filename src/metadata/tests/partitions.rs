@@ -188,8 +188,8 @@ fn a_reassignment_can_be_cancelled_or_changed() {
     }
 }
 
-/// The bug was: the second of two equal requests, sent after a timeout, ended the reassignment
-/// while the new replica was empty.
+/// The bug was: a client repeated its request after a timeout. The retry completed the reassignment
+/// although the new replica had no data yet.
 #[test]
 fn a_repeated_reassignment_changes_nothing() {
     for target in [&[1, 2][..], &[2]] {
@@ -234,7 +234,7 @@ fn a_list_of_partitions_continues_after_any_of_them() {
     assert_eq!(list(Some(("a2", 1)), "", None), all[5..]);
     assert_eq!(list(Some(("a2", 1)), "a", None), ["a22"]);
     assert_eq!(list(None, "b", None), ["b0", "b1", "b2"]);
-    // The topic after which the list continues may have been deleted meanwhile.
+    // The topic named in `after` may have been deleted since the previous page.
     assert_eq!(list(Some(("a9", 7)), "", None), all[6..]);
     assert_eq!(list(None, "a", Some(PartitionHealth::Leaderless)), ["a1", "a21"]);
     assert_eq!(list(None, "a", Some(PartitionHealth::UnderReplicated)), ["a2", "a22"]);

@@ -1,4 +1,5 @@
-//! Only records change the state, so replaying the same records leads to the same bytes.
+//! Records describe every change of the state, so replaying the same records leads to the same
+//! bytes.
 
 use proptest::prelude::*;
 

@@ -29,7 +29,7 @@ use super::{BrokerId, InvalidValue};
 pub enum BrokerStatus {
     /// Not registered. No record has this status.
     Init,
-    /// Leads no partition, and is in an ISR only as its last member.
+    /// Leads no partition. Stays in an ISR only if it is the last member.
     Fenced,
     /// May lead partitions and enter ISRs, unless the broker is shutting down.
     Unfenced,
@@ -58,8 +58,8 @@ impl fmt::Display for BrokerStatus {
     }
 }
 
-/// A reference to a broker. An id refers to its latest incarnation, and an internal UUID to exactly
-/// one incarnation. In JSON, an integer or a UUID string.
+/// A reference to a broker. An id selects the broker's latest incarnation (registration). An
+/// internal UUID selects one specific incarnation. In JSON, an integer or a UUID string.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub enum BrokerRef {

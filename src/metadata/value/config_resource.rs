@@ -13,8 +13,7 @@ use crate::quote::quoted;
 pub enum ConfigResource {
     /// The topic with this name.
     Topic(TopicName),
-    /// The broker with this id. `None` stands for all brokers: its configs are the cluster's
-    /// defaults.
+    /// The broker with this id. `None` stands for the cluster-wide defaults of all brokers.
     Broker(Option<BrokerId>),
 }
 

@@ -84,7 +84,7 @@ macro_rules! counter {
             /// The first value.
             pub const ZERO: Self = Self::MIN;
 
-            /// The next value. The largest value is followed by itself.
+            /// The next value, saturating at the maximum.
             #[must_use]
             pub const fn next(self) -> Self {
                 if self.0 >= $max { Self::MAX } else { Self(self.0 + 1) }
@@ -125,14 +125,14 @@ counter! {
 }
 
 counter! {
-    /// A number that grows with the leadership of a partition: when the partition gets another
-    /// leader or none, and when a replica is removed. It never exceeds the partition epoch.
+    /// A counter that is incremented when a partition's leader changes (including to no leader),
+    /// and when a replica is removed. It never exceeds the partition epoch.
     #[schema(value_type = u32, maximum = 2_147_483_647, examples(2))]
     LeaderEpoch(u32, "u32"), ID_MAX, "a leader epoch (0 to 2147483647)"
 }
 
 counter! {
-    /// The number of a record among all records of the metadata, counted from 0 without gaps. The
+    /// The position of a record among all records of the metadata, counted from 0 without gaps. The
     /// offset of a broker's registration is its *broker epoch* (KIP-631), which distinguishes the
     /// incarnations of a broker id.
     #[schema(value_type = u64, maximum = 9_007_199_254_740_991_i64, examples(812))]

@@ -1,4 +1,4 @@
-//! Values with limits, and the errors that name them: "99999 is not a port (1 to 65535)".
+//! Values with limits, and errors that state those limits: "99999 is not a port (1 to 65535)".
 
 use std::fmt;
 use std::marker::PhantomData;

@@ -1,4 +1,4 @@
-//! Values that a broker with a session registers.
+//! Values that a broker sends when it registers with a session.
 
 use std::marker::PhantomData;
 use std::time::Duration;

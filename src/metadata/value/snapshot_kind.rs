@@ -1,4 +1,5 @@
-//! The ten-minute rule: the age of an offset determines which snapshot a poller gets.
+//! The ten-minute rule: the age of a poller's offset determines which snapshot it gets. The offset
+//! is the timestamp that its previous poll returned.
 
 use crate::metadata::Timestamp;
 use crate::metadata::limits::CURRENT_SNAPSHOT_AGE_MAX;
@@ -6,7 +7,7 @@ use crate::metadata::limits::CURRENT_SNAPSHOT_AGE_MAX;
 /// The two kinds of snapshots.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotKind {
-    /// The live image, without closed brokers.
+    /// The objects that exist now, without closed brokers.
     Current,
     /// Every record, with closed brokers and changes of registrations.
     Complete,

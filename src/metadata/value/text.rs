@@ -26,8 +26,8 @@ fn fits(text: &str, max: usize) -> bool {
 
 /// Whether `text` has only characters that Kafka allows in names.
 ///
-/// Every write parses a name several times. So this looks at all bytes, without an early end: the
-/// compiler then checks many bytes at once.
+/// This is a hot path: every write parses a name several times. The loop has no early exit, so that
+/// the compiler can vectorise it.
 fn is_name(text: &str) -> bool {
     let is_legal = |byte: u8| byte.is_ascii_alphanumeric() | matches!(byte, b'.' | b'_' | b'-');
     !text.is_empty() && text.bytes().fold(true, |legal, byte| legal & is_legal(byte))

@@ -20,7 +20,7 @@ pub struct Batch {
     pub stamp: Timestamp,
     /// All records that the state keeps.
     kept: Vector<Record>,
-    /// The places of this batch's records in `kept`.
+    /// The indexes of this batch's records in `kept`.
     places: Range<usize>,
 }
 
@@ -44,8 +44,8 @@ impl Batch {
 
 impl State {
     /// The batches from `offset` on. `offset` must be 0 or a [`Batch::next_offset`]. `None` if the
-    /// records were forgotten, or if the state has fewer records. The reader then needs a diff or a
-    /// snapshot, and continues from [`next_offset`](Self::next_offset).
+    /// records were forgotten, or if `offset` is ahead of this state. The reader then needs a diff
+    /// or a snapshot, and continues from [`next_offset`](Self::next_offset).
     pub fn batches_from(
         &self,
         offset: RecordOffset,
@@ -74,8 +74,8 @@ impl State {
         records.get(usize::try_from(place).ok()?).map(Record::timestamp)
     }
 
-    /// The offset of the first kept record whose stamp is after `stamp`. If there is none, the
-    /// offset of the next record. A batch always begins there.
+    /// The offset of the first kept record whose stamp is after `stamp`. Returns the next record's
+    /// offset if there is no such record. The result is always a batch boundary.
     pub fn offset_after(&self, stamp: Timestamp) -> RecordOffset {
         let (first, records) = self.kept_records();
         let offset = first.get() + count_until(records, stamp) as u64;

@@ -1,4 +1,7 @@
-//! Diffs: the changes after an offset.
+//! Diffs: the changes to the live image after an offset.
+//!
+//! The *live image* is all existing objects, except closed brokers. An *offset* here is a timestamp
+//! in cluster time.
 
 use imbl::Vector;
 use serde::Serialize;
@@ -158,8 +161,8 @@ impl State {
         diff.upsert::<FeatureLevelRecord>(features.into_iter().map(Record::from));
     }
 
-    /// The records of the partitions whose latest changes are in `changes`, in the order of
-    /// `changes`.
+    /// The partition record for each entry of `changes`, in order. Skips an entry if its partition
+    /// has since changed again or been deleted.
     fn latest_records(
         self,
         changes: Vector<RecentChange<Slot>>,

@@ -1,4 +1,5 @@
-//! Snapshots of the live image and of the complete metadata.
+//! Snapshots for brokers and clients: either the objects that exist now, or the complete metadata
+//! with the history of brokers.
 
 use imbl::OrdMap;
 use serde::ser::SerializeMap;
@@ -22,9 +23,9 @@ pub enum Audience {
 
 /// A snapshot for an audience.
 ///
-/// Serialises as `{NAME:[RECORD…]}`. The kinds of records that the API had from the beginning
-/// always have a list, which may be empty. Newer kinds (configs, features, producer id blocks) have
-/// a list only if there are records.
+/// Serialises as `{NAME:[RECORD…]}`. The record kinds of the original API have a list even if it is
+/// empty. Newer kinds (configs, features, producer id blocks) have a list only if there are
+/// records.
 #[derive(Clone, Copy, Debug)]
 pub struct Image<'a> {
     state: &'a State,

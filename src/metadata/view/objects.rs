@@ -11,8 +11,8 @@ use crate::metadata::{
 };
 
 impl State {
-    /// A broker, even an unregistered one. An id finds its latest incarnation, and a UUID exactly
-    /// one incarnation.
+    /// A broker, even an unregistered one. An id selects the broker's latest incarnation
+    /// (registration). A UUID selects one specific incarnation.
     pub fn broker(&self, broker: &BrokerRef) -> Option<&Arc<Stamped<RegisterBrokerRecord>>> {
         self.brokers.get(broker)
     }
@@ -46,7 +46,7 @@ impl State {
         self.partitions.led_by(broker)
     }
 
-    /// The number of partitions whose ISR contains a broker.
+    /// The number of partitions whose ISR contains `broker`.
     pub fn partitions_in_sync_on(&self, broker: BrokerId) -> usize {
         self.partitions.in_sync_count(broker)
     }
@@ -125,9 +125,9 @@ impl State {
         self.partitions.leaderless().map(|slot| self.partition_in(slot))
     }
 
-    /// For every partition: its topic and number if its preferred leader could lead it, but does
-    /// not, and `None` otherwise. The caller sees every partition, so it can pause between two of
-    /// them.
+    /// Finds the partitions whose preferred leader is eligible but does not lead, and yields their
+    /// topic and number. Yields `None` for every other partition, so that the caller can pause
+    /// during a long scan.
     pub fn unbalanced_partitions(&self) -> impl Iterator<Item = Option<(Uuid, PartitionId)>> {
         self.partitions.iter().map(|(slot, row)| {
             let lists = row.lists();

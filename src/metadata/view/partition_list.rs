@@ -1,4 +1,4 @@
-//! The partitions of all topics as a list that is read in parts.
+//! The partitions of all topics as a paginated list.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -42,15 +42,15 @@ pub struct ListedPartition<'a> {
     pub topic: &'a Arc<Stamped<TopicRecord>>,
     /// The number in the topic.
     pub id: PartitionId,
-    /// The partition. `None` if its health is not the wanted one. So a reader of many partitions
-    /// can pause between two of them.
+    /// The partition. `None` if it does not match the health filter. Such partitions are still
+    /// yielded, so that the caller can pause during a long scan.
     pub record: Option<Stamped<PartitionRecord>>,
 }
 
 impl State {
-    /// The partitions of the topics whose names begin with `prefix`, sorted by the name of the
-    /// topic and the number. The list begins after `after`, a topic's name and a number. Has one
-    /// item for each partition, whatever its `health`.
+    /// The partitions of the topics whose names begin with `prefix`, sorted by topic name and
+    /// partition number. `after` is an exclusive cursor: a topic name and a partition number.
+    /// Partitions that do not match `health` are yielded without a record.
     pub fn partitions_after<'a>(
         &'a self,
         after: Option<(&'a str, PartitionId)>,

@@ -47,9 +47,9 @@ impl<E: Env, M: Machine> Member<E, M> {
         let _ = rt::timeout::<E, _>(HANDOVER_ATTEMPT, handed_over).await;
     }
 
-    /// The voter with the longest log, except this node and those in `tried`. A voter that answered
-    /// within the leader's lease comes before one that did not: in an idle cluster, a dead voter
-    /// has the same log as the others.
+    /// The voter with the longest log, excluding this node and those in `tried`. Voters that
+    /// answered within the leader's lease take priority. Log length alone is not enough: in an idle
+    /// cluster, a dead voter's log is as long as the others.
     fn successor(&self, tried: &BTreeSet<NodeId>) -> Option<NodeId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -45,8 +45,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         self.leader() == Some(self.id())
     }
 
-    /// The leader, if it was alive recently: this node received a message from it or, if this node
-    /// leads, a majority answered it.
+    /// The leader, if it recently showed a sign of life. On a follower, that sign is a message from
+    /// the leader. On the leader itself, it is an answer from a majority.
     pub(super) fn live_leader(&self, metrics: &RaftMetrics<TypeConfig<E>>) -> Option<NodeId> {
         let leader = metrics.current_leader?;
         let sign = if leader == self.id() {
@@ -68,7 +68,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         self.live_leader(&metrics).is_some()
     }
 
-    /// Cluster time now, if this node leads.
+    /// The current cluster time. Valid only if this node leads.
     pub(super) fn cluster_time(&self) -> Timestamp {
         let wall = clock::wall(&self.setup.env);
         let estimate = self.images.borrow().clock.reading(rt::now::<E>());
@@ -81,14 +81,15 @@ impl<E: Env, M: Machine> Member<E, M> {
         let (term, wall) = (self.term(), clock::wall(&self.setup.env));
         let clocks = &self.shared.clocks;
         let majority = || clocks.majority(term, &self.voters(), (self.id(), wall), rt::now::<E>());
-        // The estimate continues from this leader's first command. Before that command, the voters
-        // may have changed since the survey.
+        // After this leader's first command, the estimate of cluster time continues from that
+        // command's stamp. Until then, the leader needs the clocks of a majority of the current
+        // voters. The voters may have changed since it asked for their clocks.
         let has_begun = self.images.borrow().state.first_stamp_in(term).is_some();
         clocks.have_been_asked(term, wall) && (has_begun || majority().is_some())
     }
 
-    /// The voters of the last membership in the log. The leader of a new cluster has not yet
-    /// applied its first membership when the first command arrives.
+    /// The voters of the last membership in the log. The applied membership is not used, because a
+    /// new cluster's first command can arrive before any membership is applied.
     fn voters(&self) -> Vec<NodeId> {
         let metrics = self.raft.server_metrics();
         let membership = Arc::clone(&metrics.borrow_watched().membership_config);

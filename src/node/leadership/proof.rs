@@ -6,15 +6,15 @@
 //!    the votes of a majority, and two majorities share a voter.
 //! 3. Therefore the leader's log contains everything that was committed before the read began.
 //!
-//! Voters keep their ballots after a crash. The connection names the data directory, so another
-//! node on a new disk cannot answer in place of the voter.
+//! Voters keep their ballots after a crash. Each connection specifies the voter's data directory
+//! id, so another node on a new disk cannot answer in place of the voter.
 //!
 //! openraft has its own proof (`ReadPolicy::ReadIndex`), which can be wrong in 0.10.0-alpha.37.
-//! openraft counts the answer to one append for all appends that end at the same entry. Appends
-//! that only announce a commit contain no entries, so they also end at the same entry. So a late
-//! answer to an append from before the read, and from before an election, counts as an answer to a
-//! newer append. (Found by reading, and shown by simulation with the planted bug
-//! `read-proved-by-an-older-answer`.)
+//! openraft treats the answer to one append as the answer to all appends that end at the same
+//! entry. Appends that only announce a commit contain no entries, so they all end at the same
+//! entry. A delayed answer to an old append can therefore confirm a later read, even if another
+//! leader was elected in between. (Found by code review, and reproduced by simulation with the
+//! planted bug `read-proved-by-an-older-answer`.)
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,24 +37,24 @@ use crate::raft::{Ballot, NodeId, Peer};
 const UNANSWERED_MAX: usize = 32;
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Proves that this node leads. Returns an index at or after everything that was committed at
-    /// the time of the call. `None` if this node does not lead, or cannot prove it within `limit`.
+    /// Proves that this node leads. Returns a log index that covers every entry committed before
+    /// the call. `None` if this node does not lead, or cannot prove it within `limit`.
     pub(crate) async fn prove_leadership(&self, limit: Duration) -> Option<u64> {
-        // This node has not voted for another one, because it leads.
+        // This node counts towards the majority: as the leader, it has voted for itself.
         let channel = |voter, peer: &Peer| self.network.control(voter, peer);
         self.confirm(vec![self.id()], limit, channel).await
     }
 
-    /// Whether the other voters are a majority without this leader, and answer it within `limit`.
-    /// Then they can elect another leader.
+    /// Whether a majority of the voters answers within `limit`, without counting this leader's own
+    /// vote. If so, those voters can elect another leader.
     pub(crate) async fn others_can_elect(&self, limit: Duration) -> bool {
         let channel = |voter, peer: &Peer| self.network.patient(voter, peer, limit);
         self.confirm(Vec::new(), limit, channel).await.is_some()
     }
 
-    /// Asks the other voters for their ballots until a majority, which includes `agreed`, has
-    /// confirmed this leader. `channel` chooses the channel on which a voter is asked. Returns the
-    /// leader's commit index at the time of the call.
+    /// Asks the other voters to confirm this leader, and waits for a majority. The voters in
+    /// `agreed` count as having confirmed already. `channel` chooses the channel on which a voter
+    /// is asked. Returns a log index that covers every entry committed before the call.
     async fn confirm(
         &self,
         mut agreed: Vec<NodeId>,
@@ -62,7 +62,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         channel: impl Fn(NodeId, &Peer) -> Channel<E>,
     ) -> Option<u64> {
         let Claim { leadership, index, membership } = self.claim().await?;
-        // Before the requests, so that a suspension during them is noticed.
+        // Read the clocks before sending, to detect a machine suspension during the requests.
         let (wall, begun) = (clock::wall(&self.setup.env), rt::now::<E>());
         let membership = membership.membership();
         let mut answers: FuturesUnordered<_> = membership
@@ -73,8 +73,8 @@ impl<E: Env, M: Machine> Member<E, M> {
                 async move {
                     let channel = channel?;
                     if channel.waiting().is_none_or(|waiting| waiting > UNANSWERED_MAX) {
-                        // The other voters usually suffice. A round ends with the fastest majority.
-                        // So the requests of many rounds would accumulate at a voter that hangs.
+                        // A proof ends as soon as a majority answers, so requests would pile up at
+                        // a voter that hangs. Delay this request: the other voters usually suffice.
                         rt::sleep::<E>(RETRY_PAUSE).await;
                     }
                     let answer = channel.call(Request::ConfirmLeader(leadership), limit).await;
@@ -101,8 +101,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         Some(index)
     }
 
-    /// The leadership of this node, if it leads now. All waiting callers share one request to
-    /// openraft: see [`confirm_leader`](Self::confirm_leader).
+    /// This node's unconfirmed claim to leadership. `None` if it does not lead. All waiting callers
+    /// share one request to openraft: see [`confirm_leader`](Self::confirm_leader).
     async fn claim(&self) -> Option<Claim> {
         let member = self.clone();
         let claim = move || {
@@ -116,16 +116,16 @@ impl<E: Env, M: Machine> Member<E, M> {
         let id = self.id();
         let claim = self.raft.with_raft_state(move |state| {
             let leadership = *state.vote_ref();
-            // The ballot is not enough: after its own removal, a leader keeps its ballot over a
-            // restart. After that it no longer leads, and may know only a part of the entries that
-            // it had committed.
+            // The ballot is not enough: a leader that was removed from the cluster keeps its ballot
+            // across a restart. The restarted node no longer leads, and may know only some of the
+            // entries that it had committed.
             let leads = state.server_state == ServerState::Leader;
             if !leads || !leadership.committed || leadership.leader_id.voted_for != id {
                 return None;
             }
             // Until it has committed an entry of its own term, a leader does not know the commit
-            // index of its predecessors. Its log contains all entries that they committed (Raft
-            // §5.4).
+            // index of its predecessors. It uses its last log index instead, because its log
+            // contains every entry that they committed (Raft §5.4).
             let committed = state.local_committed().copied();
             let own = committed.filter(|committed| {
                 committed.committed_leader_id().term == leadership.leader_id.term
@@ -140,8 +140,8 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Confirms to a leader that this node has no newer ballot than `leadership`. Voters answer
     /// [`prove_leadership`](Self::prove_leadership) with this.
     ///
-    /// A node in doubt refuses: another process may be this voter, and may have voted for another
-    /// leader.
+    /// A node refuses while it is unsure whether another process runs on a copy of its data
+    /// directory. That process may have voted for another leader under the same id.
     pub(crate) async fn confirm_leader(&self, leadership: Ballot) -> Response<E> {
         if self.candidacy.is_in_doubt() {
             return Response::Unavailable(
@@ -149,16 +149,17 @@ impl<E: Env, M: Machine> Member<E, M> {
             );
         }
         let member = self.clone();
-        // All waiting callers share one request to openraft. When openraft ends, it logs an error
-        // for each open request. Before the callers shared a request, a node that ended after a
-        // pause logged 70 such errors. (Found by simulation: swarm, seeds 9300001897 and 218.)
+        // All waiting callers share one request to openraft. When openraft shuts down, it logs an
+        // error for each pending request. Before the callers shared a request, a node that shut
+        // down after being paused logged 70 such errors. (Found by simulation: swarm, seeds
+        // 9300001897 and 218.)
         let ballot = self.shared.ballot.join::<E, _>(move || {
             let member = member.clone();
             async move { member.raft.with_raft_state(|state| *state.vote_ref()).await.ok() }
         });
         let clock = clock::wall(&self.setup.env);
         match ballot.await {
-            // Two ballots of one term for different nodes have no order: `<=` is false for them.
+            // Ballots for different nodes in the same term are incomparable, so `<=` is false.
             Some(ballot) => Response::LeaderConfirmed { confirmed: ballot <= leadership, clock },
             None => Response::Unavailable("Raft has stopped on this node".to_owned()),
         }

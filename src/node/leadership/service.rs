@@ -48,8 +48,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         rt::timeout::<E, _>(limit, ask).await.ok_or(ReadError::NoLeader)
     }
 
-    /// Like [`propose`](Self::propose), but only if this node leads in `term`. There is one
-    /// attempt.
+    /// Like [`propose`](Self::propose), but only if this node leads in `term`. Does not retry.
     ///
     /// # Errors
     ///
@@ -94,7 +93,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// The term in which this node leads, if it has applied an entry of this term. Its state then
-    /// contains everything that was committed before.
+    /// contains everything that was committed in earlier terms.
     fn leading_term(&self) -> Option<Term> {
         let term = self.term();
         let applied = self.images.borrow().applied;

@@ -5,29 +5,29 @@
 //! followers' disks hang. Then no write succeeds, although a majority without this leader may be
 //! healthy.
 //!
-//! Slow links have the same effect. openraft accepts a write only within the leader's lease. The
-//! lease begins when a heartbeat is sent that a majority answers. If a round trip takes longer than
-//! the lease, the leader refuses every write, and its followers still hear from it. (Found by
-//! simulation: swarm, seed 10000000476.)
+//! Slow links have the same effect. openraft accepts a write only within the leader's lease. Once a
+//! majority answers a heartbeat, the lease runs from the time that heartbeat was sent. If a round
+//! trip takes longer than the lease, the leader refuses every write. Its followers still hear from
+//! it, so they start no election. (Found by simulation: swarm, seed 10000000476.)
 //!
 //! So a leader *stalls* if it has appended entries and committed none for [`STALL_LIMIT`], or if it
-//! had no lease for this time. From then on, `/readyz` answers 503 on every node. The leader steps
-//! down if the other voters answer it and are a majority without it. Otherwise they could not elect
-//! another leader, and the cluster would only lose time: a follower that returns could not catch up
-//! while the leader is silent. The leader that steps down does this:
+//! has had no lease for that long. From then on, `/readyz` answers 503 on every node. The leader
+//! steps down only if the voters that answer it form a majority without it. Otherwise they could
+//! not elect another leader. Stepping down would then only delay recovery, because a returning
+//! follower cannot catch up while the leader is silent. A leader steps down as follows:
 //!
 //! 1. It logs a warning.
 //! 2. For up to [`PAUSE`], it sends no appends and does not stand for election. Its followers elect
 //!    another leader after an election timeout, if a majority of them can.
-//! 3. It continues as a follower of that leader. If no leader was elected, it stands again after
-//!    the pause.
+//! 3. It continues as a follower of that leader. If no leader was elected, it resumes leading after
+//!    the pause, or stands for election again.
 //!
 //! If answers take longer than the deadline of an append, the leader closes its connections, and
 //! cannot open new ones in time. Its followers then hear nothing from it, and elect another leader
 //! anyway.
 //!
-//! This loses no write: the outcome of entries that are appended and not committed is already
-//! unknown. The only voter of a cluster does not step down, because it always has a lease.
+//! Stepping down loses no acknowledged write: uncommitted entries have not been acknowledged. The
+//! only voter of a cluster does not step down, because it always has a lease.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -41,23 +41,24 @@ use crate::node::member::Member;
 use crate::node::timing::{RETRY_PAUSE, STALL_LIMIT};
 use crate::raft::{Term, TypeConfig};
 
-/// [`STALL_LIMIT`] in heartbeat intervals, for clusters with long intervals.
+/// The stall limit is this many heartbeat intervals, if that is longer than [`STALL_LIMIT`].
 const STALL_HEARTBEATS: u32 = 20;
 
 /// Time for which a leader that stepped down does not stand for election. It also sends no appends
 /// for this time, or until another leader is elected.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// [`PAUSE`] in election timeouts, for clusters with long timeouts. The followers wait out the
-/// leader's lease and their own timeouts, and may have to vote more than once.
+/// The pause lasts this many election timeouts, if that is longer than [`PAUSE`]. The followers
+/// wait out the leader's lease and their own timeouts, and may have to vote more than once.
 const PAUSE_TIMEOUTS: u32 = 6;
 
-/// A leadership that commits nothing, although it has appended entries or refuses writes.
+/// A period in which the leader commits nothing, and either has uncommitted entries or lacks a
+/// lease.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stall<I> {
     term: Term,
     committed: Option<u64>,
-    /// Whether the leader appended entries. If not, it has no lease.
+    /// Whether the leader has uncommitted entries. If false, the stall is due to a missing lease.
     appended: bool,
     since: I,
 }
@@ -70,9 +71,9 @@ impl<I> Stall<I> {
 }
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Whether this node leads, accepts writes and commits them. False while the leader stalls, and
-    /// if its lease ended some time ago. Under load on slow disks, a lease often ends for a moment,
-    /// and writes wait for the next lease.
+    /// Whether this node leads, accepts writes and commits them. False while the leader stalls, or
+    /// once its lease has been expired for a while. A brief expiry is tolerated: it is common under
+    /// load on slow disks, and writes simply wait for the next lease.
     pub(crate) fn commits(&self) -> bool {
         let metrics = self.raft.metrics();
         !self.shared.stalled.load(Ordering::Relaxed)
@@ -113,7 +114,8 @@ impl<E: Env, M: Machine> Member<E, M> {
             return;
         }
         if !others_can_elect {
-            // They may still return at any moment. This leader then needs time to commit.
+            // The other voters may return at any moment. The stall timer was restarted above, to
+            // give this leader time to commit if they do.
             return;
         }
         *pending = None;

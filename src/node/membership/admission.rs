@@ -1,9 +1,9 @@
 //! The leader makes a node a voter.
 //!
-//! The leader adds the node as a learner, waits until it has caught up, and makes it a voter (Raft
-//! §6; Raft's dissertation §4.2). Before the leader commits an address, it connects to that
-//! address. If the node is a member at another address, the leader also asks that address (see
-//! `original`). Other members forward requests to the leader.
+//! The leader adds the node as a learner, waits until it has caught up, and makes it a voter
+//! (Raft §6; Raft's dissertation §4.2). Before the leader commits an address, it connects to that
+//! address. If the node is already a member at a different address, the leader also checks whether
+//! it still runs there (see `original`). Other members forward requests to the leader.
 //!
 //! # A new directory under an old id
 //!
@@ -12,15 +12,15 @@
 //! could vote a second time in this term. Once the removal of the member is committed, its id is
 //! free. Then no vote is counted twice:
 //!
-//! 1. A removal has two steps. The first one is in the logs of a majority of the old voters, the
-//!    second one in the logs of a majority of the new voters. These voters refuse a candidate
-//!    without these entries, because its log is less up to date (Raft §5.4.1). So no candidate wins
-//!    an election by a vote of the old directory.
+//! 1. A removal has two steps. A majority of the old voters stores the first step's entry, and a
+//!    majority of the new voters stores the second. These voters refuse a candidate without these
+//!    entries, because its log is less up to date (Raft §5.4.1). So no candidate wins an election
+//!    with a vote cast from the old directory.
 //! 2. The node on the new directory votes only after it has caught up and become a voter. By then
 //!    it knows the term of the leader that admits it, and it votes in later terms only.
 //! 3. It also stands for election only as a voter. Its log and snapshot may contain memberships
-//!    from the time when its id belonged to the old directory. These do not count (see
-//!    [`candidacy`](crate::raft::candidacy)).
+//!    from the time when its id belonged to the old directory. Those memberships do not make it a
+//!    voter (see [`candidacy`](crate::raft::candidacy)).
 //! 4. A process on the old directory may still run. No node mistakes it for the new node: every
 //!    caller names the directory that it expects, and a process on another directory refuses the
 //!    call. If the old process asks to join, the leader refuses.
@@ -50,10 +50,10 @@ impl<E: Env, M: Machine> Member<E, M> {
             return self.admit_here(node, peer).await;
         }
         let noted = async {
-            // The known leader may have failed, and a new one may need the vote of the asking node.
+            // The known leader may have failed, and a new one may need the vote of `node`.
             if !self.knows_live_leader()
-                // One request at a time, as on a leader, because this node connects to an address
-                // that the caller chose.
+                // Handle one request at a time, as the leader does. Each request can make this node
+                // connect to an address of the caller's choice.
                 && let Ok(_turn) = self.shared.changing_members.try_lock()
             {
                 self.note_move(node, &peer).await;
@@ -95,7 +95,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     async fn admit_now(&self, node: NodeId, peer: Peer) -> Response<E> {
         // A new leader may not have applied the removal that frees the id.
         if self.barrier().await.is_none() {
-            // The barrier may need an answer of the asking node.
+            // The barrier needs a majority, which may require reaching `node` at its new address.
             self.note_move(node, &peer).await;
             return Response::NotLeader(self.leader());
         }
@@ -131,7 +131,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    /// Commits the address of node `node`, and makes it a voter if it is none.
+    /// Commits the address of node `node`, and makes the node a voter unless it already is one.
     async fn promote(
         &self,
         node: NodeId,
@@ -164,7 +164,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 }
 
-/// Whether `node` is a voter and no membership change is unfinished.
+/// Whether `node` is a voter and no membership change is in progress.
 pub(super) fn is_voter(membership: &openraft::Membership<NodeId, Peer>, node: NodeId) -> bool {
     membership.get_joint_config().len() == 1 && membership.voter_ids().any(|id| id == node)
 }

@@ -1,4 +1,4 @@
-//! The answers of peers to a node that waits for them, and the log lines that report them.
+//! Collects the answers from peers while a node waits for them, and logs the answers periodically.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -10,15 +10,15 @@ use tokio::sync::{Semaphore, mpsc};
 use crate::env::{Env, Listener, rt};
 use crate::node::timing::RETRY_PAUSE;
 
-/// Largest number of callers that are served at the same time. A cluster has only a few members,
-/// and other callers must not take all of the node's memory.
+/// Largest number of connections that are served at the same time. A cluster has only a few
+/// members, and other callers must not take all of the node's memory.
 const CALLERS_MAX: usize = 32;
 
 /// Longest time for which one caller is served. Members connect again afterwards.
 const HEAR_LIMIT: Duration = Duration::from_secs(5);
 
-/// Accepts callers forever, and serves each with `hear` in a separate task. These tasks end when
-/// the returned future is dropped.
+/// Accepts connections forever, and serves each with `hear` in a separate task. These tasks end
+/// when the returned future is dropped.
 pub(super) async fn hear_callers<E, F>(
     listener: &E::Listener,
     hear: impl Fn(E::Stream) -> F,

@@ -1,21 +1,21 @@
-//! An operator changes a running cluster: it removes a member, or chooses the leader.
+//! Operator requests that change a running cluster: removing a member and transferring leadership.
 //!
-//! Any node accepts these requests, and the leader carries them out. The asked node repeats two
+//! Any node accepts these requests, and the leader carries them out. The receiving node repeats two
 //! steps:
 //!
-//! 1. It reads the present membership, with a linearizable read. It returns if the change is made
-//!    already, or can never be made.
+//! 1. It reads the present membership, with a linearizable read. It returns if the change has
+//!    already been made, or can never be made.
 //! 2. Otherwise it asks the leader to make the change, and begins again, unless the leader refuses.
 //!    If the change is already made, the request has no effect.
 //!
-//! So if a leader dies during the change, the asked node only needs another round. It reports
+//! So if a leader dies during the change, the receiving node only needs another round. It reports
 //! success only for a change that it has observed. (Its own removal is the exception.) The next
 //! leader completes an unfinished removal (see `joint`).
 //!
 //! A removal names the id of a member *and* its data directory at the time of the request. If a new
 //! node takes over the id while the request is repeated, the new node stays a member.
 //!
-//! `removed` describes the removed node. Nodes ask for their own admission: see `join`.
+//! See `removed` for how a node learns of its removal, and `join` for how nodes are added.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ type Members = openraft::Membership<NodeId, Peer>;
 enum Round<E: Env> {
     /// The change is made.
     Done,
-    /// The leader has to answer this request.
+    /// This request must be sent to the leader.
     Ask(Request<E>),
 }
 
@@ -103,15 +103,15 @@ impl<E: Env, M: Machine> Member<E, M> {
                     // entry.
                     Response::Done if itself => return Ok(()),
                     // The next round waits until this node has applied the change, so that its
-                    // later answers show it. If another change has removed this node, no leader
-                    // sends it the entry, and the outcome stays unknown here.
+                    // later responses reflect the change. If this node has been removed in the
+                    // meantime, it never receives the entry, and reports an unknown outcome.
                     Response::Done => {
                         error = MemberError::Unknown;
                         continue;
                     }
                     // The leader has already waited for the change to become possible, so this node
-                    // does not ask again. But a refusal does not show the outcome of an earlier
-                    // attempt.
+                    // does not ask again. The exception is an earlier attempt with an unknown
+                    // outcome, which may still have succeeded.
                     Response::Refused(reason) | Response::Unavailable(reason)
                         if error != MemberError::Unknown =>
                     {
@@ -170,7 +170,8 @@ impl<E: Env, M: Machine> Member<E, M> {
             return Response::Done;
         }
         if node == self.id() {
-            // Another leader removes this one (Raft's dissertation §4.2.2).
+            // A leader does not remove itself. It hands over, and its successor removes it (Raft's
+            // dissertation §4.2.2).
             self.hand_over().await;
             return Response::NotLeader(self.leader());
         }
@@ -178,7 +179,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             let stays = self.change_is_under_way() && self.leads();
             return if stays { another_change() } else { Response::NotLeader(None) };
         }
-        // The unfinished change may have been this removal.
+        // `may_change_members` completes any unfinished change, which may have been this removal.
         let image = self.image();
         let members = image.membership.membership();
         if !is_there(members) {
@@ -208,8 +209,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    /// Waits up to [`FITNESS_LIMIT`] until the voter `node` can be removed without danger. Returns
-    /// the remaining danger.
+    /// Waits up to [`FITNESS_LIMIT`] until the voter `node` can be removed safely. Returns the
+    /// reason if the removal is still unsafe then.
     async fn lasting_danger(
         &self,
         members: &Members,
@@ -227,13 +228,14 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    /// The reason why the cluster might commit nothing without the voter `node`. `None` if there is
-    /// no such danger.
+    /// Explains why removing the voter `node` could leave the cluster without a quorum. `None` if
+    /// the removal is safe.
     ///
     /// If half of the other voters do not answer, no entry could be committed after the removal,
-    /// not even one that restores the voter. An operator with one dead voter may name a live one by
-    /// mistake. etcd has the same check ("strict reconfiguration"). Only answers to requests that
-    /// were sent after `began` count, because a voter may have died just now.
+    /// not even one that restores the voter. This can happen when an operator means to remove a
+    /// dead voter but names a live one. etcd has the same check ("strict reconfiguration"). Only
+    /// answers to requests that were sent after `began` count, because a voter may have died just
+    /// now.
     fn danger_without(
         &self,
         members: &Members,

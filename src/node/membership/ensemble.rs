@@ -1,13 +1,14 @@
-//! The nodes that `-e` names, as seen by a node that has no cluster or is alone in one.
+//! Contacts the *ensemble*: the nodes listed in the `-e` option. A node does this while it has no
+//! cluster, or while it is the only voter of a cluster that it created.
 //!
 //! A node with an empty directory and an ensemble joins the cluster of the first member that
-//! answers. It waits without a limit, and logs the answers. Meanwhile it listens on its Raft port
-//! and tells callers that it waits. So if all nodes wait for each other, their logs say so.
+//! answers. It waits indefinitely, and logs the answers. Meanwhile it listens on its Raft port and
+//! tells callers that it is waiting. So if all nodes wait for each other, their logs say so.
 //!
 //! If `-e` was forgotten at the first start, the node created a cluster. It stays alone in that
-//! cluster even if `-e` is given later, because its directory belongs to that cluster. If a named
-//! node belongs to another cluster, this node stops with [`RunError::OtherCluster`]. Otherwise it
-//! would serve metadata that no other node has.
+//! cluster even if `-e` is given later, because its directory belongs to that cluster. If a node of
+//! the ensemble belongs to another cluster, this node stops with [`RunError::OtherCluster`].
+//! Otherwise it would serve metadata that no other node has.
 
 use std::io;
 use std::time::Duration;
@@ -29,19 +30,19 @@ use crate::raft::NodeId;
 use crate::raft::network::message::{Call, Hello, Request, Response, Return};
 use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
 
-/// Longest time that one address may take to name its cluster.
+/// Timeout for asking one node for its cluster id.
 const IDENTIFY_LIMIT: Duration = Duration::from_secs(1);
 
-/// Interval at which a node that is alone in its cluster asks the nodes that `-e` names.
+/// Interval at which a node that is alone in its cluster polls the ensemble.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl<E: Env> Setup<E> {
-    /// Binds the Raft address, and asks the ensemble for its cluster until a node names one.
+    /// Binds the Raft address, and polls the ensemble until a node returns its cluster id.
     ///
     /// # Errors
     ///
-    /// [`RunError::Listen`] when the address cannot be bound, [`RunError::Refused`] when a named
-    /// node answers that this one cannot join.
+    /// [`RunError::Listen`] when the address cannot be bound, [`RunError::Refused`] when a node of
+    /// the ensemble refuses this node.
     pub(crate) async fn wait_for_cluster(&self) -> Result<(E::Listener, Uuid), RunError> {
         let listener = self.listen().await?;
         let node = self.id();
@@ -82,7 +83,7 @@ impl<E: Env> Setup<E> {
 }
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Ends when this node is alone in the cluster that it created, and a node that `-e` names
+    /// Returns when this node is alone in the cluster that it created, and a node of the ensemble
     /// belongs to another cluster.
     pub(crate) async fn other_cluster(&self) -> RunError {
         let own = self.identity.cluster;
@@ -122,7 +123,7 @@ async fn say_waiting<E: Env>(mut stream: E::Stream, node: NodeId) {
     while let Ok(Some(call)) = frame::read::<Call<E>>(&mut stream, HELLO_BYTES_MAX).await {
         let reason = format!("node {node} waits for a cluster itself");
         let response = match hello.to {
-            // This node's directory is empty: it is not the member that the caller means.
+            // This node's directory is empty: it is not the member that the caller expects.
             Some(_) => Response::Misdirected(reason),
             None => Response::<E>::Unavailable(reason),
         };

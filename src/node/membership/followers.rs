@@ -8,7 +8,7 @@ use crate::node::member::Member;
 use crate::raft::NodeId;
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// The time at which this leader sent the last request that `node` answered.
+    /// The send time of this leader's latest request that `node` has answered.
     pub(super) fn answered(&self, node: NodeId) -> Option<rt::Instant<E>> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -1,17 +1,19 @@
-//! Prevents a second cluster: a node creates none while members of another cluster call it.
+//! Keeps a node from creating a second cluster while members of an existing cluster still call it.
 //!
 //! Suppose that an operator empties the directory of node 1, and starts the node with its original
 //! command line, which creates a cluster. The other members still call node 1 at its address: the
 //! leader in every heartbeat interval, candidates in every election. Each call names the caller's
-//! cluster and the former directory of node 1. So a founder listens for such calls:
+//! cluster and the former directory of node 1. So a *founder*, a node that creates a cluster,
+//! listens for such calls:
 //!
 //! 1. It listens for [`LISTEN_HEARTBEATS`] heartbeat intervals before it creates a cluster, and
 //!    stops if a member calls.
-//! 2. As long as it is the only voter of its cluster, such a call also stops it later. The members
-//!    may have been down or cut off at first.
+//! 2. After it has created its cluster, it still stops on such a call, as long as it is the only
+//!    voter. The members may have been down or cut off at first.
 //!
-//! Limits: a founder that no member reaches creates its cluster. A node that has admitted a second
-//! voter continues. Then there are two clusters, and only an operator can choose between them.
+//! Limits: if no member reaches the founder, it creates its cluster. Once it has admitted a second
+//! voter, calls no longer stop it. Then there are two clusters, and only an operator can choose
+//! between them.
 
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::mpsc;
@@ -28,8 +30,8 @@ use crate::raft::NodeId;
 use crate::raft::network::message::Hello;
 use crate::raft::network::{HELLO_BYTES_MAX, frame};
 
-/// Heartbeat intervals for which a founder listens. A leader calls every member once in each of
-/// them. Some calls may be lost, or delayed until an earlier one is refused.
+/// Number of heartbeat intervals for which a founder listens. A leader calls every member once per
+/// interval. Some calls may be lost, or delayed until an earlier one is refused.
 const LISTEN_HEARTBEATS: u32 = 6;
 
 impl<E: Env> Setup<E> {
@@ -55,7 +57,8 @@ impl<E: Env> Setup<E> {
 }
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Ends when a member of another cluster calls this node while it is the only voter of its own.
+    /// Returns when a member of another cluster calls this node while this node is the only voter
+    /// of its own cluster.
     pub(crate) async fn expected_elsewhere(&self) -> RunError {
         let mut callers = self.shared.expected_by.subscribe();
         loop {

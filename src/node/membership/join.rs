@@ -1,11 +1,11 @@
 //! A node asks to join its cluster.
 //!
 //! A new node first asks any member for the id of its cluster, records the id, and starts with an
-//! empty log (see `ensemble`). Then it asks to join until it is a voter. The request can be
-//! repeated safely, so a leader may die before it has answered.
+//! empty log (see `ensemble`). Then it asks to join until it is a voter. The request is idempotent,
+//! so the node can repeat it if the leader dies before answering.
 //!
-//! Two other kinds of nodes also ask: a member that starts under other addresses, and a node that
-//! was removed while it did not run. The removed node keeps its log, and becomes a member again.
+//! Two other kinds of nodes also ask: a member that restarts with new addresses, and a node that
+//! was removed while it was down. The removed node keeps its log, and becomes a member again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,21 +25,20 @@ use crate::raft::network::message::{Request, Response};
 /// Pause between two attempts to join.
 pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(100);
 
-/// After its start, a member waits this long for a call of the leader. Then it asks to join. This
+/// After its start, a member waits this long for the leader to call it. Then it asks to join. This
 /// time is longer than a leader's pause between two calls to an unreachable node.
 const CALL_LIMIT: Duration = Duration::from_secs(1);
 
-/// Number of failed attempts in a row to commit a leader's own new address, after which the leader
-/// hands over its leadership. Followers call the committed address, so they cannot forward requests
-/// to a leader that moved.
+/// A leader hands over after this many consecutive failures to commit its own new address.
+/// Followers call the committed address, so they cannot forward requests to a leader that moved.
 const MOVE_ATTEMPTS_MAX: u32 = 3;
 
 impl<E: Env, M: Machine> Member<E, M> {
     /// Asks to join until this node is a voter under its present addresses.
     ///
     /// The log of a node does not prove that it is still a member: it may have been removed since
-    /// the last entry. A leader calls its members soon after they start. A node that no leader
-    /// calls has to ask.
+    /// the last entry. A leader calls its members soon after they start. If no leader calls, the
+    /// node must ask to join.
     ///
     /// # Errors
     ///
@@ -86,8 +85,9 @@ impl<E: Env, M: Machine> Member<E, M> {
                 match channel.call(request, JOIN_LIMIT).await {
                     Ok(Response::Joined) => return Ok(()),
                     Ok(Response::Refused(reason)) => return Err(RunError::Refused(reason)),
-                    // Another process answers at the address of a member. A node with members in
-                    // its log tries the next address, because the members may return.
+                    // Another process answers at the address of a member. A node that has applied a
+                    // membership tries the next address instead of failing, because the real member
+                    // may return.
                     Ok(Response::Misdirected(reason)) if !self.knows_members() => {
                         return Err(RunError::Refused(reason));
                     }

@@ -20,12 +20,12 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// The caller holds `changing_members`, and has waited for a [`barrier`](Self::barrier). So
     /// Raft has completed all earlier requests.
     ///
-    /// A leader that is no member may not change members. A node whose removal is unfinished is
-    /// still a voter of the joint membership, and can be elected. It then completes its own
-    /// removal, and openraft lets it lead for another 150 ms to hand over. If it changes members in
-    /// that time, an assertion of openraft fails. (Found by simulation: swarm, seed 1000138.)
-    /// openraft could also complete the unfinished removal as a part of the next change. But then
-    /// the leader would already be removed at the second step of that change.
+    /// A leader must not change the membership once it is no longer a member. A node whose removal
+    /// is unfinished is still a voter of the joint membership, and can be elected. It then
+    /// completes its own removal, and openraft lets it lead for another 150 ms to hand over. If it
+    /// changes members in that time, an assertion of openraft fails. (Found by simulation: swarm,
+    /// seed 1000138.) openraft could also complete the unfinished removal as a part of the next
+    /// change. But then the leader would already be removed at the second step of that change.
     pub(super) async fn may_change_members(&self) -> bool {
         let completed = self.complete_change().await;
         let metrics = self.raft.metrics();
@@ -58,8 +58,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         completed
     }
 
-    /// Whether the latest membership is not committed yet. Until then, openraft accepts no other
-    /// change.
+    /// Whether the latest membership is not committed yet. openraft accepts no other change before
+    /// that commit.
     pub(super) fn change_is_under_way(&self) -> bool {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();

@@ -91,7 +91,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// Asks the other voters to ping this node at `peer`. Returns the first success, or the last
-    /// failure. Without other voters, the node's own claim counts.
+    /// failure. If there are no other voters, the address is accepted unchecked.
     async fn ping_from_other_voters(&self, peer: &Peer) -> Ping {
         let mut answers: FuturesUnordered<_> = {
             let image = self.images.borrow();
@@ -121,12 +121,12 @@ impl<E: Env, M: Machine> Member<E, M> {
         last
     }
 
-    /// Asks the joining node `node` at `peer` to ping this leader at `own`, its address in the
-    /// membership. Returns a refusal if that fails. Called while this leader is the only voter.
+    /// Asks the joining node `node` at `peer` to ping this leader at `own`, the leader's address in
+    /// the membership. Returns a refusal if that fails. Called while this leader is the only voter.
     ///
-    /// The only voter commits its own address without a witness, even an address that other
-    /// machines cannot reach. A second voter could then not call the leader. (Found by simulation:
-    /// swarm, seed 9900000941.)
+    /// A sole voter commits its own address unchecked, even if other machines cannot reach that
+    /// address. A second voter could then not call the leader. (Found by simulation: swarm, seed
+    /// 9900000941.)
     pub(super) async fn objection_to_own_address(
         &self,
         node: NodeId,
@@ -147,8 +147,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         )))
     }
 
-    /// Calls member `node` at `peer` from now on, if it answers there and no other process answers
-    /// at its former address.
+    /// Redirects this node's calls for member `node` to `peer`. The member must answer there, and
+    /// no copy of it may answer at its former address.
     pub(super) async fn note_move(&self, node: NodeId, peer: &Peer) {
         let known = {
             let metrics = self.raft.metrics();
@@ -166,7 +166,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let is_there = match (new, old) {
             (Ping::Member(new), Ping::Member(old)) => new == old,
             // The original process may still run at a silent address. This is safe, because the
-            // asking node does not vote while it is in doubt (see `original`).
+            // moved node does not vote while it suspects that it runs on a copy (see `original`).
             (Ping::Member(_), Ping::Other(_) | Ping::Silence(_)) => true,
             (Ping::Other(_) | Ping::Silence(_), _) => false,
         };

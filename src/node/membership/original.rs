@@ -1,40 +1,41 @@
-//! One process for one data directory.
+//! Keeps two processes from acting as the same member.
 //!
 //! A data directory can be copied: an operator starts a backup by mistake, or clones a virtual
-//! machine. The copy does not show that it is a copy, and the process on it behaves as the member.
-//! Two such processes could vote twice in one term, and hold different logs under one id. A node
-//! may also move: the same directory returns under another address. These rules distinguish the two
-//! cases. Every process generates a random number at its start, its *instance*.
+//! machine. Nothing marks the directory as a copy, so a process that runs on it behaves as the
+//! member. Two such processes could vote twice in one term, and hold different logs under one id. A
+//! node may also move: the same directory returns under another address. The rules below
+//! distinguish a copy from a move. Every process generates a random number at its start, its
+//! *instance*.
 //!
 //! 1. The log of a starting node may contain another address for this node. The node then asks the
 //!    process at that address for its instance before it votes, stands for election or acknowledges
-//!    entries ([`Candidacy`](crate::raft::candidacy)). If another process answers there as this
-//!    node, this process runs on a copy. It tells the other process, which logs that there is a
-//!    copy. Then this process stops.
-//! 2. Before a leader commits a new address, it connects to that address. The asking node must
+//!    entries ([`Candidacy`](crate::raft::candidacy)). If another process answers there as the same
+//!    member, the starting node runs on a copy. It notifies the other process, which logs a
+//!    warning, and then stops itself.
+//! 2. Before a leader commits a new address, it connects to that address. The moved node must
 //!    answer there, with its data directory. So a mistyped address is never committed. The leader
-//!    also accepts an address that the membership contains for another member, because two nodes
-//!    may have exchanged their addresses.
-//! 3. At the same time the leader asks the former address of the member. If another process answers
-//!    there as the member, the leader refuses the move, logs it, and tells that process.
+//!    also accepts an address that is still recorded for another member, because two nodes may have
+//!    exchanged their addresses.
+//! 3. At the same time the leader pings the former address of the member. If another process
+//!    answers there as the member, the leader refuses the move, logs it, and tells that process.
 //! 4. A leader that moved cannot prove its own address: it asks the other voters to connect back.
-//! 5. Without a leader, no address is committed, and without the vote of the moved member, there
-//!    may be no leader. In this case, a member that receives the request pings both addresses
-//!    itself. Then it calls the asking node at the new address until the membership changes or such
-//!    a call fails. This is safe, because the asking node neither votes nor acknowledges entries
-//!    before it is certain that no other process is this member.
+//! 5. Committing an address needs a leader, but electing a leader may need the vote of the moved
+//!    member. To break this cycle, a member that receives the join request pings both addresses
+//!    itself. Then it calls the moved node at the new address until the membership changes or such
+//!    a call fails. This is safe, because the moved node neither votes nor acknowledges entries
+//!    until it has passed the check in rule 1.
 //!
 //! An address is free if it refuses connections, or if another node answers there. An address that
 //! does not answer at all may belong to a process behind a network partition. A node waits
 //! [`GONE_LIMIT`] for it, and a leader waits [`ALIVE_LIMIT`](crate::node::timing::ALIVE_LIMIT)
-//! after the last answer of the member. A new leader may have no answer of the member yet. Then it
-//! waits for the same time after the first request, in its term, to commit an address.
+//! after the last answer of the member. A new leader may not have heard from the member yet. It
+//! then measures this time from the first request in its term to commit an address.
 //!
 //! # Limits
 //!
-//! - A copy that starts while its original does not run becomes the member. If the original
-//!   returns, the leader refuses it, or the original detects that another process has its place
-//!   (see `removed`). Until then, both may vote.
+//! - A copy that starts while its original is down becomes the member. If the original returns, the
+//!   leader refuses it, or the original detects that another process has taken its place (see
+//!   `removed`). Until then, both may vote.
 //! - The same happens if the copy was made after the original moved, but before the new address was
 //!   in its log. Such a copy pings only the old address. (Found by simulation: swarm, seed
 //!   6000000913.)
@@ -54,12 +55,12 @@ use crate::raft::network::message::Request;
 const PING_PAUSE: std::time::Duration = std::time::Duration::from_millis(250);
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Joins, as [`join`](Self::join) does, unless another process is this node. Until this is
-    /// certain, this node does not vote.
+    /// Joins, as [`join`](Self::join) does, unless another process already runs as this node. This
+    /// node does not vote until that check has passed.
     ///
     /// # Errors
     ///
-    /// [`RunError::Copy`] when another process is this node, and the errors of `join`.
+    /// [`RunError::Copy`] when another process runs as this node, and the errors of `join`.
     pub(crate) async fn join_as_original(&self) -> Result<(), RunError> {
         let begun = rt::now::<E>();
         let former = self.former_peers().await;
@@ -107,7 +108,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             former
         });
-        // An error means that Raft has ended. Then the node stops, and does not vote before.
+        // An error means that Raft has ended. The node can then no longer vote, and will stop.
         former.await.unwrap_or_default()
     }
 
@@ -123,8 +124,8 @@ impl<E: Env, M: Machine> Member<E, M> {
                     drop(channel.call(Request::Copied { addr }, PING_LIMIT).await);
                     return Err(self.copy_of(peer));
                 }
-                // This process itself answered, under another name of its address, or another node
-                // did.
+                // The answer came from this process itself, through an alias of its address, or the
+                // member is not there.
                 Ping::Member(_) | Ping::Other(_) => {}
                 Ping::Silence(reason) => {
                     tracing::debug!(addr = %peer.raft, reason, "a former address is silent");

@@ -16,7 +16,7 @@ use crate::raft::{NodeId, Peer};
 /// The answer to a ping of a member at an address.
 #[derive(Clone, Debug)]
 pub(super) enum Ping {
-    /// The member answers. Its process has this instance.
+    /// The member answers. The value is its *instance*, the unique id of its process.
     Member(Uuid),
     /// The member is not there, for this reason. Either no process listens at the address, or
     /// another node does.

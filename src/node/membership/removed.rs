@@ -4,16 +4,16 @@
 //! seldom sees the entry that removed it. It only detects that no leader calls any more. The same
 //! happens to members when the network is cut or there is no leader. The node's own log does not
 //! help either: a node that was removed and has joined again finds its old removal in the log while
-//! it catches up. So the node asks the members. Any member that can prove which entries are
-//! committed may answer (Raft's dissertation §6.4).
+//! it catches up. So the node asks the members. Any member may answer after a linearizable read
+//! (Raft's dissertation §6.4).
 //!
-//! - A node that is no member stops, with [`RunError::Removed`]. If it is started again on its
-//!   directory, it asks to join like any other node (see `join`). So an operator must permanently
-//!   stop a node that was permanently removed. The founder follows the same rule. Its log is not
-//!   empty, so it creates no second cluster.
+//! - A node that is no longer a member stops, with [`RunError::Removed`]. If it is started again on
+//!   its directory, it asks to join like any other node (see `join`). To remove a node for good, an
+//!   operator must therefore keep it from restarting. The same applies to the node that created the
+//!   cluster. Its log is not empty, so it creates no second cluster.
 //! - A node that reaches no member continues, and does no harm. It wins no election without a
-//!   majority, and a pre-vote (Raft's dissertation §9.6) changes no term. Reads and writes fail at
-//!   their deadlines, without a leader.
+//!   majority, and a pre-vote (Raft's dissertation §9.6) changes no term. Its linearizable reads
+//!   and its writes time out, because it finds no leader.
 //! - If the node is a member at another address, another process has taken its place: see
 //!   `original`.
 //! - A node that has not joined yet only asks to join.
@@ -35,15 +35,15 @@ use crate::raft::{NodeId, Peer};
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Keeps this node a voter after it has joined. Ends when the node is no longer a member.
+    /// Keeps this node a voter after it has joined. Returns when the node is no longer a member.
     ///
     /// The node may find that it is a learner (found by simulation: swarm, seed 778):
     ///
     /// 1. It is removed, but does not learn of its removal.
     /// 2. It is started again, asks to join, and is stopped before the answer. The leader has made
     ///    it a learner.
-    /// 3. It is started again. According to its old log, it is a voter, and the leader calls it, as
-    ///    it calls learners. So it assumes that it has joined.
+    /// 3. It is started again. According to its old log, it is a voter. The leader calls it,
+    ///    because leaders also call learners. So the node assumes that it has joined.
     ///
     /// The node then asks to join again, and becomes a voter.
     pub(crate) async fn stay(&self) -> RunError {

@@ -15,19 +15,20 @@ pub const APPEND_BYTES_MAX: usize = 1 << 20;
 /// Largest size of one log entry, in bytes: a command with its idempotency key, or a membership.
 pub const ENTRY_BYTES_MAX: usize = 128 << 10;
 
-/// Largest size of a frame's data besides the content of its entries, in bytes: log ids and lengths
-/// of [`APPEND_ENTRIES_MAX`] entries.
+/// Largest overhead of a frame, in bytes: the log ids and lengths of [`APPEND_ENTRIES_MAX`]
+/// entries.
 #[expect(clippy::cast_possible_truncation, reason = "a small constant")]
 const FRAME_OVERHEAD_BYTES_MAX: usize = 64 * APPEND_ENTRIES_MAX as usize;
 
 /// Largest size of a frame on a Raft connection, in bytes.
 pub const FRAME_BYTES_MAX: usize = 2 << 20;
 
-/// Largest size of the first frame of a connection, in bytes. A hello takes about 60 bytes.
+/// Largest size of the hello, the first frame of a connection, in bytes. A hello takes about 60
+/// bytes.
 pub const HELLO_BYTES_MAX: usize = 1 << 10;
 
 /// Largest size of a frame from a stranger, in bytes. A stranger is a caller that has not named
-/// this cluster. Its longest request, to join, contains an id and two addresses.
+/// this cluster. Its largest message is a join request, which contains an id and two addresses.
 pub(crate) const STRANGER_BYTES_MAX: usize = 8 << 10;
 
 /// Frames up to this size, in bytes, do not count towards [`INBOX_BYTES_MAX`]. Votes, heartbeats
@@ -55,19 +56,17 @@ const _: () = {
 /// Largest number of requests that replication keeps in flight to one follower.
 pub const PIPELINE_DEPTH_MAX: usize = 64;
 
-/// Largest number of requests of one connection that are handled at the same time. Appends do not
-/// count.
+/// Largest number of concurrent requests per connection. Appends do not count.
 pub(crate) const CALLS_MAX: usize = 1_024;
 
-/// Largest number of requests of a stranger that are handled at the same time. A node that joins
-/// sends one after the other.
+/// Largest number of concurrent requests from a stranger. A joining node sends one request at a
+/// time.
 pub(crate) const STRANGER_CALLS_MAX: usize = 4;
 
-/// Largest number of answers of one connection that wait to be written.
+/// Largest number of answers queued for writing, per connection.
 pub(crate) const ANSWERS_MAX: usize = CALLS_MAX + 2 * PIPELINE_DEPTH_MAX;
 
-/// Largest number of frames of one connection that wait to be written. A call fails if the queue is
-/// full.
+/// Largest number of frames queued for writing, per connection. A call fails if the queue is full.
 pub(crate) const QUEUE_FRAMES_MAX: usize = 8_192;
 
 /// Largest total size of the received frames that a node holds at the same time, in bytes. Frames
@@ -113,8 +112,8 @@ pub const LOG_ENTRIES_KEPT: u64 = 2_000;
 pub const LOG_SEGMENT_BYTES: u64 = 16 << 20;
 
 /// Largest size of a file of the log, in bytes, unless a single record is larger. A file grows
-/// beyond the size of a segment only while no other file can be opened. A file of this size holds
-/// the writes of several minutes, and a start reads it without a noticeable delay.
+/// beyond its configured size only while no other file can be opened. A file of this size holds the
+/// writes of several minutes, and a start reads it without a noticeable delay.
 pub(crate) const LOG_OVERFLOW_BYTES_MAX: u64 = 4 * LOG_SEGMENT_BYTES;
 
 /// Size of the part of a snapshot that one frame contains, in bytes.
@@ -122,8 +121,8 @@ pub const SNAPSHOT_CHUNK_BYTES: usize = 256 << 10;
 
 /// Number of snapshot chunks that are written to the disk and synced in one step. The log is on the
 /// same disk, and waits for at most one such step. In a measurement, five nodes on one machine took
-/// snapshots. The p99 latency of writes was then 1.6 to 2.5 times the usual one, and with twice as
-/// many chunks 3.0 to 3.3 times.
+/// snapshots. With this value, the p99 write latency rose by a factor of 1.6 to 2.5. With twice as
+/// many chunks, it rose by a factor of 3.0 to 3.3.
 pub const SNAPSHOT_ROW_CHUNKS: usize = 2;
 
 /// Largest size of a snapshot, in bytes. A receiver holds the whole snapshot in memory, and refuses

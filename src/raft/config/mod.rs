@@ -15,7 +15,7 @@ mod timing;
 pub use limits::*;
 pub use timing::*;
 
-/// The settings that an operator may change. Simulations change them to cause rare events often.
+/// The settings that an operator may change. Simulations change them to make rare events frequent.
 ///
 /// ```
 /// use yakt::raft::config::RaftOptions;
@@ -61,9 +61,9 @@ impl RaftOptions {
         SNAPSHOT_ROW_CHUNKS * self.snapshot_chunk_bytes
     }
 
-    /// Sets the heartbeat interval, and election timeouts in proportion to it, for nodes that are
-    /// further apart. The interval must be longer than the longest round trip between two nodes,
-    /// and at most [`HEARTBEAT_INTERVAL_MAX`].
+    /// Sets the heartbeat interval and scales the election timeouts with it. Use this for networks
+    /// with higher latency. The interval must be longer than the longest round trip between two
+    /// nodes, and at most [`HEARTBEAT_INTERVAL_MAX`].
     ///
     /// All nodes of a cluster need the same interval. If a majority expects heartbeats more often
     /// than the leader sends them, the majority deposes one leader after another.

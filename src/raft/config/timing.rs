@@ -10,7 +10,7 @@ pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(40);
 
 /// Longest heartbeat interval that a node accepts. With this interval, an election takes up to two
 /// seconds. A read at a follower and a handover need two or more round trips. Their deadlines (see
-/// [`node`](crate::node)) are too short for longer round trips.
+/// [`node`](crate::node)) do not allow round trips longer than this interval.
 pub const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_millis(150);
 
 /// Shortest randomized election timeout (Raft §5.2).
@@ -64,8 +64,8 @@ const _: () = assert!(
     "a candidate must be able to call a restarted peer again before its next election"
 );
 
-/// Longest time that a caller waits for the lookup of a name if it remembers an address of that
-/// name. A name service in the same network answers within a few milliseconds. The rest of
+/// Longest time that a caller waits for a name lookup when it has a cached address to fall back on.
+/// A name service in the same network answers within a few milliseconds. The rest of
 /// [`CONNECT_DEADLINE`] is left for the connection.
 pub const LOOKUP_PATIENCE: Duration = Duration::from_millis(100);
 
@@ -106,14 +106,14 @@ pub const SNAPSHOT_INSTALL_DEADLINE: Duration = Duration::from_secs(30);
 /// leader may be gone.
 pub(crate) const SNAPSHOT_CHUNK_PATIENCE: Duration = SNAPSHOT_CHUNK_DEADLINE.saturating_mul(2);
 
-/// Interval of probes on a connection whose peer installs a snapshot.
+/// Interval at which a peer is probed while it installs a snapshot.
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Pause between two checks whether the peer of a connection is gone.
 pub(crate) const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Longest time that an append or a snapshot waits at a node that has just started. Within this
-/// time, the node usually learns that no other process has the same identity. If it does not, it
+/// time, the node usually learns that no other process has the same identity. Otherwise the node
 /// refuses the message.
 pub(crate) const DOUBT_LIMIT: Duration = Duration::from_millis(50);
 
@@ -136,7 +136,7 @@ const _: () = {
     );
 };
 
-/// Deadline for the hello of a new connection.
+/// Deadline for the hello, the first frame of a new connection.
 pub(crate) const HELLO_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Time that a frame may take from its first byte to its last.

@@ -1,4 +1,4 @@
-//! redb's errors and panics as errors of this crate.
+//! Converts redb's errors and panics into errors of this crate.
 
 use std::io;
 
@@ -8,14 +8,14 @@ use crate::raft::open_error::OpenError;
 /// Runs `work`, and reports a panic as damage of the file. redb panics if a file that it reads
 /// violates certain assertions.
 ///
-/// No code uses data that may be inconsistent after the panic: the node refuses a file that does
-/// not open, and stops after a failed commit.
+/// A panic may leave redb's state inconsistent, but that state is never used again. The node
+/// refuses a file that does not open, and stops after a failed commit.
 pub(crate) fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, OpenError> {
     env::catch_panic(work)
         .map_err(|panic| OpenError::Corrupt(format!("the storage engine panicked: {panic}")))
 }
 
-/// An error of redb while it opens or reads a file.
+/// Converts an error that redb returned while opening or reading a file.
 pub(super) fn open_error(error: impl Into<redb::Error>) -> OpenError {
     match error.into() {
         // redb reports a missing or truncated database this way.
@@ -33,7 +33,7 @@ pub(super) fn open_error(error: impl Into<redb::Error>) -> OpenError {
     }
 }
 
-/// An error of redb as the I/O error that openraft expects.
+/// Converts a redb error into the I/O error that openraft expects.
 pub(super) fn io_error(error: impl Into<redb::Error>) -> io::Error {
     match error.into() {
         redb::Error::Io(error) => error,

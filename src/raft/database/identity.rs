@@ -40,7 +40,7 @@ pub(crate) fn claim(
     mark_claimed(claimed)
 }
 
-/// Length of the mark of a directory that lacks acknowledged entries.
+/// The marker file `yakt.claimed` has this length if the directory lacks acknowledged entries.
 const CONDEMNED_BYTES: u64 = 2;
 
 /// Records that the database belongs to a node. This mark is never removed.

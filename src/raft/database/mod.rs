@@ -9,8 +9,8 @@
 //! For some kinds of damage, redb panics instead of returning an error. Every access therefore runs
 //! inside [`catch_panic`], which reports a panic as damage.
 //!
-//! Limit: if the process did not stop cleanly, redb cannot distinguish a damaged last commit from
-//! one that a power loss tore. It returns to the previous commit. To distinguish the two cases,
+//! Limit: if the process did not stop cleanly, redb cannot distinguish a damaged last commit from a
+//! commit torn by a power loss. It rolls back to the previous commit. To distinguish the two cases,
 //! every commit would need a second sync. [`storage`](super::storage) detects the loss of a
 //! snapshot if the log was purged after that snapshot.
 

@@ -17,7 +17,7 @@ use crate::raft::open_error::OpenError;
 /// The name of the database in the data directory.
 pub const FILE_NAME: &str = "yakt.redb";
 
-/// The name of a file whose length is a mark:
+/// The name of a marker file. Its length encodes the state of the directory:
 ///
 /// | bytes | meaning |
 /// |---|---|
@@ -39,7 +39,8 @@ const REWRITE_BYTES: usize = 1 << 20;
 const CACHE_BYTES: usize = 3 * RaftOptions::DEFAULT.snapshot_page_bytes();
 
 /// Opens the database on `disk`, and creates it if the file is new. Returns the database, the
-/// identity in it, and the secret of the directory. A new directory receives the secret `fresh`.
+/// identity in it, and the directory's secret, which seeds the log's checksums. A new directory
+/// receives the secret `fresh`.
 pub(crate) fn open_database(
     disk: impl StorageBackend,
     claimed: &impl StorageBackend,
@@ -130,13 +131,13 @@ fn forget_unfinished_creation(
 /// Reads the whole file, writes the same bytes back and syncs them. After that, the disk holds the
 /// bytes that a reader sees.
 ///
-/// After a failed sync, the disk can hold other bytes than readers see. The kernel marks the
+/// After a failed sync, the disk can differ from the data that reads return. The kernel marks the
 /// unwritten pages as clean, but keeps their content in its cache (`PostgreSQL` learned this in
 /// 2018). Without this function:
 ///
 /// 1. The sync of a snapshot fails, and the node stops, as it must.
 /// 2. Its supervisor starts it again. The node reads the snapshot from the kernel's cache, although
-///    it is not on the disk. The node then purges the log entries in the snapshot.
+///    it is not on the disk. The node then purges the log entries that the snapshot covers.
 /// 3. The power fails. The snapshot is gone, or half a commit has damaged the file.
 ///
 /// (Found by simulation when the database still contained the log: swarm, seed 2117.) A power loss

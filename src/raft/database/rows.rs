@@ -24,8 +24,8 @@ use crate::raft::types::{EntryId, SnapshotMeta};
 
 pub(super) const SNAPSHOT: TableDefinition<'_, u32, &[u8]> = TableDefinition::new("snapshot");
 
-/// Number of bytes that redb adds to a row that has its own page: a header, the row's number and
-/// the position of the row's end.
+/// redb's overhead for a page with a single row, in bytes: a header, the row's number and the
+/// position of the row's end.
 ///
 /// The size of a page is a power of two. A row of exactly one mebibyte would take a page of two
 /// mebibytes, and redb would clear, read, write and sync the whole page.
@@ -39,14 +39,14 @@ const HALF: u32 = 1 << 31;
 #[derive(Serialize, Deserialize)]
 struct Described {
     meta: SnapshotMeta,
-    /// The number of the first row, which is the first one of its half.
+    /// The number of the first row: 0 or `HALF`.
     first_row: u32,
     /// The xxh3 checksum of all rows. The node reads them long after redb has checked the file.
     checksum: u64,
 }
 
-/// Saves the snapshot whose rows `write` writes, unless the present snapshot is equally recent or
-/// newer. Returns whether the new snapshot was saved. Only one call may run at a time.
+/// Saves a snapshot, calling `write` to produce its rows. Does nothing if the present snapshot is
+/// at least as recent. Returns whether the new snapshot was saved. Only one call may run at a time.
 pub(super) fn save_snapshot(
     database: &Database,
     meta: SnapshotMeta,
@@ -195,7 +195,7 @@ impl Saved {
         self.compare(found.digest())
     }
 
-    /// Compares `found`, the checksum of all rows as they were read, with the saved one.
+    /// Compares the saved checksum with `found`, the checksum computed while reading the rows.
     pub(super) fn compare(&self, found: u64) -> Result<(), OpenError> {
         if found != self.checksum {
             return Err(corrupt("the snapshot does not match its checksum"));

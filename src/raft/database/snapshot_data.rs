@@ -18,11 +18,11 @@ pub struct SnapshotData<E: Env> {
     len: u64,
     /// Bytes that were read, but not yet taken.
     buffered: Bytes,
-    /// The unread rows. `None` after the last row was read. This frees the rows' space on the disk
-    /// if a newer snapshot has replaced them.
+    /// The unread rows. `None` after the last row was read. Dropping the value frees the rows'
+    /// space on the disk if a newer snapshot has replaced them.
     ///
-    /// In a box, because each command inside openraft reserves space for a snapshot. Without the
-    /// box, openraft copied 9 KB for each command.
+    /// Boxed, because every internal openraft command is large enough to hold this struct. Without
+    /// the box, openraft copied 9 KB for each command.
     rest: Option<Box<Rest<E>>>,
 }
 
@@ -39,7 +39,7 @@ struct Rest<E: Env> {
 
 impl<E: Env> Rest<E> {
     /// Reads the next row. The last one is returned only if the checksum of all rows is correct,
-    /// because the rows may have rotted since the last check.
+    /// because the rows may have been corrupted since the last check.
     async fn read(&mut self) -> io::Result<Bytes> {
         let (saved, row) = (Arc::clone(&self.saved), self.next);
         let read = self.env.blocking(move || catch_panic(|| saved.read(row)).flatten());

@@ -47,8 +47,9 @@ impl<E: Env> SnapshotStore<E> {
         &self.env
     }
 
-    /// Saves the snapshot whose rows `write` writes, and removes the previous one. Does nothing if
-    /// the present snapshot is equally recent or newer. On return, the latest snapshot is durable.
+    /// Saves a snapshot, calling `write` to produce its rows, and removes the previous snapshot.
+    /// Does nothing if the present snapshot is at least as recent. On return, the latest snapshot
+    /// is durable.
     ///
     /// # Errors
     ///
@@ -81,8 +82,9 @@ impl<E: Env> SnapshotStore<E> {
     /// The description and the bytes of the latest snapshot. Checks all bytes at the first call,
     /// and after a reader has found damage.
     ///
-    /// A leader needs the snapshot again for each attempt to reach a follower, and its other work
-    /// waits. A check at each attempt would slow down all writes while a follower is unreachable.
+    /// A leader fetches the snapshot on every attempt to send it to a follower, and each fetch
+    /// blocks the leader's other work. A check at each attempt would slow down all writes while a
+    /// follower is unreachable.
     ///
     /// # Errors
     ///

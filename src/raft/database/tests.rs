@@ -59,7 +59,7 @@ fn a_directory_that_lacks_acknowledged_entries_is_refused() {
     let (file, claimed) = written(100);
     condemn(&claimed).expect("a mark");
     assert!(matches!(open(&file, &claimed), Err(OpenError::Condemned)));
-    // The message tells an operator to do this.
+    // Opening without the marker file works, as the error message tells the operator.
     open(&file, &MemoryFile::default()).expect("the data is as before");
 }
 
@@ -255,7 +255,7 @@ fn a_file_with_a_flipped_bit_is_refused_or_returns_the_written_data() {
     let (file, claimed) = written(1_000);
     let good = file.bytes().clone();
     let expected = read(&file, &claimed).expect("sound");
-    // Most of the file is unused space, which is zeros, and its bitmap, which is ones.
+    // Skip unused space (all zeros) and its bitmap (all ones), which make up most of the file.
     let free = [0, 0xff];
     let places: Vec<usize> = (0..good.len()).filter(|at| !free.contains(&good[*at])).collect();
     let mut refused = 0;

@@ -9,14 +9,14 @@ use bytes::Bytes;
 use crate::codec;
 use crate::raft::types::{EntryId, LogEntry};
 
-/// Most entries for which a read reserves memory in advance.
+/// A read preallocates space for at most this many entries.
 const USUAL_ENTRIES: usize = 64;
 
 /// Log entries without gaps.
 ///
 /// Raft reads a new entry a few times: once for each follower, and once to apply it. It seldom
 /// reads older entries, but the log can contain more than a hundred thousand of them. So only the
-/// last entries are kept decoded. The others are kept only in their encoding. A decoded entry takes
+/// last entries are kept decoded. The others are kept only in encoded form. A decoded entry takes
 /// more than twice the memory, because its encoding is kept beside it, and both contain the
 /// command.
 #[derive(Debug)]
@@ -160,7 +160,7 @@ impl Entries {
         }
     }
 
-    /// The places in `self` of the entries whose log index is in `range`.
+    /// Converts a range of log indexes into positions in `self`, clamped to the existing entries.
     fn positions(&self, range: &impl RangeBounds<u64>) -> std::ops::Range<usize> {
         let start = match range.start_bound() {
             Bound::Included(&index) => index,

@@ -1,4 +1,4 @@
-//! A log between its recovery from the disk and its use by Raft.
+//! A log that has been recovered from the disk but not yet handed to Raft.
 
 use std::io;
 

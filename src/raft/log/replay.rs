@@ -59,7 +59,8 @@ impl Head {
 #[derive(Debug)]
 pub(super) struct Replay {
     pub(super) head: Head,
-    /// During a replay, entries that a later record purges may be missing.
+    /// During a replay, the oldest entries may be missing because their file was reused. A later
+    /// record then purges them.
     pub(super) entries: Entries,
 }
 

@@ -24,8 +24,8 @@ use crate::sync::Mutex;
 
 /// The log after the purge point, and the vote.
 ///
-/// Entries are in memory before they are on the disk. openraft counts an entry only after the
-/// writer has reported it as durable.
+/// Entries are in memory before they are on the disk. openraft counts an entry towards a quorum
+/// only after the writer has reported it as durable.
 #[derive(Debug)]
 struct Cached {
     vote: Option<Ballot>,
@@ -78,7 +78,8 @@ impl<E: Env> LogStore<E> {
         &self.writer
     }
 
-    /// The breaches of this node. The guard and the state machine report to the same value.
+    /// Collects the safety violations that stop this node. The guard and the state machine also
+    /// report here.
     #[must_use]
     pub fn breaches(&self) -> &Breaches {
         &self.breaches
@@ -178,9 +179,9 @@ impl<E: Env> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
 
     async fn read_committed(&mut self) -> io::Result<Option<EntryId>> {
         let cached = self.cached();
-        // The commit point is written with the next record, which may also truncate the log. A
-        // committed entry is never truncated, so the commit point cannot be after the log's end.
-        // `min` is a precaution.
+        // The commit point is written with the next record, while some of its entries may still be
+        // queued for a later record. After a crash, the commit point can therefore lie beyond the
+        // log's end.
         Ok(cached.committed.min(cached.last()))
     }
 

@@ -1,8 +1,8 @@
 //! Writes the journal, one record at a time.
 //!
-//! While a record is being written, further writes of Raft wait. The next record contains up to
-//! [`BATCH_WRITES_MAX`] of them, in order. One sync therefore serves a batch of appends, votes and
-//! purges.
+//! While a record is being written, further writes from Raft are queued. The next record contains
+//! up to [`BATCH_WRITES_MAX`] of them, in order. One sync therefore serves a batch of appends,
+//! votes and purges.
 //!
 //! The thread that does the sync also reports the result. If a separate task reported it, each
 //! commit of an idle cluster would need two more wake-ups on every node.
@@ -80,9 +80,9 @@ impl<E: Env> Done<E> {
     }
 }
 
-/// Reports `failure` to the writes that failed and to those that still wait. Of the appends, only
-/// the first one receives the report, which already stops openraft. Otherwise openraft would log a
-/// line for each of up to [`WAITING_APPENDS_MAX`] further reports.
+/// Reports `failure` to the writes that failed and to those that still wait. Only the first append
+/// is notified, which is enough to stop openraft. Otherwise openraft would log a line for each of
+/// up to [`WAITING_APPENDS_MAX`] further reports.
 fn refuse<E: Env>(writes: impl Iterator<Item = Done<E>>, failure: &Failure) {
     let mut raft_notified = false;
     for done in writes {
@@ -93,7 +93,7 @@ fn refuse<E: Env>(writes: impl Iterator<Item = Done<E>>, failure: &Failure) {
     }
 }
 
-/// The error of a write after the end.
+/// The error message for writes to a closed log.
 const CLOSED: &str = "the log is closed";
 
 /// The first error. Every later write fails with it.
@@ -203,7 +203,8 @@ impl<E: Env> Writer<E> {
     }
 
     /// Closes the files after all earlier writes and the commit point are durable. Every later
-    /// write fails. The future waits for this; without it, the files are closed, too.
+    /// write fails. The returned future completes when the files are closed. They are closed even
+    /// if the future is dropped.
     ///
     /// # Errors
     ///
@@ -259,7 +260,7 @@ impl<E: Env> Writer<E> {
             if !ops.is_empty() {
                 counter.record(journal.write(&ops)?);
             }
-            // The files are closed before the caller of `close` learns of it.
+            // The files are closed before the caller of `close` is notified.
             Ok((!closes).then_some(journal))
         };
         let writer = self.clone();
@@ -292,7 +293,7 @@ impl<E: Env> Writer<E> {
         }
     }
 
-    /// Refuses the writes `dones`, those that wait, and all later ones.
+    /// Fails the writes in `dones`, all queued writes, and all future writes.
     fn end(&self, failure: &Failure, dones: Vec<Done<E>>) {
         let mut state = self.state();
         state.disk = Disk::Failed(failure.clone());

@@ -16,9 +16,9 @@ use crate::raft::types::{EntryId, TypeConfig};
 /// Passes appends to Raft in the order of their arrival, without waiting for earlier results. Sends
 /// the results to `answers`.
 ///
-/// This function replaces openraft's `stream_append`, which ends with the first append that it
-/// refuses. The appends after it would have no answer. A leader that searches for the last common
-/// entry would then wait for a deadline after each attempt.
+/// This function replaces openraft's `stream_append`, which stops at the first rejected append and
+/// leaves later appends unanswered. A leader that searches for the last common entry would then run
+/// into a timeout after each attempt.
 pub(super) fn append_queue<E: Env>(
     local: &Local<E>,
     answers: mpsc::Sender<Return<E>>,

@@ -98,7 +98,7 @@ impl<E: Env> Channel<E> {
         Self { sent, ..self }
     }
 
-    /// Returns the channel with a record of whether the peer answers.
+    /// Returns the channel with a health tracker, which records whether the peer answers.
     #[must_use]
     pub fn reporting(self, health: PeerHealth<E>) -> Self {
         Self { health: Some(health), ..self }
@@ -208,8 +208,8 @@ impl<E: Env> Channel<E> {
         }
     }
 
-    /// Shows `request` to the observer, if there is one. Returns the data with which
-    /// [`begin`](Self::begin) later shows the answer to the observer.
+    /// Reports `request` to the observer, if there is one. Returns the data that
+    /// [`begin`](Self::begin) needs to report the answer later.
     fn observing(&self, request: &Request<E>) -> Option<(Observer, u64, NodeId, &'static str)> {
         let (observer, (peer, _)) = (self.observer.clone()?, self.target.member?);
         let (number, kind) = (rt::random::<E>(), request.kind());
@@ -229,8 +229,8 @@ impl<E: Env> Channel<E> {
     }
 }
 
-/// Whether a new caller shares `attempt`, because it is in progress or has just failed. An attempt
-/// whose task panicked will never end, so it is not shared.
+/// Whether a new caller should reuse `attempt`. True if the attempt is in progress or has just
+/// failed. An attempt whose task panicked will never end, so it is not shared.
 fn is_valid<E: Env>(attempt: &Attempt<E>) -> bool {
     match &*attempt.borrow() {
         None => attempt.has_changed().is_ok(),

@@ -9,8 +9,8 @@
 //! [`coalesce`] holds a notice back for a short time, and drops it if another request follows. If a
 //! reader at a follower waits for a commit, the notice of this commit is sent immediately.
 //!
-//! Side effect: openraft records when a majority last confirmed the leader, and this time can be
-//! slightly too late:
+//! Side effect: openraft records when a majority last confirmed the leader, and the recorded time
+//! can be slightly too late:
 //!
 //! 1. The leader sends a request, and then drops a notice.
 //! 2. The follower answers the request. openraft also counts this answer for the notice.

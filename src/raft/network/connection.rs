@@ -1,4 +1,4 @@
-//! One connection to a peer, with many calls at the same time.
+//! One connection to a peer, which carries many concurrent calls.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,7 +18,7 @@ use crate::raft::config::{FRAME_BYTES_MAX, QUEUE_FRAMES_MAX, WATCH_INTERVAL};
 use crate::raft::counter::Counter;
 use crate::sync::Mutex;
 
-/// A write combines waiting frames until it has this many bytes.
+/// Queued frames are batched into one write until the batch reaches this many bytes.
 const WRITE_BYTES_MAX: usize = 256 << 10;
 
 /// Why a call has no answer.
@@ -74,8 +74,8 @@ impl<E: Env> Calls<E> {
         waiting.any(|call| now - call.begun > call.limit && self.heard <= call.begun)
     }
 
-    /// Whether the connection ended with waiting calls and without any answer: the peer accepts
-    /// connections and does not serve them.
+    /// Whether calls are waiting and no answer has ever arrived. If a connection ends in this
+    /// state, the peer accepts connections but does not serve them.
     fn is_fruitless(&self) -> bool {
         !self.answered && self.waiting.as_ref().is_some_and(|waiting| !waiting.is_empty())
     }
@@ -162,7 +162,7 @@ async fn run<E: Env>(
     }
 }
 
-/// Ends the waiting calls when the connection's task ends or panics. The next call opens a new
+/// Fails the waiting calls when the connection's task ends or panics. The next call opens a new
 /// connection.
 struct End<'a, E: Env>(&'a Mutex<Calls<E>>);
 
@@ -199,8 +199,8 @@ impl<E: Env> Reporter<E> {
 
 /// Waits until the peer seems to be gone, and returns how long the peer has been silent.
 ///
-/// Each caller has its own deadline, but may be dropped earlier. Without this function, each new
-/// caller would wait on the same half-open connection again.
+/// The callers' own timeouts are not enough, because a caller may be cancelled before its deadline.
+/// Without this function, each new caller would wait on the same half-open connection again.
 async fn watch<E: Env>(calls: &Mutex<Calls<E>>) -> Duration {
     loop {
         {

@@ -10,15 +10,15 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use crate::codec;
 use crate::raft::config::FRAME_BYTES_MAX;
 
-/// Size of the length at the start of a frame, in bytes.
+/// Size of a frame's length prefix, in bytes.
 const LENGTH_BYTES: usize = 4;
 
 /// Size of a buffer that is large enough for most frames, such as an answer or an append of one
 /// entry.
 const USUAL_BYTES: usize = 512;
 
-/// Number of bytes at the start of a call's body that always contain the version and the call's
-/// number.
+/// A call's body starts with the format version and the call's number. Together they take at most
+/// this many bytes.
 const NUMBER_BYTES_MAX: usize = 16;
 
 /// Encodes `message` as a frame.
@@ -62,7 +62,7 @@ pub(super) async fn first_byte(stream: &mut (impl AsyncRead + Unpin)) -> io::Res
     Ok((stream.read(&mut first).await? > 0).then_some(first[0]))
 }
 
-/// Reads the rest of the length of a frame that begins with `first`.
+/// Reads the rest of a frame's length prefix. `first` is the byte that was already read.
 pub(super) async fn length(
     stream: &mut (impl AsyncRead + Unpin),
     first: u8,
@@ -83,8 +83,8 @@ pub(super) async fn body(
     stream: &mut (impl AsyncRead + Unpin),
     length: usize,
 ) -> io::Result<Vec<u8>> {
-    // The buffer grows as bytes arrive. Otherwise a false length would make this node allocate that
-    // much memory.
+    // The buffer grows as bytes arrive. Otherwise a peer could make this node allocate memory just
+    // by announcing a large frame.
     let mut body = Vec::with_capacity(USUAL_BYTES);
     stream.take(length as u64).read_to_end(&mut body).await?;
     if body.len() < length {

@@ -12,7 +12,8 @@
 //!
 //! A record contains only the results of this node's own calls. A leader calls every member all the
 //! time. A follower seldom calls other nodes, so it may not detect that a peer is gone. After a
-//! failed call, it calls that peer again every few seconds until the peer answers (`node::peers`).
+//! failed call, the follower calls that peer again every few seconds until the peer answers
+//! (`node::peers`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::sync::Mutex;
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Largest length of a stored reason, in characters. If another process answers at the peer's
-/// address, that process writes the reason.
+/// address, the reason is text from that process and could be very long.
 const REASON_CHARS_MAX: usize = 300;
 
 /// A peer that does not answer.
@@ -51,7 +52,7 @@ pub struct Unreachable {
     pub seconds: u64,
     /// Attempts that failed since then.
     pub failures: u64,
-    /// Why the last one failed.
+    /// Why the last attempt failed.
     pub reason: String,
 }
 
@@ -90,9 +91,9 @@ impl<E: Env> Health<E> {
         peers.get(&peer)?.unreachable()
     }
 
-    /// Ends the outages of peers that are not among `members`. This node no longer calls them, so
-    /// it would show them as unreachable forever. The records stay, because open channels to a peer
-    /// still use its record, and the peer may become a member again.
+    /// Clears the outages of peers that are not among `members`. This node no longer calls them, so
+    /// they would otherwise appear unreachable forever. The records stay, because open channels to
+    /// a peer still use its record, and the peer may become a member again.
     pub fn retain(&self, members: &BTreeSet<NodeId>) {
         let peers = self.peers.lock();
         for (_, health) in peers.iter().filter(|(peer, _)| !members.contains(peer)) {
@@ -143,7 +144,8 @@ impl<E: Env> PeerHealth<E> {
     }
 
     /// Records that a call to the peer at `addr` failed, or that another node answered the call.
-    /// `reason` says why. If the peer moved to `addr`, this move is forgotten: see [`Moves`].
+    /// `reason` says why. If `addr` was noted as the peer's new address, it is forgotten: see
+    /// [`Moves`].
     pub fn failed(&self, addr: &str, reason: &str) {
         self.moves.failed(self.peer, addr);
         let line = {

@@ -1,4 +1,5 @@
-//! Reads frames, and bounds the memory that they take.
+//! Reads frames, and bounds the memory that they take. A caller is a *member* once its hello, the
+//! first frame, has named this cluster. Other callers are *strangers*: see `slots`.
 //!
 //! | sender | longest frame | held at the same time, with 128 connections |
 //! |---|---|---|
@@ -32,8 +33,8 @@ use crate::raft::config::{
     STRANGER_BYTES_MAX, UNCOUNTED_BYTES_MAX,
 };
 
-/// Memory for the frames of all connections of a node, except short frames. Clones share this
-/// memory.
+/// A node's memory budget for incoming frames, across all connections. Short frames do not count.
+/// Clones share the budget.
 #[derive(Clone)]
 pub(super) struct Room(Arc<Semaphore>);
 
@@ -43,14 +44,15 @@ impl Default for Room {
     }
 }
 
-/// The place of one frame, held until its request is answered. `None` for a short frame.
+/// One frame's share of the memory budget, held until its request is answered. `None` for a short
+/// frame.
 pub(super) type Place = Option<OwnedSemaphorePermit>;
 
 /// A request that arrived.
 pub(super) enum Incoming<E: Env> {
     /// A request.
     Call(Call<E>, Place),
-    /// The number of a request that is too long for a stranger. Its bytes were not kept.
+    /// A stranger sent a request that is too long. Only the request's number was kept.
     TooLong(u64),
 }
 

@@ -33,16 +33,16 @@ pub struct Local<E: Env> {
     pub candidacy: Candidacy<E>,
     /// Receives the node's votes. `None` in production.
     pub observer: Option<Observer>,
-    /// Receives the id of another cluster if that cluster expects a member with this node's id at
+    /// Set to the id of another cluster when a caller from that cluster expects this node's id at
     /// this address.
     pub expected_by: watch::Sender<Option<Uuid>>,
-    /// Counts the frames with the node's answers.
+    /// Counts the answer frames that the node sends.
     pub sent: Counter,
     /// Becomes true when the node stops. All connections then end.
     pub stop: watch::Receiver<bool>,
 }
 
-/// The time of the last append that a node received, and the term of its leader. openraft remembers
+/// When a node last received an append, and the term of the leader that sent it. openraft remembers
 /// a leader until there is a new one, so openraft does not show whether the leader still runs.
 #[derive(Clone)]
 pub struct LeaderHeard<E: Env>(Arc<Mutex<Option<(Term, rt::Instant<E>)>>>);
@@ -62,8 +62,8 @@ impl<E: Env> LeaderHeard<E> {
         }
     }
 
-    /// The last time at which the leader of `term` was heard. `None` if a later leader was heard
-    /// since.
+    /// When the last append from the leader of `term` arrived. `None` if no such append arrived, or
+    /// if the leader of a later term has sent one.
     #[must_use]
     pub fn of(&self, term: Term) -> Option<rt::Instant<E>> {
         let heard = *self.0.lock();

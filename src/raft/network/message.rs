@@ -63,8 +63,9 @@ pub enum Request<E: Env> {
     Append {
         /// openraft's request.
         request: AppendEntriesRequest<TypeConfig<E>>,
-        /// The last entry that the asked node has acknowledged to this leader in this term. If the
-        /// node's log lacks this entry, the node has lost data: see [`guard`](crate::raft::guard).
+        /// The last entry that the receiving node has acknowledged to this leader in this term. If
+        /// the node's log lacks this entry, the node has lost data: see
+        /// [`guard`](crate::raft::guard).
         acknowledged: Option<EntryId>,
     },
     /// Asks for a vote (Raft §5.2).
@@ -93,7 +94,8 @@ pub enum Request<E: Env> {
     },
     /// Asks the leader for a read index (Raft dissertation §6.4).
     ReadIndex(Reader),
-    /// Asks for the id of the cluster. A caller without a cluster may send only this and `Join`.
+    /// Asks for the id of the cluster. A caller without a cluster may send only `Identify` and
+    /// `Join`.
     Identify,
     /// Asks to make the caller a voter, or to record its new addresses.
     Join {
@@ -102,7 +104,8 @@ pub enum Request<E: Env> {
         /// Its addresses and its data directory.
         peer: Peer,
         /// Whether a member has already forwarded this request. A request is forwarded only once.
-        /// Otherwise, two members that each believe that the other leads would forward it forever.
+        /// Otherwise, two members would pass it back and forth forever if each took the other for
+        /// the leader.
         passed_on: bool,
     },
     /// Asks for the committed addresses of the member with this data directory.
@@ -166,14 +169,14 @@ pub enum Response<E: Env> {
     Applied(Arc<Applied>),
     /// Answers `ReadIndex`: the reader must first apply the log up to this index.
     ReadIndex(ReadIndex),
-    /// Answers `ReadIndex`: the leader's state does not continue the reader's state. See
+    /// Answers `ReadIndex`: the reader's state is not part of the leader's history. See
     /// [`guard`](crate::raft::guard). The value is the position of the leader's state.
     OtherHistory(Option<Position>),
     /// Answers `Identify`: the id of the cluster.
     Cluster(Uuid),
     /// Answers `Join`: the node is a voter.
     Joined,
-    /// The asked node does not lead, and did nothing. It names the leader if it knows one.
+    /// The receiving node is not the leader, and did nothing. It names the leader if it knows one.
     NotLeader(Option<NodeId>),
     /// It is unknown whether the request was or will be carried out.
     Unknown,
@@ -185,8 +188,8 @@ pub enum Response<E: Env> {
     Member(Option<Peer>),
     /// Answers `Remove`, `HandOver` and `Copied`: the request was carried out.
     Done,
-    /// The asked node is not the one that the caller expects (see [`Hello`]), and did nothing. The
-    /// text contains the reason.
+    /// The receiving node is not the one that the caller expects (see [`Hello`]), and did nothing.
+    /// The text contains the reason.
     Misdirected(String),
     /// Answers `ConfirmLeader`.
     LeaderConfirmed {

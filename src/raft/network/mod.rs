@@ -1,9 +1,9 @@
 //! The network between nodes: length-prefixed postcard frames over byte streams.
 //!
-//! - A connection carries numbered requests and their answers. Answers may overtake each other,
-//!   except those to `AppendEntries`, which are handled in order.
-//! - The first frame names the caller's cluster and the node that it expects. A connection to the
-//!   wrong node, or from another cluster, is refused.
+//! - A connection carries numbered requests and their answers. Answers may arrive out of order, but
+//!   `AppendEntries` requests are handled and answered in order.
+//! - The first frame names the caller's cluster and the node that the caller expects. A connection
+//!   to the wrong node, or from another cluster, is refused.
 //! - Frames have at most [`FRAME_BYTES_MAX`](super::config::FRAME_BYTES_MAX) bytes. Snapshots are
 //!   sent in chunks.
 //! - Every request has a deadline. The caller closes a connection if a request is overdue and no

@@ -4,7 +4,7 @@
 //! [`crate::node`]). If a node reaches the member there, it uses the new address until one of these
 //! events:
 //!
-//! - The membership changes.
+//! - The member's addresses in the membership change.
 //! - The member answers at its recorded address.
 //! - A call to the new address fails. The member may not have moved at all: a process on a copy of
 //!   its directory may have answered at the new address, and then stopped (found by simulation:

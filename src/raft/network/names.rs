@@ -1,13 +1,16 @@
 //! Connects to peers by name, even while the name service is down.
 //!
 //! A cluster whose nodes know each other by name needs the name service for each new connection,
-//! and an election makes many of them. [`Names`] keeps the cluster independent of the name service:
+//! and an election opens many connections. [`Names`] keeps the cluster independent of the name
+//! service:
 //!
-//! - Each name has at most one lookup in progress, and all callers wait for this one.
-//! - The addresses of the last successful lookup, and the one that last accepted a connection, are
-//!   remembered. They are used when a lookup fails, or takes longer than [`LOOKUP_PATIENCE`].
+//! - Each name has at most one lookup in progress, and all callers share its result.
+//! - The resolver remembers the result of the last successful lookup, and the address that last
+//!   accepted a connection. It uses these addresses when a lookup fails, or takes longer than
+//!   [`LOOKUP_PATIENCE`].
 //! - Every new connection asks the name service again, unless the last lookup ended less than
-//!   [`LOOKUP_INTERVAL`] ago. A peer that moved is found as soon as the name service knows it.
+//!   [`LOOKUP_INTERVAL`] ago. A peer that moved is found as soon as the name service knows its new
+//!   address.
 //! - [`prepare`](Names::prepare) looks a name up before a connection is needed. Followers seldom
 //!   call each other. Without this preparation, they would know no addresses when their leader
 //!   dies.
@@ -49,17 +52,18 @@ impl<E: Env> std::fmt::Debug for Names<E> {
 
 struct Known<E: Env> {
     names: BTreeMap<String, Name<E>>,
-    /// Counts the uses of all names. The count shows which name was unused for longest.
+    /// A logical clock that advances on every use of a name. It serves to find the least recently
+    /// used name.
     uses: u64,
 }
 
-/// The knowledge about one name.
+/// The cached state of one name.
 struct Name<E: Env> {
     /// The address that last accepted a connection.
     worked: Option<E::Address>,
     /// The addresses of the last successful lookup.
     found: Vec<E::Address>,
-    /// The end of the last lookup, and its error if it failed.
+    /// When the last lookup ended, and its error if it failed.
     looked_up: Option<(rt::Instant<E>, Option<Failure>)>,
     /// The lookup that is in progress.
     lookup: Option<Pending>,
@@ -167,9 +171,9 @@ impl<E: Env> Names<E> {
         Ok(stream)
     }
 
-    /// Looks `addr` up in the background, unless a lookup succeeded less than `age` ago. So the
-    /// addresses are known when a connection is needed and the name service does not answer. After
-    /// a failed lookup, the first call after [`LOOKUP_INTERVAL`] starts another one.
+    /// Looks `addr` up in the background, unless a lookup succeeded less than `age` ago. A later
+    /// connection can then use the result even if the name service is down. After a failed lookup,
+    /// [`LOOKUP_INTERVAL`] applies instead of `age`.
     pub fn prepare(&self, addr: &str, age: Duration) {
         let failed = self.with(addr, |name| matches!(name.looked_up, Some((_, Some(_)))));
         let interval = if failed { LOOKUP_INTERVAL } else { age.max(LOOKUP_INTERVAL) };
@@ -198,7 +202,7 @@ impl<E: Env> Names<E> {
     }
 
     /// Starts a lookup of `addr`, or joins the one that is in progress. Returns `None` if the last
-    /// lookup ended less than `interval` ago, or if no name service was needed.
+    /// lookup ended less than `interval` ago, or if the new lookup completed immediately.
     fn look_up(&self, addr: &str, interval: Duration) -> Option<Pending> {
         let (ended, pending) = watch::channel(None);
         let joined = self.with(addr, |name| {
@@ -222,8 +226,8 @@ impl<E: Env> Names<E> {
             drop(self.end(addr, result));
             return None;
         }
-        // In a separate task, the lookup continues when its callers give up. Later callers receive
-        // its result.
+        // The lookup runs in its own task, so that it continues if its callers give up. Later
+        // callers receive its result.
         let (names, addr) = (self.clone(), addr.to_owned());
         rt::detach::<E>(async move {
             // A lookup that panics counts as failed, so the next caller starts another one.
@@ -271,7 +275,7 @@ impl<E: Env> Names<E> {
 }
 
 impl<E: Env> Known<E> {
-    /// Forgets the name that was unused for longest, if there are too many names.
+    /// Evicts the least recently used name if the cache is full.
     fn make_room(&mut self) {
         if self.names.len() < NAMES_MAX {
             return;

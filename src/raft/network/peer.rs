@@ -57,7 +57,7 @@ pub struct PeerClient<E: Env> {
 }
 
 impl<E: Env> PeerClient<E> {
-    /// Switches to the peer's present addresses, if they have changed.
+    /// Switches to the peer's current addresses, if they have changed.
     fn follow(&mut self) {
         if let Some((peer, control)) = self.network.known(self.target)
             && peer != self.peer
@@ -154,10 +154,10 @@ impl<E: Env> PeerClient<E> {
         }
     }
 
-    /// Waits for `answer`, and sends a small request on the same connection every
-    /// [`PROBE_INTERVAL`]. An installation may take long. If the peer loses power and returns, it
-    /// resets the connection only when it receives a message. Without probes, the leader would wait
-    /// until `limit`. (Found by simulation: swarm, seed 2000128.)
+    /// Waits for `answer`, and sends a probe, a small request, on the same connection every
+    /// [`PROBE_INTERVAL`]. Installing a snapshot may take a long time. If the peer loses power and
+    /// restarts meanwhile, it resets the connection only when it receives a message. Without
+    /// probes, the leader would wait until `limit`. (Found by simulation: swarm, seed 2000128.)
     async fn with_probes<T: Send>(
         &self,
         answer: impl Future<Output = T> + Send,
@@ -223,8 +223,8 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         S: Stream<Item = AppendEntriesRequest<TypeConfig<E>>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // openraft waits for the end of its backoff before it makes the first request. If this
-            // function connected earlier, it would try again and again without a pause.
+            // Wait for the first request before connecting, because openraft backs off by delaying
+            // that request. Otherwise failed connection attempts would repeat without a pause.
             let mut input = input.peekable();
             if Pin::new(&mut input).peek().await.is_none() {
                 let nothing: BoxStream<'s, _> = Box::pin(stream::empty());

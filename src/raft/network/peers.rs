@@ -22,7 +22,7 @@ use crate::sync::Mutex;
 /// and the node itself, share one control channel to that peer.
 ///
 /// openraft keeps a client when the peer moves to another address. Each client therefore checks the
-/// peer's present address before it sends.
+/// peer's current address before it sends.
 #[derive(Clone)]
 pub struct Network<E: Env> {
     names: Names<E>,
@@ -37,7 +37,7 @@ pub struct Network<E: Env> {
     /// The last entry that each peer has acknowledged, with the ballot of the leader that received
     /// the acknowledgement. The key is the peer's data directory.
     acknowledged: Arc<Mutex<BTreeMap<Uuid, (Ballot, EntryId)>>>,
-    /// Whether this node sends no appends, so that its followers elect another leader.
+    /// Whether this node withholds its appends, so that its followers elect another leader.
     silent: Arc<AtomicBool>,
     moves: Moves,
 }
@@ -102,8 +102,8 @@ impl<E: Env> Network<E> {
     }
 
     /// Records that member `node` answered at `actual`. `recorded` are its addresses in the
-    /// membership. From now on, this node calls the member at `actual`, until the membership
-    /// changes or such a call fails: see `moves`.
+    /// membership. From now on, this node calls the member at `actual`, until its addresses in the
+    /// membership change or a call to `actual` fails: see `moves`.
     pub fn note_move(&self, node: NodeId, recorded: &Peer, actual: &Peer) {
         self.moves.note(node, recorded, actual);
         drop(self.control(node, recorded));
@@ -151,8 +151,8 @@ impl<E: Env> Network<E> {
         control.channel.clone()
     }
 
-    /// A new channel to `node` for a request whose answer may take up to `limit`. The connection of
-    /// the control channel closes earlier, if the request of another caller gets no answer in time.
+    /// A new channel to `node` for a request whose answer may take up to `limit`. The control
+    /// channel is unsuitable, because another caller's shorter timeout could close its connection.
     pub fn patient(&self, node: NodeId, peer: &Peer, limit: Duration) -> Channel<E> {
         self.channel(node, &self.actual(node, peer)).with_connect_deadline(limit)
     }
@@ -168,8 +168,7 @@ impl<E: Env> Network<E> {
         Some((control.peer.clone(), control.channel.clone()))
     }
 
-    /// Replaces the channel in `control` with one to `peer`, if the channel connects to other
-    /// addresses.
+    /// Gives `control` a new channel to `peer`, unless it already uses these addresses.
     fn redirect(&self, control: &mut Control<E>, node: NodeId, peer: Peer) {
         if control.peer != peer {
             control.channel = self.channel(node, &peer);

@@ -7,13 +7,14 @@ use futures_util::{Stream, StreamExt, future};
 use tokio::task::unconstrained;
 
 /// Runs `work` on the `queued` items, up to `depth` of them at the same time, and returns the
-/// results in order. The parts of `work` before the first wait also run in order.
+/// results in order. The futures also start in order: each one is polled once before the next one
+/// is created.
 ///
 /// [`buffered`](StreamExt::buffered) alone orders only the results. In a former version, this
 /// caused a failure in openraft:
 ///
-/// 1. A leader sent two appends, one after the other. The receiving task had used up tokio's budget
-///    for its turn, so neither append entered Raft's queue.
+/// 1. A leader sent two appends, one after the other. The receiving task had used up tokio's
+///    cooperative scheduling budget for its turn, so neither append entered Raft's queue.
 /// 2. In the next turn, the second append was tried first, because tokio wakes the last waiter
 ///    first.
 /// 3. Raft refused the second append, because the entry before it was missing, and accepted the
@@ -22,9 +23,9 @@ use tokio::task::unconstrained;
 ///    second one reported the same entry as missing. With debug assertions, openraft panicked
 ///    ("follower log reversion is not allowed"). Without them, it sent all appends in flight again.
 ///
-/// Now each piece of work starts outside of tokio's budget, before the next item is read. Only a
-/// full queue of Raft could still delay the work. That queue has 65,536 places, and fewer calls are
-/// in flight.
+/// Now each piece of work starts outside of tokio's budget, before the next item is read. An append
+/// could still be delayed if Raft's queue were full. But that queue holds 65,536 messages, and
+/// fewer calls are in flight.
 pub(super) fn in_order<T, F: Future>(
     queued: impl Stream<Item = T>,
     depth: usize,
@@ -33,7 +34,7 @@ pub(super) fn in_order<T, F: Future>(
     queued.then(move |item| begin(work(item))).buffered(depth)
 }
 
-/// Starts `work`, and returns the rest of it.
+/// Polls `work` once, and returns a future that completes it.
 async fn begin<F: Future>(work: F) -> impl Future<Output = F::Output> {
     let mut work = Box::pin(future::maybe_done(unconstrained(work)));
     poll_fn(|context| Poll::Ready(work.as_mut().poll(context).is_ready())).await;

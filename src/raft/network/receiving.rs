@@ -79,7 +79,7 @@ impl Receiving {
                 let reason = format!("a snapshot from leader {} is being installed", current.vote);
                 return Response::Unavailable(reason);
             }
-            // Ballots of one term for different nodes have no order.
+            // Ballots for different nodes in the same term are not comparable.
             if vote.partial_cmp(&current.vote).is_none_or(Ordering::is_lt) {
                 let reason = format!("a snapshot from leader {} is being received", current.vote);
                 return Response::Unavailable(reason);
@@ -147,12 +147,12 @@ impl Drop for Receiving {
     }
 }
 
-/// Installs a snapshot, and waits until the node has everything up to its end on the disk.
+/// Installs a snapshot, and waits until everything up to the snapshot's last entry is durable.
 ///
-/// If this node already knows the last entry to be committed, openraft ignores the snapshot and
+/// If this node already knows that this entry is committed, openraft ignores the snapshot and
 /// reports success immediately. But the node may have this entry only in memory. The leader would
-/// count it as stored. If the node then lost power, the leader would never send it the entry again.
-/// (Found by simulation: swarm, seed 70000000367.)
+/// count it as stored. If the node then lost power, the leader would never resend the entry. (Found
+/// by simulation: swarm, seed 70000000367.)
 async fn install<E: Env>(
     (vote, snapshot): (Ballot, NodeSnapshot<E>),
     local: &Local<E>,

@@ -6,9 +6,9 @@
 //!
 //! The memory that callers can take is bounded. There are at most
 //! [`ConnectionLimits::raft`](crate::node::ConnectionLimits::raft) connections (see `slots`). With
-//! the default, 128, frames take at most 122 MiB. Callers that have not named this cluster take
-//! about 1 MiB of this memory (see `inbox`). A snapshot in transfer takes additional memory (see
-//! `receiving`).
+//! the default, 128, frames take at most 122 MiB. A caller is a *stranger* until it names this
+//! cluster, and then a *member*. Strangers take about 1 MiB of this memory (see `inbox`). A
+//! snapshot in transfer takes additional memory (see `receiving`).
 
 use std::future::Future;
 use std::io;
@@ -151,8 +151,8 @@ fn objection<E: Env>(hello: &Hello, local: &Local<E>) -> Option<String> {
         Some((node, _)) if node != local.node => {
             return Some(format!("this is node {}, not node {node}", local.node));
         }
-        // The caller expects a member with another data directory. This node does not know the
-        // votes in that directory.
+        // The caller expects a member with another data directory. This node must not act as that
+        // member, because it does not know how that member voted.
         Some((node, directory)) if directory != local.directory => {
             return Some(format!(
                 "this node {node} has another data directory than the member {node}"
@@ -190,7 +190,8 @@ where
     let mut receiving = Receiving::new(shared.transfers);
 
     loop {
-        // The next frame of a stranger takes no memory before there is room for its request.
+        // To bound memory, read a stranger's next frame only when it is below its limit of
+        // concurrent requests.
         if !is_trusted && room.acquire().await.is_err() {
             return Ok(());
         }

@@ -1,9 +1,10 @@
 //! Decides which callers may hold a connection to the Raft port.
 //!
-//! A caller is a *stranger* until it has sent a hello that names this cluster and this node. After
-//! that, the caller is a *member*. A quarter of the connections are for strangers. If these are all
-//! taken, a new stranger replaces the oldest one, whose connection is closed. A member sends its
-//! hello immediately, so silent connections cannot keep members out.
+//! A caller is a *stranger* until it has sent a hello, the first frame, that names this cluster and
+//! does not ask for another node. After that, the caller is a *member*. Each connection occupies a
+//! slot, and a quarter of the slots are for strangers. If these are all taken, a new stranger
+//! replaces the oldest one, whose connection is closed. A member sends its hello immediately, so
+//! silent connections cannot keep members out.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
@@ -25,8 +26,8 @@ pub(super) struct Slots {
 #[derive(Default)]
 struct Taken {
     number_last: u64,
-    /// The strangers by the number of their connection, so the first one is the oldest. A message
-    /// through the sender ends the connection.
+    /// The strangers, keyed by connection number, so the oldest comes first. Sending on a
+    /// stranger's channel closes its connection.
     strangers: BTreeMap<u64, oneshot::Sender<()>>,
     members: usize,
 }

@@ -32,7 +32,7 @@ pub(crate) struct Pair {
 }
 
 impl Pair {
-    /// Does a step, and compares its results.
+    /// Runs one step, and checks its results.
     pub(crate) fn step(&mut self, step: &Step) {
         match step {
             Step::Apply(plan) => self.apply(plan.command(&self.model)),
@@ -136,8 +136,8 @@ impl Pair {
     }
 }
 
-/// Checks that the diff turns the `image` at its `offset` into the current one, and contains only
-/// records that changed since then.
+/// Checks the diff since `offset`, the time at which `image` was taken. The diff must turn `image`
+/// into the current image, and contain only records that changed after `offset`.
 fn check_diff(state: &Metadata, offset: Timestamp, image: &Value) {
     let Some(changes) = state.changes_since(state.last_stamp(), offset, Audience::Broker) else {
         let age = state.last_stamp().saturating_since(offset);

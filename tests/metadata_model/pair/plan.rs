@@ -1,8 +1,8 @@
 //! Planned commands, which do not depend on a state.
 //!
 //! A plan names "the third broker that was ever registered", not a UUID. The model finds the object
-//! when the plan is executed. So most commands refer to existing objects, even after commands were
-//! removed from the plan.
+//! when the plan is executed. So most commands refer to existing objects, even after shrinking has
+//! removed earlier commands.
 
 use std::collections::BTreeMap;
 
@@ -22,9 +22,9 @@ use super::model::Model;
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Apply(Plan),
-    /// Compares every view.
+    /// Compares the results of all queries with the model.
     Check,
-    /// Continues with a decoded snapshot.
+    /// Encodes the state as a snapshot, decodes it, and continues with the result.
     Restore,
 }
 
@@ -65,7 +65,8 @@ pub(crate) enum Clock {
 #[derive(Clone, Debug)]
 pub(crate) enum Broker {
     Id(u32),
-    /// The n-th incarnation of any broker. The number wraps around.
+    /// The n-th broker incarnation in order of registration, across all ids. The number wraps
+    /// around.
     Nth(usize),
     Unknown,
 }
@@ -109,8 +110,8 @@ pub(crate) enum PlannedChange {
         topic: usize,
     },
     Partition(PlannedPartition),
-    /// `late` selects an epoch that is wrong by one: 1 the leader epoch, 2 the partition epoch, 0
-    /// none.
+    /// If `late` is 1, the leader epoch is off by one. If it is 2, the partition epoch is off by
+    /// one. If it is 0, both are correct.
     Alter {
         partition: usize,
         isr: Vec<u32>,
@@ -198,7 +199,7 @@ impl Plan {
 impl PlannedChange {
     #[expect(clippy::too_many_lines, reason = "a table: each plan, and its command")]
     fn change(&self, model: &Model) -> Option<Change> {
-        // Stamps are unique and increase, so they make new UUIDs.
+        // `model.now` increases with every command, so a UUID derived from it is unused.
         let fresh = Uuid::from_u128(0x1_0000_0000 + u128::from(model.now));
         let uuid = |reuse: Option<usize>, taken: Vec<Uuid>| {
             reuse.and_then(|n| nth(&taken, n)).unwrap_or(fresh)
@@ -327,7 +328,8 @@ impl PlannedChange {
     }
 }
 
-/// The features of a broker. Broker 1 supports one level more than the others.
+/// The features of a broker. Broker 1 supports levels 1 and 2 of `transaction.version`, and the
+/// others only level 2.
 fn features(id: u32) -> BTreeMap<FeatureName, FeatureRange> {
     let range = |min, max| FeatureRange::new(min, max).unwrap();
     let transactions = range(if id == 1 { 1 } else { 2 }, 2);
@@ -363,7 +365,7 @@ fn session(model: &Model, id: u32, late: bool) -> Incarnation {
 fn alteration(model: &Model, n: usize, isr: &[u32], recovering: bool, late: u8) -> AlterPartition {
     let (topic, id, leader, leader_epoch, epoch, _) = model.nth_partition(n).unwrap_or_default();
     let session = session(model, leader, false);
-    // 0 stands for the leader, which is a member of most plans' ISRs.
+    // 0 stands for the leader, because a valid ISR must contain the leader.
     let isr = isr.iter().map(|id| if *id == 0 { leader } else { *id });
     let member =
         |id| IsrMember { broker: BrokerId::try_from(id).unwrap().into(), broker_epoch: None };

@@ -106,7 +106,7 @@ fn a_body_that_is_too_large_is_refused() {
             format!("400\r\n{}\r\n", "x".repeat(1_024)).repeat(80)
         );
         assert_problem(&exchange(addr, endless.as_bytes()), 413, "body_too_large");
-        // A body that is announced as too long is refused before any of it is sent.
+        // If `content-length` is too large, the request is refused before any of the body is sent.
         let announced = format!("{head}content-length: 1000000000000\r\n\r\n");
         assert_problem(&exchange(addr, announced.as_bytes()), 413, "body_too_large");
 
@@ -167,7 +167,7 @@ fn a_compressed_body_is_refused_as_an_unsupported_encoding() {
         incomplete.as_object_mut().expect("an object").remove(endpoint.required[0]);
         for coding in ["gzip", "GZIP", "br", "zstd", "identity, gzip", "x", "compress,identity"] {
             let request = json(&endpoint).header("content-encoding", coding);
-            // The bytes do not matter: valid JSON, or the encoding that the header names.
+            // The request is refused whether the body is plain JSON or starts with a gzip header.
             for body in [endpoint.good.to_string().into_bytes(), b"\x1f\x8b\x08\0".to_vec()] {
                 let answer = request.clone().body(body).ask(addr);
                 assert_problem(&answer, 415, "unsupported_media_type");

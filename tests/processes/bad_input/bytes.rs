@@ -1,4 +1,4 @@
-//! Bytes that are not HTTP, or not a message of a node.
+//! Invalid bytes on the HTTP port and the Raft port.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;

@@ -14,7 +14,8 @@ pub(super) const UNKNOWN: &str = "00000000-0000-4000-8000-000000000000";
 pub(super) struct Endpoint {
     pub(super) method: &'static str,
     pub(super) path: &'static str,
-    /// The record whose envelope the body may have. `None` if the endpoint takes no envelope.
+    /// The record name to use if the body is wrapped in an envelope, `{"name":…,"fields":…}`.
+    /// `None` if the endpoint takes no envelope.
     pub(super) record: Option<&'static str>,
     /// A valid body, if the objects in it exist.
     pub(super) good: Value,
@@ -176,7 +177,7 @@ fn record_endpoints() -> Vec<Endpoint> {
     ]
 }
 
-/// An endpoint that takes no record's envelope.
+/// An endpoint that takes no envelope.
 fn plain(
     path: &'static str,
     good: Value,

@@ -5,8 +5,8 @@
 //! | `bodies` | bodies that are not the expected JSON |
 //! | `heads` | wrong hosts, methods, paths and queries |
 //! | `keys` | wrong and reused idempotency keys |
-//! | `objects` | requests that do not fit the present metadata |
-//! | `bytes` | bytes that are not HTTP, or not a message of a node |
+//! | `objects` | requests that conflict with the current metadata |
+//! | `bytes` | invalid bytes on the HTTP port and the Raft port |
 //! | `endpoints` | the endpoints that take a body, with bad values for each field |
 //!
 //! At the end, every test checks that every node is healthy and accepts a write.

@@ -1,4 +1,4 @@
-//! Requests that do not fit the present metadata.
+//! Requests that conflict with the current metadata.
 
 use serde_json::{Value, json};
 

@@ -9,8 +9,8 @@ use super::super::liveness::is_unrecoverable;
 use super::{Checked, Committed, HISTORY, RaftCheck, Voters, ensure, voter_sets};
 
 impl RaftCheck {
-    /// The sets of voters. They come from the last committed membership, and from later memberships
-    /// that are in some log and may still be committed. The cluster needs a majority of each set.
+    /// The sets of voters. They come from the last committed membership, and from any later
+    /// membership that may still be committed. The cluster needs a majority of each set.
     ///
     /// A later membership cannot be committed any more if its term is older than the term of the
     /// last committed entry. The reason is that a leader has all committed entries, and terms never
@@ -45,7 +45,7 @@ impl RaftCheck {
         self.voters().iter().any(|voters| is_unrecoverable(voters, &destroyed))
     }
 
-    /// The last committed membership up to `index`. `entry` is treated as committed. A membership
+    /// The last committed membership up to `index`, treating `entry` as committed. A membership
     /// that only a deposed leader appended does not count. (Found by simulation: swarm, seed
     /// 710000073.)
     fn voters_up_to(&self, index: u64, entry: Option<EntryId>) -> Option<&Voters> {
@@ -104,9 +104,9 @@ impl RaftCheck {
         Ok(())
     }
 
-    /// Checks that a majority of the voters has `entry` on disk. If `without` names a node, the
-    /// disk of this node does not count, and neither do the disks of nodes that have truncated the
-    /// entry in memory.
+    /// Checks that a majority of the voters has `entry` on disk. If `without` names a node, that
+    /// node's disk does not count. In that case, nodes that have truncated the entry in memory do
+    /// not count either.
     pub(super) fn check_quorum(
         &self,
         node: NodeId,
@@ -129,8 +129,8 @@ impl RaftCheck {
             })
         };
         let before = self.voters_up_to(entry.index, Some(entry));
-        // A leader counts the voters of the last membership in its log. The term of this membership
-        // is not older than the term of the entry.
+        // A leader uses the last membership in its log, which may come after the entry. So a
+        // majority of a later membership also suffices, unless its term is older than the entry's.
         let after = self.voters.range((entry.index + 1, 0)..).map(|(_, voters)| voters);
         let after = after.filter(|voters| voters.entry.leader_id >= entry.leader_id);
         let mut candidates = before.into_iter().chain(after);
@@ -179,8 +179,8 @@ impl RaftCheck {
         }
     }
 
-    /// `node` installed a snapshot that ends at `last` and contains `members`. `members` must be
-    /// the last membership that was committed up to `last`.
+    /// `node` installed a snapshot that ends at `last` and contains `members`. This membership must
+    /// be the last membership that was committed up to `last`.
     ///
     /// # Errors
     ///

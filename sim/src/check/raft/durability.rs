@@ -14,22 +14,22 @@ impl RaftCheck {
         }
     }
 
-    /// The directory of `node` returned to an earlier state.
+    /// The data directory of `node` was rolled back to an earlier state.
     pub fn relapsed(&mut self, node: NodeId) {
         if let Some(known) = self.nodes.remove(&node) {
             self.relapsed.insert(node, known);
         }
     }
 
-    /// Whether directories lost more data than Raft tolerates.
+    /// Whether the history may have forked, because nodes lost more data than Raft tolerates.
     #[must_use]
     pub fn has_forked(&self) -> bool {
         self.forked
     }
 
-    /// Sets `forked` if the history may fork because the directory of `node` returned to an earlier
-    /// state. There are two such cases: a committed entry is missing on the disks of some majority,
-    /// or the node lost its vote in a term that may still elect another leader.
+    /// Sets `forked` if the rollback of `node`'s directory may fork the history. A fork is possible
+    /// if a majority of the voters now lacks a committed entry. It is also possible if the node
+    /// forgot its vote in a term that may still elect another leader.
     fn judge_relapse(&mut self, node: NodeId, before: &Known) {
         let Some(now) = self.nodes.get(&node) else { return };
         let last_term = self.leaders.last_key_value().map_or(0, |(term, _)| *term);
@@ -40,8 +40,8 @@ impl RaftCheck {
             })
         };
         let voters = self.voters();
-        // Only voters count. If a majority of them lacks the entry, they can elect a leader without
-        // it, even if a learner has the entry.
+        // Only voters count. If a majority of them lacks the entry, they can elect a leader that
+        // lacks it too. A copy on a learner does not prevent this.
         let is_lost = |id: EntryId| {
             voters.iter().any(|set| {
                 let holders = set.iter().filter(|voter| holds(voter, id)).count();
@@ -54,8 +54,8 @@ impl RaftCheck {
 
     /// `node` starts and finds `found` on its disk.
     ///
-    /// The model of the node is replaced even after a violation. After a fork, such a violation is
-    /// not reported, and an outdated model would cause false violations later. (Found by
+    /// The model of the node is replaced even after a violation. After a fork, the run ignores such
+    /// violations and continues, so an outdated model would cause false violations later. (Found by
     /// simulation: swarm, seed 8400001156.)
     ///
     /// # Errors
@@ -83,14 +83,16 @@ impl RaftCheck {
         self.nodes.insert(node, recovered);
         if let Some(before) = relapsed {
             self.judge_relapse(node, &before);
-            // A leader may still count an entry that the node had acknowledged, as after the loss
-            // of a disk. The node stops when this leader calls it, and votes for no other leader.
+            // Keeps the old log, as for a lost disk: a leader may still count the node's earlier
+            // acknowledgements towards a commit. The node stops when that leader calls it, and
+            // votes for no other leader.
             self.lost.insert(node, before.disk);
         }
         kept.and(noted).and(voted)
     }
 
-    /// Checks that `found`, with `disk` as its log, has everything that `node` had stored.
+    /// Checks that `found` contains everything that `node` had stored. `disk` is the log in
+    /// `found`.
     fn check_kept(&self, node: NodeId, found: &Recovered, disk: &Log) -> Checked {
         let known = self.nodes.get(&node).cloned().unwrap_or_default();
         ensure(rank(found.vote) >= rank(known.vote), || {
@@ -133,8 +135,9 @@ impl RaftCheck {
     }
 
     /// Whether `id` may be missing on `disk` because a truncation reached the disk before the node
-    /// died. This is possible if the node had truncated the entry in memory, and the entry was not
-    /// committed or is in the range `awaits_snapshot`.
+    /// died. This is possible for an uncommitted entry that the node had truncated in memory. It is
+    /// also possible in the range `awaits_snapshot`, which the node truncated before installing a
+    /// snapshot.
     fn may_be_truncated(
         &self,
         node: NodeId,

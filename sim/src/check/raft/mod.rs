@@ -1,20 +1,20 @@
 //! The guarantees of Raft, checked at every step of every node (Raft §5, figure 3). This is layer 1
 //! in [`check`](super).
 //!
-//! For each node, the checker has a model of the log in the node's memory, and one of the log on
-//! its disk. It builds these models only from the steps that the node's observer reports, and never
-//! queries the node. The guarantees:
+//! The checker models two logs for each node: the log in memory and the log on disk. It builds
+//! these models only from the steps that the node's observer reports, and never queries the node.
+//! The guarantees:
 //!
-//! - **Election safety**: a term has at most one leader. The leader has votes on the disks of a
-//!   majority of the voters. The voters are those of the last membership in the leader's log.
+//! - **Election safety**: a term has at most one leader. A majority of the voters has stored a vote
+//!   for that leader. The voters are those of the last membership in the leader's log.
 //! - **Log matching**: entries with the same term and index are equal, and so are the entries
 //!   before them.
 //! - **Leader completeness**: a leader's log has all entries that were committed in earlier terms.
 //! - **Commitment**: an entry is on the disks of a majority before any node reports it as
 //!   committed. The voters are those of the membership that applies to the entry, or of a later
 //!   membership in some log.
-//! - **Immutability**: a committed entry is never replaced by another one. It is truncated only if
-//!   a snapshot that contains it follows (see [`RaftCheck::truncated`]).
+//! - **Immutability**: a committed entry is never replaced by another one. A node may truncate it
+//!   only if the node then installs a snapshot with that entry (see [`RaftCheck::truncated`]).
 //! - **Monotony**: the vote, the snapshot, the commit index and the applied index of a process
 //!   never go back.
 //! - **Durability**: after a restart, a node finds everything that it had reported as stored, and
@@ -49,8 +49,8 @@ struct Known {
     snapshot: Option<EntryId>,
     committed: Option<u64>,
     applied: Option<EntryId>,
-    /// The first and the last index of a truncation that removed committed entries. A snapshot that
-    /// contains these entries must follow.
+    /// The first and the last index of a truncation that removed committed entries. The node must
+    /// then install a snapshot that contains these entries.
     awaits_snapshot: Option<(u64, u64)>,
 }
 
@@ -77,18 +77,19 @@ struct Committed {
 pub struct RaftCheck {
     nodes: BTreeMap<NodeId, Known>,
     leaders: BTreeMap<Term, NodeId>,
-    /// A digest of each entry's contents, and the entry before it.
+    /// For each entry, a digest of its contents and the id of its predecessor.
     entries: BTreeMap<EntryId, (u64, Option<EntryId>)>,
     committed: BTreeMap<u64, Committed>,
     /// Every membership that was in a log, committed or not, by index and term.
     voters: BTreeMap<(u64, Term), Voters>,
     /// The nodes that voted for each candidate, by term.
     ballots: BTreeMap<(Term, NodeId), BTreeSet<NodeId>>,
-    /// The logs of lost disks, and of directories before they returned to an earlier state. A log
+    /// The log that each node had before its disk was lost or its directory was rolled back. A log
     /// is kept here until the node stores entries again. An entry is committed as soon as a
     /// majority has stored it, but the leader may learn this after one of these logs was lost.
     lost: BTreeMap<NodeId, Log>,
-    /// The models of nodes whose directories returned to an earlier state, until the next start.
+    /// The old model of each node whose directory was rolled back. It is kept until the node
+    /// restarts.
     relapsed: BTreeMap<NodeId, Known>,
     /// Whether the history may have forked: directories lost more data than Raft tolerates, so two
     /// nodes may have different committed entries.
@@ -97,9 +98,9 @@ pub struct RaftCheck {
 
 type Checked = Result<(), String>;
 
-/// The first word of messages about a rule that is checked even after a fork (see
-/// [`RaftCheck::has_forked`]). A node must not replace an entry that it has applied, neither in its
-/// log nor by a snapshot.
+/// The message prefix of the only rule that is checked even after a fork (see
+/// [`RaftCheck::has_forked`]). The rule: a node must not replace an applied entry, either by
+/// truncating its log or by installing a snapshot.
 pub const HISTORY: &str = "history";
 
 /// The rank of a vote. A vote of a later term ranks higher. Within a term, a vote for an elected
@@ -130,7 +131,7 @@ impl RaftCheck {
         self.nodes.get(&node).and_then(|known| known.memory.purged).map_or(0, |purged| purged.index)
     }
 
-    /// `node` leads `term`. Returns whether this is new.
+    /// `node` leads `term`. Returns `true` if the term had no known leader before.
     ///
     /// # Errors
     ///
@@ -220,16 +221,16 @@ impl RaftCheck {
     /// `node` truncated its log in memory from index `from` on.
     ///
     /// In Raft, a follower removes only the entries that contradict the leader's log, and those
-    /// after them. openraft may remove more before it installs a snapshot. If the node has another
-    /// entry at the snapshot's last index, openraft removes all entries that the node does not know
-    /// to be committed. Some of them may be committed. (Found by simulation: swarm, seed
-    /// 400000027.)
+    /// after them. openraft may remove more before it installs a snapshot. If the node has a
+    /// conflicting entry at the snapshot's last index, openraft removes all entries that the node
+    /// does not know to be committed. Some of them may be committed. (Found by simulation: swarm,
+    /// seed 400000027.)
     ///
-    /// This is safe. The last entry of the snapshot was committed by a majority without this node.
-    /// Every new leader needs a vote from that majority, so it has all committed entries that the
-    /// node removed. The checker therefore allows such a truncation under three conditions:
+    /// This is safe. The last entry of the snapshot was committed by a majority that excludes this
+    /// node. Every new leader needs a vote from that majority, so it has all committed entries that
+    /// the node removed. The checker therefore allows such a truncation under three conditions:
     ///
-    /// - A majority without this node has the removed entries.
+    /// - A majority has the removed entries, not counting this node.
     /// - The node did not know that they were committed.
     /// - A snapshot replaces them before the node appends other entries, leads, or is idle.
     ///

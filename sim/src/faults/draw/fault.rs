@@ -1,4 +1,4 @@
-//! Generates one fault: its kind, its target and its sizes.
+//! Generates one fault: its kind, its target and its parameters.
 
 use rand::RngExt;
 use yakt::raft::NodeId;
@@ -27,7 +27,7 @@ impl ClusterInfo {
         rng.random_range(1..=self.nodes)
     }
 
-    /// Chooses the distance of a follower's id from the leader's. Ids wrap around.
+    /// Chooses a number to add to the leader's id to get a follower's id. Ids wrap around.
     fn behind(self, rng: &mut SeededRng) -> NodeId {
         rng.random_range(1..self.nodes.max(2))
     }
@@ -166,7 +166,7 @@ pub(super) fn draw(rng: &mut SeededRng, family: Family, cluster: ClusterInfo) ->
     }
 }
 
-/// Families that have faults in several steps.
+/// Families that contain multi-step faults.
 const FAMILIES_WITH_STEPS: [Family; 8] = [
     Family::Process,
     Family::Power,
@@ -215,8 +215,8 @@ fn draw_power(rng: &mut SeededRng, target: Target, cluster: ClusterInfo) -> Faul
     }
 }
 
-/// Generates a fault in which directories return to earlier contents, or the last record of a log
-/// is damaged.
+/// Generates a fault that restores older copies of data directories, or damages the last record of
+/// a log.
 fn draw_relapse(rng: &mut SeededRng, target: Target, cluster: ClusterInfo) -> Fault {
     if rng.random_range(0..3) == 0 {
         return Fault::DamageTail { target, down: spread(rng, 20, 3_000) };
@@ -226,9 +226,9 @@ fn draw_relapse(rng: &mut SeededRng, target: Target, cluster: ClusterInfo) -> Fa
     let majority = cluster.nodes / 2 + 1;
     let count = [1, 1, 1, 2, 2, 2, majority, majority][rng.random_range(0..8)];
     let is_majority = count >= majority;
-    // A majority must lose several entries, so its copies are at least 1.5 s old. If only the last
-    // entry were lost, a killed node might not know that it was committed. This node might then
-    // replace the entry without an error.
+    // A restored majority must lose several entries, so the backups are at least 1.5 s old. If only
+    // the last entry were lost, a killed node might not know that it was committed. This node might
+    // then replace the entry without an error.
     let (age_min, alone) = if is_majority { (1_500, spread(rng, 500, 5_000)) } else { (100, 0) };
     let (age, down) = (spread(rng, age_min, 10_000), spread(rng, 20, 3_000));
     Fault::Restore { first, count, age, down, alone, elects: is_majority && rng.random_bool(0.7) }
@@ -308,8 +308,9 @@ fn draw_operation(rng: &mut SeededRng, target: Target, cluster: ClusterInfo) -> 
         }
         _ => {
             let (away, wiped) = (spread(rng, 100, 5_000), rng.random_range(0..3) == 0);
-            // The node is killed before it asks to join, or around the time at which a leader
-            // accepts its request. It asks one member after another.
+            // The returning node is killed either before it asks to join, or around the time when
+            // the leader admits it. Admission can take seconds, because the node tries one member
+            // after another.
             let up = |rng: &mut SeededRng| match rng.random_range(0..3) {
                 0 => spread(rng, 20, 2_000),
                 _ => rng.random_range(1_000..6_000),

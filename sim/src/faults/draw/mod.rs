@@ -38,7 +38,7 @@ const FOCUS_EVERY: u32 = 6;
 /// Bounds of the mean time between the faults of such a run, in milliseconds.
 const FOCUS_GAP_MILLIS: (u64, u64) = (5_000, 40_000);
 
-/// One run in this many has rushes: all clients send their requests at the same few times.
+/// One run in this many has rushes: short bursts in which all clients send their requests together.
 const RUSH_EVERY: u32 = 3;
 
 /// One run in this many may lose any number of disks, and may become unrecoverable.
@@ -48,21 +48,20 @@ const RUIN_EVERY: u32 = 25;
 /// replace a node.
 const LOSS_GAP_MILLIS: u64 = 12_000;
 
-/// One in this many runs with network faults ends with the isolation of a node for minutes.
+/// Among the runs with network faults, one in this many ends by isolating a node for minutes.
 const ABSENCE_EVERY: u32 = 8;
 
-/// How long that node is isolated, in milliseconds. TCP waits longer before each retry, so a
-/// connection from before the isolation may take as long again to recover.
+/// How long that node is isolated, in milliseconds. TCP backs off between retransmissions, so an
+/// open connection may need as long to recover as the isolation lasted.
 const ABSENCE_MILLIS: std::ops::Range<u64> = 60_000..180_000;
 
-/// One run in this many ends with a fault of several steps on a healthy cluster.
+/// One run in this many ends with a finale: a multi-step fault on a healthy cluster.
 const FINALE_EVERY: u32 = 2;
 
-/// Time between the other faults and the last one, in milliseconds. The cluster recovers in this
-/// time.
+/// Time for the cluster to recover before the finale, in milliseconds.
 const FINALE_CALM_MILLIS: u64 = 8_000;
 
-/// Time for the last fault, in milliseconds.
+/// Time reserved for the finale, in milliseconds.
 const FINALE_MILLIS: u64 = 25_000;
 
 /// One run in this many has the log and snapshot sizes of production, and a state of one megabyte.
@@ -70,19 +69,20 @@ const FINALE_MILLIS: u64 = 25_000;
 /// ten times as long.
 const LARGE_EVERY: u32 = 48;
 
-/// Smallest number of entries between two snapshots of a state of one megabyte. A snapshot costs
-/// O(state).
+/// Smallest number of entries between two snapshots when the state is one megabyte. A snapshot
+/// costs O(state).
 const LARGE_SNAPSHOT_ENTRIES: u64 = 600;
 
-/// Largest lead of cluster time over real time, in milliseconds. Keys are remembered for 600 s, and
-/// clients repeat writes that are up to 60 s old, so the lead must stay below 540 s.
+/// How far cluster time may run ahead of real time, in milliseconds. This must stay below 540 s:
+/// idempotency keys are remembered for 600 s, and clients retry writes for up to 60 s.
 const CLUSTER_TIME_AHEAD_MAX_MILLIS: i64 = 500_000;
 
-/// The cluster sizes from which seeds choose. Three nodes are the most frequent size, because it is
-/// the most frequent one in production.
+/// The cluster sizes from which seeds choose. Size 3 appears most often, because it is the most
+/// common size in production.
 const SIZES: [NodeId; 9] = [1, 2, 3, 3, 3, 4, 6, 7, 9];
 
-/// If seeds choose the cluster size, one in this many suitable faults waits for a step of a node.
+/// With `Theme::is_varied`, one in this many eligible faults is delayed until a node takes a
+/// certain step, such as granting a vote.
 const AT_STEP_EVERY: u32 = 3;
 
 /// A kind of run: its duration, and the faults that it may have.
@@ -90,10 +90,10 @@ const AT_STEP_EVERY: u32 = 3;
 pub struct Theme {
     /// The scenario's name.
     pub name: &'static str,
-    /// Shortest and longest time during which faults begin. Each seed has its own. A long isolation
-    /// or a last fault comes after this time.
+    /// Bounds of the period in which faults begin. Each seed chooses a length within them. A long
+    /// isolation or a final multi-step fault may follow this period.
     pub duration: (Duration, Duration),
-    /// The same for one run in `LONG_EVERY`, if some runs are longer.
+    /// If set, replaces `duration` in one run out of `LONG_EVERY`.
     pub duration_long: Option<(Duration, Duration)>,
     /// Largest number of operations of one client.
     pub operations_max: usize,
@@ -103,8 +103,8 @@ pub struct Theme {
     pub all_on: bool,
     /// The number of nodes, unless `is_varied`.
     pub nodes: NodeId,
-    /// Whether each seed chooses the number of nodes, and makes some faults wait for steps of
-    /// nodes.
+    /// Whether each seed chooses the number of nodes, and delays some faults until a node takes a
+    /// certain step.
     pub is_varied: bool,
 }
 
@@ -135,7 +135,7 @@ pub enum Family {
     Address,
     /// Copied directories that run beside their originals.
     Copy,
-    /// Directories that return to earlier contents, and logs with a damaged last record.
+    /// Directories that are restored from older copies, and logs with a damaged last record.
     Relapse,
     /// A clock that is hours or years off, on one node.
     Calendar,
@@ -194,7 +194,8 @@ impl Theme {
             on.retain(|_| self.all_on || rng.random_range(0..100) < chance);
             on
         };
-        // Runs with all families measure the speed of the simulator, so they have no extra time.
+        // Runs with all families measure the speed of the simulator, so they are not extended by an
+        // isolation or a finale.
         let ends_in_absence = !self.all_on && on.contains(&Family::Network);
         let absence = if ends_in_absence && rng.random_range(0..ABSENCE_EVERY) == 0 {
             rng.random_range(ABSENCE_MILLIS)
@@ -228,8 +229,8 @@ impl Theme {
         bound_jumps(&mut faults, &settings);
         restrict_wrong_clocks(&mut faults, nodes);
         if nodes < 3 {
-            // Such a cluster loses its majority with one lost or older directory. Most checks of
-            // the run would then be skipped.
+            // Such a cluster loses its majority as soon as one directory is lost or rolled back.
+            // Most checks of the run would then be skipped.
             let forgets = |fault: &Fault| {
                 matches!(
                     fault,
@@ -286,7 +287,7 @@ fn steps(target: Option<Target>, nodes: NodeId) -> Vec<StepKind> {
     steps.filter(|step| follows || !is_of_follower(step)).collect()
 }
 
-/// Makes some of the faults wait for a step of a node.
+/// Delays some of the faults until a node takes a randomly chosen kind of step.
 fn bind_to_steps(rng: &mut SeededRng, faults: &mut [Planned], nodes: NodeId) {
     for Planned { fault, .. } in faults {
         let of = match fault {
@@ -408,16 +409,16 @@ fn draw_faults(
     faults
 }
 
-/// Isolates `target` at the time `at`, for `length` milliseconds. If another cut of this node ends
-/// in this time, the node stays isolated, because a link opens only after all its cuts have ended.
+/// Isolates `target` at the time `at`, for `length` milliseconds. An overlapping cut cannot end the
+/// isolation early, because a link reopens only after all its cuts have ended.
 fn isolate(target: Target, faults: &mut Vec<Planned>, (at, length): (u64, u64)) {
     faults.push(Planned { at, fault: Fault::Cut { target, cut: Cut::Alone, length } });
     faults.sort_by_key(|planned| planned.at);
 }
 
-/// Limits the sum of all jumps forward. Cluster time may follow the clock that is furthest ahead.
-/// If cluster time advanced too far, clients would not know whether the cluster still remembers a
-/// key.
+/// Limits the sum of all forward clock jumps. Cluster time may follow the clock that is furthest
+/// ahead. If cluster time advanced too far, clients would not know whether the cluster still
+/// remembers an idempotency key.
 fn bound_jumps(faults: &mut [Planned], settings: &Settings) {
     let clocks = &settings.clock_millis;
     let apart = clocks.iter().max().zip(clocks.iter().min()).map_or(0, |(max, min)| max - min);
@@ -435,8 +436,8 @@ fn leaves_one_alone(fault: &Fault) -> bool {
     fault.parts().iter().filter(|part| matches!(part, Fault::Remove { .. })).count() > 1
 }
 
-/// Moves all very wrong clocks to one node, which is a minority. If the cluster may shrink to one
-/// or two voters, one node is no minority, and these faults are removed.
+/// Aims all `WrongClock` faults at the same node, so that they affect only a minority. Drops these
+/// faults if the cluster may have only one or two voters, because one node is then not a minority.
 fn restrict_wrong_clocks(faults: &mut Vec<Planned>, nodes: NodeId) {
     let alone = nodes < 3 || faults.iter().any(|planned| leaves_one_alone(&planned.fault));
     faults.retain(|planned| !(alone && matches!(planned.fault, Fault::WrongClock { .. })));
@@ -451,7 +452,7 @@ fn restrict_wrong_clocks(faults: &mut Vec<Planned>, nodes: NodeId) {
     }
 }
 
-/// Removes each loss of a disk that follows another loss too soon.
+/// Drops each fault that destroys data too soon after the previous such fault.
 fn space_losses(faults: &mut Vec<Planned>) {
     let mut earliest = 0;
     faults.retain(|planned| {
@@ -461,7 +462,7 @@ fn space_losses(faults: &mut Vec<Planned>) {
             | Fault::RotLive { .. }
             | Fault::DamageTail { .. } => LOSS_GAP_MILLIS,
             Fault::Restore { .. } => 3 * LOSS_GAP_MILLIS,
-            // Such a sequence destroys a disk late, so the next loss must be further away.
+            // A sequence destroys its disk long after it begins, so it needs a longer gap.
             _ if planned.fault.parts().iter().any(|part| matches!(part, Fault::Lose { .. })) => {
                 4 * LOSS_GAP_MILLIS
             }

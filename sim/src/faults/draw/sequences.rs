@@ -17,26 +17,28 @@ const LAST_WRITES: u64 = 16;
 /// The node that a sequence affects.
 const CHOSEN: Target = Target::Chosen(0);
 
-/// Longest latency of the disk of a node that is killed again after its return, in milliseconds.
+/// Longest disk latency of the node in `killed_on_return`, in milliseconds.
 const RETURN_DISK_MILLIS: u64 = 60;
 
-/// Time after which no node still handles an old request to join, in milliseconds.
+/// Time until all pending join requests of a killed node have expired, in milliseconds.
 const FORGET_MILLIS: u64 = 1_500;
 
 /// Time for a node to catch up with its leader's snapshot, in milliseconds.
 const CATCH_UP_MILLIS: u64 = 2_500;
 
-/// The disk is this many times faster when the leader's snapshot arrives.
+/// In `overtaken_snapshot`, the slow disk speeds up by this factor before the leader's snapshot
+/// arrives.
 const OVERTAKING: u64 = 8;
 
 /// Time for a removed leader to be elected and to complete its own removal, in milliseconds.
 const REMOVAL_MILLIS: u64 = 300;
 
-/// Time without file descriptors, in milliseconds. No copy runs longer.
+/// How long the original node in `copy` has no file descriptors, in milliseconds. This covers the
+/// longest time that its copy can run.
 const SILENT_MILLIS: u64 = 5_000;
 
-/// Time that a leader is down when a copy starts, in milliseconds. Another node leads when the copy
-/// asks again.
+/// How long the leader in `copy` stays down, in milliseconds. By the time the copied node retries
+/// its request, another node leads.
 const LEADER_DOWN_MILLIS: u64 = 1_000;
 
 fn sequence(of: Target, steps: impl IntoIterator<Item = Fault>) -> Fault {
@@ -68,14 +70,15 @@ fn snapshots(nodes: NodeId) -> impl Iterator<Item = Fault> {
     (1..nodes).map(|behind| Fault::Snapshot { target: Target::Chosen(behind) })
 }
 
-/// The leader is isolated, and another node is elected. `first` milliseconds later, this second
-/// leader is isolated, too. `second` milliseconds after the election of a third leader, all links
-/// heal. The logs of the first two leaders end in entries that no other node has (Raft §5.4.2,
-/// figure 8).
+/// The leader is isolated, and another node is elected. After a delay of `first` milliseconds, the
+/// new leader is isolated too, and a third leader is elected. After a further delay of `second`
+/// milliseconds, all links heal. The logs of the first two leaders end in entries that no other
+/// node has (Raft §5.4.2, figure 8).
 ///
 /// The third leader searches for the index at which its log and the first leader's diverge.
-/// Usually, the first leader has no entry at the first index of this search. With `purged`, the
-/// third leader has purged so many entries that the search begins after the point of divergence.
+/// Usually, the search begins at an index for which the first leader has no entry. With `purged`,
+/// the third leader has purged so many entries that the search begins after the point of
+/// divergence.
 pub(super) fn contest(
     (nodes, heartbeat): (NodeId, u64),
     (first, second): (u64, u64),
@@ -87,7 +90,8 @@ pub(super) fn contest(
         meanwhile(write(CHOSEN, writes)),
         elected(),
         wait(first),
-        // The first leader has more entries, so its log reaches beyond the purged ones.
+        // The second leader gets only half as many writes, so that the first leader's log extends
+        // beyond the purged entries.
         meanwhile(write(Target::Leader, writes / 2)),
         wait(2 * heartbeat),
     ];
@@ -98,10 +102,10 @@ pub(super) fn contest(
     sequence(Target::Leader, steps)
 }
 
-/// The leader receives answers late, while clients send writes to it. Then the other nodes stop
-/// receiving its messages, and elect another leader. A client writes at the new leader, and reads
-/// at the first one, where late answers still arrive. These answers are older than the read, so
-/// they must not prove that the first leader still leads.
+/// The followers' answers reach the leader late, while clients send writes to it. Then the other
+/// nodes stop receiving its messages, and elect another leader. A client writes at the new leader,
+/// and reads at the first one, where late answers still arrive. These answers were sent before the
+/// read began, so the old leader must not take them as proof that it still leads.
 pub(super) fn late_answers(latency: u64, writes: u64, gap: u64) -> Fault {
     let delay = Fault::DelayInbound { target: CHOSEN, latency, length: TO_THE_END };
     let asking = Fault::Write { target: CHOSEN, count: writes, gap, reader: None };
@@ -162,10 +166,10 @@ pub(super) fn only_voter(nodes: NodeId, target: Target, grown: u64, down: u64) -
     sequence(target, [alone, wait(grown), Fault::Lose { target: CHOSEN, down }])
 }
 
-/// A node is isolated until the others have purged the entries that it lacks, and a new leader can
-/// send it only a snapshot. The node begins its own snapshot on a slow disk. After `back`
-/// milliseconds, it receives the leader's newer snapshot on a faster disk. The newer one may be
-/// stored first. Then the node is killed.
+/// A node is isolated until the others have purged the entries that it lacks. It can then catch up
+/// only from a snapshot. The node begins its own snapshot on a slow disk. After `back`
+/// milliseconds, the links heal, the disk gets faster, and the leader's newer snapshot arrives. The
+/// node may store the newer snapshot before its own. Then the node is killed.
 pub(super) fn overtaken_snapshot(
     nodes: NodeId,
     target: Target,
@@ -174,14 +178,14 @@ pub(super) fn overtaken_snapshot(
 ) -> Fault {
     let mut steps = vec![cut(CHOSEN, Cut::Alone), wait(away), write(Target::Leader, LAST_WRITES)];
     steps.extend(snapshots(nodes));
-    // A leader keeps the entries that it is still sending to the isolated node. So leadership is
-    // transferred twice, and another node leads.
+    // A leader keeps the entries that it is still sending to the isolated node. Transferring
+    // leadership twice installs a different leader, which has purged them.
     let handovers = (1..nodes).take(2).map(|behind| Fault::Transfer { to: Target::Chosen(behind) });
     steps.extend(handovers);
     let slow = |latency| meanwhile(Fault::SlowDisk { target: CHOSEN, latency, length: TO_THE_END });
     steps.extend([slow(disk), meanwhile(Fault::Snapshot { target: CHOSEN }), wait(back)]);
-    // Until the node has stored the leader's snapshot, it knows more committed entries than it has
-    // applied. Its metrics must show that.
+    // Until the node has stored the leader's snapshot, its commit index is above its applied index.
+    // Its metrics must show that.
     let metrics = Fault::ReadMetrics { target: CHOSEN, length: CATCH_UP_MILLIS };
     sequence(
         target,
@@ -272,8 +276,9 @@ pub(super) fn killed_on_return(
     sequence(target, steps.into_iter().chain(up.into_iter().flat_map(kill)))
 }
 
-/// A copy of a node's directory starts. With `headless`, the leader is killed at the same time.
-/// With `silent`, the node has no file descriptor, so it accepts no connection.
+/// A second process starts on a copy of a node's directory. With `headless`, the leader is killed
+/// at the same time. With `silent`, the original node has no free file descriptor, so it accepts no
+/// connection.
 pub(super) fn copy(target: Target, unseen: bool, headless: bool, silent: bool) -> Fault {
     if !headless && !silent {
         return Fault::Copy { target, unseen };

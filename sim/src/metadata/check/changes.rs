@@ -1,12 +1,12 @@
-//! Checks the changes in diffs: they are equal on every node at every index, and complete.
+//! Checks that diffs are complete, and that all nodes produce the same diff at each log index.
 //!
 //! - Equal changes to equal states give equal states. So the checker compares only the changes of
 //!   each entry: the records in the diff, and the number of records of each kind. This costs
-//!   O(records changed). Diffs do not contain the idempotency table and the next producer id. The
+//!   O(records changed). Diffs contain neither the idempotency table nor the next producer id. The
 //!   digests of whole states cover both.
 //! - A diff since a recent change is complete: it has the brokers, topics, partitions and producers
-//!   that a scan of all records finds. The scan does not find deleted topics, and the library's
-//!   property test compares these and all other records with a model.
+//!   that a scan of all records finds. The scan cannot find deleted topics. The library's property
+//!   test covers those, by comparing all records with a model.
 
 use yakt::codec;
 use yakt::machine::Timestamp;
@@ -15,7 +15,7 @@ use yakt::metadata::{Audience, Changes};
 use crate::metadata::Metadata;
 use crate::world::trace::fnv1a;
 
-/// Number of last changes of a state. The diff since each of them is checked.
+/// How many of a state's most recent changes are used as starting points for checked diffs.
 const DIFFS_CHECKED: usize = 8;
 
 /// A state with diffs. This is a trait because the tests need states with wrong diffs, which no
@@ -67,8 +67,8 @@ pub fn hash(state: &impl Diffs, since: Timestamp) -> u64 {
     fnv1a(&codec::encode_versioned(&(changes, state.counts(), state.last_stamp())))
 }
 
-/// Compares diffs with all records: the diffs since each of the last changes, and since the
-/// microsecond before it.
+/// Compares diffs with a scan of all records. For each recent change, one diff starts at its
+/// timestamp, and another a microsecond earlier.
 ///
 /// # Errors
 ///

@@ -2,9 +2,9 @@
 //!
 //! - A partition that has a leader keeps one as long as an active replica is in sync.
 //! - A replica outside of the ISR may lack data of the partition (no unclean leader election,
-//!   KIP-966). So the cluster never adds a replica to the ISR. Only the leader of the partition may
-//!   add one, in scenarios whose brokers do this. The last member of an ISR stays in the ISR, even
-//!   if this broker is fenced.
+//!   KIP-966). So the cluster never adds a replica to the ISR. The exception is a scenario whose
+//!   brokers manage ISRs: there, the partition's leader or an unclean election may add a replica.
+//!   The last member of an ISR stays in the ISR, even if this broker is fenced.
 //! - An ISR never becomes empty, because no replica outside of it may lead.
 //! - The epoch of a partition increases with every change.
 //! - The leader epoch increases by one if the leader changes or a replica is removed, and only
@@ -22,7 +22,7 @@ use yakt::metadata::{BrokerId, PartitionId, PartitionRecord, Stamped, State};
 
 type Key = (Uuid, PartitionId);
 
-/// The partitions at the last index that any node has applied.
+/// Remembers the partitions as of the highest index applied on any node.
 #[derive(Clone, Debug, Default)]
 pub struct FailoverCheck {
     /// Whether leaders change the ISRs of their partitions.

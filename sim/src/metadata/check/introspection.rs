@@ -3,12 +3,12 @@
 //!
 //! - These requests are answered with 200. Only `/readyz` may also be answered with 503
 //!   (`not_ready`).
-//! - A node reports its own id. Only the member that it names as the leader has the role of the
-//!   leader.
+//! - A node reports its own id. A member has the role `leader` only if the answer's `leader` field
+//!   names that member.
 //! - No two answers name different leaders of one term (Raft §5.2, Election Safety).
-//! - Terms, indexes, cluster time and the numbers of objects that are never deleted do not go down
-//!   in one process. Two answers on one connection come from one process. Between two connections,
-//!   the node may have lost its disk.
+//! - Within one process, terms, indexes and cluster time never decrease. Neither do the counts of
+//!   topics, partitions and producers, because the checked runs delete none. Two answers on one
+//!   connection come from one process. Between two connections, the node may have lost its disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,7 +39,7 @@ const DOCUMENTED: [&str; 4] =
 /// The earlier answers.
 #[derive(Debug, Default)]
 struct Earlier {
-    /// The highest value of each number, by connection and name.
+    /// The highest value seen for each metric or status field, by connection and name.
     highest: BTreeMap<(u64, &'static str), f64>,
     /// The leader of each term.
     leaders: BTreeMap<u64, u64>,

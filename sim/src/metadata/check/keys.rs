@@ -4,11 +4,11 @@
 //! A client sends another request with a key that it used long ago. Timestamps show whether the
 //! outcome was correct:
 //!
-//! - If the request was accepted as a new change at `T`, the key's first change is older than ten
-//!   minutes at `T`.
-//! - If the request was refused because of its key, the key's first change is not older than that.
-//!   The cluster time of the refusal is unknown. But it is not earlier than the offset of any poll
-//!   that was answered before the request was sent.
+//! - If the request was accepted as a new change at time `T`, the key's first use must be more than
+//!   ten minutes before `T`.
+//! - If the request was refused because of its key, the key's first use must be at most ten minutes
+//!   old. A refusal has no timestamp, so the checker uses a lower bound: the latest poll offset
+//!   received before the request was sent.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Compares `/metrics` with the events of the run.
 //!
-//! - The reported applied index is not below the node's applied index when the request was sent,
-//!   and not above the applied index when the answer arrived.
+//! - The reported applied index lies between the node's real applied indexes at the start and at
+//!   the end of the request.
 //! - The numbers of objects and the cluster time are those of the state at the reported index.
 
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ const TIME_PRECISION: f64 = 2e-6;
 pub struct Amounts {
     /// Topics, partitions and producers.
     pub counts: [usize; 3],
-    /// Live brokers, by status.
+    /// The number of brokers with each status, excluding closed brokers.
     pub brokers: BTreeMap<BrokerStatus, usize>,
     /// Cluster time, in microseconds.
     pub time: u64,
@@ -147,8 +147,9 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// Returns the violation in metrics that node 1 reports between 20 and 30 ms. The node applies
-    /// index 5 at 10 ms, and index 7 at 100 ms.
+    /// Checks a `/metrics` answer that node 1 gives between 20 and 30 ms, after `change` has
+    /// altered the values. Returns the violation, or an empty string. The node applies index 5 at
+    /// 10 ms, and index 7 at 100 ms.
     fn shown(change: impl Fn(&str, f64) -> f64) -> String {
         let lines = [
             ("yakt_raft_applied_index", 5.0),

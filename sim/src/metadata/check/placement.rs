@@ -1,11 +1,12 @@
 //! Checks whether a new partition is as requested.
 //!
-//! - Its replicas, adding and removing replicas are those of the request, in the same order. A list
-//!   that the request omits is empty.
+//! - Its `replicas`, `addingReplicas` and `removingReplicas` match the request, in the same order.
+//!   A list that the request omits is empty.
 //! - If the request names an ISR or a leader, the partition has this ISR or leader. Otherwise the
 //!   ISR contains only replicas, and the first replica in the ISR leads. If no replica is active,
 //!   the ISR contains only the first replica, and the partition has no leader.
-//! - A request that contradicts itself is refused. No other request is refused for this reason.
+//! - A request that contradicts itself is refused. A consistent request is never refused as
+//!   contradictory.
 //!
 //! The checker ignores the status of the brokers at the time of the request.
 

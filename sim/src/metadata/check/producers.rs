@@ -2,7 +2,7 @@
 //!
 //! - An id belongs to only one registration.
 //! - A client that chooses an id gets this id, or `duplicate_producer`.
-//! - An id is refused as taken only if another registration may have got this id before.
+//! - An id is refused as taken only if another registration may already have received it.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,8 @@ fn chosen(exchange: &Exchange) -> Option<u64> {
     body["producerId"].as_u64()
 }
 
-/// The registration that `exchange` belongs to. All requests with one key are one registration.
+/// The registration that `exchange` belongs to. Requests that share an idempotency key count as one
+/// registration.
 fn registration(number: usize, exchange: &Exchange) -> String {
     exchange.request.key.clone().unwrap_or_else(|| format!("#{number}"))
 }

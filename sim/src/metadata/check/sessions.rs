@@ -1,8 +1,8 @@
-//! Checks that the answers of one process to reads never go back in time. This also holds for stale
+//! Checks that the reads served by one process never go back in time. This also holds for stale
 //! reads.
 //!
-//! A stale read may show an old state. But a process only applies further entries, and every read
-//! shows a state that the process has reached. So the later of two reads never shows the older
+//! A stale read may show an old state. But the state of a process only moves forward, and every
+//! read shows a state that the process has reached. So the later of two reads never shows the older
 //! state.
 //!
 //! Two answers on one connection come from one process. Between two connections, the node may have
@@ -26,7 +26,8 @@ use crate::record::exchanges::Exchange;
 struct Session {
     /// The latest cluster time in an answer, in microseconds.
     time: u64,
-    /// The last epoch of each broker, and 0 for each topic, by the path of the read.
+    /// The objects seen so far, keyed by the path that reads them. The value is a broker's highest
+    /// epoch, or 0 for a topic.
     seen: BTreeMap<String, u64>,
 }
 

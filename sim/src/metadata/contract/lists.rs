@@ -1,6 +1,7 @@
-//! The points that only one scenario reaches, or none.
+//! Coverage points of the HTTP API that are never reached, or are reached only by the scenario
+//! `fleet`.
 
-/// Points that no run reaches: the end of the point's name, and the reason.
+/// Points that no run reaches. Each entry is a suffix of the point's name, and the reason.
 pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("GET /docs is asked", "a page for people, which is the same in every node"),
     ("GET /docs answers 200", "see above"),
@@ -31,7 +32,7 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// The beginnings of points that only the scenario `fleet` reaches.
+/// Name prefixes of the points that only the scenario `fleet` reaches.
 pub const FLEET: &[&str] = &[
     "POST /broker_heartbeat",
     "POST /alter_partition",

@@ -1,14 +1,14 @@
-//! Measures how much of the HTTP contract a sweep has used. The document [`openapi`] describes this
-//! contract.
+//! Measures how much of the HTTP contract a sweep (a run of many seeds) has exercised. The document
+//! [`openapi`] describes this contract.
 //!
-//! The document is split into *points*. A point is one of four things: an operation; a form that a
-//! field or parameter of an operation can take (an integer, a UUID, `null`, a value of an
-//! enumeration); an answer of an operation; an error code. Each run records the points in its
-//! requests and answers. A sweep with `--coverage` fails if a point is missing in all runs.
+//! The document is split into *points*. A point is an operation, one of its answers, an error code,
+//! or one form of a field or parameter. Examples of forms are an integer, a UUID, `null` and an
+//! enum value. Each run records which points occur in its requests and answers. A sweep with
+//! `--coverage` fails if any point is never reached.
 //!
 //! Errors that depend on the rules of an operation are separate points for each operation. These
-//! are 404, 409, and 400 with a code of the metadata. All other errors come from code that all
-//! operations share, so each of them is a single point.
+//! are 404, 409, and 400 with one of the codes in `INVALID`. All other errors come from code that
+//! all operations share, so each of them is a single point.
 //!
 //! Two scenarios share the points. `fleet` must reach those in [`FLEET`], and `swarm` the others.
 //! [`EXCEPTIONS`] lists the points that no run reaches, each with the reason.
@@ -33,7 +33,8 @@ pub const SEEDS: u64 = 400;
 /// Number of `fleet` seeds within which every point of `fleet` must be reached.
 pub const FLEET_SEEDS: u64 = 200;
 
-/// Codes of the metadata with status 400: see `RejectionKind::Invalid`.
+/// The state machine's rejection codes with status 400 that are counted per operation: see
+/// `RejectionKind::Invalid`.
 const INVALID: [&str; 4] =
     ["invalid_replicas", "invalid_isr", "invalid_leader", "invalid_reassignment"];
 
@@ -47,7 +48,8 @@ type Forms = BTreeSet<String>;
 struct Operation {
     /// `GET /a/{b}`
     name: String,
-    /// The fields of the body, by name. The fields of an envelope are omitted.
+    /// The fields of the body, by name. Omits the fields of the optional record envelope around the
+    /// body.
     fields: BTreeMap<String, Forms>,
     /// The query parameters, by name.
     query: BTreeMap<String, Forms>,
@@ -60,7 +62,7 @@ struct Operation {
 #[derive(Debug, Default)]
 struct Contract {
     operations: Vec<Operation>,
-    /// The error codes that operations list.
+    /// Every error code that the document lists for some operation.
     codes: BTreeSet<String>,
     points: BTreeSet<String>,
 }
@@ -102,7 +104,7 @@ fn forms(document: &Value, schema: &Value) -> Forms {
     found
 }
 
-/// The forms in `allowed` that `value` has.
+/// The forms of `value`. `allowed` decides ambiguous cases, such as UUID or plain string.
 fn forms_of(value: &Value, allowed: &Forms) -> Forms {
     let one = |form: &str| Forms::from([form.to_owned()]);
     match value {
@@ -121,8 +123,8 @@ fn forms_of(value: &Value, allowed: &Forms) -> Forms {
     }
 }
 
-/// The properties of a request body without an envelope, and whether the body may be in a record's
-/// envelope.
+/// Returns the properties of the plain request body, and whether the body may also be wrapped in a
+/// record envelope.
 fn properties<'a>(document: &'a Value, body: &'a Value) -> (Option<&'a Value>, bool) {
     let schema = resolve(document, &body["content"]["application/json"]["schema"]);
     let choices = schema["anyOf"].as_array();
@@ -204,14 +206,14 @@ impl Contract {
     }
 }
 
-/// The point of an error that is counted for each operation; `None` for any other error.
+/// The point for this error of `operation`. `None` if the error is not counted per operation.
 fn error_point(operation: &str, status: &str, code: &str) -> Option<String> {
     let is_own = matches!(status, "404" | "409") || INVALID.contains(&code);
     is_own.then(|| format!("{operation} answers {status} {code}"))
 }
 
 impl Operation {
-    /// The points that a request of this operation can show.
+    /// The points that requests for this operation can reach.
     fn points(&self) -> Vec<String> {
         let name = &self.name;
         let mut points = vec![format!("{name} is asked")];
@@ -233,7 +235,7 @@ impl Operation {
         points
     }
 
-    /// The points that this request of the operation shows.
+    /// The points that the request in `exchange` reaches.
     fn points_of(&self, exchange: &Exchange, parameter: Option<&str>) -> BTreeSet<String> {
         let name = &self.name;
         let request = &exchange.request;
@@ -276,7 +278,7 @@ impl Operation {
     }
 }
 
-/// The points that `exchanges` show.
+/// The points that `exchanges` reach.
 #[must_use]
 pub fn reached(exchanges: &[Exchange]) -> BTreeSet<String> {
     let mut reached = BTreeSet::new();

@@ -1,8 +1,9 @@
 //! A simulated broker: it registers, sends heartbeats, follows the metadata, and leads and follows
 //! partitions.
 //!
-//! It uses the library's own client, so the run also tests the client. Only the records are
-//! simulated: they are numbers in memory, and survive a killed process like a page cache.
+//! It uses the library's own client, so the run also tests the client. Only the producers' records
+//! are simulated. They are numbers in memory, and they survive a kill of the process, as data in a
+//! page cache does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub(super) const SESSION_MILLIS: u32 = 3_000;
 /// Pause between two rounds of fetches.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
 
-/// Longest time that a leader delays an answer without records: Kafka's default of
+/// Longest time that a leader holds a fetch when it has no new records: Kafka's default of
 /// `replica.fetch.wait.max.ms`. Unlike in Kafka, the delayed answer stays empty. The follower gets
 /// the new records with its next fetch.
 const FETCH_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -51,8 +52,8 @@ fn addr(id: u32) -> String {
     format!("b{id}:9092")
 }
 
-/// The part of a broker that survives its process, and some facts about the present process for the
-/// checkers.
+/// The broker state that survives a restart. It also holds some facts about the current process,
+/// which the checkers read.
 #[derive(Debug, Default)]
 pub(super) struct Disk {
     /// The id of the log directory. Another disk has another id.
@@ -65,9 +66,9 @@ pub(super) struct Disk {
     pub(super) is_active: bool,
     /// The partitions as the process knows them from the metadata.
     pub(super) partitions: BTreeMap<Key, PartitionRecord>,
-    /// The registrations that were told to stop.
+    /// The registrations that ended with a controlled shutdown.
     pub(super) shut_down: Vec<Uuid>,
-    /// The first rule that a process of this broker saw broken.
+    /// The first violation that any process of this broker detected.
     pub(super) complaint: Option<String>,
 }
 
@@ -105,7 +106,7 @@ pub(super) struct Broker {
 struct Memory {
     /// The registration. `None` before the first one.
     uuid: Option<Uuid>,
-    /// The offset after the last record of the metadata that the broker has applied.
+    /// The offset after the last metadata record that the broker has applied.
     applied: RecordOffset,
     /// The largest value that `applied` has had. At the beginning of a snapshot, `applied` is 0.
     reached: RecordOffset,
@@ -168,7 +169,8 @@ impl Broker {
         request
     }
 
-    /// Works while the session lasts. Returns its last state.
+    /// Maintains ISRs and reports progress until the session ends. Returns the session's final
+    /// state.
     async fn live(
         &self,
         session: &mut BrokerSession,
@@ -183,10 +185,11 @@ impl Broker {
             if *stops.borrow_and_update() {
                 return session.shut_down().await;
             }
-            // The shutdown must not wait for these changes, because a node may not answer them.
+            // A shutdown interrupts the ISR changes below, because a node might never answer them.
             let work = async {
-                // The shutdown of another broker waits for this broker's progress. (Found by
-                // simulation: fleet, seed 122600001727.)
+                // Keep reporting the applied offset while the changes are pending, because another
+                // broker's shutdown may be waiting for that report. (Found by simulation: fleet,
+                // seed 122600001727.)
                 let mut changes = Box::pin(self.change_isrs(session));
                 while rt::timeout::<SimEnv, _>(ISR_PAUSE, &mut changes).await.is_none() {
                     self.note(session.state(), session);
@@ -254,8 +257,8 @@ impl Broker {
         }
     }
 
-    /// Applies a record. A repeated record may show a former leadership, which must not begin
-    /// again.
+    /// Applies a record. A repeated record may name this broker as leader in an old epoch, so
+    /// repeated records never change its leadership.
     fn apply(&self, record: &Record, is_repeated: bool) {
         let (mut state, mut disk) = (self.state.lock(), self.disk.lock());
         let (state, disk) = (&mut *state, &mut *disk);
@@ -301,7 +304,7 @@ impl Broker {
         }
     }
 
-    /// Asks the cluster for the ISRs that this broker wants as a leader.
+    /// Requests any ISR changes needed for the partitions that this broker leads.
     async fn change_isrs(&self, session: &BrokerSession) {
         let incarnation = session.incarnation();
         let changes: Vec<_> = {
@@ -318,7 +321,7 @@ impl Broker {
             });
             wanted.collect()
         };
-        // A refused change is repeated with the next state of the metadata.
+        // Errors are ignored, because the next round retries with the latest metadata.
         drop(join_all(changes.iter().map(|change| self.client.alter_partition(change))).await);
     }
 
@@ -355,7 +358,7 @@ impl Broker {
         let answer = wire::ask(&self.env, &addr(leader), &request).await;
         let (mut state, mut disk) = (self.state.lock(), self.disk.lock());
         state.fetching.remove(&(key, epoch));
-        // The answer belongs to an epoch that may be over.
+        // The leader epoch may have changed while the fetch was in flight.
         let is_current =
             disk.partitions.get(&key).is_some_and(|now| now.leader_epoch.get() == epoch);
         let log = disk.logs.entry(key).or_default();

@@ -1,9 +1,10 @@
-//! Single requests to the nodes, which use every part of the HTTP API that the fleet needs.
+//! Standalone requests to the nodes. Together they exercise every part of the HTTP API that the
+//! fleet of simulated brokers needs.
 //!
 //! Many of them must be refused, whatever happens at the same time. A node that accepts one of them
 //! has lost a check that protects the brokers' data.
 //!
-//! Requests that could harm a partition concern *scratch topics*, in which no producer writes.
+//! Requests that could harm a partition target *scratch topics*, to which no producer writes.
 
 use serde_json::{Value, json};
 use yakt::metadata::{PartitionId, PartitionRecord, RegisterBrokerRecord, State, Uuid};
@@ -17,7 +18,8 @@ const NO_TOPIC: Uuid = Uuid::from_u128(0xdead);
 /// A broker id that is never registered.
 const NO_BROKER: u32 = 99;
 
-/// The key of requests that must be refused. The first of them uses it, and the others reuse it.
+/// An idempotency key shared by requests that must be refused. Every request after the first
+/// therefore reuses a known key.
 const KEY: &str = "reused";
 
 /// A request, and the answers that are right.
@@ -191,10 +193,11 @@ fn refused() -> Vec<Call> {
     ]
 }
 
-/// Requests in the name of a broker that prove the wrong registration.
+/// Requests that use the id of `broker` with a wrong broker epoch, or try to register the id again.
 fn refused_sessions(broker: &RegisterBrokerRecord) -> Vec<Call> {
     let RegisterBrokerRecord { broker_id, broker_epoch, .. } = broker;
-    // A registration writes several records, so the next one has a later epoch than this.
+    // A broker epoch is a record offset, and a registration writes several records. So no later
+    // registration can have the epoch `broker_epoch + 1`.
     let stale = json!({ "brokerId": broker_id, "brokerEpoch": broker_epoch.get() + 1 });
     let mut short = stale.clone();
     short["metadataOffset"] = Value::Null;
@@ -216,8 +219,8 @@ fn refused_sessions(broker: &RegisterBrokerRecord) -> Vec<Call> {
     ]
 }
 
-/// ISR changes that come too late, come from a broker that does not lead, or name a replica that
-/// may not enter.
+/// ISR changes that come too late, come from a broker that does not lead, or name a replica that is
+/// not eligible for the ISR.
 fn refused_isrs(state: &State, partition: &PartitionRecord) -> Vec<Call> {
     let leader = partition.leader.and_then(|uuid| state.broker(&uuid.into()));
     let Some(leader) = leader.map(|broker| &broker.fields) else { return Vec::new() };
@@ -248,7 +251,8 @@ fn refused_isrs(state: &State, partition: &PartitionRecord) -> Vec<Call> {
     if let Some(earlier) = partition_epoch.checked_sub(1) {
         calls.push(but("partitionEpoch", json!(earlier)).refused());
     }
-    // A broker's former incarnation was in sync, perhaps with another disk.
+    // A closed incarnation must not enter the ISR. Even if it was in sync, the broker may have a
+    // different disk now.
     let former = state.all_brokers().find(|broker| {
         let other = broker.fields.broker_id != leader.broker_id;
         other && broker.fields.is_closed() && partition.replicas.contains(&broker.fields.broker_id)
@@ -262,7 +266,8 @@ fn refused_isrs(state: &State, partition: &PartitionRecord) -> Vec<Call> {
         body["brokerId"] = json!(other.broker_id);
         body["brokerEpoch"] = json!(other.broker_epoch);
         body["ISR"] = json!([other.broker_id]);
-        // This broker may have become the leader in the meantime, but then in a later epoch.
+        // Even if this broker has become the leader since, the request's leader epoch is then
+        // stale.
         calls.push(Call::post("/alter_partition", body).refused());
     }
     calls
@@ -320,7 +325,7 @@ fn scratch_topics(state: &State) -> Vec<Call> {
         .map(|partition| partition.fields)
         .filter(|it| state.topic(&it.topic).is_some_and(|t| is_scratch(t.fields.name.as_str())))
         .collect();
-    // Partitions without a leader are rare, and of interest.
+    // Partitions without a leader are rare, so include one if it exists.
     let rare = scratched.iter().find(|partition| !is_led(partition));
     for partition in scratched.first().into_iter().chain(rare) {
         calls.extend(changed(state, partition, &uuids));

@@ -2,7 +2,7 @@
 //!
 //! 1. Every broker and every partition recovers, and no record is lost (`check_logs`).
 //! 2. Every broker knows the present metadata (`check_views`).
-//! 3. A broker shuts down in order (`check_departure`).
+//! 3. A broker completes a controlled shutdown (`check_departure`).
 //! 4. The nodes' clocks jump, their leader dies, and no live broker is fenced (`check_succession`).
 //! 5. A broker dies or is cut off, and its partitions get other leaders in time (`check_death`).
 
@@ -27,26 +27,26 @@ use crate::record::hosts::host;
 use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 
-/// Time in which all brokers become active, and all replicas get in sync.
+/// Time limit for all brokers to become active and all replicas to catch up.
 const RECOVERY: Duration = Duration::from_mins(1);
 
-/// Time between the end of a broker's session and the election of other leaders: the search for
-/// silent brokers, the proof of leadership and a write.
+/// Longest time from the expiry of a broker's session until its partitions have new leaders. In
+/// this time, the Raft leader detects the expiry, confirms its leadership and commits a write.
 const FENCING_MAX: Duration = Duration::from_millis(500);
 
-/// Largest time between the last heartbeat of a broker and its death. A session begins with the
-/// heartbeat.
+/// Largest time between the last heartbeat of a broker and its death. The session timeout counts
+/// from that heartbeat.
 const HEARTBEAT_MAX: Duration = Duration::from_millis(SESSION_MILLIS as u64 / 4 + 100);
 
-/// Time in which a broker may stop after it has asked: two heartbeats of every other broker, and
-/// some writes.
+/// Longest time that a controlled shutdown may take. It allows for two heartbeats from each
+/// remaining broker, and a few writes.
 const DEPARTURE_MAX: Duration = Duration::from_secs(3);
 
 const SESSION: Duration = Duration::from_millis(SESSION_MILLIS as u64);
 
 type Checked = Result<(), Violation>;
 
-/// The state of the metadata that the nodes agree on.
+/// Calls `see` with the latest metadata state of the cluster.
 fn look<T>(fleet: &Fleet, see: impl FnOnce(&State) -> Result<T, String>) -> Result<T, String> {
     let state = fleet.cluster.latest_state().ok_or("no node has a state")?;
     see(machine::<State>(state.as_ref()))
@@ -118,8 +118,8 @@ fn check_equal(key: Key, logs: &[Log]) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that every record that a producer or consumer saw is still at its offset, unless the
-/// promise for this record has lapsed.
+/// Checks that every record seen by a producer or consumer is still at its offset. A record is
+/// exempt if all in-sync replicas lost their disks (see the `promise` module).
 fn check_logs(fleet: &Fleet) -> Checked {
     let topics: BTreeSet<Uuid> = fleet.topics.lock().values().map(|topic| topic.uuid).collect();
     let seen = fleet.seen.lock();
@@ -176,7 +176,8 @@ fn check_views(fleet: &Fleet) -> Result<(), String> {
     wrong.map_or(Ok(()), |id| Err(format!("broker {id} does not know the present partitions")))
 }
 
-/// Checks the observations of the brokers' own processes.
+/// Checks that no broker process reported a violation, and that no controlled shutdown was granted
+/// too early.
 fn check_processes(fleet: &Fleet) -> Result<(), String> {
     for disk in &fleet.disks {
         let disk = disk.lock();
@@ -231,13 +232,13 @@ fn check_producer_ids(exchanges: &[Exchange]) -> Result<(), String> {
     twice.map_or(Ok(()), |pair| Err(format!("producer ids: {pair:?} overlap")))
 }
 
-/// Draws a broker.
+/// Picks a random broker id.
 fn draw(fleet: &Fleet) -> u32 {
     u32::try_from(fleet.cluster.world().draw() % u64::from(BROKERS)).unwrap_or_default() + 1
 }
 
-/// Shuts a broker down in order. It may stop soon. Partitions with another in-sync replica have a
-/// leader afterwards.
+/// Starts the controlled shutdown of a broker, which must finish within `DEPARTURE_MAX`.
+/// Afterwards, every partition with an active in-sync replica must have a leader.
 async fn check_departure(fleet: &Fleet) -> Checked {
     let id = draw(fleet);
     fleet.stops[(id - 1) as usize].send_replace(true);
@@ -269,10 +270,10 @@ fn fenced(state: &State) -> Vec<u32> {
 }
 
 /// Sets the wall clocks of all nodes forward and back, and then kills their leader. Sessions must
-/// not depend on these clocks. The next leader has no memory of earlier heartbeats, and must not
-/// fence a broker for that.
+/// not depend on these clocks. The next leader has not seen the earlier heartbeats, but must not
+/// fence any live broker.
 async fn check_succession(fleet: &Fleet) -> Checked {
-    // Followers that are behind would still show a broker as fenced that has just returned.
+    // A lagging follower could still show a recently restarted broker as fenced.
     fleet.cluster.settle(fleet.cluster.size()).await?;
     let clocks = (1..=fleet.cluster.size()).map(|id| fleet.cluster.world().clock(&host(id)));
     clocks.clone().for_each(|clock| clock.jump_forward(2 * SESSION));
@@ -311,9 +312,9 @@ async fn check_none_fenced(fleet: &Fleet, time: Duration, occasion: &str) -> Che
     Ok(())
 }
 
-/// Cuts the power of a broker, or its links to the nodes. (The kernel of a killed process could
-/// still deliver old heartbeats.) Its partitions must get other leaders in time, but not before its
-/// session is over. No other broker is fenced.
+/// Cuts the power of a broker, or its links to the nodes. The broker's partitions must get new
+/// leaders in time, but not before its session expires. No other broker may be fenced. A plain kill
+/// would not silence the broker, because its kernel could still deliver old heartbeats.
 async fn check_death(fleet: &Fleet) -> Checked {
     let world = fleet.cluster.world();
     let (id, is_cut) = (draw(fleet), world.draw().is_multiple_of(2));

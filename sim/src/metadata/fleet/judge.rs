@@ -14,8 +14,8 @@ use super::replay::ReplayCheck;
 use crate::check::judge::{Judge, machine};
 use crate::metadata::check::MetadataJudge;
 
-/// Applies the rules that every state keeps. The end of a run judges the answers to the fleet's
-/// clients.
+/// Checks the invariants of every metadata state. The answers to the fleet's clients are checked
+/// separately, at the end of the run.
 #[derive(Debug)]
 pub(super) struct FleetJudge {
     metadata: MetadataJudge,
@@ -64,7 +64,7 @@ impl Judge for FleetJudge {
     }
 }
 
-/// Only topics that allow it may get a leader that lacks records.
+/// Checks that only scratch topics have unclean leaders. All other topics forbid unclean elections.
 fn check_clean(state: &State) -> Result<(), String> {
     let mut recovering = state.partitions().filter(|partition| partition.fields.recovering);
     let unclean = recovering.find(|partition| {
@@ -76,16 +76,17 @@ fn check_clean(state: &State) -> Result<(), String> {
     })
 }
 
-/// Checks the controlled shutdowns: a broker may stop when every active broker knows that it leads
-/// nothing. Otherwise clients and followers would still ask it.
+/// Checks controlled shutdowns. A departing broker may stop only after no active broker still
+/// regards it as a leader. Otherwise clients and followers would keep sending requests to it.
 #[derive(Debug, Default)]
 pub(super) struct Departures {
     /// The brokers, with the metadata that each of them knows.
     pub(super) disks: Vec<Arc<Mutex<Disk>>>,
-    /// For each broker in a controlled shutdown, the brokers that were active ever since it began.
+    /// For each broker in a controlled shutdown, the brokers that have been active throughout that
+    /// shutdown.
     leaving: BTreeMap<Uuid, BTreeSet<Uuid>>,
-    /// The brokers that were fenced too early for an orderly shutdown, each with the reason. This
-    /// is right if their sessions were over.
+    /// The brokers that were fenced before they could safely stop, each with the reason. This alone
+    /// is not a violation, because their sessions may have expired.
     early: BTreeMap<Uuid, String>,
 }
 
@@ -117,11 +118,11 @@ impl Departures {
         }
     }
 
-    /// The broker with this registration was told that it may stop.
+    /// Checks a controlled shutdown that the cluster granted. `broker` is the registration's UUID.
     ///
     /// # Errors
     ///
-    /// The reason why this was too early.
+    /// If the shutdown was granted too early.
     pub(super) fn granted(&self, broker: Uuid) -> Result<(), String> {
         self.early.get(&broker).map_or(Ok(()), |reason| {
             Err(format!("shutdown: broker {broker} was told to stop too early: {reason}"))

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 pub(super) struct Entry {
     /// The leader epoch.
     pub(super) epoch: u32,
-    /// The record. Each one has another number.
+    /// The record's payload, a number that identifies it.
     pub(super) value: u64,
 }
 
@@ -15,13 +15,13 @@ pub(super) struct Entry {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Log(Vec<Entry>);
 
-/// The end of a leader epoch in a log: the largest epoch that is not greater than the wanted one,
-/// and the offset after its last record.
+/// The end of a leader epoch in a log. If the log lacks the requested epoch, this is the end of the
+/// latest earlier epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct EpochEnd {
-    /// The epoch. `None` if the log has no such record.
+    /// The epoch. `None` if the log has no record in or before the requested epoch.
     pub(super) epoch: Option<u32>,
-    /// The offset.
+    /// The offset after the epoch's last record.
     pub(super) offset: usize,
 }
 
@@ -58,8 +58,8 @@ impl Log {
         EpochEnd { epoch: self.0[..offset].last().map(|entry| entry.epoch), offset }
     }
 
-    /// Removes the records that the leader's log does not have, if `leader` is the end of an epoch
-    /// there (KIP-101).
+    /// Removes the records that diverge from the leader's log (KIP-101). `leader` is the epoch end
+    /// that the leader reported.
     pub(super) fn truncate(&mut self, leader: EpochEnd) {
         let own = self.epoch_end(leader.epoch);
         self.0.truncate(own.offset.min(leader.offset));

@@ -66,8 +66,8 @@ const STEADY_MILLIS: u64 = 120_000;
 /// The number of brokers.
 const BROKERS: u32 = 5;
 
-/// The scenario. Only the last fault of a run may destroy the nodes' data. If it hits a majority,
-/// the cluster can keep no promise to its brokers.
+/// The scenario. Only the last fault of a run may destroy the nodes' data. If a majority of the
+/// nodes lose their data, the cluster's guarantees to its brokers no longer hold.
 pub const SCENARIO: Scenario = Scenario::drawn(
     &FleetService,
     Theme {
@@ -125,11 +125,11 @@ struct Fleet {
     stops: Vec<watch::Sender<bool>>,
     /// The topics that exist, by their numbers in the plan.
     topics: Mutex<BTreeMap<u32, Topic>>,
-    /// Retention times whose requests had no success. They may come into force at any time.
+    /// Retention times from requests with an unknown outcome. They may still take effect later.
     unknown: Mutex<BTreeSet<String>>,
     /// The topics whose deletion was acknowledged.
     deleted: Mutex<BTreeSet<Uuid>>,
-    /// In the order in which clients saw them.
+    /// The records that clients have seen, in chronological order.
     seen: Mutex<Vec<Seen>>,
     next_value: AtomicU64,
     next_directory: AtomicU32,
@@ -163,7 +163,7 @@ impl Fleet {
         &self.disks[(id - 1) as usize]
     }
 
-    /// Replaces the disk of broker `id`, which must not run, by an empty one.
+    /// Replaces the disk of broker `id` with an empty one. The broker must not be running.
     fn lose_disk(&self, id: u32) {
         let new = directory(self.next_directory.fetch_add(1, Ordering::Relaxed));
         let lost = self.disk(id).lock().lose(new);
@@ -181,7 +181,7 @@ impl Fleet {
         }
     }
 
-    /// Starts broker `id`, unless it runs.
+    /// Starts broker `id`, unless it is already running.
     fn start(&self, id: u32) {
         let host = broker::host(id);
         if self.cluster.world().is_running(&host) {
@@ -269,7 +269,7 @@ impl Clients for FleetService {
         contract::due_in_fleet(seeds)
     }
 
-    /// The faults of nodes are measured with `swarm`.
+    /// This scenario need not reach any coverage site. The `swarm` scenario covers node faults.
     fn reaches(&self, _site: Site) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! A broker's part in one partition, by the rules of Kafka's replication.
+//! The leader's side of replicating one partition, following Kafka's rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -63,9 +63,9 @@ impl Leading {
         }
     }
 
-    /// The metadata shows a later state of the same leader epoch.
+    /// Applies a newer partition record from the same leader epoch.
     pub(super) fn update(&mut self, record: PartitionRecord, log: &Log) {
-        // A watch that connects again may repeat the present state.
+        // After a reconnect, the metadata watch may deliver the current record again.
         if record.partition_epoch != self.record.partition_epoch {
             self.adding.clear();
         }
@@ -73,7 +73,7 @@ impl Leading {
         self.advance(log);
     }
 
-    /// Records that a follower has the records before `end`. Returns the records after it.
+    /// Handles a fetch from a follower whose log ends at `end`. Returns the next records.
     pub(super) fn fetched(&mut self, replica: (u32, Uuid), end: usize, log: &Log) -> Answer {
         let (id, registration) = replica;
         let now = rt::now::<SimEnv>();
@@ -91,7 +91,7 @@ impl Leading {
         Answer::Records { entries, committed: self.committed }
     }
 
-    /// The records before `committed` from `offset` on.
+    /// Returns committed records, starting at `offset`.
     pub(super) fn consume(&self, offset: usize, log: &Log) -> Answer {
         let entries = log.read(offset, self.committed, RECORDS_MAX);
         Answer::Records { entries, committed: self.committed }

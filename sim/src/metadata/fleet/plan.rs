@@ -14,7 +14,7 @@ const TOPICS: u32 = 3;
 /// The number of partitions of a topic.
 pub(super) const PARTITIONS: u32 = 2;
 
-/// The beginning of the names of topics without producers. They may get unclean leaders.
+/// The name prefix of topics without producers. These topics may get unclean leaders.
 pub(super) const SCRATCH: &str = "scratch-";
 
 /// Whether a topic with this name has no producers.
@@ -22,8 +22,8 @@ pub(super) fn is_scratch(topic: &str) -> bool {
     topic.starts_with(SCRATCH)
 }
 
-/// Most clients that cause faults. Each of them has brokers of its own, so several brokers can fail
-/// at the same time.
+/// Maximum number of clients that inject faults. Each targets a separate set of brokers, so several
+/// brokers can fail at the same time.
 const DISTURBERS_MAX: u32 = 3;
 
 /// Longest time that a fault of a broker lasts, in milliseconds.
@@ -38,13 +38,14 @@ const SHIFT_SECONDS_MAX: i32 = 3_600;
 pub(super) enum Action {
     /// A producer writes a record.
     Produce { topic: u32, partition: u32 },
-    /// A consumer reads records that it has not seen.
+    /// A consumer reads committed records, starting shortly before the last record that any client
+    /// saw.
     Consume { topic: u32, partition: u32 },
     /// An operator creates a topic.
     Create { topic: u32 },
     /// An operator deletes a topic.
     Delete { topic: u32 },
-    /// An operator moves a partition to three brokers, beginning with this one.
+    /// An operator moves a partition to three consecutive brokers, starting at `first`.
     Move { topic: u32, partition: u32, first: u32 },
     /// An operator cancels such a move.
     Cancel { topic: u32, partition: u32 },
@@ -72,14 +73,15 @@ pub(super) enum Action {
     Stop { broker: u32, millis: u64 },
 }
 
-/// An operation as a schedule contains it.
+/// The serialized form of an operation in a schedule.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Planned {
     /// The operation.
     pub(super) fleet: Action,
 }
 
-/// Generates the plans: some clients produce and consume, two operate, and the others cause faults.
+/// Generates each client's operations. One client acts as an operator, and one as a tool. The
+/// others produce and consume, or inject faults.
 pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
     let micros = demand.duration * 1_000;
     let mut plans = vec![

@@ -1,8 +1,9 @@
-//! The promise to producers, and its end.
+//! Tracks the promise to producers that acknowledged records are not lost.
 //!
 //! An acknowledged record is in the logs of all ISR members. So it survives as long as one of them
 //! keeps its disk. If all members lose their disks, the next leader has an empty log, and earlier
-//! records may be lost. The promise *lapses* for the leader epochs up to then, and only for them.
+//! records may be lost. The promise then *lapses* for all leader epochs so far, but holds again for
+//! later epochs.
 //!
 //! A broker whose disk was lost stays a member until the cluster has fenced it. Then it leaves the
 //! ISR, unless it is the last member. A member counts as lost until it leaves, or until it leads
@@ -33,7 +34,7 @@ struct Isr {
 }
 
 impl Promises {
-    /// The cluster applied a command, and is now in `state`.
+    /// Updates all ISRs from `state` after the cluster has applied a command.
     pub(super) fn applied(&mut self, state: &State) {
         let directory = |id: u32| {
             let broker = state.broker(&yakt::metadata::BrokerId::try_from(id).ok()?.into())?;
@@ -44,7 +45,7 @@ impl Promises {
         }
     }
 
-    /// A partition is now as `partition` says. `directory` returns the log directory of a broker's
+    /// Updates the tracked ISR of `partition`. `directory` returns the log directory of a broker's
     /// latest registration.
     fn changed(&mut self, partition: &PartitionRecord, directory: impl Fn(u32) -> Option<Uuid>) {
         let key = (partition.topic, partition.partition_id.get());
@@ -53,7 +54,8 @@ impl Promises {
             && partition.leader.is_some();
         let member = |id: u32| {
             let entered = before.as_ref().and_then(|isr| isr.members.get(&id)).copied();
-            // A new leader's log is the partition's log from now on, whatever it contains.
+            // If a new leader is the only ISR member, its current disk now defines the partition's
+            // log, even if that disk is empty.
             let is_alone = partition.isr.len() == 1;
             let entered = entered.filter(|_| !(begins && is_alone));
             Some((id, entered.or_else(|| directory(id))?))
@@ -73,7 +75,7 @@ impl Promises {
         }
     }
 
-    /// Ends the promise for a partition if no ISR member has its disk.
+    /// Ends the promise for a partition if all ISR members have lost their disks.
     fn judge(&mut self, key: Key) {
         let Some(isr) = self.isrs.get(&key) else { return };
         if !isr.members.is_empty() && isr.members.values().all(|disk| self.lost.contains(disk)) {
@@ -136,7 +138,7 @@ mod tests {
                 isr: isr.iter().map(id).collect(),
                 removing: vec![],
                 adding: vec![],
-                // Each registration has another UUID.
+                // Each registration has a different UUID.
                 leader: leader.map(|leader| disk(leader, self.disks[&leader])),
                 partition_epoch: PartitionEpoch::ZERO,
                 leader_epoch: LeaderEpoch::try_from(epoch).unwrap(),
@@ -186,7 +188,7 @@ mod tests {
     #[test]
     fn a_member_that_lost_its_disk_counts_as_lost_until_it_leaves() {
         let lost = History::new().isr(Some(1), 0, &[1, 2]).loses(2);
-        // The leader stops in order before broker 2 is fenced. So only broker 2 remains.
+        // The leader shuts down cleanly before broker 2 is fenced. So only broker 2 remains.
         assert!(lost.holds(0));
         assert!(!lost.isr(None, 1, &[2]).holds(0));
         let left = History::new().isr(Some(1), 0, &[1, 2]).loses(2).isr(Some(1), 0, &[1]);

@@ -1,8 +1,8 @@
-//! The records describe the metadata completely.
+//! Checks that the records describe the metadata completely.
 //!
-//! Replaying all records gives the state of the nodes, byte for byte. So does replaying the records
-//! after a snapshot. Otherwise, a broker that follows the records would know other metadata than
-//! the cluster.
+//! Replaying all records gives the state of the nodes, byte for byte. Restoring a snapshot and
+//! replaying the later records gives the same state. Otherwise, a broker that follows the records
+//! would diverge from the cluster.
 
 use yakt::codec::encode_versioned;
 use yakt::machine::Snapshot;
@@ -10,11 +10,11 @@ use yakt::metadata::State;
 
 use crate::metadata::Metadata;
 
-/// Number of log entries after which the second replay begins again, from a new snapshot.
+/// Number of log entries after which `ReplayCheck::from_snapshot` is reset to a new snapshot.
 const SNAPSHOT_INTERVAL: u64 = 32;
 
-/// Two copies of the state, built only by replaying records. No command of the fleet is so large
-/// that a node forgets its records.
+/// Two copies of the state, built only by replaying records. Nodes retain only recent records, but
+/// always enough to cover one command of this scenario.
 #[derive(Debug, Default)]
 pub(super) struct ReplayCheck {
     from_start: State,
@@ -26,7 +26,7 @@ impl ReplayCheck {
     ///
     /// # Errors
     ///
-    /// The replay that gives another state.
+    /// If either replay differs from `state`, or if the snapshot cannot be decoded.
     pub(super) fn applied(&mut self, index: u64, state: &Metadata) -> Result<(), String> {
         let expected = bytes(state);
         let replays =

@@ -67,11 +67,11 @@ impl Player {
         Some((self.fleet.topics.lock().get(&topic)?.uuid, partition))
     }
 
-    /// Asks one broker after the other until one does not refuse the request.
+    /// Tries each broker in turn, and returns the first answer that is not a refusal.
     async fn ask(&self, request: &Request) -> Option<Answer> {
         for id in 1..=BROKERS {
             match wire::ask(&self.env, &format!("{}:9092", broker::host(id)), request).await {
-                // A lost request may have had an effect, and a second one would have another.
+                // An unanswered request may have taken effect, so a retry can duplicate a record.
                 None | Some(Answer::Refused) => {}
                 answer => return answer,
             }
@@ -290,7 +290,8 @@ impl Session for Player {
                 | Action::Cancel { .. }
                 | Action::Elect { .. }
                 | Action::Configure { .. } => {
-                    // An error is an answer like any other: the end of the run shows the effect.
+                    // Errors are expected during faults. The final checks verify the resulting
+                    // state.
                     drop(self.operate(action).await);
                 }
                 Action::Call { number } => self.call(number).await,

@@ -1,4 +1,5 @@
-//! Counts the points of the HTTP contract that the nodes of a fleet see.
+//! Measures how much of the HTTP contract a fleet covers. The unit is a *point*, such as an
+//! operation or an error code.
 //!
 //! The brokers and most clients of the fleet use the library's client, which records no requests.
 //! So the nodes note each request and its answer.
@@ -23,7 +24,7 @@ use crate::record::request::{self, Answer};
 /// Largest size of an answer with an error.
 const ERROR_BYTES_MAX: usize = 1 << 20;
 
-/// The same routes, which also count the points of the contract.
+/// Wraps `routes` in a layer that counts the covered points.
 pub(super) fn counted(routes: Router) -> Router {
     routes.layer(from_fn(note))
 }
@@ -35,7 +36,7 @@ async fn note(request: Request, next: Next) -> Response {
     let mut asked = request::Request::get(target);
     asked.key = key.map(str::to_owned);
     asked.method = head.method.clone();
-    // The node reads the body as it arrives, and this collects a copy.
+    // Copy the body while the node streams it.
     let copy = Arc::new(Mutex::new(Vec::new()));
     let body = body.map_frame({
         let copy = Arc::clone(&copy);

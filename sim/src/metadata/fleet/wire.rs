@@ -54,12 +54,12 @@ pub(super) enum Request {
 pub(super) enum Answer {
     /// Records, and the high watermark.
     Records {
-        /// The records after the wanted offset.
+        /// The records, starting at the requested offset.
         entries: Vec<Entry>,
         /// The offset after the last committed record.
         committed: usize,
     },
-    /// The follower has records that the leader lacks. They are after this end.
+    /// The follower has records that the leader lacks. It must truncate its log to this epoch end.
     Diverges(EpochEnd),
     /// The record is committed.
     Appended {

@@ -6,7 +6,7 @@ use yakt::http::BODY_BYTES_MAX;
 
 use crate::record::request::{Refusal, Refuser, Request};
 
-/// Number of bad requests. Committed schedules contain their numbers, so append new requests and
+/// Number of bad requests. Checked-in schedules refer to them by number, so append new requests and
 /// never renumber.
 pub(super) const KINDS: u8 = 33;
 
@@ -40,9 +40,9 @@ fn refused(request: Request, status: StatusCode, code: &'static str) -> Request 
 /// Number of requests that [`reuse`] chooses from.
 pub(super) const REUSES: u32 = 6;
 
-/// Another request with the `key` of a keyed write. The cluster must refuse it. `number` selects
-/// the request. Committed schedules contain these numbers, so append new requests and never
-/// renumber.
+/// A different request that reuses the idempotency `key` of an earlier write. The cluster must
+/// refuse it. `number` selects the request. Checked-in schedules contain these numbers, so append
+/// new requests and never renumber.
 pub(in crate::metadata) fn reuse(key: String, number: u32) -> Request {
     let request = match number % REUSES {
         0 => Request::post("/create_topic", json!({ "name": format!("again-{key}") })),
@@ -66,8 +66,8 @@ pub(in crate::metadata) fn reuse(key: String, number: u32) -> Request {
     Request { refusal: Some(Refusal { status, code, by: Refuser::Cluster }), ..request }
 }
 
-/// Adds the expected refusal to `request`, which has the key and the body of a keyed write on
-/// another path.
+/// Adds the expected refusal to `request`. The request reuses the key and body of an earlier write,
+/// but has a different path.
 pub(super) fn misrouted(request: Request) -> Request {
     let (status, code) = (StatusCode::CONFLICT, "idempotency_key_reused");
     Request { refusal: Some(Refusal { status, code, by: Refuser::Cluster }), ..request }

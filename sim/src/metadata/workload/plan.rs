@@ -150,8 +150,8 @@ pub enum Action {
     /// The key and the body of an earlier keyed write, sent to another path. The write is numbered
     /// as in `Repeat`. The cluster must refuse the request.
     Misroute(u32),
-    /// A new request with an old idempotency key of this client, which the cluster has certainly
-    /// forgotten. The cluster must treat the request as a new change.
+    /// A new request that reuses one of this client's expired idempotency keys. The cluster must
+    /// treat the request as a new change.
     Revive,
     /// `create_topic` for many topics with the longest names, so that few requests make a state of
     /// one megabyte. Up to 24 requests are in progress at the same time.
@@ -166,7 +166,8 @@ pub enum Action {
     Otherwise(Form, Box<Action>),
 }
 
-/// The statuses of the contract, for [`Action::Alter`]. No broker can get the status `INIT`.
+/// The broker statuses in the HTTP contract, for [`Action::Alter`]. No broker can get the status
+/// `INIT`.
 pub const STATUSES: [&str; 5] = ["INIT", "FENCED", "UNFENCED", "ALIVE", "CLOSED"];
 
 /// Security protocols, for [`Action::Enlist`] and [`Action::Alter`]. The contract allows any legal
@@ -208,7 +209,7 @@ pub enum Look {
     Openapi,
 }
 
-/// Another form of a request.
+/// An alternative way to express a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Form {
@@ -216,7 +217,7 @@ pub enum Form {
     Method,
     /// A broker is named by the last internal UUID that the client received for it.
     Uuid,
-    /// The body is in a record's envelope.
+    /// The body is wrapped like a record: `{"type": …, "name": …, "fields": …}`.
     Envelope,
     /// `update_broker` with `internalUUID` in place of `brokerId`.
     InternalUuid,
@@ -226,7 +227,7 @@ pub enum Form {
     Nulls,
     /// The body has fields that only the server sets, as in a record that was read.
     Whole,
-    /// The query states the defaults.
+    /// The query string sets its parameters explicitly to their defaults.
     Defaults,
     /// With `Accept-Encoding: gzip`.
     Gzip,
@@ -250,8 +251,8 @@ pub struct Shape {
     pub operations_max: usize,
     /// The number of nodes that clients ask.
     pub nodes: NodeId,
-    /// The times at which all clients work, in microseconds. Clients are idle between these times.
-    /// If the list is empty, clients work all the time.
+    /// The start times of bursts in which all clients send requests, in microseconds. Clients are
+    /// idle between bursts. If the list is empty, clients work all the time.
     pub rushes: Vec<u64>,
     /// The number of brokers. With fewer brokers, more operations affect the same one.
     pub brokers: u32,

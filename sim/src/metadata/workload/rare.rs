@@ -1,8 +1,8 @@
 //! Rare operations: other forms of the usual requests, status requests, keys that are used twice,
 //! and the rarer bad requests.
 //!
-//! Rare operations are generated after the usual ones, by a generator that is seeded with the usual
-//! ones. A change of the rare operations therefore does not change the usual operations of a seed.
+//! The usual operations are generated first. Their hash seeds a separate generator for the rare
+//! operations. Editing this module therefore does not change the usual operations of a seed.
 
 use rand::RngExt;
 
@@ -10,7 +10,7 @@ use super::bad;
 use super::plan::{Action, Form, Look, Operation, Placement, Shape};
 use crate::world::rng::SeededRng;
 
-/// One in this many operations has another form, if its request has one.
+/// On average, one operation in this many is sent in an alternative `Form`, where one exists.
 const OTHERWISE_EVERY: u32 = 5;
 
 /// One in this many operations is followed by a rare operation.
@@ -83,7 +83,7 @@ fn vary(shape: &Shape, action: Action, rng: &mut SeededRng) -> Action {
     };
     let form = forms[rng.random_range(0..forms.len())];
     let action = Action::Otherwise(form, Box::new(action));
-    // Another HTTP method can be combined with every other form.
+    // The alternative HTTP method can be combined with every other form.
     let has_method = forms.contains(&Form::Method) && form != Form::Method;
     if has_method && rng.random_bool(0.4) {
         return Action::Otherwise(Form::Method, Box::new(action));
@@ -121,14 +121,15 @@ fn widen(shape: &Shape, action: Action, rng: &mut SeededRng) -> Action {
     }
 }
 
-/// Number of producer ids that clients choose from. It is small, so that the server also chooses
-/// some of them.
+/// Number of producer ids that clients choose from. The range is small, so that these ids sometimes
+/// collide with server-assigned ids.
 const PRODUCERS: u32 = 48;
 
 /// One in this many placements contradicts itself.
 const ABSURD_EVERY: u32 = 8;
 
-/// Chooses a placement on some of `brokers` brokers. Most placements are valid.
+/// Chooses a partition's replicas, ISR and leader among the broker ids 1 to `brokers`. Most
+/// placements are valid.
 fn placement(
     brokers: u32,
     (topic, number): (u32, u32),

@@ -131,7 +131,7 @@ fn place(placement: &Placement, known: &impl Known) -> Option<Value> {
     Some(body)
 }
 
-/// The record that `path` accepts, and the other method with the same effect.
+/// Returns the record type that `path` accepts, and its alternative HTTP method, if any.
 fn endpoint(path: &str) -> (&'static str, Option<Method>) {
     match path.split('?').next().unwrap_or_default() {
         "/update_broker" => ("RegistrationChangeBrokerRecord", Some(Method::PUT)),
@@ -239,7 +239,7 @@ fn with_fields(mut fields: Map<String, Value>, record: &str, form: Form) -> Valu
     fields.into()
 }
 
-/// If `request` is a read, adds a query that states the defaults.
+/// If `request` is a read, adds the omitted query parameters with their default values.
 fn with_defaults(request: Request) -> Request {
     let path = request.path.as_str();
     if request.method != Method::GET {

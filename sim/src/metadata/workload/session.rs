@@ -21,15 +21,15 @@ use crate::record::hosts::http;
 use crate::record::request::{Answer, NoAnswer, Request};
 use crate::world::env::SimEnv;
 
-/// Largest number of times that a keyed write is sent. All attempts together take far less than the
-/// ten minutes for which the cluster remembers a key.
+/// Maximum number of attempts for a keyed write, which is a write with an idempotency key. All
+/// attempts together take far less than the ten minutes for which the cluster remembers a key.
 const KEYED_TRIES_MAX: usize = 8;
 
-/// Largest age of a keyed write that is repeated. Keys are remembered for ten minutes of cluster
+/// A keyed write is repeated only up to this age. Keys are remembered for ten minutes of cluster
 /// time, and wrong clocks may move cluster time ahead by minutes.
 const REPEAT_AGE_MAX: Duration = Duration::from_mins(1);
 
-/// Smallest age of a keyed write whose key is certainly forgotten. Keys are remembered for ten
+/// After this time, the cluster has certainly forgotten a write's key. Keys are remembered for ten
 /// minutes of cluster time. The margin is necessary because cluster time does not advance without a
 /// leader.
 const FORGOTTEN_AGE_MIN: Duration = Duration::from_mins(14);
@@ -117,8 +117,8 @@ impl Session {
             Action::Poll { brokers, diff } => self.poll(operation, (*brokers, *diff), forms).await,
             Action::Repeat(back) => {
                 if let Some(request) = self.recent(*back).map(|answered| answered.request.clone()) {
-                    // A key belongs to a path and a body, but not to a method. The same path and
-                    // body with another method are therefore a repetition.
+                    // An idempotency key is bound to the path and body, but not to the method. So
+                    // the request still counts as a retry if only its method differs.
                     let is_other = forms.contains(&Form::Method);
                     let request = if is_other { in_form(request, Form::Method) } else { request };
                     self.send(operation.node, &request).await;
@@ -262,7 +262,7 @@ impl Session {
         self.cluster.watch().coverage().reach(Site::LargeState, bytes >= LARGE_BYTES);
     }
 
-    /// Sends a request whose answer only the checkers need.
+    /// Sends a request and ignores the answer. The exchange is still recorded for the checkers.
     async fn send(&mut self, node: NodeId, request: &Request) {
         drop(self.client.send(&http(node), request).await);
     }
@@ -272,8 +272,8 @@ impl Session {
         let mut query = Vec::new();
         if diff {
             query.push("mode=diff".to_owned());
-            // With the history id, the node detects an offset of another history, for which a diff
-            // would be wrong.
+            // The history id lets the node detect an offset from a diverged log, for example after
+            // a restore from backup. A diff from that offset would be wrong.
             let history = self.histories[kind].as_ref();
             query.extend(history.map(|history| format!("history={history}")));
         }

@@ -51,7 +51,7 @@ impl Run {
         Workload::start(self.service, &self.cluster, clients, nodes)
     }
 
-    /// The same run with other options of Raft. Call this before any node is started.
+    /// The same run with different Raft options. Call this before any node is started.
     #[must_use]
     pub fn with_options(self, options: RaftOptions) -> Self {
         Self { cluster: self.cluster.with_options(options), ..self }
@@ -104,17 +104,17 @@ impl Run {
             self.service.end(&self.cluster).await?;
             self.check_service().await?;
             self.cluster.settle(self.cluster.size()).await?;
-            // A node that finds damaged data stops and is replaced. The next checks would treat
-            // this as a failure.
+            // Skip these checks if a disk holds damaged data. Its node may stop and be replaced,
+            // which the checks would report as a failure.
             if self.ends_quietly && !self.cluster.has_rotten() {
                 self.check_quiet_end().await?;
             }
         }
         self.cluster.watch().violation().map_or(Ok(()), Err)?;
         if self.cluster.watch().has_forked() {
-            // Acknowledged writes may be lost, so the answers to clients are not checked. But ready
-            // nodes must have equal states after each of them has compared its history with the
-            // leader's history.
+            // Acknowledged writes may be lost, so the answers to clients are not checked. The ready
+            // nodes must still end with equal states. First give them time to compare their
+            // histories with the leader's.
             rt::sleep::<SimEnv>(FORK_NOTICE_LIMIT).await;
             self.cluster.check_equal_states()?;
             self.unrecoverable = true;

@@ -1,5 +1,5 @@
-//! The quiet end of a drawn run: the healed cluster must work without faults, and with a single
-//! fault.
+//! The final checks of a run with generated faults: the healed cluster must work without faults,
+//! and with a single fault.
 //!
 //! The checks begin after the faults, when the cluster has recovered:
 //!
@@ -13,9 +13,9 @@
 //!    takes over, and the cluster accepts writes again.
 //! 4. **A lost majority.** In one run of four, the leader and other nodes are killed or lose power,
 //!    so that no majority is left. The remaining nodes refuse writes and linearizable reads within
-//!    the deadline. They cannot have sent a write to a leader. They must therefore answer that
-//!    nothing was changed (503), not that the outcome is unknown (504). They still answer stale
-//!    reads.
+//!    the deadline. They know no leader, so they cannot have forwarded the write. They must
+//!    therefore answer that nothing was changed (503), not that the outcome is unknown (504). They
+//!    still answer stale reads.
 
 use std::time::Duration;
 
@@ -39,25 +39,26 @@ use crate::world::env::SimEnv;
 /// Time without requests.
 const QUIET: Duration = Duration::from_secs(3);
 
-/// Tolerance beyond a node's deadline. It covers the time of the request and of the answer on the
-/// slowest link, and other messages on that link.
+/// Tolerance beyond a node's deadline. It covers a round trip on the slowest link, including time
+/// queued behind other messages.
 const ANSWER_SLACK: Duration = Duration::from_millis(500);
 
 /// Tolerance between cluster time and real time, in thousandths. Clocks drift by up to 0.3
 /// thousandths. If cluster time is ahead of the clocks, it runs slower by 0.5 thousandths.
 const TIME_ERROR_PER_MILLE: u32 = 10;
 
-/// Constant tolerance: the documented resolution of cluster time, which is 1 s, and a tick that is
-/// in progress. The constant in the code under test is not used here, because it may be wrong.
+/// Fixed tolerance between cluster time and real time. It covers the documented resolution of 1 s,
+/// plus the time to commit the entry that advances cluster time. The constant in the code under
+/// test is not used here, because it may be wrong.
 const TIME_SLACK: Duration = Duration::from_millis(1_200);
 
-/// The absence of a follower, in election timeouts. This is enough for several elections that the
-/// follower cannot win.
+/// How long a follower is cut off, in election timeouts. This is enough for several elections that
+/// the follower cannot win.
 const AWAY_TIMEOUTS: u32 = 8;
 
-/// One in this many followers is away for minutes. TCP waits longer and longer before it repeats a
-/// packet. A node that kept its old connections would therefore stay unreachable for about as long
-/// again.
+/// One absence in this many lasts minutes. TCP backs off exponentially between retransmissions. If
+/// a node kept its old connections, it would therefore stay unreachable for minutes after the
+/// network heals.
 const LONG_AWAY_EVERY: u64 = 4;
 
 /// The length of a long absence, in seconds.
@@ -127,7 +128,8 @@ impl Asked {
 }
 
 impl Run {
-    /// Executes the checks of the quiet end, each of the last three only in some runs.
+    /// Runs the four checks listed in the module documentation. The first always runs, and the
+    /// others are chosen at random.
     pub(super) async fn check_quiet_end(&mut self) -> Result<(), Violation> {
         self.check_idle().await?;
         // In a smaller cluster, the loss of one node is the loss of the majority.
@@ -349,8 +351,8 @@ mod tests {
         Leader,
     }
 
-    /// The violation that the check `part` finds in five nodes with the routes `service`. Empty if
-    /// there is none.
+    /// Runs the check `part` on five nodes that serve the routes `service`. Returns the violation,
+    /// or an empty string.
     fn found(part: Part, service: Routes) -> String {
         let judged = simulate(1, move || async move {
             let world = World::new(WorldConfig::default());

@@ -51,9 +51,9 @@ impl SimFile {
         act(&mut state)
     }
 
-    /// Performs a write or a change of length: applies `change` to the image unless a fault
-    /// prevents it. `bytes` is the number of written bytes, and `end` the length that the file
-    /// needs.
+    /// Writes to or resizes the file by applying `change` to its contents, unless a fault prevents
+    /// it. `bytes` is the number of bytes to write. `end` is the end offset of the write, or the
+    /// new length.
     fn change(
         &self,
         bytes: u64,

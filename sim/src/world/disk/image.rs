@@ -104,7 +104,7 @@ impl Image {
             change.apply(&mut self.durable);
             written.extend(change.sectors());
         }
-        // A sync without changes does not age the sectors of earlier syncs.
+        // A sync that wrote nothing does not count as one of the last two syncs.
         if !written.is_empty() {
             self.fresh.rotate_right(1);
             self.fresh[0] = written;
@@ -117,12 +117,12 @@ impl Image {
     pub(super) fn fail_sync(&mut self, rng: &mut impl Rng) {
         let unsynced = std::mem::take(&mut self.unsynced);
         self.tear(&unsynced, rng);
-        // The length is part of the file system's journal, not of the pages.
+        // The new length survives, because the file system records it in its journal.
         self.durable.resize(self.cached.len(), 0);
     }
 
-    /// The whole sectors that contain data, that a crash would not change, and that neither of the
-    /// last two syncs wrote.
+    /// The complete, non-zero sectors that hold old data. Excludes sectors with unsynced changes
+    /// and sectors written by the last two syncs.
     pub(super) fn settled_sectors(&self) -> impl Iterator<Item = usize> {
         let mut len = self.cached.len().min(self.durable.len());
         let mut changing = BTreeSet::new();
@@ -141,7 +141,7 @@ impl Image {
             })
     }
 
-    /// The whole sectors that contain data and that the last sync wrote.
+    /// The complete, non-zero sectors written by the last sync.
     pub(super) fn newest_sectors(&self) -> impl Iterator<Item = usize> {
         let written = self.fresh[0].iter().copied();
         written.filter(|sector| {
@@ -202,7 +202,7 @@ impl Image {
         }
     }
 
-    /// Makes the changes up to a random point durable, and a part of the next one.
+    /// Persists a random prefix of `changes`, plus a random part of the next change.
     fn keep_prefix(&mut self, changes: &[UnsyncedChange], rng: &mut impl Rng) {
         let kept = draw_below(rng, changes.len() as u64 + 1);
         let (kept, rest) = changes.split_at(usize::try_from(kept).unwrap_or(0));
@@ -212,8 +212,8 @@ impl Image {
         }
     }
 
-    /// Makes a random version of the length and of each sector durable, independently of each
-    /// other.
+    /// Persists a randomly chosen version of each sector and of the file length. Each choice is
+    /// independent.
     fn tear(&mut self, changes: &[UnsyncedChange], rng: &mut impl Rng) {
         let mut lens = vec![self.durable.len()];
         let mut versions: BTreeMap<usize, Vec<usize>> = BTreeMap::new();

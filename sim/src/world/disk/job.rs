@@ -14,9 +14,9 @@ use crate::world::rng::draw_below;
 /// One in this many power losses happens before the interrupted work has changed anything.
 const UNTOUCHED_EVERY: u64 = 8;
 
-/// An interrupted job loses power at one of its first `2^n` changes and syncs, where `n` is a
-/// random number below this one. Early operations are more likely, because an append to the log is
-/// only a write and a sync.
+/// An interrupted job loses power during one of its first `2^n` writes, resizes or syncs, where `n`
+/// is drawn from `0..DOUBLINGS`. This favours early operations, so that the power loss also hits
+/// short jobs. For example, a log append is only one write and one sync.
 const DOUBLINGS: u64 = 4;
 
 /// Synchronous work that runs once.
@@ -83,10 +83,10 @@ impl SimDisk {
         jobs.filter(|job| job.incarnation.0 == state.incarnation && job.is_pending()).collect()
     }
 
-    /// Runs a part of the work in progress, because the power is about to fail.
+    /// Runs the pending jobs and cuts the power partway through. Called just before a host crashes.
     ///
-    /// A job runs at one moment of virtual time. Without this function, hardly any power loss would
-    /// hit an unsynced write.
+    /// A job takes no virtual time, so a timed fault cannot fall between its write and its sync.
+    /// Without this function, hardly any power loss would hit an unsynced write.
     pub(crate) fn interrupt(&self, rng: &mut impl Rng) {
         let jobs = self.jobs_in_progress();
         let most = 1 << draw_below(rng, DOUBLINGS);

@@ -3,20 +3,21 @@
 //! Promises:
 //!
 //! - Reads see a write immediately. The write is durable after the next successful `sync_data`.
-//! - A kill loses nothing, because the kernel's cache survives it. After a power loss
+//! - Killing a process loses no data, because the kernel's page cache survives. After a power loss
 //!   ([`SimDisk::crash`]), [`CrashMode`] and random numbers determine which unsynced changes
 //!   remain. These can be single sectors, in any order.
 //! - A file has one live handle at a time. A second opener gets `WouldBlock`.
-//! - A handle belongs to an incarnation ([`SimDisk::boot`]). Handles of earlier incarnations are
-//!   fenced: they fail every operation and change nothing. This is necessary because madsim still
-//!   runs the `Drop` code of a killed node. In this code, a storage engine could finish its commit,
-//!   and the crash would become a clean shutdown.
+//! - A handle belongs to an incarnation, which is one start of the host's process
+//!   ([`SimDisk::boot`]). Handles of earlier incarnations are fenced: they fail every operation and
+//!   change nothing. This is necessary because madsim still runs the `Drop` code of a killed node.
+//!   Without the fence, a storage engine could finish its commit there, and the crash would become
+//!   a clean shutdown.
 //! - [`SimDisk::inject`] and [`SimDisk::fail_after`] make operations fail, now or in the middle of
 //!   a commit. [`SimDisk::rot`] damages stored data, and [`SimDisk::wipe`] replaces the disk.
 //!
 //! Directories and renames are not simulated: a created file exists until the disk is replaced. In
-//! this module, a disk operation takes no time. [`crate::SimEnv`] adds the time for a whole piece
-//! of work, which a power loss can interrupt (see `job`).
+//! this module, a disk operation takes no time. [`crate::SimEnv`] adds latency to each blocking job
+//! as a whole. A power loss can interrupt such a job (see `job`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -48,7 +49,7 @@ use self::job::Job;
 /// are equally likely.
 const LATENCY_DEFAULT: Range<Duration> = Duration::from_micros(100)..Duration::from_millis(2);
 
-/// The part of the unsynced changes that a power loss leaves.
+/// Which unsynced changes survive a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashMode {
     /// Nothing.
@@ -102,7 +103,7 @@ pub struct DiskStats {
     pub bytes_read: u64,
     /// Bytes written.
     pub bytes_written: u64,
-    /// Opens that failed because the process had no free file descriptor.
+    /// Calls to `open` that failed because the process had no free file descriptor.
     pub opens_refused: u64,
 }
 
@@ -118,8 +119,8 @@ pub struct CrashReport {
 }
 
 impl CrashReport {
-    /// Whether the disk kept a part of the unsynced changes and lost the rest. Then the power loss
-    /// has torn or reordered writes, or cut them off.
+    /// Whether the disk kept a part of the unsynced changes and lost the rest. If so, writes were
+    /// torn, reordered or truncated.
     #[must_use]
     pub fn is_partial(&self) -> bool {
         self.kept_some && self.lost_some
@@ -165,11 +166,12 @@ struct DiskState {
     live: bool,
     handle_last: u64,
     faults: BTreeSet<FaultKind>,
-    /// The next fault of [`SimDisk::fail_after`], and the number of operations until it happens.
+    /// The number of operations left before the fault scheduled by [`SimDisk::fail_after`], and
+    /// that fault.
     ordered_fault: Option<(u64, FaultKind)>,
     powerless: bool,
     power_watchers: Vec<Waker>,
-    /// Work in progress, in the order of its start.
+    /// Jobs in progress, oldest first.
     jobs: Vec<Weak<Job>>,
     job_watchers: Vec<Waker>,
     latency: Range<Duration>,
@@ -237,7 +239,7 @@ impl SimDisk {
         let mut state = self.lock();
         let crashes = state.files.values_mut().map(|entry| entry.image.crash(rng, mode));
         let report = crashes.fold(CrashReport::default(), CrashReport::and);
-        // A planned fault of this incarnation must not affect the next one.
+        // A fault scheduled for this incarnation must not affect the next one.
         state.ordered_fault = None;
         state.powerless = false;
         self.trace.record(format_args!("disk crash {} {mode:?} {report:?}", self.host));
@@ -252,7 +254,8 @@ impl SimDisk {
     /// - Sectors that the last two syncs wrote, because rot takes time. After a crash, a storage
     ///   engine cannot distinguish rot in its last transaction from a torn write.
     /// - Sectors of zeros. Most of them are holes of a file that grew without writes, and a disk
-    ///   does not store holes. This exception also protects files of which only the length matters.
+    ///   does not store holes. This exception also protects marker files, where only the length
+    ///   matters.
     pub fn rot(&self, rng: &mut impl Rng, bits: u64) -> u64 {
         let mut state = self.lock();
         let mut places = Vec::new();
@@ -274,7 +277,7 @@ impl SimDisk {
         flipped.len() as u64
     }
 
-    /// Flips one bit of the data that the last sync of a log file wrote. On a real disk, a cell may
+    /// Flips one bit in the most recently synced data of a log file. On a real disk, a cell may
     /// lose its charge soon after a write. Returns `false` if there was no data to damage.
     pub fn rot_tail(&self, rng: &mut impl Rng) -> bool {
         let mut state = self.lock();
@@ -296,8 +299,8 @@ impl SimDisk {
         true
     }
 
-    /// Replaces the disk with an empty one, without faults and with the default latency. Counters
-    /// stay.
+    /// Replaces the disk with an empty one, without faults and with the default latency. The
+    /// counters are not reset.
     ///
     /// # Panics
     ///
@@ -313,7 +316,7 @@ impl SimDisk {
         self.trace.record(format_args!("disk wipe {}", self.host));
     }
 
-    /// Replaces all files with copies of the files on `other`, with their cached contents.
+    /// Replaces all files with copies of the files on `other`, including unsynced writes.
     ///
     /// # Panics
     ///
@@ -369,9 +372,9 @@ impl SimDisk {
         self.lock().faults.remove(&fault);
     }
 
-    /// Injects `fault` at the `n`-th write, change of length or sync from now, where 1 is the next
-    /// one. The fault already affects that operation. A later call replaces an earlier one. A crash
-    /// cancels a fault that has not happened yet.
+    /// Injects `fault` at the `n`-th write, resize or sync from now, where 1 is the next one. The
+    /// fault already affects that operation. A later call replaces an earlier one. A crash cancels
+    /// a fault that has not happened yet.
     pub fn fail_after(&self, n: u64, fault: FaultKind) {
         self.lock().ordered_fault = Some((n.max(1), fault));
     }

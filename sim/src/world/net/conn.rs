@@ -7,9 +7,8 @@
 //! Invariants:
 //!
 //! - The segments of one direction arrive in the order in which they were sent.
-//! - While a link carries all packets, none of its segments is [`Arrival::Held`]. While it carries
-//!   none, all are. A link that drops large writes holds the first large one and all segments
-//!   behind it.
+//! - On a healthy link, no segment is [`Arrival::Held`]. On a blocked link, every segment is held.
+//!   A link that drops large writes holds the first large segment and all later segments.
 //! - An end that is not open receives nothing and sends nothing.
 
 use std::collections::VecDeque;
@@ -25,7 +24,7 @@ use super::topology::HostName;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Arrival {
     At(Instant),
-    /// Some time after the link carries packets again, because TCP keeps retransmitting.
+    /// Not known yet, because the link drops the segment. TCP retransmits it after the link heals.
     Held,
 }
 
@@ -61,8 +60,8 @@ impl Payload {
 #[derive(Debug)]
 pub(super) struct Reset {
     pub(super) arrival: Arrival,
-    /// Whether this reset answers data. TCP repeats such data until the reset arrives, so the reset
-    /// is never lost.
+    /// Whether this reset is a response to data. Such a reset is never lost, because TCP
+    /// retransmits the data and triggers the reset again.
     pub(super) answers_data: bool,
 }
 
@@ -72,7 +71,7 @@ pub(super) struct Segment {
     payload: Payload,
 }
 
-/// One end, and the direction that leads to it.
+/// One end of a connection, including the segments in flight to it.
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "TCP's half-closed states are independent facts")]
 pub(super) struct End {
@@ -83,7 +82,7 @@ pub(super) struct End {
     pub(super) vanished: bool,
     /// This end has sent its FIN.
     pub(super) fin_sent: bool,
-    /// The peer's FIN has arrived: end of file after `arrived`.
+    /// The peer's FIN has arrived. Reads return end of file once `arrived` is empty.
     pub(super) eof: bool,
     /// A reset has arrived.
     pub(super) error: Option<io::ErrorKind>,
@@ -143,7 +142,7 @@ impl End {
         self.flight.back().and_then(|segment| segment.arrival.at())
     }
 
-    /// The link stops carrying packets. TCP will repeat the segments in flight later.
+    /// Holds the segments in flight when the link goes down. TCP will retransmit them later.
     pub(super) fn hold(&mut self, now: Instant) {
         if !self.flight.is_empty() || self.reset.is_some() {
             self.held_since.get_or_insert(now);
@@ -156,8 +155,8 @@ impl End {
         }
     }
 
-    /// The link carries packets again, of up to `size_max` bytes. The held segments before the
-    /// first larger one arrive at `at`.
+    /// Schedules the segments in flight to arrive at `at`, after the link has healed. Stops at the
+    /// first segment larger than `size_max` bytes.
     pub(super) fn release(&mut self, at: Instant, size_max: Option<usize>) {
         for segment in &mut self.flight {
             let bytes = segment.payload.bytes();
@@ -171,7 +170,7 @@ impl End {
         }
     }
 
-    /// The sender lost its memory, so it will not repeat the held segments.
+    /// Discards the held segments, because the sender lost power and will not retransmit them.
     pub(super) fn forget_held(&mut self) {
         self.flight.retain(|segment| segment.arrival != Arrival::Held);
         self.reset.take_if(|reset| reset.arrival == Arrival::Held && !reset.answers_data);
@@ -181,7 +180,7 @@ impl End {
         self.recount();
     }
 
-    /// The process that held this end died or closed it.
+    /// Marks this end as closed after its process has closed it or died.
     pub(super) fn let_go(&mut self) {
         self.open = false;
         self.reset = None;
@@ -195,14 +194,14 @@ impl End {
             self.arrived.iter().map(Bytes::len).sum::<usize>() + under_way.sum::<usize>();
     }
 
-    /// Moves both tasks that wait on this end to `wake`.
+    /// Moves the wakers of this end's reader and writer to `wake`.
     pub(super) fn wake_into(&mut self, wake: &mut Vec<Waker>) {
         wake.extend(self.reader.take());
         wake.extend(self.writer.take());
     }
 }
 
-/// An event that settling processed, for the trace.
+/// An event that `Conn::settle` reports for the trace.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Happened {
     Data { side: usize, bytes: usize },
@@ -228,8 +227,8 @@ impl Conn {
 
     /// Processes all events that are due by `now`.
     ///
-    /// `answer` returns the latency of a reset that a side sends, or `None` if its link carries no
-    /// packets.
+    /// `answer` is called when a side responds with a reset. It returns the reset's latency, or
+    /// `None` if the link is down.
     pub(super) fn settle(
         &mut self,
         now: Instant,
@@ -293,7 +292,7 @@ impl Conn {
         }
     }
 
-    /// Delivers a reset to `side`. All segments in flight become irrelevant, in both directions.
+    /// Delivers a reset to `side`. All segments in flight are discarded, in both directions.
     pub(super) fn reset(&mut self, side: usize) {
         let end = &mut self.ends[side];
         end.reset = None;

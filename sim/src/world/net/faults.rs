@@ -8,8 +8,8 @@ use super::conn::Conn;
 use super::{HostName, Interface, NameOutage, NetState, Network};
 
 impl Network {
-    /// Starts `host` with a new process, and returns the network access of that process. Adds
-    /// `host` if it is new. Fences the handles of earlier processes.
+    /// Starts `host` with a new process, and returns that process's network interface. Adds `host`
+    /// if it is new. The sockets and interfaces of earlier processes on `host` stop working.
     #[must_use]
     pub fn boot(&self, host: &str) -> Interface {
         let host: HostName = host.into();
@@ -63,8 +63,8 @@ impl Network {
         });
     }
 
-    /// Removes one [`Self::block`], or this link's part of one [`Self::partition`]. Does nothing if
-    /// the link is open.
+    /// Removes one block from the link, whether [`Self::block`] or [`Self::partition`] added it.
+    /// Does nothing if the link is open.
     pub fn unblock(&self, from: &str, to: &str) {
         self.with(|state, now| {
             state.retopology(now, |topology| topology.unblock(from, to));
@@ -94,9 +94,8 @@ impl Network {
         });
     }
 
-    /// Makes `to` refuse new connections from `from`, as a firewall does. Existing connections
-    /// stay. A link can have several refusals, and accepts connections again when all of them have
-    /// ended.
+    /// Makes `to` refuse new connections from `from`, as a firewall does. Existing connections stay
+    /// open. Calls are counted, so each one needs a matching `admit`.
     pub fn refuse(&self, from: &str, to: &str) {
         self.with(|state, _| {
             state.topology.refuse(from, to);
@@ -112,9 +111,8 @@ impl Network {
         });
     }
 
-    /// Blocks every link, both ways, between hosts of `groups` that share no group. All other links
-    /// stay as they are, including those of hosts in no group (clients). A host in two groups
-    /// connects them.
+    /// For each pair of listed hosts, blocks both directions unless some group contains both hosts.
+    /// Unlisted hosts, such as clients, are unaffected. A host in two groups can reach both groups.
     pub fn partition(&self, groups: &[&[&str]]) {
         let hosts: BTreeSet<&str> = groups.iter().copied().flatten().copied().collect();
         let together = |a, b| groups.iter().any(|group| group.contains(&a) && group.contains(&b));
@@ -141,8 +139,8 @@ impl Network {
     }
 
     /// Makes name lookups on `host` hang, or fail immediately, until [`Self::restore_names`] or
-    /// [`Self::heal`]. Connections stay. Several outages can overlap, and the last one decides how
-    /// lookups fail.
+    /// [`Self::heal`]. Existing connections stay open. Several outages can overlap, and the last
+    /// one decides how lookups fail.
     pub fn fail_names(&self, host: &str, hangs: bool) {
         self.with(|state, _| {
             let none = NameOutage { count: 0, hangs };
@@ -200,8 +198,8 @@ impl Network {
         self.with(|state, _| state.connects.get(host).copied().unwrap_or_default())
     }
 
-    /// Ends every block, partition, isolation, refusal, size limit and outage of names. Latencies,
-    /// redirects and a lack of file descriptors stay.
+    /// Ends every block, partition, isolation, refusal, size limit and name service outage. Does
+    /// not undo custom latencies, redirects or file descriptor exhaustion.
     pub fn heal(&self) {
         self.with(|state, now| {
             state.retopology(now, |topology| {
@@ -217,8 +215,8 @@ impl Network {
         });
     }
 
-    /// Makes the address `name`:`port` lead to `host`, and allows only `host` to listen there.
-    /// Existing connections stay.
+    /// Routes the address `name`:`port` to `host`, and allows only `host` to listen on it. Existing
+    /// connections stay open.
     pub fn redirect(&self, (name, port): (&str, u16), host: &str) {
         self.with(|state, _| {
             state.trace.record(format_args!("net redirect {name}:{port} to {host}"));
@@ -226,8 +224,8 @@ impl Network {
         });
     }
 
-    /// Whether the links between `a` and `b` have no fault: both hosts run and accept connections,
-    /// and packets of any size pass both ways at the default latency.
+    /// Whether both hosts are up, neither refuses the other, and packets of any size pass both ways
+    /// at the default latency. Ignores file descriptor exhaustion and name service outages.
     #[must_use]
     pub fn is_plain_between(&self, a: &str, b: &str) -> bool {
         self.with(|state, _| state.topology.is_plain(&a.into(), &b.into()))
@@ -257,9 +255,9 @@ impl Network {
         });
     }
 
-    /// Takes all free file descriptors of `host`. Until [`Self::replenish`], the host opens and
-    /// accepts no connection, although its kernel still completes handshakes. Open connections
-    /// work.
+    /// Makes `host` run out of file descriptors. Until [`Self::replenish`], the host cannot open or
+    /// accept connections, although its kernel still completes handshakes. Existing connections
+    /// keep working.
     pub fn exhaust(&self, host: &str) {
         self.with(|state, _| {
             state.topology.exhausted.insert(host.into());
@@ -291,8 +289,8 @@ impl Network {
         })
     }
 
-    /// Resets every connection between `a` and `b` at both ends at the same time, as a firewall
-    /// between them can. Returns whether one of them had data in flight or unread.
+    /// Resets both ends of every connection between `a` and `b` at the same time, as a firewall
+    /// can. Returns whether any of these connections had in-flight or unread data.
     pub fn reset_connections(&self, a: &str, b: &str) -> bool {
         self.with(|state, now| {
             state.trace.record(format_args!("net reset {a}<->{b}"));
@@ -322,7 +320,7 @@ impl Network {
         self.with(|state, _| state.stalled_writes)
     }
 
-    /// The number of connections with an end that a live process holds.
+    /// The number of connections that are still open on at least one side.
     #[must_use]
     pub fn connections(&self) -> usize {
         self.with(|state, _| state.conns.len())

@@ -39,8 +39,8 @@ pub(super) struct Backlog {
     acceptors: Vec<Waker>,
 }
 
-/// The access of one process to the network. After the death of the process, it opens no ports and
-/// no connections.
+/// One process's interface to the network. Listening and connecting no longer work after the
+/// process has died.
 #[derive(Clone)]
 pub struct Interface {
     net: Network,
@@ -68,7 +68,7 @@ fn parse(addr: &str) -> io::Result<(&str, u16)> {
     })
 }
 
-/// The outcome of a connection request at the host that it was sent to.
+/// The outcome of a connection request at the destination host.
 enum Request {
     /// The request did not arrive, or the backlog is full.
     Lost,
@@ -95,7 +95,7 @@ impl Interface {
         state.topology.epoch(&self.host) == Some(self.epoch)
     }
 
-    /// Binds `addr`. The host of `addr` must be this one, or a name such as `0.0.0.0` or
+    /// Binds `addr`. Its host part must be this host's name, or a local name such as `0.0.0.0` or
     /// `localhost`. Port 0 selects a free port.
     ///
     /// # Errors
@@ -192,8 +192,8 @@ impl Interface {
         }
     }
 
-    /// Returns immediately if `to` runs and packets pass both ways. Otherwise, waits until they do,
-    /// and then until TCP repeats the request that it first sent at `begun`.
+    /// Waits until `to` is up and packets pass both ways. If that requires waiting, also waits for
+    /// TCP's next retransmission of the connection request, which was first sent at `begun`.
     async fn reachable(&self, to: &HostName, begun: Instant) {
         if self.net.with(|state, _| state.reaches(&self.host, to)) {
             return;

@@ -7,22 +7,22 @@
 //! - A directed link either carries packets, with a random latency for each write, or **drops**
 //!   them. New connections hang while either direction drops packets.
 //! - Dropped bytes are not lost: TCP sends them again after pauses that double each time
-//!   (`next_retransmission`). If both ends still live, the bytes arrive in order after the link
-//!   heals. This takes up to two minutes after a long block.
+//!   (`next_retransmission`). If both ends are still alive, the bytes arrive in order after the
+//!   link heals. This takes up to two minutes after a long block.
 //! - A link can **drop large writes** ([`Network::drop_larger`]). Later data on the same connection
 //!   waits behind such a write. Handshakes pass, and so do small writes on other connections.
 //! - A host can **refuse** the connections that another host opens ([`Network::refuse`]). The
 //!   refusing host can still open connections to the other one.
 //! - A host that **loses power** ([`Network::crash_host`]) sends nothing. Its peers detect this
-//!   only when their data reaches the next incarnation, which answers with a reset. Until then,
-//!   their reads hang. New connections hang until the host is back.
+//!   only when their data reaches the rebooted host, which answers with a reset. Until then, their
+//!   reads hang. New connections hang until the host is back.
 //! - The kernel closes the connections of a **killed process** ([`Network::kill_process`]). Peers
 //!   see an end of file as soon as the link carries it. If the process had unread data, they see a
 //!   reset instead.
 //! - A name resolves to itself immediately. During an outage of a host's name service
 //!   ([`Network::fail_names`]), names do not resolve on that host.
-//! - Dropping a stream sends an end of file behind the data. A peer that sends data afterwards gets
-//!   a reset.
+//! - Dropping a stream sends an end of file after the data already written. A peer that sends data
+//!   afterwards gets a reset.
 //! - A running host refuses connections to a port without a listener, after one round trip.
 //! - Handles of a dead process are **fenced**: they fail or hang, and change nothing. This is
 //!   necessary because madsim runs `Drop` code after a kill. Without the fence, this code could
@@ -39,7 +39,7 @@
 //! - the round-trip time as a part of the first retransmission timeout
 //! - the reset that a kernel sends when a live process closes a stream with unread data
 //!
-//! When a process is killed, its resets arrive behind the data that it has sent.
+//! When a process is killed, its resets arrive after any data that it had already sent.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -76,7 +76,7 @@ use self::topology::Topology;
 /// The settings of a network without faults.
 #[derive(Clone, Debug)]
 pub struct NetConfig {
-    /// One-way latency of links between two hosts, unless set for the link.
+    /// Default one-way latency between two hosts. It can be overridden per link.
     pub latency: Range<Duration>,
     /// Latency of a host's connections to itself.
     pub latency_loopback: Range<Duration>,
@@ -139,8 +139,8 @@ struct NetState {
 }
 
 impl Network {
-    /// A network without hosts. Must be called inside a simulation, whose seed also decides the
-    /// network's random numbers.
+    /// A network without hosts. Must be called inside a simulation. The network's random numbers
+    /// derive from the simulation's seed.
     #[must_use]
     pub fn new(config: NetConfig, trace: Trace) -> Self {
         Self {
@@ -198,8 +198,8 @@ const RETRANSMIT_FIRST: Duration = Duration::from_millis(200);
 /// The longest pause between two retransmissions (Linux's `TCP_RTO_MAX`).
 const RETRANSMIT_INTERVAL_MAX: Duration = Duration::from_mins(2);
 
-/// The earliest retransmission, not before `now`, of data that TCP first sent at `since`. The first
-/// pause is `first`, and each pause is twice as long as the one before (RFC 6298 §5.5).
+/// The time of the first retransmission at or after `now`, for data originally sent at `since`. The
+/// first pause is `first`, and each pause is twice as long as the one before (RFC 6298 §5.5).
 fn next_retransmission(since: Instant, now: Instant, first: Duration) -> Instant {
     let (mut at, mut pause) = (since + first, first);
     while at < now {
@@ -264,7 +264,7 @@ impl NetState {
                 }
             },
         );
-        // A reset also wakes the task that waits for the other direction of the same end.
+        // A reset must wake both the reader and the writer of that end.
         for end in conn.ends.iter_mut().filter(|end| end.error.is_some()) {
             end.wake_into(wake);
         }
@@ -288,8 +288,8 @@ impl NetState {
         conn.ends[1 - side].push(now, arrival, payload);
         self.wake.extend(conn.ends[1 - side].reader.take());
         if !conn.ends[1 - side].open {
-            // The closed end will answer with a reset. The sender's reader must also wait for this
-            // reset.
+            // The closed end will answer with a reset. Wake the sender's reader, so that it sets a
+            // timer for the reset.
             self.wake.extend(conn.ends[side].reader.take());
         }
     }
@@ -316,7 +316,7 @@ impl NetState {
         self.let_go(id, side);
     }
 
-    /// Marks `side` as closed, and deletes the connection if both sides are.
+    /// Marks `side` as closed, and deletes the connection once both sides are closed.
     fn let_go(&mut self, id: u64, side: usize) {
         let Some(conn) = self.conns.get_mut(&id) else {
             return;
@@ -385,8 +385,8 @@ impl NetState {
         })
     }
 
-    /// Applies a change of the link that leads to `side` of connection `id`: `passing` are the
-    /// packets that it carries from now on.
+    /// Updates connection `id` after the link towards `side` has changed. `passing` describes which
+    /// packets the link now carries.
     fn switch(&mut self, id: u64, side: usize, passing: Passing, now: Instant) {
         let Some(conn) = self.conns.get(&id) else {
             return;

@@ -29,7 +29,8 @@ impl fmt::Debug for SimStream {
     }
 }
 
-/// The result of one attempt: an outcome, or the time of the next attempt, if it is known.
+/// The result of one read or write attempt. `Ok` means that the operation has finished. `Err` means
+/// that it must be retried, and contains the retry time if that is known.
 type Step<T> = Result<io::Result<T>, Option<Instant>>;
 
 impl SimStream {
@@ -83,7 +84,7 @@ impl SimStream {
     }
 }
 
-/// The error of an end whose process is dead.
+/// The error that a stream returns after its process has died.
 fn fenced() -> io::Error {
     io::Error::new(io::ErrorKind::NotConnected, "the process that held this stream is dead")
 }

@@ -17,9 +17,9 @@ const PORT_EPHEMERAL_MIN: u16 = 32768;
 
 #[derive(Debug)]
 pub(super) struct Host {
-    /// Whether the machine runs. Otherwise it sends nothing, not even a reset.
+    /// Whether the machine is powered on. A machine that is off sends nothing, not even a reset.
     pub(super) up: bool,
-    /// The number of the host's current process. Handles of earlier processes are fenced.
+    /// Identifies the host's current process. Handles from an earlier epoch no longer work.
     pub(super) epoch: u64,
     pub(super) port_next: u16,
 }
@@ -32,15 +32,14 @@ pub(super) struct Topology {
     pub(super) blocked: BTreeMap<(HostName, HostName), u64>,
     /// Hosts that are cut off from all others. The set may contain hosts that do not exist yet.
     pub(super) isolated: BTreeSet<HostName>,
-    /// Addresses (name, port) that lead to a host with another name, as after a change in the name
-    /// service.
+    /// Addresses (name, port) that are routed to a different host, as after a DNS change.
     pub(super) redirects: BTreeMap<(HostName, u16), HostName>,
-    /// Directed links that drop every write of more than this many bytes, as a black hole does.
+    /// Directed links that drop every write of more than this many bytes, like an MTU black hole.
     pub(super) size_max: BTreeMap<(HostName, HostName), usize>,
     /// Directed links that refuse new connections, as a firewall does, with the number of refusals
     /// on each. Existing connections stay.
     pub(super) refused: BTreeMap<(HostName, HostName), u64>,
-    /// Links with a set latency. The others have the default.
+    /// Links with a custom latency. The others have the default.
     pub(super) latency: BTreeMap<(HostName, HostName), Range<Duration>>,
     /// Hosts without a free file descriptor.
     pub(super) exhausted: BTreeSet<HostName>,
@@ -75,8 +74,8 @@ impl Topology {
         self.redirects.get(&(name.clone(), port)).cloned().unwrap_or(name)
     }
 
-    /// Whether `a` and `b` run, accept each other's connections, and exchange packets of any size
-    /// at the default latency.
+    /// Whether `a` and `b` are up, do not refuse each other, and exchange packets of any size at
+    /// the default latency.
     pub(super) fn is_plain(&self, a: &HostName, b: &HostName) -> bool {
         [(a, b), (b, a)].into_iter().all(|(from, to)| {
             self.carries(from, to)
@@ -119,7 +118,7 @@ impl Topology {
         draw_duration(rng, set.unwrap_or(default))
     }
 
-    /// Adds `host` if it is new, starts it, and fences its earlier process.
+    /// Adds `host` if it is new, starts it, and returns its new epoch. Older handles stop working.
     pub(super) fn boot(&mut self, host: &HostName) -> u64 {
         let host = self.hosts.entry(host.clone()).or_insert(Host {
             up: false,
@@ -147,7 +146,7 @@ impl Topology {
     }
 }
 
-/// The number of blocks or refusals on each link. A link without any has no entry.
+/// The number of blocks or refusals on each link. Entries are removed when they reach zero.
 type Counts = BTreeMap<(HostName, HostName), u64>;
 
 fn increment(counts: &mut Counts, from: &str, to: &str) {

@@ -1,20 +1,20 @@
 //! The console: a web page that shows the cluster and its metadata.
 //!
 //! The source of the page is in the folder `page`, whose README explains how to change it. The
-//! script `page/build` writes the files beside this one, and they are committed. So `cargo build`
-//! needs no other tool, and the page needs no network besides the nodes.
+//! script `page/build` generates the files in this directory, which are checked in. So
+//! `cargo build` needs no other tool, and the page needs no network besides the nodes.
 //!
 //! | path | file | caching |
 //! |---|---|---|
 //! | `/` | `page.html` | the browser asks each time, with the `ETag` |
 //! | `/console/{file}` | `page.js.gz`, `page.css.gz` | forever, because the name contains a hash |
 //!
-//! The page may load only these files, and may connect only to the members of the cluster. Nothing
-//! inline runs, so no text from the metadata can become a script. The page uses the public API, and
-//! [`origin`](crate::http::origin) decides which requests it may send to other nodes.
+//! The page may load only these files, and may connect only to the members of the cluster. Inline
+//! scripts are blocked, so no text from the metadata can become a script. The page uses the public
+//! API, and [`origin`](crate::http::origin) decides which requests it may send to other nodes.
 //!
-//! Limitation: browsers accept no IPv6 address in the policy. So the page reaches other members
-//! only at names and IPv4 addresses.
+//! Limitation: browsers do not accept IPv6 addresses in a Content Security Policy. So the page
+//! reaches other members only at names and IPv4 addresses.
 
 use std::fmt::Write;
 use std::sync::LazyLock;
@@ -40,8 +40,8 @@ refusals! {
     FileRefusals: [Code::INVALID_PATH, Code::UNKNOWN_ENDPOINT];
 }
 
-/// The policy without the members of the cluster. The console creates no markup from text, and
-/// `require-trusted-types-for` makes the browser enforce it.
+/// The Content Security Policy, before the members' addresses are appended. The console creates no
+/// markup from text, and `require-trusted-types-for` makes the browser enforce it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
                       require-trusted-types-for 'script'; trusted-types 'none'; connect-src 'self'";
@@ -51,7 +51,7 @@ struct File {
     /// The name in the page.
     name: &'static str,
     content_type: &'static str,
-    /// The content in gzip. Every browser reads it.
+    /// The content, compressed with gzip, which every browser supports.
     gzip: &'static [u8],
 }
 
@@ -69,19 +69,19 @@ const FILES: [File; 2] = [
 ];
 
 impl File {
-    /// The name in the URL. Another content has another name.
+    /// The name in the URL. It changes whenever the content changes.
     fn hashed_name(&self) -> String {
         format!("{:016x}-{}", xxh3_64(self.gzip), self.name)
     }
 }
 
-/// The page, with the names of its files.
+/// The HTML page, with each file name replaced by its hashed name.
 static PAGE: LazyLock<String> = LazyLock::new(|| {
     let page = include_str!("page.html").to_owned();
     FILES.iter().fold(page, |page, file| page.replace(file.name, &file.hashed_name()))
 });
 
-/// The policy for a node that knows these members.
+/// The Content Security Policy that lets the page connect to the members in `status`.
 fn policy(status: &ClusterStatus) -> String {
     let mut policy = POLICY.to_owned();
     // The address of a member comes from its command line. Only a host and a port may get into the
@@ -109,7 +109,8 @@ fn policy(status: &ClusterStatus) -> String {
 )]
 pub(super) async fn page<E: Env>(State(node): State<Node<E>>, headers: HeaderMap) -> Response {
     let policy = policy(&node.status());
-    // The policy belongs to the page. A cached page with an old policy could not reach new members.
+    // The `ETag` also covers the policy. A cached page with an old policy could not reach new
+    // members.
     let tag = format!("\"{:016x}\"", xxh3_64(format!("{policy}\n{}", *PAGE).as_bytes()));
     let known = headers.get(header::IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
     let is_known = known.is_some_and(|tags| tags.split(',').any(|known| known.trim() == tag));

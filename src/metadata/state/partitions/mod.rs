@@ -1,9 +1,9 @@
 //! The partitions of all topics.
 //!
-//! The partitions are rows of an `imbl` vector. The leaves of such a vector are full, whereas those
-//! of a map that grows in order are half empty. The index of a partition in the vector is its
-//! *slot*. Indexes refer to a partition by its slot, which takes four bytes. A new partition gets
-//! the smallest free slot, so every node chooses the same one.
+//! The partitions are rows of an `imbl` vector. A vector saves memory because its leaf nodes are
+//! full. A map that is filled in key order has half-empty leaf nodes. A partition's position in the
+//! vector is its *slot*. The lookup indexes refer to a partition by its slot, which takes four
+//! bytes. A new partition gets the smallest free slot, so every node chooses the same one.
 
 use imbl::{OrdSet, Vector};
 
@@ -117,7 +117,7 @@ impl Partitions {
         slot
     }
 
-    /// Removes the last partitions of a topic, at most `max`. Returns the number of removed
+    /// Removes up to `max` partitions of a topic, highest id first. Returns the number of removed
     /// partitions.
     pub(in crate::metadata) fn remove_some(&mut self, topic: TopicNumber, max: usize) -> usize {
         let mut removed = 0;
@@ -178,7 +178,7 @@ impl Partitions {
         self.index.slots.of_topic(topic, from)
     }
 
-    /// The partitions whose ISR contains a broker, ordered by slot.
+    /// The partitions whose ISR contains `broker`, ordered by slot.
     pub(in crate::metadata) fn in_sync(&self, broker: BrokerId) -> impl Iterator<Item = Slot> {
         self.index.roles.in_sync(broker)
     }
@@ -188,12 +188,12 @@ impl Partitions {
         self.index.roles.led_by(broker)
     }
 
-    /// The number of partitions whose ISR contains a broker.
+    /// The number of partitions whose ISR contains `broker`.
     pub(in crate::metadata) fn in_sync_count(&self, broker: BrokerId) -> usize {
         self.index.roles.in_sync_count(broker)
     }
 
-    /// The partitions without a leader that a broker stores, ordered by slot.
+    /// The leaderless partitions with a replica on `broker`, ordered by slot.
     pub(in crate::metadata) fn leaderless_of(
         &self,
         broker: BrokerId,
@@ -228,7 +228,7 @@ impl Partitions {
         is_latest(&self.rows, change)
     }
 
-    /// Whether the index equals the one that would be derived at the time `now`.
+    /// Whether rebuilding the index at the time `now` would produce the same index.
     pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
         let Index { free, slots, roles, recent } = &self.index;
         let is_found =

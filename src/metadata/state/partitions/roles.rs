@@ -22,7 +22,7 @@ pub(super) struct Roles {
     reassigned: OrdSet<Slot>,
 }
 
-/// The partitions whose ISR contains a broker.
+/// The partitions whose ISR contains one particular broker.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct InSync {
     slots: SlotSet,
@@ -100,7 +100,7 @@ impl Roles {
         }
     }
 
-    /// The partitions whose ISR contains a broker, ordered by slot.
+    /// The partitions whose ISR contains `broker`, ordered by slot.
     pub(super) fn in_sync(&self, broker: BrokerId) -> impl Iterator<Item = Slot> {
         self.in_sync.get(&broker).into_iter().flat_map(|broker| broker.slots.iter())
     }
@@ -110,12 +110,12 @@ impl Roles {
         self.in_sync.get(&broker).map_or(0, |broker| broker.led as usize)
     }
 
-    /// The number of partitions whose ISR contains a broker.
+    /// The number of partitions whose ISR contains `broker`.
     pub(super) fn in_sync_count(&self, broker: BrokerId) -> usize {
         self.in_sync.get(&broker).map_or(0, |broker| broker.slots.len())
     }
 
-    /// The partitions without a leader that a broker stores, ordered by slot.
+    /// The leaderless partitions with a replica on `broker`, ordered by slot.
     pub(super) fn leaderless_of(&self, broker: BrokerId) -> impl Iterator<Item = Slot> {
         let all = (broker, Slot::MIN)..=(broker, Slot::MAX);
         self.leaderless.range(all).map(|(_, slot)| *slot)

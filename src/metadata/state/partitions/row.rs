@@ -1,8 +1,8 @@
 //! The form of a partition in memory. It is small, because a cluster may have a million partitions.
 //!
 //! A [`PartitionRecord`] has four lists on the heap and two UUIDs. A [`Row`] stores the topic's
-//! number instead of its UUID. For a usual partition, it stores the replicas in an array, and the
-//! leader as a place in this array. A reader gets a record that is built from the row.
+//! number instead of its UUID. In the common case, it stores the replicas in an inline array, and
+//! the leader as a position in that array. A reader gets a record that is built from the row.
 
 use std::num::NonZeroU8;
 use std::ops::Deref;
@@ -24,7 +24,7 @@ pub(in crate::metadata) struct Row {
     placement: Placement,
 }
 
-/// Largest number of replicas of a usual partition.
+/// Largest number of replicas that `Placement::Usual` stores inline.
 const USUAL_REPLICAS_MAX: usize = 5;
 
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ enum Placement {
         replicas: u8,
         /// One bit for each replica. The lowest bit belongs to the first replica.
         in_sync: u8,
-        /// The leader's place among the replicas, counted from one.
+        /// The leader's position among the replicas, counted from one.
         leader: Option<NonZeroU8>,
         ids: [BrokerId; USUAL_REPLICAS_MAX],
     },
@@ -189,7 +189,7 @@ impl Row {
     }
 }
 
-/// The bit of the replica at `place`, which is less than 8.
+/// The `in_sync` bit of the replica at index `place`. `place` must be less than 8.
 const fn bit(place: usize) -> u8 {
     1 << place
 }

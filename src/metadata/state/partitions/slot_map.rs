@@ -1,8 +1,9 @@
 //! Finds the slot of a partition by its topic and its number.
 //!
 //! The partitions of a topic usually have consecutive numbers. So one entry of the map covers a
-//! *block* of 64 numbers. A partition in a full block takes less than 6 bytes. With its own entry,
-//! it would take about 30. In return, a topic with a single partition takes about 100 bytes.
+//! *block* of 64 numbers. A partition in a full block takes less than 6 bytes. A map entry per
+//! partition would take about 30 bytes. The drawback is that a topic with a single partition takes
+//! about 100 bytes.
 
 use std::sync::Arc;
 
@@ -15,7 +16,7 @@ use crate::metadata::state::topics::TopicNumber;
 /// A partition's topic, and its number in the topic.
 pub(super) type Key = (TopicNumber, PartitionId);
 
-/// Number of partition numbers that one block covers.
+/// How many consecutive partition numbers one block covers.
 const BLOCK_LEN: u32 = u64::BITS;
 
 /// The existing partitions among [`BLOCK_LEN`] consecutive numbers.
@@ -28,15 +29,15 @@ struct Block {
 }
 
 impl Block {
-    /// The index in `slots` for the number at `place`. If the number is missing, `Err` contains the
-    /// index at which to insert it.
+    /// The index in `slots` of the partition at bit position `place`. If the partition is missing,
+    /// `Err` contains the index at which to insert it.
     const fn find(&self, place: u32) -> Result<usize, usize> {
         let bit = 1 << place;
         let index = (self.present & (bit - 1)).count_ones() as usize;
         if self.present & bit == 0 { Err(index) } else { Ok(index) }
     }
 
-    /// Adds the number at `place`. Returns false, and changes nothing, if it exists.
+    /// Adds the partition at `place`. Returns false, and changes nothing, if it exists.
     fn insert(&mut self, place: u32, slot: Slot) -> bool {
         let Err(index) = self.find(place) else { return false };
         self.present |= 1 << place;
@@ -45,13 +46,13 @@ impl Block {
         true
     }
 
-    /// Removes the highest number, and returns its slot.
+    /// Removes the partition with the highest number, and returns its slot.
     fn pop(&mut self) -> Option<Slot> {
         self.present ^= 1 << self.present.checked_ilog2()?;
         self.slots.pop()
     }
 
-    /// The places and slots of all numbers, in order.
+    /// The bit position and slot of each partition, in order.
     fn iter(&self) -> impl Iterator<Item = (u32, Slot)> {
         let places = (0..BLOCK_LEN).filter(|place| self.present & (1 << place) != 0);
         self.slots.iter().zip(places).map(|(slot, place)| (place, *slot))

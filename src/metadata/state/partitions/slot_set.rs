@@ -1,4 +1,4 @@
-//! A set of slots whose clones share memory, like the collections of `imbl`.
+//! A set of partition slots. Clones of the set share memory, like the collections of `imbl`.
 //!
 //! The index of ISRs has an entry for each in-sync replica, so each entry must take little memory.
 //! If slots are added in order, an `imbl::OrdSet` takes up to 17 bytes for each. This set takes
@@ -87,7 +87,8 @@ impl SlotSet {
             Arc::make_mut(chunk).insert(index, slot);
             self.len += 1;
         } else if index == CHUNK_MAX && self.chunks.get_next(&slot).is_none() {
-            // Slots are usually added in order. All chunks are then full, because none is split.
+            // Slots are usually added in order. Starting a new chunk instead of splitting the last
+            // one keeps the chunks full.
             self.add_chunk(slot, slot);
         } else {
             self.split(slot);

@@ -13,9 +13,9 @@
 //! - A file is free when all entries in it and in earlier files are purged, and the purge itself is
 //!   on the disk. New records overwrite the old ones from the beginning of the file. Old records
 //!   after them are recognised by their lower numbers.
-//! - A record's checksum is seeded with a secret of the directory. At a start, the journal looks
-//!   for intact records at every sector of its files. Entries contain bytes that clients choose,
-//!   but clients do not know the secret, so they cannot forge a record. Because of the secret, the
+//! - A record's checksum is seeded with a per-directory secret. At a start, the journal looks for
+//!   intact records at every sector of its files. Entries contain bytes that clients choose, but
+//!   clients do not know the secret, so they cannot forge a record. Because of the secret, the
 //!   journal also ignores log files that remain from a former database in the same directory.
 //!
 //! The journal opens a spare file before it needs one, because a process can run out of file
@@ -26,13 +26,13 @@
 //! 1. After each record, the journal opens a spare file if there is none. If this fails, the write
 //!    still succeeds. The journal logs a warning, and tries again after [`SPARE_RETRY_INTERVAL`].
 //! 2. If the active file is full and there is still no spare, the active file grows beyond its
-//!    size, up to [`LOG_OVERFLOW_BYTES_MAX`].
+//!    normal size, up to [`LOG_OVERFLOW_BYTES_MAX`].
 //! 3. If the active file would exceed this limit, the write fails.
 //!
-//! Limit: a last record that rotted looks like a torn one. The journal drops it, although its
-//! changes may have been acknowledged. To distinguish the two cases, every write would need a
-//! second sync. [`guard`](crate::raft::guard) detects the loss when the leader names an
-//! acknowledged entry.
+//! Limit: a last record that was corrupted on the disk looks like a torn write. The journal drops
+//! it, although its changes may have been acknowledged. To distinguish the two cases, every write
+//! would need a second sync. [`guard`](crate::raft::guard) detects the loss when the leader names
+//! an acknowledged entry.
 
 use std::collections::VecDeque;
 use std::io;
@@ -97,7 +97,7 @@ pub(super) struct Journal<D> {
     warnings: Quiet<Duration>,
 }
 
-/// The place of a record that does not fit into the active file.
+/// Where to write a record that does not fit into the active file.
 enum Next {
     /// The beginning of another file.
     Other(usize),
@@ -206,7 +206,8 @@ impl<D: StorageBackend> Journal<D> {
         Ok(record.len())
     }
 
-    /// The place of a record of `record_bytes` that does not fit into the active file.
+    /// Decides where to write a record of `record_bytes` bytes that does not fit into the active
+    /// file.
     fn next_segment(&mut self, record_bytes: usize) -> io::Result<Next> {
         if let Some(spare) = self.spare() {
             return Ok(Next::Other(spare));
@@ -251,7 +252,7 @@ impl<D: StorageBackend> Journal<D> {
     /// Opens a spare file, unless there is one or the last attempt has just failed.
     fn keep_spare(&mut self) {
         if self.is_spare_due() && self.spare().is_none() {
-            // `open_spare` reports a failure, which matters only once the active file is full.
+            // `open_spare` logs any failure, which matters only once the active file is full.
             drop(self.open_spare());
         }
     }
@@ -269,8 +270,8 @@ impl<D: StorageBackend> Journal<D> {
     }
 }
 
-/// The files that make up the journal, oldest first. They end with the file that has the last
-/// record, and their records have no gap.
+/// The files that make up the journal, oldest first. The last file contains the newest record, and
+/// record numbers are consecutive across the files.
 fn chain(files: &[Scanned]) -> Result<VecDeque<usize>, OpenError> {
     let ends = |n: &usize| files[*n].numbers.map(|(_, last)| last);
     let mut chain = VecDeque::new();

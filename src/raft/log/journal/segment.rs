@@ -88,7 +88,7 @@ impl<D: StorageBackend> Segment<D> {
     pub(super) fn note(&mut self, op: &Op, head: &Head) {
         let last = match op {
             // The files must form a chain without a gap. A file without entries must therefore be
-            // kept as long as the previous file, and takes over the last index of that file.
+            // kept as long as the previous file, and inherits the last index of that file.
             Op::Head(head) => head.next.checked_sub(1),
             Op::Append(_) => Some(head.next),
             Op::TruncateFrom(_) | Op::Purge(_) | Op::Vote(_) | Op::Committed(_) => None,
@@ -103,8 +103,8 @@ impl<D: StorageBackend> Segment<D> {
         Ok(Scanned::new(secret, bytes))
     }
 
-    /// Continues after the records in `scanned`. Writes the last record again, and zeros over the
-    /// bytes after it.
+    /// Prepares the file for appending after the records in `scanned`. Rewrites the last record,
+    /// and overwrites the rest of the file with zeros.
     ///
     /// After a failed sync, a process can read data that is not on the disk. The kernel keeps the
     /// unwritten pages in its cache, but marks them as clean, and never writes them (`PostgreSQL`

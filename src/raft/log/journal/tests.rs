@@ -125,7 +125,7 @@ fn a_torn_last_record_is_dropped() {
         copy.file(0).bytes()[from..from + SECTOR_BYTES].fill(0);
         let (mut journal, replay) = copy.open().expect("a torn end");
         assert_eq!(seen(&replay), states[states.len() - 2], "sector {lost}");
-        // No part of the torn record returns after a shorter record is written in its place.
+        // No part of the torn record reappears after a shorter record is written in its place.
         journal.write(&[append(6)]).expect("write");
         let (_, replay) = copy.open().expect("sound");
         assert_eq!(replay.head.next, 7);

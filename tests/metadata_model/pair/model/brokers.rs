@@ -18,27 +18,28 @@ pub(super) struct Broker {
     pub(super) status: String,
     rack: String,
     pub(super) epoch: u64,
-    /// The number of records before its registration.
+    /// The offset of the broker's registration record.
     pub(super) registered_at: u64,
     session: Option<Session>,
     shuts_down: bool,
     stamp: u64,
 }
 
-/// Whether a broker supports this level of `transaction.version`. The plans change no other
-/// feature.
+/// Whether a broker supports this level of `transaction.version`. The generated commands change no
+/// other feature.
 fn supports(session: &Session, level: u16) -> bool {
     let range = session.features.get("transaction.version");
     level == 0 || range.is_some_and(|range| range.contains(level))
 }
 
 impl Broker {
-    /// Whether it may lead.
+    /// Whether the broker may lead partitions.
     pub(super) fn is_active(&self) -> bool {
         (self.status == "ALIVE" || self.status == "UNFENCED") && !self.shuts_down
     }
 
-    /// Whether it has a session, and does not support this level of `transaction.version`.
+    /// Whether the broker is live and has a session, but does not support this level of
+    /// `transaction.version`.
     pub(super) fn lacks(&self, level: u16) -> bool {
         self.status != "CLOSED" && self.session.as_ref().is_some_and(|s| !supports(s, level))
     }
@@ -73,7 +74,7 @@ impl Model {
         self.brokers.iter().map(|broker| broker.uuid).collect()
     }
 
-    /// The number of records before the registration of an id's latest incarnation.
+    /// The record offset at which the latest incarnation of broker `id` registered.
     pub(crate) fn broker_epoch(&self, id: u32) -> Option<u64> {
         self.latest(id).map(|broker| broker.registered_at)
     }
@@ -207,7 +208,7 @@ impl Model {
         Ok(Some(self.become_next(broker.uuid, broker)))
     }
 
-    /// The live broker that sent a heartbeat.
+    /// The live broker with this id and broker epoch.
     pub(super) fn session(&self, session: Incarnation) -> Result<&Broker, &'static str> {
         let broker = self.latest(session.broker_id.get()).ok_or("stale_broker_epoch")?;
         let is_same = broker.registered_at == session.broker_epoch.get();

@@ -37,8 +37,8 @@ pub(crate) struct Model {
     block: Option<(u64, Value)>,
     configs: Vec<Config>,
     features: Vec<Feature>,
-    /// The stamp, key, fingerprint and answer of each command with a key. Expired ones are ignored,
-    /// and stay in the list.
+    /// The stamp, key, fingerprint and answer of each command with an idempotency key. Expired
+    /// entries are ignored, but stay in the list.
     answers: Vec<(u64, String, u64, Answer)>,
 }
 
@@ -49,8 +49,8 @@ fn envelope(name: &str, fields: &Value, stamp: u64) -> Value {
 }
 
 impl Model {
-    /// Applies a command. `after` is the real state after the command. The model copies only the
-    /// replicas of new partitions from it, and checks them.
+    /// Applies a command. `after` is the real state after the command. The model does not place
+    /// replicas itself. It copies the replicas of new partitions from `after`, and validates them.
     pub(crate) fn apply(&mut self, command: &Command, after: &State) -> Answer {
         let clock = command.clock.micros();
         self.now = if clock > self.now && clock <= CLOCK_MAX { clock } else { self.now + 1 };

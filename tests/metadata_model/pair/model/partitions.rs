@@ -278,7 +278,7 @@ impl Model {
     }
 
     pub(super) fn elect_leaders(&mut self, change: &ElectLeaders) -> Answer {
-        // The plans name one partition.
+        // A generated election names exactly one partition.
         let (topic, id) = change.partitions[0];
         let at = self.partition(topic, id)?;
         let mut next = self.partitions[at].clone();
@@ -353,7 +353,7 @@ impl Model {
         sorted(ids)
     }
 
-    /// The numbers and replication factors of a topic's partitions, in order.
+    /// The id and replication factor of each partition of a topic, sorted by id.
     pub(super) fn sizes(&self, topic: Uuid) -> Vec<(u32, usize)> {
         let own = self.partitions.iter().filter(|partition| partition.topic == topic);
         let factor = |p: &Partition| p.replicas.len() - p.removing.len();

@@ -81,7 +81,7 @@ impl Model {
         Ok(Some(record))
     }
 
-    /// The plans use four configs: a flag, two numbers, and an unknown one.
+    /// The generated commands use four configs: a flag, two numbers, and an unknown one.
     pub(super) fn check_configs(
         resource: &ConfigResource,
         changes: &[ConfigChange],
@@ -133,7 +133,7 @@ impl Model {
         }
         Self::check_configs(resource, changes)?;
         self.set_configs(resource, changes);
-        // The plans change one config.
+        // A generated command changes exactly one config.
         let name = changes[0].name.as_str();
         let config = self.configs.iter().find(|c| c.resource == *resource && c.name == name);
         let never_set = || Config {
@@ -171,7 +171,7 @@ impl Model {
         self.features.first().map_or(2, |feature| feature.level)
     }
 
-    /// The plans change only the feature `transaction.version`.
+    /// The generated commands change only the feature `transaction.version`.
     pub(super) fn update_feature(&mut self, change: &UpdateFeature) -> Answer {
         let name = change.name.to_string();
         let level = self.transaction_version();

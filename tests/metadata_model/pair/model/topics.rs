@@ -99,8 +99,9 @@ impl Model {
         Ok(())
     }
 
-    /// The replicas that the cluster chose for new partitions. They are live and distinct, active
-    /// ones come first, and the first one is active.
+    /// The replicas that the cluster chose for new partitions. Asserts that each partition's
+    /// replicas are live and distinct. At least one replica must be active, and active replicas
+    /// must come first.
     fn placement(
         &self,
         after: &State,

@@ -3,15 +3,15 @@
 //! - Every broker, topic name and partition is linearizable, including operations with an unknown
 //!   outcome. [`linear`] searches for an order of the operations that agrees with the models in
 //!   [`objects`](super::objects).
-//! - A request with a key takes effect only once, and all attempts get the same answer. The search
-//!   treats these requests as one operation, which lasts from the first request to the first
-//!   answer.
+//! - A request with an idempotency key takes effect only once, and all attempts get the same
+//!   answer. The search treats these requests as one operation, which lasts from the first request
+//!   to the first answer.
 //! - [`producers`], [`keys`] and [`placement`] check producer ids, keys that are used again, and
 //!   new partitions.
 //! - [`mgmt`] checks the answers to pollers.
-//! - The last complete poll counts as a read of every object. It must contain exactly the objects
-//!   that the other answers allow.
-//! - [`sessions`] checks that the answers of one process never go back.
+//! - The last poll that returned a complete snapshot counts as a read of every object. It must
+//!   contain exactly the objects that the other answers allow.
+//! - [`sessions`] checks that the answers of one process never go back in time.
 //! - [`introspection`] checks the answers of nodes about themselves.
 //! - Bad requests are refused as the contract demands.
 
@@ -25,7 +25,7 @@ use crate::check::linear::{self, Contradiction};
 use crate::record::exchanges::{Effect, Exchange, is_without_effect};
 use crate::record::request::{Answer, Refusal, Refuser};
 
-/// The result of a check without a violation.
+/// Statistics from a check that found no violation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Judged {
     /// The number of operations for which an order was found.
@@ -35,7 +35,7 @@ pub struct Judged {
     pub unknown_effects: usize,
 }
 
-/// The exchanges with the same key, which are one operation.
+/// All exchanges that share an idempotency key. Together they count as one operation.
 #[derive(Debug)]
 struct Keyed {
     numbers: Vec<usize>,
@@ -77,8 +77,8 @@ pub fn check(exchanges: &[Exchange]) -> Result<Judged, Contradiction> {
     };
     introspection::check(exchanges).map_err(blame("a node about itself"))?;
     sessions::check(exchanges).map_err(blame("monotonic reads"))?;
-    // When each operation with a key began, by the number of the exchange with its first answer.
-    // The other exchanges of the operation have `None`, because they are only repetitions.
+    // Start times of keyed operations, by exchange number. The exchange that received the first
+    // answer maps to the start of the first attempt. All other attempts map to `None`.
     let mut begun: BTreeMap<usize, Option<u64>> = BTreeMap::new();
     for group in keyed.values() {
         let answered = check_key(exchanges, group)?;
@@ -130,8 +130,8 @@ pub fn check(exchanges: &[Exchange]) -> Result<Judged, Contradiction> {
     Ok(judged)
 }
 
-/// The number and the records of the last complete poll. Only `broker_mgmt` polls count, because
-/// they show more than `client_mgmt` polls.
+/// The exchange number and the records of the last complete poll. Only `broker_mgmt` polls count,
+/// because they show more than `client_mgmt` polls.
 fn last_image(exchanges: &[Exchange]) -> Option<(usize, &Value)> {
     let image = |exchange: &'_ Exchange| match &exchange.answer {
         Some(Ok(answer))

@@ -171,8 +171,8 @@ fn a_bad_request_that_is_accepted_is_caught() {
     let bad = || Request { refusal: Some(refusal), ..create("") };
     assert!(History::new().at(0, 1, bad(), Ok(topic("u"))).broken().starts_with("errors"));
     History::new().at(0, 1, bad(), Ok(refused(400, "invalid_field"))).sound();
-    // Another status or code breaks the contract. So does 503, because the node needs no other node
-    // for this refusal.
+    // Another status or code breaks the contract. So does 503, because a node can refuse this
+    // request without a leader.
     for answer in [(404, "invalid_field"), (400, "invalid_body"), (503, "no_leader")] {
         let history = History::new().at(0, 1, bad(), Ok(refused(answer.0, answer.1)));
         assert!(history.broken().starts_with("errors"), "{answer:?}");
@@ -192,7 +192,8 @@ fn another_request_with_a_known_key_is_refused_or_postponed() {
     assert!(base().at(2, 3, again(), Ok(topic("u"))).broken().starts_with("errors"));
     let taken = base().at(2, 3, again(), Ok(refused(409, "duplicate_topic")));
     assert!(taken.broken().starts_with("errors"));
-    // The last poll shows the effect of an unanswered request that must be refused.
+    // The answer was lost, but the last poll shows that the request took effect instead of being
+    // refused.
     let everything = Request::get("/broker_mgmt/0");
     let lost = History::new().at(0, 1, again(), Err(NoAnswer::Lost));
     let shown = lost.at(2, 3, everything, Ok(image(&["again-k"])));

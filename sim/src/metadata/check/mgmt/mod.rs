@@ -1,9 +1,9 @@
-//! Checks the answers to pollers by their stamps.
+//! Uses stamps to check the answers to polls of `/broker_mgmt` and `/client_mgmt`.
 //!
 //! A stamp is a cluster time. Every record has the stamp of its last change, and every answer to a
-//! poll has the stamp of the state that it shows. All answers of a run together show the versions
-//! of each record. An answer with the stamp `O` must show the last version of each record up to
-//! `O`, even if the node is behind:
+//! poll has the stamp of the state that it shows. The checker collects the versions of each record
+//! from all answers of a run. An answer with the stamp `O` must show the last version of each
+//! record up to `O`, even if the node is behind:
 //!
 //! - A *current* snapshot has every record that is live at `O`. A *complete* snapshot also has
 //!   closed brokers.
@@ -13,9 +13,9 @@
 //!   Above ten minutes, it is complete. An offset that was never issued also gets a complete
 //!   snapshot.
 //! - A version of a record is the same in all answers.
-//! - Stamps agree with real time. If an answer arrived before a request was sent, the answer to
-//!   this request does not have an earlier stamp. A poll therefore shows every write that was
-//!   answered before the poll began, and offsets never go back.
+//! - Stamps agree with real time. If request A was answered before request B was sent, B's stamp is
+//!   not earlier than A's. A poll therefore shows every write that was answered before the poll
+//!   began, and offsets never go back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,7 +34,7 @@ use poll::is_refused_poll;
 /// Largest age of an offset that gets a current snapshot.
 const CURRENT_AGE_MAX: Duration = Duration::from_mins(10);
 
-/// The object of a record: its kind, and its key.
+/// Identifies the object that a record describes, by kind and id.
 type Key = (Kind, String);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,11 +64,12 @@ pub struct Versions {
     /// The broker id of each incarnation.
     broker_ids: BTreeMap<String, u64>,
     /// The brokers that may be closed: a client asked to unregister them, and the outcome is
-    /// unknown. They are named as in the request.
+    /// unknown. Each entry is the broker id or UUID from the request.
     open_closings: BTreeSet<String>,
     /// The broker ids of registrations with an unknown outcome.
     open_registrations: BTreeSet<u64>,
-    /// The replicas of each partition. They never change, because no request of the API moves one.
+    /// The replicas of each partition. They never change, because the checked runs do not reassign
+    /// partitions.
     replicas: BTreeMap<Key, Value>,
     /// The latest time of a complete poll. Only complete polls show closed brokers.
     complete_until: u64,
@@ -83,7 +84,7 @@ pub(super) fn micros(value: &Value) -> Option<u64> {
     Timestamp::from_seconds_f64(value.as_f64()?).map(Timestamp::micros)
 }
 
-/// The object of `record`, and its stamp.
+/// The key and the stamp of `record`.
 fn key(record: &Value) -> Option<(Key, u64)> {
     let fields = &record["fields"];
     let text = |name: &str| fields[name].as_str().map(str::to_owned);
@@ -208,8 +209,8 @@ impl Versions {
     }
 
     /// Whether the broker `key` must have been closed by the cluster time `offset`, although no
-    /// answer shows it. The reason is that its broker id has another incarnation by then. (Found by
-    /// simulation: swarm, seed 1000000825.)
+    /// answer shows it. This is the case if the same broker id has registered again by then. (Found
+    /// by simulation: swarm, seed 1000000825.)
     fn is_superseded(&self, (kind, uuid): &Key, stamp: u64, offset: u64) -> bool {
         let Some(broker) = self.broker_ids.get(uuid).filter(|_| *kind == Kind::Broker) else {
             return false;
@@ -231,7 +232,8 @@ impl Versions {
             Some(id) => {
                 self.open_closings.contains(&id.to_string()) || self.open_closings.contains(uuid)
             }
-            // Only the record of a change showed this broker. It has the UUID, but no integer id.
+            // This broker appeared only in change records, which contain its UUID but not its
+            // integer id.
             None => self.records.contains_key(key) && !self.open_closings.is_empty(),
         }
     }
@@ -298,9 +300,10 @@ impl Versions {
     pub fn judge(&self, poll: &Poll<'_>) -> Result<(), String> {
         let Poll { offset, previous, kind, .. } = *poll;
         let age = Duration::from_micros(offset.saturating_sub(previous));
-        // An offset that this history never issued gets a complete snapshot. This is certain for an
-        // offset from the future, and for one of a history that no answer named. For any other
-        // offset, a complete snapshot is right if no answer contains the offset.
+        // An offset that this history never issued gets a complete snapshot. An offset was
+        // certainly not issued if it lies in the future, or if the request's history id appears in
+        // no answer. Otherwise, a complete snapshot is also accepted if the offset itself appears
+        // in no answer.
         let is_of_another =
             poll.asks_history.is_some_and(|history| !self.histories.contains(history));
         let is_foreign = previous > offset

@@ -19,8 +19,8 @@ pub struct Poll<'a> {
 }
 
 impl<'a> Poll<'a> {
-    /// The poll in `exchange`. `None` if `exchange` is no poll, or its answer contains no snapshot
-    /// or diff.
+    /// The poll in `exchange`. `None` if `exchange` is not a poll, or its answer contains no
+    /// snapshot or diff.
     #[must_use]
     pub fn of(exchange: &'a Exchange) -> Option<Self> {
         let Effect::Decided(answer) = exchange.effect() else { return None };

@@ -171,8 +171,8 @@ fn a_broker_that_closes_is_deleted_from_diffs_and_gone_from_snapshots() {
     assert_eq!(judge(&[registered.clone(), closed.clone(), told]), Ok(()));
     let gone = json!({ "RegisterBrokerRecord": [{ "brokerId": 1, "internalUUID": "u" }] });
     assert!(judge(&[registered.clone(), diff(gone)]).unwrap_err().contains("is deleted"));
-    // A request with an unknown outcome may have closed the broker, until a complete poll shows
-    // that it is alive.
+    // A request with an unknown outcome may have closed the broker. The checker allows for this
+    // unless a later complete poll shows the broker alive.
     let mut unheard = closed.clone();
     unheard.answer = None;
     let gone = json!({ "RegisterBrokerRecord": [{ "brokerId": 1, "internalUUID": "u" }] });

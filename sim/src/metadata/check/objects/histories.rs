@@ -20,14 +20,14 @@ pub struct Histories {
     pub brokers: BTreeMap<u64, Vec<Timed<BrokerOperation>>>,
     /// By name.
     pub topics: BTreeMap<String, Vec<Timed<TopicOperation>>>,
-    /// By topic UUID and number.
+    /// By topic UUID and partition number.
     pub partitions: BTreeMap<(String, u64), Vec<Timed<PartitionOperation>>>,
     /// The broker id of each internal UUID in an answer.
     broker_ids: BTreeMap<String, u64>,
 }
 
 impl Histories {
-    /// Empty histories that know the broker UUIDs in `exchanges`.
+    /// Creates empty histories, and collects the broker id of each UUID from `exchanges`.
     #[must_use]
     pub fn of(exchanges: &[Exchange]) -> Self {
         let mut broker_ids = BTreeMap::new();

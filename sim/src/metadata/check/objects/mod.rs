@@ -49,7 +49,7 @@ impl Details {
     }
 }
 
-/// The protocol of a broker whose registration names none.
+/// The default security protocol of a registration.
 const PROTOCOL: &str = "PLAINTEXT";
 
 /// The model of a broker id.
@@ -99,12 +99,12 @@ const ALIVE: &str = "ALIVE";
 
 const CLOSED: &str = "CLOSED";
 
-/// The status that no broker can get.
+/// An update to this status is always refused.
 const INIT: &str = "INIT";
 
 impl Incarnation {
-    /// This incarnation with the UUID `said`, or `None` if the incarnation is known to have another
-    /// UUID.
+    /// Returns this incarnation with its UUID set to `said`. Returns `None` if it already has a
+    /// different UUID.
     fn named(&self, said: &Value) -> Option<Self> {
         let said = said.as_str()?;
         match &self.uuid {
@@ -152,8 +152,8 @@ impl Model for Broker {
         let mut identified = None;
         if let (Some(present), Some(name)) = (state, named) {
             // If the UUID of the current incarnation is not known yet, the answer shows which
-            // incarnation the client named. It is a former one if the answer contains a different
-            // record, or says that the broker is closed.
+            // incarnation the client named. The client named an earlier incarnation if the answer
+            // contains a different record, or says that the broker is closed.
             let is_former = match (&present.uuid, response) {
                 (Some(uuid), _) => uuid != name,
                 (None, Response::Record(record)) if *action == BrokerAction::Read => {
@@ -259,8 +259,8 @@ impl Model for Broker {
             BrokerAction::Register { .. } | BrokerAction::Update { .. } => {
                 record["fields"]["epoch"].as_u64()
             }
-            // The record may show a former incarnation. Then the current incarnation has a higher
-            // epoch, which the answer does not limit.
+            // The record may show a former incarnation. Its epoch is then not an upper bound for
+            // the current incarnation's epoch.
             BrokerAction::Read if operation.named.is_some() => None,
             BrokerAction::Read | BrokerAction::List => {
                 record["fields"]["epoch"].as_u64().map(|epoch| epoch + 1)

@@ -10,8 +10,8 @@ fn stored(disk: &SimDisk, sectors: usize) -> SimFile {
     file
 }
 
-/// Like [`stored`], with two more sectors of zeros, which later syncs wrote one by one. So the
-/// first `sectors` sectors can rot.
+/// Like [`stored`], but then writes and syncs two sectors of zeros, one at a time. Data from the
+/// last two syncs never rots, so this makes the first `sectors` sectors old enough to rot.
 fn settled(disk: &SimDisk, sectors: usize) -> SimFile {
     let file = stored(disk, sectors);
     for later in 0..2 {

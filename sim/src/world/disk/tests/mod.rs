@@ -225,8 +225,8 @@ fn expected(seed: u64, version: u64) -> BTreeMap<u64, Vec<u8>> {
     contents(&db).expect("read")
 }
 
-/// Empties a database file whose creation a power loss interrupted. redb 4.6 cannot open such a
-/// file:
+/// Empties a database file if the power failed while it was being created. redb 4.6 cannot open
+/// such a file:
 ///
 /// 1. redb creates a database by growing the file, writing and syncing. It writes its magic number
 ///    last, so a file with this number is complete.

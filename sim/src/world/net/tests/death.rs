@@ -1,5 +1,4 @@
-//! The effects of a dead process or host on its peers, and the time when the peers detect its
-//! death.
+//! How and when peers notice that a process or host has died.
 
 use super::*;
 

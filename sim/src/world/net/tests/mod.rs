@@ -238,8 +238,8 @@ fn a_flapping_link_carries_a_retransmission_that_falls_into_a_gap() {
         let Pair { net, mut at_a, mut at_b, .. } = pair().await;
         net.block("a", "b");
         at_a.write_all(b"held").await.expect("write");
-        // The link heals several times between two retransmissions. It carries packets at the
-        // retransmission after 600 ms.
+        // The link heals several times between two retransmissions. It is up when TCP retransmits
+        // at 600 ms.
         let flapping = async {
             for (closed, open) in [(50, 30), (40, 30), (100, 30), (40, 30), (200, 100)] {
                 pause(Duration::from_millis(closed)).await;
