@@ -215,7 +215,7 @@ fn a_failing_schedule_is_made_smaller_and_still_fails() {
     let dir = scratch("shrink");
     let line = "shrink --seed 7 --scenario selftest-meeting";
     let shrunk = json_in(&dir, &format!("{line} --out small.json --json"));
-    assert_eq!(shrunk["signature"]["text"], "faults meet nobody", "{shrunk}");
+    assert_eq!(shrunk["signature"]["text"], "faults and operations", "{shrunk}");
     let count = |size: &str, what: &str| shrunk[size][what].as_u64().unwrap();
     assert!(count("before", "faults") > 1 && count("before", "operations") > 1, "{shrunk}");
     assert_eq!((count("after", "faults"), count("after", "operations")), (1, 1), "{shrunk}");
@@ -238,7 +238,7 @@ fn a_failing_schedule_is_made_smaller_and_still_fails() {
     // A schedule that cannot be smaller stays as it is. This call also tests the output as text.
     let again = sim_in(&dir, "shrink --file small.json");
     let said = String::from_utf8(again.stdout).unwrap();
-    assert!(said.starts_with("safety: faults meet nobody\n  before: faults: 1, op"), "{said}");
+    assert!(said.starts_with("safety: faults and operations\n  before: faults: 1, op"), "{said}");
     assert!(said.contains("  after:  faults: 1, operations: 1"), "{said}");
     assert!(said.contains("cargo sim replay selftest-meeting-7.min.json\n"), "{said}");
 }

@@ -194,7 +194,7 @@ fn a_run_that_depends_on_its_process_is_caught_and_explained() {
     let (signature, group) = sweep.groups.iter().next().unwrap();
     assert_eq!((signature.kind, group.count), (Kind::NonDeterminism, 2));
     let explanation = &group.example.output;
-    assert!(explanation.contains("they part at event 50"), "{explanation}");
+    assert!(explanation.contains("they diverge at event 50"), "{explanation}");
     assert!(explanation.contains("event 49 of seed 1"), "{explanation}");
     assert_eq!(explanation.matches(" process ").count(), 2, "{explanation}");
     assert!(dir.join("selftest-diverge-1-2.trace").exists());

@@ -23,7 +23,7 @@ impl FromStr for Addr {
         let addr = split(text)?;
         if addr.ip().is_some_and(|ip| ip.is_unspecified()) {
             return Err(format!(
-                "{} stands for every address of this machine, and reaches it from no other \
+                "{} stands for every address of this machine, and is not reachable from another \
                  machine: give an address or name at which the other nodes reach this one",
                 addr.host
             ));

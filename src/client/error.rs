@@ -6,7 +6,10 @@ use serde::Deserialize;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ClientError {
-    /// The cluster refused the request. Nothing was changed.
+    /// The cluster refused the last attempt, so this attempt changed nothing.
+    ///
+    /// If the client retried a request without an idempotency key, an earlier attempt may have
+    /// taken effect. For example, a repeated removal of a member is refused.
     #[error("{detail} ({code})")]
     #[non_exhaustive]
     Refused {
@@ -27,7 +30,7 @@ pub enum ClientError {
     #[error("invalid request: {0}")]
     InvalidRequest(String),
     /// The response could not be parsed. The server may not be a `yakt` node.
-    #[error("the answer is not that of a node: {0}")]
+    #[error("the answer is not in YAKt's format: {0}")]
     Invalid(String),
 }
 
@@ -68,7 +71,7 @@ impl ClientError {
         }
         match serde_json::from_slice(body) {
             Ok(Problem { code, detail }) => Self::Refused { status, code, detail },
-            Err(_) => Self::Invalid(format!("status {status} without a problem")),
+            Err(_) => Self::Invalid(format!("status {status} without an error code")),
         }
     }
 }

@@ -48,7 +48,9 @@ pub(super) type Responses = BTreeMap<String, RefOr<Response>>;
 
 /// One response for each status of `codes`, and one for a method that the path does not take.
 pub(super) fn responses(mut codes: Vec<Code>) -> Responses {
-    codes.push(Code::METHOD_NOT_ALLOWED);
+    if codes.iter().all(|code| code.status != StatusCode::METHOD_NOT_ALLOWED) {
+        codes.push(Code::METHOD_NOT_ALLOWED);
+    }
     let mut by_status = BTreeMap::<StatusCode, Vec<Code>>::new();
     for code in codes {
         by_status.entry(code.status).or_default().push(code);

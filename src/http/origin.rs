@@ -56,7 +56,7 @@ pub(super) async fn check<E: Env, M: Machine>(
     if !reads && !is_own(headers, &origin) {
         let origin = String::from_utf8_lossy(origin.as_bytes()).into_owned();
         let detail = format!(
-            "a page of {} may not change this cluster; nothing was changed; use this node's page",
+            "a web page from {} may not change this cluster; nothing was changed; use this node's page",
             quoted(&origin)
         );
         return Problem::new(Code::CROSS_ORIGIN, detail).into_response();

@@ -40,7 +40,7 @@ pub enum RunError {
     #[error(
         "cluster {cluster} expects node {node} at {addr} with another data directory: no second \
          cluster is founded here. To bring the node back, remove it from cluster {cluster} (`yakt \
-         remove ADDR --node {node}`) and start it with -e and the address of a member; or found \
+         remove ADDR --node {node}`) and start it with -e and the address of a member; or create \
          the new cluster at another address"
     )]
     Expected {
@@ -75,7 +75,7 @@ pub enum RunError {
     #[error(transparent)]
     Breach(#[from] Breach),
     /// A task that the node needs has panicked. This is a bug.
-    #[error("{0} ended by a panic, which is a bug; its message is on standard error")]
+    #[error("{0} panicked, which is a bug; its message is on standard error")]
     Task(&'static str),
     /// Raft stopped. Its disk failed, or it found an impossible state.
     #[error("consensus stopped: {0}")]
@@ -145,7 +145,7 @@ pub enum MemberError {
     #[error("node {0} is the last voter, and a cluster needs one")]
     LastVoter(NodeId),
     /// The node is a learner, which cannot lead. Nothing was changed.
-    #[error("node {0} is no voter yet, so it cannot lead")]
+    #[error("node {0} is not a voter yet, so it cannot lead")]
     NotVoter(NodeId),
     /// No leader was reached before the deadline. Nothing was changed.
     #[error("no leader could be reached")]

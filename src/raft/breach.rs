@@ -8,7 +8,7 @@ use super::types::{EntryId, NodeId, Term};
 use crate::machine::Position;
 
 /// How an operator recovers a node that stopped for one of these reasons.
-pub(super) const REMEDY: &str = "A node was put back to an older copy of its directory, or its disk is damaged. \
+pub(super) const REMEDY: &str = "A node was restored from an older copy of its directory, or its disk is damaged. \
     To recover, keep a copy of this directory, remove this node from the cluster (yakt remove) and start it with an \
     empty directory and -e. If a majority was restored from a backup, everything written since that \
     backup is lost, unless it is in this directory";
@@ -43,7 +43,7 @@ pub enum Breach {
     },
     /// Raft wants to remove committed entries.
     #[error(
-        "Raft removes the log from index {from} on, although it is committed up to {committed}. {REMEDY}"
+        "Raft tried to truncate the log from index {from} on, although it is committed up to {committed}. {REMEDY}"
     )]
     Truncation {
         /// The first index to be removed.
@@ -64,7 +64,7 @@ pub enum Breach {
     },
     /// The metadata of the leader, or of its snapshot, does not descend from this node's metadata.
     #[error(
-        "this node's metadata is as of {}, which the leader's metadata, as of {}, does not continue: two histories of one cluster. {REMEDY}",
+        "this node's state (at {}) is not a prefix of the leader's state (at {}): two histories of one cluster. {REMEDY}",
         shown(*.ours), shown(*.theirs)
     )]
     Metadata {

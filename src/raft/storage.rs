@@ -155,10 +155,11 @@ fn check_no_gap(snapshot: Option<EntryId>, purged: Option<EntryId>) -> Result<()
     if index(snapshot) >= index(purged) {
         return Ok(());
     }
+    let count = |id| index(id).map_or(0, |index| index + 1);
     Err(OpenError::Corrupt(format!(
-        "entries are missing: the log is purged up to index {:?}, but the snapshot ends at {:?}",
-        index(purged),
-        index(snapshot)
+        "entries are missing: the log has purged {} entries, but the snapshot contains only {}",
+        count(purged),
+        count(snapshot)
     )))
 }
 

@@ -54,8 +54,8 @@ fn nodes_that_wait_for_each_other_say_so() {
     let [first, second] = [1, 2].map(|id| cluster.node(id).raft);
     start_with(&mut cluster, 1, &format!("2/{second}"));
     start_with(&mut cluster, 2, &format!("1/{first}"));
-    wait_for_answer(&cluster, 1, &format!("{second}: node 2 waits for a cluster itself"));
-    wait_for_answer(&cluster, 2, &format!("{first}: node 1 waits for a cluster itself"));
+    wait_for_answer(&cluster, 1, &format!("{second}: node 2 is also waiting for a cluster"));
+    wait_for_answer(&cluster, 2, &format!("{first}: node 1 is also waiting for a cluster"));
     assert!(cluster.node(1).log().contains("start one node without -e"));
     // The log line recommends this remedy.
     assert!(cluster.terminate(1).success());

@@ -106,7 +106,7 @@ impl std::fmt::Display for Difference {
         let Self { event, before, first, second } = self;
         writeln!(
             f,
-            "played again, the two runs differ: they part at event {event}; the events before it:"
+            "played again, the two runs differ: they diverge at event {event}; the events before it:"
         )?;
         for line in before {
             writeln!(f, "      {line}")?;
@@ -204,7 +204,7 @@ mod tests {
         assert_eq!(found.first, ["event 10", "event 11", "event 12", "event 13", "event 14"]);
         assert_eq!(found.second, ["event 100", "event 101"]);
         let text = found.to_string();
-        assert!(text.contains("they part at event 10"), "{text}");
+        assert!(text.contains("they diverge at event 10"), "{text}");
     }
 
     #[test]

@@ -178,7 +178,7 @@ fn meeting(schedule: Option<&Schedule>) -> Verdict {
     match (schedule.faults.len(), operations) {
         (0, _) | (_, 0) => Verdict::Clean,
         (faults, operations) => Verdict::Violated(Violation::safety(format!(
-            "faults meet nobody: {faults} met {operations} operations"
+            "faults and operations: {faults} met {operations} operations"
         ))),
     }
 }

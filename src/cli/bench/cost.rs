@@ -74,8 +74,8 @@ impl fmt::Display for PerWrite {
         let Self { nodes, syncs, log_bytes, frames, frame_bytes } = self;
         write!(
             f,
-            "for each write, the {nodes} nodes together made {syncs:.2} syncs of {log_bytes:.0} \
-             bytes, and sent {frames:.2} frames of {frame_bytes:.0} bytes"
+            "for each write, the {nodes} nodes together made {syncs:.2} syncs, wrote {log_bytes:.0} \
+             bytes, and sent {frames:.2} frames with {frame_bytes:.0} bytes in total"
         )
     }
 }

@@ -16,7 +16,7 @@ use super::schema::{
     PartitionEnvelope, READ, RemovedTopicEnvelope, TopicAndPartitions, TopicEnvelope, TopicList,
     WRITE, rejections,
 };
-use super::write::{KeyHeader, Keyed, commit, commit_since, idempotency_key};
+use super::write::{KeyHeader, Keyed, commit, idempotency_key};
 use crate::api::{CreatePartitionsRequest, CreateTopicRequest, Replicas};
 use crate::env::{Env, rt};
 use crate::http::code::Code;
@@ -313,5 +313,9 @@ pub(super) async fn delete<E: Env>(
         None => return Err(unknown(&topic)),
     };
     let change = Change::DeleteTopic(DeleteTopic { topic: uuid });
-    commit_since(begun, &node, change, idempotency, StatusCode::OK).await
+    let left = REQUEST_DEADLINE.saturating_sub(rt::now::<E>() - begun);
+    match node.propose(&change, idempotency, left).await? {
+        Err(rejection) if rejection.code == RejectionCode::UnknownTopic => Err(unknown(&topic)),
+        outcome => Ok(Json(outcome?).into_response()),
+    }
 }

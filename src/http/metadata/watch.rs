@@ -121,7 +121,7 @@ fn since<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>
     let text = String::deserialize(deserializer)?;
     let stamp = text.parse().ok().and_then(Timestamp::from_seconds_f64);
     stamp.map(Some).ok_or_else(|| {
-        D::Error::custom(format!("{} is not an offset of a poll (seconds)", quoted(&text)))
+        D::Error::custom(format!("{} is not a poll offset (seconds)", quoted(&text)))
     })
 }
 

@@ -189,7 +189,7 @@ impl Decider<'_> {
             (RejectionCode::FutureEpoch, message)
         } else if change.leader_epoch < leader_epoch {
             let message = format!(
-                "leader epoch {} is over; the current one is {leader_epoch}",
+                "leader epoch {} is stale; the current one is {leader_epoch}",
                 change.leader_epoch
             );
             (RejectionCode::FencedLeaderEpoch, message)
@@ -198,7 +198,7 @@ impl Decider<'_> {
             (RejectionCode::NotLeader, message)
         } else if change.partition_epoch < epoch {
             let message = format!(
-                "partition epoch {} is over; the current one is {epoch}",
+                "partition epoch {} is stale; the current one is {epoch}",
                 change.partition_epoch
             );
             (RejectionCode::StalePartitionEpoch, message)
@@ -227,7 +227,7 @@ impl Decider<'_> {
             return invalid(format!("ISR: the leader, broker {}, is missing", change.leader));
         }
         if change.recovering && (isr.len() > 1 || !now.recovering) {
-            let message = "recovering needs one ISR member and a partition that already recovers";
+            let message = "recovering needs one ISR member, and cannot be set again once cleared";
             return invalid(message.to_owned());
         }
         change.isr.iter().try_for_each(|member| self.eligible(member).map(drop))?;

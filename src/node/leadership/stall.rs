@@ -122,7 +122,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let reason = if found.appended {
             "its entries do not reach the disks of a majority"
         } else {
-            "it refuses writes, because answers take longer than --heartbeat-interval"
+            "it refuses writes, because answers are too slow for this --heartbeat-interval"
         };
         tracing::warn!(
             term = found.term,

@@ -121,7 +121,7 @@ async fn say_waiting<E: Env>(mut stream: E::Stream, node: NodeId) {
     let Ok(Some(hello)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else { return };
     // The caller closes the connection after an error, and calls again.
     while let Ok(Some(call)) = frame::read::<Call<E>>(&mut stream, HELLO_BYTES_MAX).await {
-        let reason = format!("node {node} waits for a cluster itself");
+        let reason = format!("node {node} is also waiting for a cluster");
         let response = match hello.to {
             // This node's directory is empty: it is not the member that the caller expects.
             Some(_) => Response::Misdirected(reason),

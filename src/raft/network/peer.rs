@@ -125,9 +125,10 @@ impl<E: Env> PeerClient<E> {
         let mut data = snapshot.snapshot;
         let mut left = data.len();
         let begin = Request::SnapshotBegin { vote, meta: Box::new(snapshot.meta), bytes: left };
-        let mut answer = self.bulk.call(begin, SNAPSHOT_CHUNK_DEADLINE).await;
+        let mut limit = SNAPSHOT_CHUNK_DEADLINE;
+        let mut answer = self.bulk.call(begin, limit).await;
         loop {
-            match answer.map_err(|error| wrap(error, SNAPSHOT_CHUNK_DEADLINE))? {
+            match answer.map_err(|error| wrap(error, limit))? {
                 Response::SnapshotInstalled(response) => return Ok(response),
                 Response::SnapshotReceived => {}
                 other => return Err(unexpected(&other)),
@@ -148,7 +149,7 @@ impl<E: Env> PeerClient<E> {
             left = left.saturating_sub(chunk.len() as u64);
             // `begin` does not reconnect, because on a new connection the peer would not know which
             // snapshot the chunk belongs to.
-            let limit = if left == 0 { SNAPSHOT_INSTALL_DEADLINE } else { SNAPSHOT_CHUNK_DEADLINE };
+            limit = if left == 0 { SNAPSHOT_INSTALL_DEADLINE } else { SNAPSHOT_CHUNK_DEADLINE };
             let chunk = self.bulk.begin(Request::SnapshotChunk(chunk.to_vec()), limit);
             answer = self.with_probes(chunk, limit).await;
         }

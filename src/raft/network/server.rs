@@ -154,9 +154,7 @@ fn objection<E: Env>(hello: &Hello, local: &Local<E>) -> Option<String> {
         // The caller expects a member with another data directory. This node must not act as that
         // member, because it does not know how that member voted.
         Some((node, directory)) if directory != local.directory => {
-            return Some(format!(
-                "this node {node} has another data directory than the member {node}"
-            ));
+            return Some(format!("this process does not have the data directory of member {node}"));
         }
         _ => {}
     }
@@ -208,7 +206,8 @@ where
             None => return Ok(()),
             Some(Incoming::Call(Call { number, request }, place)) => (number, request, place),
             Some(Incoming::TooLong(number)) => {
-                let reason = || "the request is too long for a caller that is no member".to_owned();
+                let reason =
+                    || "the request is too long for a caller that is not a member".to_owned();
                 let response = match &objection {
                     Some(reason) => Response::Misdirected(reason.clone()),
                     None if is_expected => Response::Unavailable(no_slot()),

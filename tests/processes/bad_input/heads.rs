@@ -271,7 +271,7 @@ fn an_illegal_value_in_a_query_is_refused_with_the_legal_ones() {
         ("/get_partitions?after=", &["nonsense", "", "a/-1", "a/2147483648"], "TOPIC/PARTITION"),
         ("/get_producers?limit=", &["nonsense", "", "0", "1001"], "1 to 1000"),
         ("/get_producers?after=", &["nonsense", "", "-1", "9007199254740992"], "a producer id"),
-        ("/watch/0?since=", &["nonsense", "", "nan"], "an offset of a poll"),
+        ("/watch/0?since=", &["nonsense", "", "nan"], "a poll offset"),
         ("/watch/0?history=", &["nonsense", ""], "16 hexadecimal digits"),
     ] {
         for value in values {

@@ -31,7 +31,7 @@ impl RaftCheck {
         ensure(won, || {
             let sets: Vec<_> = voters.iter().flat_map(|voters| &voters.sets).collect();
             format!(
-                "election safety: node {node} leads term {term}, but only nodes {voted:?} voted for it, which is no majority of {sets:?}"
+                "election safety: node {node} leads term {term}, but only nodes {voted:?} voted for it, which is not a majority of {sets:?}"
             )
         })
     }

@@ -201,7 +201,7 @@ impl RaftCheck {
         let digest = fnv1a(&codec::encode_versioned(&entry.payload));
         let (known, previous) = self.entries.entry(id).or_insert((digest, before));
         ensure(*known == digest, || {
-            format!("log matching: node {node} has another entry {id} than other nodes")
+            format!("log matching: node {node} and another node have different entries {id}")
         })?;
         if let (Some(previous), Some(before)) = (*previous, before) {
             ensure(previous == before, || {

@@ -102,7 +102,7 @@ impl Asked {
             _ => {}
         }
         if let Some(other) = isr.iter().find(|id| !self.replicas.contains(id)) {
-            return Err(format!("broker {other} is in the ISR, but is no replica"));
+            return Err(format!("broker {other} is in the ISR, but is not a replica"));
         }
         let leads = match fields["leader"].as_str() {
             None | Some("") => None,
@@ -215,7 +215,7 @@ mod tests {
         assert!(made(plain(), &[2, 1], &[1], "").unwrap_err().contains("leads"));
         assert!(made(plain(), &[2, 1], &[2, 1], "u1").unwrap_err().contains("leads"));
         assert!(made(plain(), &[2, 1], &[2, 1], "").unwrap_err().contains("leads"));
-        assert!(made(plain(), &[2, 1], &[3], "u3").unwrap_err().contains("no replica"));
+        assert!(made(plain(), &[2, 1], &[3], "u3").unwrap_err().contains("not a replica"));
         let isr = || json!({ "replicas": [2, 1], "ISR": [1] });
         assert!(made(isr(), &[2, 1], &[2, 1], "u2").unwrap_err().contains("ISR"));
         let leader = json!({ "replicas": [2, 1], "leader": 1 });

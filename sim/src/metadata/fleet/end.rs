@@ -244,7 +244,7 @@ async fn check_departure(fleet: &Fleet) -> Checked {
     fleet.stops[(id - 1) as usize].send_replace(true);
     let is_gone = || {
         let runs = fleet.cluster.world().is_running(&broker::host(id));
-        if runs { Err(format!("shutdown: broker {id} may still not stop")) } else { Ok(()) }
+        if runs { Err(format!("shutdown: broker {id} has not stopped yet")) } else { Ok(()) }
     };
     fleet.cluster.wait_for(DEPARTURE_MAX, is_gone).await?;
     look(fleet, check_leaders).map_err(Violation::safety)?;

@@ -112,7 +112,8 @@ impl Departures {
                 continue;
             };
             if let Some(led) = disk.partitions.values().find(|it| it.leader == Some(broker)) {
-                let what = format!("the active broker {witness} still knows it as leader: {led:?}");
+                let what =
+                    format!("the active broker {witness} still regards it as the leader: {led:?}");
                 self.early.insert(broker, what);
             }
         }

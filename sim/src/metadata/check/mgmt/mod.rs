@@ -152,7 +152,9 @@ fn learn_replicas(
     let holds = |broker: &Value| held.as_array().is_some_and(|held| held.contains(broker));
     let in_sync = fields["ISR"].as_array().map(Vec::as_slice).unwrap_or_default();
     if let Some(other) = in_sync.iter().find(|broker| !holds(broker)) {
-        return Err(format!("{key:?}: broker {other} is in the ISR, but is no replica: {fields}"));
+        return Err(format!(
+            "{key:?}: broker {other} is in the ISR, but is not a replica: {fields}"
+        ));
     }
     if in_sync.is_empty() && fields["leader"].as_str().is_some_and(|leader| !leader.is_empty()) {
         return Err(format!("{key:?} has a leader that is not in sync: {fields}"));

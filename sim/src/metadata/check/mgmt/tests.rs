@@ -235,6 +235,6 @@ fn a_partition_with_other_replicas_or_a_wrong_leader_is_caught() {
     let judge = |later: Exchange| judge(&[made(), Exchange { begun: 2, ended: Some(3), ..later }]);
     assert_eq!(judge(partition(2.0, &[1, 2], &[2], "v")), Ok(()));
     assert!(judge(partition(2.0, &[1, 3], &[1], "u")).unwrap_err().contains("had the replicas"));
-    assert!(judge(partition(2.0, &[1, 2], &[3], "u")).unwrap_err().contains("no replica"));
+    assert!(judge(partition(2.0, &[1, 2], &[3], "u")).unwrap_err().contains("not a replica"));
     assert!(judge(partition(2.0, &[1, 2], &[], "u")).unwrap_err().contains("not in sync"));
 }
