@@ -4,18 +4,24 @@
 
 use std::fmt::Display;
 use std::io::{ErrorKind, Write};
+use std::ops::ControlFlow;
 
 use super::Failure;
 
 /// Writes the command's `result` to standard output. It is not a failure if the reader has closed
 /// the pipe.
 pub(super) fn result(result: impl Display) -> Result<(), Failure> {
+    streamed(result).map(drop)
+}
+
+/// Writes one of many results to standard output. Returns `Break` if the reader has closed the
+/// pipe.
+pub(super) fn streamed(result: impl Display) -> Result<ControlFlow<()>, Failure> {
     let mut out = std::io::stdout().lock();
     match writeln!(out, "{result}").and_then(|()| out.flush()) {
-        Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(format!("cannot write to standard output: {error}").into())
-        }
-        _ => Ok(()),
+        Ok(()) => Ok(ControlFlow::Continue(())),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(ControlFlow::Break(())),
+        Err(error) => Err(format!("cannot write to standard output: {error}").into()),
     }
 }
 

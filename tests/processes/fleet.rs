@@ -1,6 +1,7 @@
 //! Brokers with sessions, their partitions, and readers that follow the metadata.
 
-use std::process::Command;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -9,6 +10,7 @@ use yakt::client::{BrokerSession, Client, ClientError, Event, SessionState, Topi
 use yakt::env::TokioEnv;
 use yakt::metadata::{BrokerId, BrokerStatus, Record, RecordOffset, TopicName};
 
+use crate::client::Request;
 use crate::cluster::Cluster;
 use crate::shared::{Shared, fresh_id, fresh_name};
 
@@ -234,4 +236,31 @@ fn the_command_line_changes_and_shows_the_metadata() {
     assert_eq!(yakt(&cluster, &["brokers", "list"]).as_array().map(Vec::len), Some(2));
     yakt(&cluster, &["topics", "delete", "orders"]);
     assert_eq!(yakt(&cluster, &["topics", "list"]), Value::Array(vec![]));
+}
+
+#[test]
+fn the_watch_command_announces_a_reset_and_ends_with_its_reader() {
+    let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
+    let addr = cluster.node(1).http;
+    let create = || crate::writers::create_surely(addr, &fresh_name("watched"));
+    create();
+    let mut command = Command::new(crate::yakt());
+    // This cluster never issued the offset, so the watch starts again.
+    command.args(["watch", "--from", "1000000", "--addr", &addr.to_string()]);
+    let mut watch = command.stdout(Stdio::piped()).spawn().expect("yakt runs");
+    let first = BufReader::new(watch.stdout.take().expect("a pipe")).lines().next();
+    create();
+    let status = crate::cluster::within(PATIENCE, || watch.try_wait().expect("a child"));
+    watch.kill().and_then(|()| watch.wait()).expect("a child");
+    assert!(first.expect("a line").expect("text").contains(r#""reset":true"#));
+    assert!(status.is_some_and(|status| status.success()), "{status:?}");
+}
+
+#[test]
+fn the_error_for_a_deletion_with_a_key_names_the_unknown_topic() {
+    let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
+    let request = Request::new("DELETE", "/delete_topic/missing").header("idempotency-key", "k");
+    let answer = request.ask(cluster.node(1).http);
+    assert_eq!(answer.json()["code"], "unknown_topic");
+    assert!(answer.text().contains("missing"), "{}", answer.text());
 }

@@ -93,7 +93,7 @@ fn write_until(stop: &AtomicBool, created: &AtomicUsize, prefix: &str, addr: Soc
 }
 
 /// Tries to create a topic. Repeats the request with the same key while the outcome is unknown.
-fn create_surely(addr: SocketAddr, name: &str) -> Outcome {
+pub(crate) fn create_surely(addr: SocketAddr, name: &str) -> Outcome {
     let mut outcome = Outcome::Refused;
     for _ in 0..ATTEMPTS_MAX {
         match create(addr, name, Some(name)) {

@@ -9,8 +9,8 @@ use super::{Common, Failure, print};
 
 /// Print every change of the metadata as a line of JSON.
 ///
-/// If the node no longer has the records at the requested offset, the output starts with a snapshot
-/// of the current metadata.
+/// If the node no longer has the next records, the output starts again with all current objects.
+/// A line with `"reset":true` announces this. The reader must then discard the earlier records.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -42,8 +42,11 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
                 json!({ "offset": offset, "term": term, "records": records })
             }
             Event::Objects(records) => json!({ "records": records }),
+            Event::Snapshot => json!({ "reset": true, "records": [] }),
             _ => continue,
         };
-        print::result(line)?;
+        if print::streamed(line)?.is_break() {
+            return Ok(());
+        }
     }
 }
