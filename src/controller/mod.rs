@@ -212,7 +212,11 @@ impl<E: Env> Controller<E> {
     /// Calls `work` with the sessions of `term`.
     fn sessions<T>(&self, term: Term, work: impl FnOnce(&mut Sessions<rt::Instant<E>>) -> T) -> T {
         let mut memory = self.0.lock();
-        if memory.term != term {
+        if term < memory.term {
+            // A late request of an earlier term must not replace the current sessions.
+            return work(&mut Sessions::default());
+        }
+        if term > memory.term {
             *memory = Memory { term, sessions: Sessions::default() };
         }
         work(&mut memory.sessions)
@@ -469,6 +473,16 @@ mod tests {
             log_dirs: vec![],
             features: [].into(),
         }
+    }
+
+    #[tokio::test]
+    async fn a_late_request_of_an_earlier_term_keeps_the_sessions() {
+        use crate::env::TokioEnv;
+        let controller = Controller::<TokioEnv>::default();
+        let stopped = session_of(&broker(BrokerStatus::Fenced, false));
+        controller.sessions(5, |sessions| sessions.end(stopped, rt::now::<TokioEnv>()));
+        let was_ended = |term| controller.sessions(term, |sessions| sessions.was_ended(stopped));
+        assert_eq!([3, 5, 6].map(was_ended), [false, true, false]);
     }
 
     #[test]
