@@ -258,16 +258,12 @@ impl<E: Env> Controller<E> {
     fn silent_brokers(&self, node: &Node<E, State>, term: Term) -> Vec<(Incarnation, Duration)> {
         let Some(image) = node.image() else { return Vec::new() };
         let now = rt::now::<E>();
-        self.sessions(term, |sessions| {
-            let silent = image.state.brokers().filter_map(|broker| {
-                let broker = &broker.fields;
-                let timeout = broker.session_timeout_ms?.get();
-                let is_silent = broker.broker_status != BrokerStatus::Fenced
-                    && sessions.is_over(session_of(broker), timeout, now);
-                is_silent.then(|| (session_of(broker), timeout))
-            });
-            silent.collect()
-        })
+        let unfenced = image.state.brokers().filter_map(|broker| {
+            let broker = &broker.fields;
+            let timeout = broker.session_timeout_ms?.get();
+            (broker.broker_status != BrokerStatus::Fenced).then(|| (session_of(broker), timeout))
+        });
+        self.sessions(term, |sessions| sessions.expired(image.state.next_offset(), unfenced, now))
     }
 
     /// The epoch of broker `id`, if its session is over. Another process may then register with

@@ -11,11 +11,15 @@ use crate::metadata::{BrokerId, Incarnation, RecordOffset};
 
 /// The sessions that a leader knows. `I` is a monotonic clock's instant.
 #[derive(Debug)]
-pub(super) struct Sessions<I>(BTreeMap<BrokerId, Session<I>>);
+pub(super) struct Sessions<I> {
+    by_broker: BTreeMap<BrokerId, Session<I>>,
+    /// While the metadata ends at this offset, no session expires before this instant.
+    next_expiry: Option<(RecordOffset, I)>,
+}
 
 impl<I> Default for Sessions<I> {
     fn default() -> Self {
-        Self(BTreeMap::new())
+        Self { by_broker: BTreeMap::new(), next_expiry: None }
     }
 }
 
@@ -43,7 +47,7 @@ impl<I: openraft::Instant> Sessions<I> {
             applied: None,
             leaves_at: None,
         };
-        let session = self.0.entry(broker.broker_id).or_insert(new);
+        let session = self.by_broker.entry(broker.broker_id).or_insert(new);
         if session.epoch != broker.broker_epoch {
             *session = new;
         }
@@ -66,11 +70,33 @@ impl<I: openraft::Instant> Sessions<I> {
         heard.is_none_or(|heard| now.saturating_duration_since(heard) >= timeout)
     }
 
+    /// Returns the `brokers` whose sessions are over, with their timeouts. `brokers` comes from
+    /// metadata that ends at `offset`. The search is skipped while no session can have expired.
+    pub(super) fn expired(
+        &mut self,
+        offset: RecordOffset,
+        brokers: impl Iterator<Item = (Incarnation, Duration)>,
+        now: I,
+    ) -> Vec<(Incarnation, Duration)> {
+        if self.next_expiry.is_some_and(|(searched, next)| searched == offset && now < next) {
+            return Vec::new();
+        }
+        let mut expired = Vec::new();
+        let expiries = brokers.map(|(broker, timeout)| {
+            if self.is_over(broker, timeout, now) {
+                expired.push((broker, timeout));
+            }
+            self.session(broker, now).heard.map_or(now, |heard| heard + timeout)
+        });
+        self.next_expiry = expiries.min().map(|next| (offset, next));
+        expired
+    }
+
     /// The time since the last heartbeat, or since this leader first saw the broker. `None` if the
     /// session is unknown or was ended, or if the broker is fenced and has sent no heartbeat to
     /// this leader.
     pub(super) fn silence(&self, broker: Incarnation, is_fenced: bool, now: I) -> Option<Duration> {
-        let session = self.0.get(&broker.broker_id)?;
+        let session = self.by_broker.get(&broker.broker_id)?;
         if is_fenced && !session.has_beaten {
             return None;
         }
@@ -86,13 +112,13 @@ impl<I: openraft::Instant> Sessions<I> {
 
     /// Whether [`end`](Self::end) was called for this incarnation.
     pub(super) fn was_ended(&self, broker: Incarnation) -> bool {
-        let session = self.0.get(&broker.broker_id);
+        let session = self.by_broker.get(&broker.broker_id);
         session.is_some_and(|known| known.epoch == broker.broker_epoch && known.heard.is_none())
     }
 
     /// Extends all sessions by `pause`, the time for which the leader's process was paused.
     pub(super) fn extend(&mut self, pause: Duration) {
-        for heard in self.0.values_mut().filter_map(|session| session.heard.as_mut()) {
+        for heard in self.by_broker.values_mut().filter_map(|session| session.heard.as_mut()) {
             *heard += pause;
         }
     }
@@ -119,7 +145,7 @@ impl<I: openraft::Instant> Sessions<I> {
     ///
     /// A new leader does not know these offsets yet. So this is false until the first heartbeat.
     pub(super) fn has_applied(&self, broker: BrokerId, offset: RecordOffset) -> bool {
-        let session = self.0.get(&broker).filter(|session| session.has_beaten);
+        let session = self.by_broker.get(&broker).filter(|session| session.has_beaten);
         session.is_some_and(|session| session.applied.is_none_or(|applied| applied >= offset))
     }
 }
@@ -133,6 +159,24 @@ mod tests {
 
     fn broker(id: u32, epoch: u64) -> Incarnation {
         Incarnation { broker_id: id.try_into().unwrap(), broker_epoch: epoch.try_into().unwrap() }
+    }
+
+    #[tokio::test]
+    async fn the_search_waits_for_an_expiry_or_a_change_of_the_metadata() {
+        let begun = rt::now::<TokioEnv>();
+        let mut sessions = Sessions::default();
+        let (slow, fast) = ((broker(1, 1), TIMEOUT), (broker(2, 2), Duration::from_secs(1)));
+        let mut search = |offset: u64, brokers: &[_], seconds| {
+            let mut examined = 0;
+            let brokers = brokers.iter().copied().inspect(|_| examined += 1);
+            let now = begun + Duration::from_secs(seconds);
+            (sessions.expired(offset.try_into().unwrap(), brokers, now), examined)
+        };
+        assert_eq!(search(2, &[slow], 0), (vec![], 1));
+        assert_eq!(search(2, &[slow], 1), (vec![], 0));
+        assert_eq!(search(3, &[slow, fast], 2), (vec![], 2));
+        assert_eq!(search(3, &[slow, fast], 3), (vec![fast], 2));
+        assert_eq!(search(3, &[slow, fast], 4), (vec![fast], 2), "the fencing may have failed");
     }
 
     #[tokio::test]
