@@ -76,6 +76,25 @@ pub(in crate::metadata) enum Isr<'a> {
     Listed(&'a [BrokerId]),
 }
 
+impl<'a> Isr<'a> {
+    /// The `replicas` whose bits are set in `in_sync`.
+    #[inline]
+    fn of(replicas: &'a [BrokerId], in_sync: u8) -> Self {
+        // Usually all replicas are in sync, and no copy is needed.
+        if in_sync == bit(replicas.len()) - 1 {
+            return Self::Listed(replicas);
+        }
+        let (mut isr, mut count) = ([BrokerId::MIN; USUAL_REPLICAS_MAX], 0);
+        for (place, id) in replicas.iter().enumerate() {
+            if in_sync & bit(place) != 0 {
+                isr[count] = *id;
+                count += 1;
+            }
+        }
+        Self::Few(isr, count)
+    }
+}
+
 impl Deref for Isr<'_> {
     type Target = [BrokerId];
 
@@ -163,19 +182,14 @@ impl Row {
         self.leader_epoch
     }
 
+    #[inline]
     pub(in crate::metadata) fn lists(&self) -> Lists<'_> {
         match &self.placement {
             Placement::Usual { replicas, in_sync, leader, ids } => {
-                let (mut isr, mut count) = ([BrokerId::MIN; USUAL_REPLICAS_MAX], 0);
-                for (place, id) in ids.iter().enumerate() {
-                    if in_sync & bit(place) != 0 {
-                        isr[count] = *id;
-                        count += 1;
-                    }
-                }
+                let all = &ids[..usize::from(*replicas)];
                 Lists {
-                    all: &ids[..usize::from(*replicas)],
-                    isr: Isr::Few(isr, count),
+                    all,
+                    isr: Isr::of(all, *in_sync),
                     leader: leader.map(|place| ids[usize::from(place.get()) - 1]),
                     ..Lists::NONE
                 }
