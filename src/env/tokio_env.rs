@@ -241,9 +241,13 @@ mod tests {
         }
     }
 
+    /// The permits belong to the process, so the tests that use them must not overlap.
+    static PERMITS_IN_USE: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
+
     #[tokio::test]
     async fn an_ip_address_needs_no_lookup_and_a_name_gets_one() {
         use futures_util::FutureExt;
+        let _alone = PERMITS_IN_USE.lock().await;
         for literal in ["127.0.0.1:5010", "[::1]:5010"] {
             let resolved =
                 TokioEnv.lookup(literal).now_or_never().expect("ready when polled first");
@@ -259,6 +263,7 @@ mod tests {
 
     #[test]
     fn the_lookups_under_way_are_bounded() {
+        let _alone = PERMITS_IN_USE.blocking_lock();
         // Other tests of this process may hold some permits.
         let held: Vec<_> = (0..=LOOKUPS_MAX).map_while(|_| LookupPermit::acquire().ok()).collect();
         assert!(held.len() <= LOOKUPS_MAX);

@@ -93,9 +93,11 @@ fn three_nodes_of_five_serve_and_two_do_not() {
             let detail = answer.text();
             assert_eq!(detail.contains("consistency=stale"), takes_consistency, "{detail}");
         }
-        for path in ["/get_active_brokers", "/client_mgmt/0", "/get_topic_by_name/with-three-0"] {
+        let created = ledger.iter().find(|(_, outcome)| **outcome == Outcome::Created);
+        let topic = format!("/get_topic_by_name/{}", created.expect("an earlier write").0);
+        for path in ["/get_active_brokers", "/client_mgmt/0", &topic] {
             let stale = Request::get(&format!("{path}?consistency=stale")).ask(node.http);
-            assert!(matches!(stale.status, 200 | 404), "{path}: {} {}", stale.status, stale.text());
+            assert_eq!(stale.status, 200, "{path}: {}", stale.text());
         }
         assert_eq!(node.status("/healthz"), 200);
         assert_eq!(node.status("/cluster"), 200);

@@ -15,7 +15,7 @@
 //! the schedule named in the bug's catalogue entry.
 //!
 //! With `--together N`, one sweep first runs with `N` bugs on ([`together`]). The number of seeds
-//! until a bug is caught is then an upper bound. This mode runs no controls.
+//! until a bug is caught is then an upper bound.
 
 #![expect(
     clippy::disallowed_methods,
@@ -127,6 +127,9 @@ fn try_run(args: &Args) -> Result<bool, Failure> {
         let table = root.join(TABLE);
         let table = fs::read_to_string(&table).map_err(|error| at(&table, &error))?;
         let size = usize::try_from(args.together)?;
+        for (position, control) in controls(&bugs).iter().enumerate() {
+            findings.push(search.search(position, control)?);
+        }
         for group in together::groups(bugs, size, &together::medians(&table)) {
             findings.extend(search.search_together(group)?);
         }
@@ -173,8 +176,13 @@ fn chosen(args: &Args, mut bugs: Vec<Bug>) -> Result<Vec<Bug>, Failure> {
 
 /// Adds a control row for each scenario, before the bugs.
 fn with_controls(bugs: Vec<Bug>) -> Vec<Bug> {
+    controls(&bugs).into_iter().chain(bugs).collect()
+}
+
+/// A row without a bug for each scenario that `bugs` use.
+fn controls(bugs: &[Bug]) -> Vec<Bug> {
     let scenarios: BTreeSet<_> = bugs.iter().map(|bug| bug.scenario.clone()).collect();
-    scenarios.into_iter().map(Bug::none).chain(bugs).collect()
+    scenarios.into_iter().map(Bug::none).collect()
 }
 
 /// The state of the search during one invocation of the command.

@@ -253,7 +253,7 @@ impl PlannedChange {
             }
             Self::Topic { name, reuse_uuid, layout, unclean } => Change::CreateTopic(CreateTopic {
                 uuid: uuid(*reuse_uuid, model.topic_uuids()),
-                name: format!("topic{}{name}", if name % 2 == 0 { '.' } else { '_' })
+                name: format!("topic{}{}", if name % 2 == 0 { '.' } else { '_' }, name / 2)
                     .parse()
                     .unwrap(),
                 layout: layout.as_ref().map(|layout| match layout {

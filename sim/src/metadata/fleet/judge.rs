@@ -11,8 +11,12 @@ use super::broker::Disk;
 use super::plan::is_scratch;
 use super::promise::Promises;
 use super::replay::ReplayCheck;
+use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
 use crate::metadata::check::MetadataJudge;
+use crate::metadata::contract;
+use crate::record::Violation;
+use crate::record::exchanges::Exchange;
 
 /// Checks the invariants of every metadata state. The answers to the fleet's clients are checked
 /// separately, at the end of the run.
@@ -57,6 +61,11 @@ impl Judge for FleetJudge {
 
     fn installed(&mut self, index: u64, state: &dyn Inspect) {
         self.metadata.installed(index, state);
+    }
+
+    fn finish(&self, exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
+        contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
+        Ok(0)
     }
 
     fn check(&self, state: &dyn Inspect) -> Result<(), String> {
