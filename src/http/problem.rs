@@ -1,4 +1,4 @@
-//! Errors as RFC 9457 problem details. Only this module maps errors to HTTP.
+//! Errors as RFC 9457 problem details. This module maps the errors of a node to HTTP.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};

@@ -19,8 +19,8 @@ use crate::world::env::SimEnv;
 const PATIENCE_HEARTBEATS: u64 = 200;
 
 impl Stage {
-    /// Injects `steps` one after the other. `chosen` is the node that the sequence affects. When
-    /// the last step is over, all faults in the background also end.
+    /// Injects the faults in `steps`, in order. `chosen` is the node that the sequence affects.
+    /// When the last step is over, all faults in the background also end.
     pub(super) async fn play_sequence(&self, chosen: NodeId, steps: Vec<Fault>) {
         // When `_running` is dropped, the faults in the background end.
         let (_running, ended) = watch::channel(());

@@ -94,7 +94,7 @@ const STANDARD: Theme = Theme {
 /// The name, description and source of each scenario that every system has.
 const ALL: &[(&str, &str, Source)] = &[
     drawn(SWARM, "everything that can go wrong; each seed has its own selection"),
-    drawn(SIZES, "the same on one to nine nodes; faults also happen at steps of nodes"),
+    drawn(SIZES, "like swarm, on one to nine nodes; events in nodes trigger some faults"),
     drawn(HOURS, "the same for hours, so that offsets become older than ten minutes"),
     drawn(STANDARD, "ten minutes with every kind of fault, to measure the simulator's speed"),
     scripted!(elect_write_read, "no faults: the nodes elect a leader, and each takes writes"),

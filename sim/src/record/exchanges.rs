@@ -98,10 +98,10 @@ impl Exchange {
 
 /// All exchanges of a run. Clones share them.
 ///
-/// No two exchanges begin or end at the same time. Virtual time does not advance while a client
-/// handles an answer and sends its next request. With equal times, the two requests would count as
-/// concurrent, and the second one would not have to see the effect of the first. So the later of
-/// two events gets an additional nanosecond.
+/// No two exchanges begin or end at the same time. Virtual time alone would not ensure this,
+/// because a client can receive an answer and send its next request at the same instant. With equal
+/// times, the two requests would count as concurrent, and the second one would not have to see the
+/// effect of the first. So the later of two events gets an additional nanosecond.
 #[derive(Clone, Debug, Default)]
 pub struct Exchanges(Arc<Mutex<History>>);
 

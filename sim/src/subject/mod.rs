@@ -18,8 +18,9 @@
 //! | the last state and all answers | [`Subject::check_end`] | at the end of a run |
 //! | recovery | [`Subject::recovery_limit`] | after the last fault |
 //!
-//! A state is checked once, on the first node that reaches it. Checking a large state is slow. With
-//! 256 or more objects ([`Machine::object_count`]), at most every second state is checked.
+//! A state is checked once, on the first node that reaches it. Checking a large state is slow. From
+//! 256 objects on ([`Machine::object_count`]), the check runs only after every second log entry.
+//! Larger states are checked even less often.
 //!
 //! A service without HTTP needs neither routes nor requests. This is the complete simulation of a
 //! replicated counter:
@@ -169,9 +170,10 @@ pub trait Subject: Send + Sync + 'static {
     /// The state of the model after `call`, or `None` if the answer of `call` is impossible in the
     /// state `model`.
     ///
-    /// If `call` has no answer, return the state after the operation took effect, never `None`. The
-    /// simulator also tries the case that the operation had no effect. Do not use the time of such
-    /// a call, because the operation may have taken effect at any later time.
+    /// If `call` has no answer, assume that the operation took effect, and return the resulting
+    /// state. Do not return `None`. The simulator also tries the case that the operation had no
+    /// effect. Do not use the time of such a call, because the operation may have taken effect at
+    /// any later time.
     fn step(model: &Self::Model, call: &Call<Self::Operation>) -> Option<Self::Model>;
 
     /// A number in `model` that no operation decreases, such as a count of changes.
@@ -199,8 +201,8 @@ pub trait Subject: Send + Sync + 'static {
     }
 
     /// Checks the last state of a run. `calls` contains all calls of the run that may have had an
-    /// effect, in the order in which they were sent. This method is not called if a majority of the
-    /// nodes lost their disks.
+    /// effect, in the order in which they were sent. This method is not called if the run is
+    /// unrecoverable, for example because a majority of the nodes lost their disks.
     ///
     /// # Errors
     ///
@@ -221,8 +223,9 @@ pub trait Subject: Send + Sync + 'static {
     }
 }
 
-/// A request that makes a node [play](Subject::play) `operation`. Call this function in your own
-/// [`Subject::request`] if an operation needs a value from an earlier answer.
+/// A request that makes a node [play](Subject::play) `operation`. If an operation needs a value
+/// from an earlier answer, override [`Subject::request`]. Copy the value into the operation, and
+/// pass the operation to this function.
 ///
 /// # Panics
 ///
