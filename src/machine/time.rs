@@ -10,7 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 ///
 /// Only a broken clock shows a later time. Its reading is ignored and reported, because cluster
 /// time never goes back and could not recover from it. Float seconds are exact to the microsecond
-/// below 2³² s. This constant is 2⁴⁰ µs smaller, which leaves room for later stamps.
+/// below 2³² s. This constant is about 13 days (2⁴⁰ µs) below that limit. Each further command adds
+/// 1 µs, so stamps stay exact for another trillion commands.
 pub const CLOCK_MAX_MICROS: u64 = (1 << 32) * 1_000_000 - (1 << 40);
 
 /// The largest stamp, in microseconds: 2⁵³ − 1. Above it, a float cannot represent every

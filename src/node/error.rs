@@ -70,7 +70,7 @@ pub enum RunError {
     /// This node was a member and was removed.
     #[error("node {0} was removed from the cluster. If it is started again, it asks to join again")]
     Removed(NodeId),
-    /// The data directory lacks data that the cluster relies on: see
+    /// The data directory has lost entries, or its history differs from the cluster's: see
     /// [`guard`](crate::raft::guard).
     #[error(transparent)]
     Breach(#[from] Breach),

@@ -53,8 +53,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         // the request to stop.
         let breach = self.breaches.first();
         if breach.as_ref().is_some_and(Breach::is_forgotten) {
-            // Raft has stopped, unless it needed more than `SHUTDOWN_LIMIT`. So this node no longer
-            // votes.
+            // Mark the directory after Raft has stopped, when this node can no longer vote. If the
+            // shutdown timed out, mark the directory anyway.
             self.condemn_directory().await;
         }
         let result = breach.map_or(result, |breach| Err(RunError::Breach(breach)));

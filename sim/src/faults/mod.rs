@@ -128,8 +128,8 @@ pub enum Target {
     Leader,
     /// The node whose id is greater than the leader's by this number. Ids wrap around.
     Follower(NodeId),
-    /// In a sequence: like [`Self::Follower`], but the number is added to the id of the sequence's
-    /// `of` node.
+    /// In a sequence, `Chosen(0)` is the node that the field `of` selected. `Chosen(1)` has the
+    /// next id, and so on.
     Chosen(NodeId),
 }
 
@@ -277,7 +277,8 @@ pub enum Fault {
     Misplace {
         target: Target,
         length: u64,
-        /// Whether nothing listens at the right address until the second restart.
+        /// If true, the port is wrong too. Peers then cannot reach the node until the second
+        /// restart.
         lost: bool,
     },
     /// A copy of a node's directory is started on another host while the node runs.
@@ -316,8 +317,8 @@ pub enum Fault {
     /// Several faults. Each begins after the previous one has ended. The steps refer to the node
     /// `of` as [`Target::Chosen`].
     Sequence { of: Target, steps: Vec<Fault> },
-    /// In a sequence: the next step does not wait for this fault. The fault ends with the sequence
-    /// at the latest.
+    /// In a sequence: the next step does not wait for this fault. Most faults also end when the
+    /// sequence ends. `FailNames` and `ReadMetrics`, for example, do not.
     Meanwhile(Box<Fault>),
     /// In a sequence: a pause.
     Wait(u64),
@@ -354,8 +355,7 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Whether this fault has several steps. Most such faults take effect only while no other fault
-    /// is active.
+    /// Whether this fault usually needs an otherwise healthy cluster to take effect.
     #[must_use]
     pub fn needs_calm(&self) -> bool {
         match self {

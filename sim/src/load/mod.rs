@@ -81,7 +81,8 @@ pub trait Clients: Sync {
     }
 }
 
-/// The approximate number of operations of all clients in a run with [rushes](Demand::rushes).
+/// Roughly how many operations the clients send in total, if they send in bursts (see
+/// [`Demand::rushes`]).
 pub const RUSH_OPERATIONS: usize = 1_600;
 
 /// The length of a client's plan in a steady mix. At one operation in 30 ms, the plan lasts two

@@ -75,7 +75,8 @@ fn unknown(resource_type: ResourceType, detail: String) -> Problem {
 
 /// Change configs of a topic or broker
 ///
-/// Either all changes take effect, or none. The answer is the first config of the request.
+/// Either all changes take effect, or none. The answer contains one record: the result for the
+/// first config in the request.
 #[utoipa::path(
     post,
     path = "/alter_configs",
@@ -111,8 +112,8 @@ pub(super) async fn alter<E: Env>(
 pub(super) struct DescribeQuery {
     /// The type of the resource.
     resource_type: ResourceType,
-    /// A topic's name or a broker's id. If it is empty or omitted, it selects the defaults for all
-    /// brokers.
+    /// A topic's name or a broker's id. For brokers, an empty or omitted name selects the defaults
+    /// for all brokers.
     #[serde(default)]
     resource_name: String,
 }

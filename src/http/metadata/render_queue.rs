@@ -21,8 +21,8 @@ impl Default for RenderQueue {
 }
 
 impl RenderQueue {
-    /// Runs `work`, which should take about a millisecond. Every task that is ready runs before the
-    /// next `work`.
+    /// Runs `work`, which should take about a millisecond. Then yields, so that other tasks can run
+    /// before the next request gets its turn.
     pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
         // The semaphore is never closed, so `acquire` cannot fail.
         let _permit = self.0.acquire().await;

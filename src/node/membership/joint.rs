@@ -18,14 +18,15 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Completes an unfinished change. Returns whether this leader may now change members.
     ///
     /// The caller holds `changing_members`, and has waited for a [`barrier`](Self::barrier). So
-    /// Raft has completed all earlier requests.
+    /// Raft has processed every earlier request, including membership changes.
     ///
     /// A leader must not change the membership once it is no longer a member. A node whose removal
     /// is unfinished is still a voter of the joint membership, and can be elected. It then
     /// completes its own removal, and openraft lets it lead for another 150 ms to hand over. If it
     /// changes members in that time, an assertion of openraft fails. (Found by simulation: swarm,
     /// seed 1000138.) openraft could also complete the unfinished removal as a part of the next
-    /// change. But then the leader would already be removed at the second step of that change.
+    /// change. That would fail: the first step of that change would remove the leader, which must
+    /// still perform the second step.
     pub(super) async fn may_change_members(&self) -> bool {
         let completed = self.complete_change().await;
         let metrics = self.raft.metrics();
