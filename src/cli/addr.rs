@@ -177,9 +177,9 @@ mod tests {
     #[test]
     fn an_address_that_no_peer_can_reach_is_refused() {
         let cases = [
-            ("0.0.0.0:5010", "from no other machine"),
-            ("[::]:5010", "from no other machine"),
-            ("[::ffff:0.0.0.0]:5010", "from no other machine"),
+            ("0.0.0.0:5010", "not reachable"),
+            ("[::]:5010", "not reachable"),
+            ("[::ffff:0.0.0.0]:5010", "not reachable"),
             ("0:5010", "neither an IPv4 address"),
             ("127.1:5010", "neither an IPv4 address"),
             ("224.0.0.1:5010", "multicast"),
