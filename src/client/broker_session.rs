@@ -191,9 +191,12 @@ impl<E: Env> Heart<E> {
                 self.enter(SessionState::Fenced);
             }
             let limit = if left.is_zero() { self.timeout } else { left };
-            let answered = rt::timeout::<E, _>(limit, self.client.heartbeat(&request)).await;
+            // The client must enforce this limit itself. If the call were cancelled instead, the
+            // client and its watches would stay with a silent node. (Found by simulation: fleet,
+            // seed 122700008083.)
+            let answered = self.client.clone().with_limit(limit).heartbeat(&request).await;
             let state = match answered {
-                Some(Ok(answer)) => {
+                Ok(answer) => {
                     renewed = sent;
                     match (answer.should_shut_down, answer.is_fenced, report.stops) {
                         (true, ..) => SessionState::ShutDown,
@@ -202,11 +205,9 @@ impl<E: Env> Heart<E> {
                         _ => SessionState::Active,
                     }
                 }
-                Some(Err(error)) if error.code() == Some("stale_broker_epoch") => {
-                    SessionState::Replaced
-                }
-                unanswered => {
-                    tracing::debug!(?unanswered, "a heartbeat was not answered");
+                Err(error) if error.code() == Some("stale_broker_epoch") => SessionState::Replaced,
+                Err(error) => {
+                    tracing::debug!(%error, "a heartbeat was not answered");
                     let is_fenced = self.left(renewed).is_zero();
                     if is_fenced { SessionState::Fenced } else { *self.state.borrow() }
                 }

@@ -1,6 +1,8 @@
 //! Brokers with sessions, their partitions, and readers that follow the metadata.
 
+use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader};
+use std::net::TcpListener;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -263,4 +265,36 @@ fn the_error_for_a_deletion_with_a_key_names_the_unknown_topic() {
     let answer = request.ask(cluster.node(1).http);
     assert_eq!(answer.json()["code"], "unknown_topic");
     assert!(answer.text().contains("missing"), "{}", answer.text());
+}
+
+/// The bug was: if a session expired during a heartbeat, the client asked the same silent node
+/// again. So the client's watches did not reconnect either.
+#[test]
+fn a_client_leaves_a_silent_node_although_the_session_expires_first() {
+    let mut cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
+    let silent = [(); 8].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let mut addrs = cluster.addrs();
+    for listener in &silent {
+        listener.set_nonblocking(true).expect("a socket");
+        addrs.push(listener.local_addr().expect("an address"));
+    }
+    let accept = || silent.iter().find_map(|listener| Some(listener.accept().ok()?.0));
+    let client = Client::new(TokioEnv, addrs.iter().map(ToString::to_string)).with_limit(PATIENCE);
+    run(async {
+        let _session = begin(&client, 1).await?;
+        while accept().is_some() {}
+        cluster.kill(1);
+        // Each attempt takes a quarter of the session timeout, so five attempts outlast it.
+        let mut attempts = Vec::new();
+        let collect = async {
+            while attempts.len() < 5 {
+                attempts.extend(accept());
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, collect).await.expect("five attempts");
+        let asked: BTreeSet<_> = attempts.iter().map(|it| it.local_addr().ok()).collect();
+        assert_eq!(asked.len(), 5, "a silent node was asked twice: {attempts:?}");
+        Ok(())
+    });
 }
