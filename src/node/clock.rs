@@ -41,7 +41,7 @@
 //! differences of cluster time. Only the absolute times in records are wrong, until the clocks have
 //! caught up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::timing::{CLOCK_LEAD_MAX, READING_AGE_MAX};
 use crate::env::Env;
@@ -122,7 +122,7 @@ impl<I: openraft::Instant> Clocks<I> {
         &self,
         own: (NodeId, Timestamp),
         term: Term,
-        voters: &[NodeId],
+        voters: &[BTreeSet<NodeId>],
         estimate: Timestamp,
     ) -> Timestamp {
         let (now, wall) = (I::now(), own.1);
@@ -147,10 +147,24 @@ impl<I: openraft::Instant> Clocks<I> {
 
     /// The latest time that the clocks of a majority of `voters` have reached. `None` if the clocks
     /// of a majority are not known. `own` is the id and the clock of this node.
+    ///
+    /// `voters` has one set, or two in a joint membership. A majority of each set must have reached
+    /// the time, as for a commit. (Found by simulation: fleet, seed 122900003042.)
     pub(super) fn majority(
         &self,
         term: Term,
-        voters: &[NodeId],
+        voters: &[BTreeSet<NodeId>],
+        own: (NodeId, Timestamp),
+        now: I,
+    ) -> Option<Timestamp> {
+        // `None` is less than any time.
+        voters.iter().map(|set| self.majority_of_set(term, set, own, now)).min().flatten()
+    }
+
+    fn majority_of_set(
+        &self,
+        term: Term,
+        voters: &BTreeSet<NodeId>,
         own: (NodeId, Timestamp),
         now: I,
     ) -> Option<Timestamp> {
@@ -198,7 +212,8 @@ mod tests {
     fn the_clock_of_a_majority_is_the_latest_time_that_a_majority_has_reached() {
         let now = openraft_rt_tokio::TokioInstant::now();
         let clocks = Clocks::default();
-        let majority = |own| clocks.majority(3, &[1, 2, 3], (1, at(own)), now);
+        let three = [BTreeSet::from([1, 2, 3])];
+        let majority = |own| clocks.majority(3, &three, (1, at(own)), now);
         assert_eq!(majority(1_000), None, "no majority is known");
         clocks.note(3, 2, at(100), now);
         assert_eq!(majority(1_000), Some(at(100)));
@@ -206,13 +221,25 @@ mod tests {
         assert_eq!(majority(1_000), Some(at(110)));
         assert_eq!(majority(5), Some(at(100)));
         let later = now + Duration::from_secs(7);
-        assert_eq!(clocks.majority(3, &[1, 2, 3], (1, at(1_000)), later), Some(at(117)));
+        assert_eq!(clocks.majority(3, &three, (1, at(1_000)), later), Some(at(117)));
         let too_late = later + Duration::from_secs(1);
-        assert_eq!(clocks.majority(3, &[1, 2, 3], (1, at(1_000)), too_late), None, "long ago");
-        assert_eq!(clocks.majority(4, &[1, 2, 3], (1, at(1_000)), now), None, "another term");
-        assert_eq!(clocks.majority(4, &[1], (1, at(9)), now), Some(at(9)), "the only voter");
+        assert_eq!(clocks.majority(3, &three, (1, at(1_000)), too_late), None, "long ago");
+        assert_eq!(clocks.majority(4, &three, (1, at(1_000)), now), None, "another term");
+        let alone = [BTreeSet::from([1])];
+        assert_eq!(clocks.majority(4, &alone, (1, at(9)), now), Some(at(9)), "the only voter");
         clocks.note(2, 3, at(500), now);
-        assert_eq!(clocks.majority(3, &[1, 2, 3], (1, at(5)), now), Some(at(100)), "a late report");
+        assert_eq!(clocks.majority(3, &three, (1, at(5)), now), Some(at(100)), "a late report");
+    }
+
+    #[test]
+    fn a_joint_membership_needs_the_clocks_of_both_majorities() {
+        let now = openraft_rt_tokio::TokioInstant::now();
+        let clocks = Clocks::default();
+        let joint = [BTreeSet::from([1, 3]), BTreeSet::from([1, 2, 3])];
+        clocks.note(3, 2, at(900), now);
+        assert_eq!(clocks.majority(3, &joint, (3, at(500)), now), None);
+        clocks.note(3, 1, at(100), now);
+        assert_eq!(clocks.majority(3, &joint, (3, at(500)), now), Some(at(100)));
     }
 
     #[test]

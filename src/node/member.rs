@@ -81,7 +81,10 @@ pub(super) struct Claim {
     pub(super) leadership: Ballot,
     /// No entry after this index was committed when the claim was made.
     pub(super) index: u64,
+    /// The last membership in the log.
     pub(super) membership: Arc<Membership>,
+    /// The last committed membership.
+    pub(super) committed_membership: Arc<Membership>,
 }
 
 impl<E: Env> Default for TaskState<E> {

@@ -22,7 +22,7 @@ use crate::env::rt::{self, Select2};
 use crate::machine::{Machine, Timestamp};
 use crate::raft::network::CallError;
 use crate::raft::network::message::{Request, Response};
-use crate::raft::{NodeId, Term, TypeConfig};
+use crate::raft::{Membership, NodeId, Term, TypeConfig};
 
 mod handover;
 mod proof;
@@ -72,7 +72,9 @@ impl<E: Env, M: Machine> Member<E, M> {
     pub(super) fn cluster_time(&self) -> Timestamp {
         let wall = clock::wall(&self.setup.env);
         let estimate = self.images.borrow().clock.reading(rt::now::<E>());
-        self.shared.clocks.reading((self.id(), wall), self.term(), &self.voters(), estimate)
+        let membership = self.last_membership();
+        let voters = membership.membership().get_joint_config();
+        self.shared.clocks.reading((self.id(), wall), self.term(), voters, estimate)
     }
 
     /// Whether this leader knows the clocks of a majority, so that
@@ -80,7 +82,11 @@ impl<E: Env, M: Machine> Member<E, M> {
     pub(super) fn knows_clocks(&self) -> bool {
         let (term, wall) = (self.term(), clock::wall(&self.setup.env));
         let clocks = &self.shared.clocks;
-        let majority = || clocks.majority(term, &self.voters(), (self.id(), wall), rt::now::<E>());
+        let majority = || {
+            let membership = self.last_membership();
+            let voters = membership.membership().get_joint_config();
+            clocks.majority(term, voters, (self.id(), wall), rt::now::<E>())
+        };
         // After this leader's first command, the estimate of cluster time continues from that
         // command's stamp. Until then, the leader needs the clocks of a majority of the current
         // voters. The voters may have changed since it asked for their clocks.
@@ -88,16 +94,10 @@ impl<E: Env, M: Machine> Member<E, M> {
         clocks.have_been_asked(term, wall) && (has_begun || majority().is_some())
     }
 
-    /// The voters of the last membership in the log. The applied membership is not used, because a
-    /// new cluster's first command can arrive before any membership is applied.
-    fn voters(&self) -> Vec<NodeId> {
-        let metrics = self.raft.server_metrics();
-        let membership = Arc::clone(&metrics.borrow_watched().membership_config);
-        match membership.membership().get_joint_config().as_slice() {
-            // Every write needs this list, and openraft's own function builds a set first.
-            [voters] => voters.iter().copied().collect(),
-            _ => membership.membership().voter_ids().collect(),
-        }
+    /// The last membership in the log. The applied membership would not do, because a new cluster's
+    /// first command can arrive before any membership is applied.
+    fn last_membership(&self) -> Arc<Membership> {
+        Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config)
     }
 
     /// Sends `request` to `leader`. Gives up after `limit`, or when this node learns of another

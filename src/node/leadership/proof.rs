@@ -30,7 +30,7 @@ use crate::node::member::{Claim, Member};
 use crate::node::timing::RETRY_PAUSE;
 use crate::raft::network::client::Channel;
 use crate::raft::network::message::{Request, Response};
-use crate::raft::{Ballot, NodeId, Peer};
+use crate::raft::{Ballot, Membership, NodeId, Peer};
 
 /// Largest number of unanswered requests at one voter. Above it, the leader pauses before it asks
 /// this voter again.
@@ -42,26 +42,42 @@ impl<E: Env, M: Machine> Member<E, M> {
     pub(crate) async fn prove_leadership(&self, limit: Duration) -> Option<u64> {
         // This node counts towards the majority: as the leader, it has voted for itself.
         let channel = |voter, peer: &Peer| self.network.control(voter, peer);
-        self.confirm(vec![self.id()], limit, channel).await
+        let Claim { leadership, index, membership, .. } = self.claim().await?;
+        self.confirm(leadership, &membership, vec![self.id()], limit, channel).await?;
+        Some(index)
     }
 
     /// Whether a majority of the voters answers within `limit`, without counting this leader's own
     /// vote. If so, those voters can elect another leader.
+    ///
+    /// The majority may be one of the last membership, or of the last committed one. A leader that
+    /// cannot replicate may be the only node that knows the last membership. (Found by simulation:
+    /// fleet, seed 122900005149.)
     pub(crate) async fn others_can_elect(&self, limit: Duration) -> bool {
         let channel = |voter, peer: &Peer| self.network.patient(voter, peer, limit);
-        self.confirm(Vec::new(), limit, channel).await.is_some()
+        let Some(claim) = self.claim().await else { return false };
+        let mut memberships = vec![claim.committed_membership, claim.membership];
+        memberships.dedup();
+        for membership in memberships {
+            let majority = self.confirm(claim.leadership, &membership, Vec::new(), limit, channel);
+            if majority.await.is_some() {
+                return true;
+            }
+        }
+        false
     }
 
-    /// Asks the other voters to confirm this leader, and waits for a majority. The voters in
-    /// `agreed` count as having confirmed already. `channel` chooses the channel on which a voter
-    /// is asked. Returns a log index that covers every entry committed before the call.
+    /// Asks the other voters of `membership` to confirm `leadership`. `None` unless a majority
+    /// does. The voters in `agreed` count as having confirmed already. `channel` chooses the
+    /// channel on which a voter is asked.
     async fn confirm(
         &self,
+        leadership: Ballot,
+        membership: &Membership,
         mut agreed: Vec<NodeId>,
         limit: Duration,
         channel: impl Fn(NodeId, &Peer) -> Channel<E>,
-    ) -> Option<u64> {
-        let Claim { leadership, index, membership } = self.claim().await?;
+    ) -> Option<()> {
         // Read the clocks before sending, to detect a machine suspension during the requests.
         let (wall, begun) = (clock::wall(&self.setup.env), rt::now::<E>());
         let membership = membership.membership();
@@ -98,7 +114,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             agreed.extend(answers.next().await?);
         }
         self.shared.clocks.note_survey(leadership.leader_id.term, wall, begun);
-        Some(index)
+        Some(())
     }
 
     /// This node's unconfirmed claim to leadership. `None` if it does not lead. All waiting callers
@@ -132,7 +148,8 @@ impl<E: Env, M: Machine> Member<E, M> {
             });
             let index = own.or_else(|| state.log_ids.last().copied())?.index;
             let membership = Arc::clone(state.membership_state.effective());
-            Some(Claim { leadership, index, membership })
+            let committed_membership = Arc::clone(state.membership_state.committed());
+            Some(Claim { leadership, index, membership, committed_membership })
         });
         claim.await.ok().flatten()
     }
