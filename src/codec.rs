@@ -43,7 +43,8 @@ pub enum DecodeError {
 }
 
 impl DecodeError {
-    pub(crate) fn corrupt(reason: impl Display) -> Self {
+    /// The error for a value that decodes, but breaks a rule of its type.
+    pub fn corrupt(reason: impl Display) -> Self {
         Self::Corrupt { reason: format!("{reason}") }
     }
 }

@@ -31,7 +31,7 @@
 //! | [`env`](mod@env) | the only access to network, clock, disk, randomness and tasks |
 //! | [`probe`] | `sometimes!` and `buggify!`, for simulations of a service |
 //! | [`quiet`] | a rate limit for repeated log lines |
-//! | `quote` | quotes of clients' texts, for messages |
+//! | [`quote`] | quotes of clients' texts, for messages |
 //! | [`sync`] | a mutex without poisoning |
 //!
 //! Dependencies point one way: `http -> node -> raft -> machine`, and
@@ -88,7 +88,7 @@ pub mod node;
 pub mod probe;
 pub mod quiet;
 #[cfg(feature = "http")]
-mod quote;
+pub mod quote;
 pub mod raft;
 #[cfg(feature = "http")]
 pub mod server;

@@ -3,8 +3,12 @@
 /// Largest number of quoted characters. A client's text may be as long as a request.
 const CHARS_MAX: usize = 64;
 
-/// `text` in quotes, shortened if it is long.
-pub(crate) fn quoted(text: &str) -> String {
+/// `text` in quotes, shortened to 64 characters.
+///
+/// ```
+/// assert_eq!(yakt::quote::quoted("orders"), r#""orders""#);
+/// ```
+pub fn quoted(text: &str) -> String {
     let mut start: String = text.chars().take(CHARS_MAX).collect();
     if start.len() < text.len() {
         start.push('…');

@@ -18,7 +18,23 @@ use crate::node::{self, REQUEST_DEADLINE};
 use crate::quote::quoted;
 
 /// A request that is a JSON object with the fields of a `T`.
-pub(super) struct Plain<T>(pub(super) T);
+///
+/// Unlike axum's `Json`, it refuses a request with a [`Problem`] that names the field and the
+/// value. The router's state must be the node.
+///
+/// ```
+/// #[derive(serde::Deserialize)]
+/// struct Acquire {
+///     owner: u32,
+/// }
+///
+/// use yakt::http::body::Plain;
+/// async fn acquire(Plain(request): Plain<Acquire>) -> String {
+///     format!("client {} asks for the lock", request.owner)
+/// }
+/// ```
+#[derive(Debug)]
+pub struct Plain<T>(pub T);
 
 impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<node::Node<E, M>> for Plain<T> {
     type Rejection = Problem;
@@ -31,14 +47,16 @@ impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<node::Node<E, M>> for 
 }
 
 /// Parses `body` as a `T`. Unknown fields are ignored.
-pub(super) fn parse<T: DeserializeOwned>(body: &Value) -> Result<T, Problem> {
+pub fn parse<T: DeserializeOwned>(body: &Value) -> Result<T, Problem> {
     if !body.is_object() {
         return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
     }
     fields::read(body).map_err(|error| Problem::new(Code::INVALID_FIELD, error.to_string()))
 }
 
-pub(super) async fn read_json<E: Env>(
+/// Reads a JSON body of at most [`BODY_BYTES_MAX`] bytes within [`REQUEST_DEADLINE`]. Refuses other
+/// content types, compressed bodies, and objects with a repeated key.
+pub async fn read_json<E: Env>(
     headers: &header::HeaderMap,
     body: axum::body::Body,
 ) -> Result<Value, Problem> {

@@ -16,9 +16,9 @@ use utoipa::{OpenApi, ToSchema};
 use super::body::Plain;
 use super::cluster_watch;
 use super::code::Code;
+use super::description::{BODY, refusals};
 use super::extract::{Member, MemberPath};
 use super::instance::{Instance, instance};
-use super::openapi::{BODY, refusals};
 use super::problem::Problem;
 use crate::env::Env;
 use crate::machine::Machine;
@@ -32,7 +32,12 @@ use crate::node::{ClusterStatus, Node};
     tags((name = "node", description = "The asked node and its cluster.")),
     servers((url = "/", description = "The asked node."))
 )]
-pub(super) struct Description;
+struct Description;
+
+/// The description of [`cluster_routes`], to be merged with a service's own `utoipa` document.
+pub fn cluster_description() -> utoipa::openapi::OpenApi {
+    Description::openapi()
+}
 
 refusals! {
     // The only error is a method that the path does not take.
@@ -46,10 +51,10 @@ refusals! {
 /// Errors of every change of members or of the leader.
 const CHANGE: [Code; 4] = [Code::NO_LEADER, Code::NOT_NOW, Code::STARTING, Code::OUTCOME_UNKNOWN];
 
-/// The endpoints that every node has, for every state machine. They are a list, so that a test can
-/// compare them with [`Description`].
-pub(super) fn routes<E: Env, M: Machine>() -> [(&'static str, MethodRouter<Node<E, M>>); 7] {
-    [
+/// The paths and handlers of [`cluster_router`](super::cluster_router), for a service that builds
+/// one router from a list. Pass that router to [`protect`](super::protect).
+pub fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<Node<E, M>>)> {
+    vec![
         ("/cluster", get(status::<E, M>)),
         ("/cluster/watch", get(cluster_watch::watch::<E, M>)),
         ("/cluster/nodes/{id}", delete(remove::<E, M>)),
@@ -186,7 +191,7 @@ async fn healthy() -> &'static str {
 
 /// Longest time that `/readyz` waits for the leader to confirm its leadership. It is shorter than
 /// the usual timeout of a probe, 1 s.
-pub(super) const READY_LIMIT: Duration = Duration::from_millis(900);
+pub const READY_LIMIT: Duration = Duration::from_millis(900);
 
 /// Check that the node can serve requests
 ///

@@ -12,8 +12,8 @@ use axum::response::IntoResponse;
 use futures_util::StreamExt;
 
 use super::code::Code;
+use super::description::refusals;
 use super::instance::instance;
-use super::openapi::refusals;
 use crate::env::Env;
 use crate::machine::Machine;
 use crate::node::{Node, NodeStatus};

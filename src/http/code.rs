@@ -4,16 +4,31 @@
 
 use axum::http::StatusCode;
 
-#[cfg(feature = "metadata")]
-use crate::metadata::{RejectionCode, RejectionKind};
-
-/// An error code. Its name is stable across releases.
+/// An error code. Its name is stable across releases. A service may define codes of its own.
+///
+/// ```
+/// use axum::http::StatusCode;
+/// use yakt::http::{Code, Problem};
+///
+/// const LOCK_HELD: Code = Code::new("lock_held", StatusCode::CONFLICT, "The lock has an owner.");
+/// let problem = Problem::new(LOCK_HELD, "client 7 has the lock");
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Code {
-    pub(super) name: &'static str,
-    pub(super) status: StatusCode,
+#[non_exhaustive]
+pub struct Code {
+    /// The value of a problem's field `code`, such as `no_leader`.
+    pub name: &'static str,
+    /// The status of answers with this code.
+    pub status: StatusCode,
     /// A sentence for the API's description.
-    pub(super) meaning: &'static str,
+    pub meaning: &'static str,
+}
+
+impl Code {
+    /// A code of your own service.
+    pub const fn new(name: &'static str, status: StatusCode, meaning: &'static str) -> Self {
+        Self { name, status, meaning }
+    }
 }
 
 macro_rules! codes {
@@ -21,15 +36,15 @@ macro_rules! codes {
         impl Code {
             $(
                 $(#[doc = $meaning])+
-                pub(super) const $code: Self = Self {
+                pub const $code: Self = Self {
                     name: $name,
                     status: StatusCode::$status,
                     meaning: concat!($($meaning),+).trim_ascii_start(),
                 };
             )+
 
-            /// Every code that is not a rejection by a state machine.
-            const OWN: &[Self] = &[$(Self::$code),+];
+            /// Every code that the library defines.
+            pub const BUILT_IN: &[Self] = &[$(Self::$code),+];
         }
     };
 }
@@ -92,58 +107,4 @@ codes! {
     NOT_READY = "not_ready", SERVICE_UNAVAILABLE;
     /// The change may have been made, or may still be made.
     OUTCOME_UNKNOWN = "outcome_unknown", GATEWAY_TIMEOUT;
-}
-
-impl Code {
-    /// Every code, by status.
-    pub(super) fn all() -> Vec<Self> {
-        let mut codes = Self::OWN.to_vec();
-        #[cfg(feature = "metadata")]
-        codes.extend(RejectionCode::ALL.iter().copied().map(Self::from));
-        codes.sort_by_key(|code| code.status);
-        codes
-    }
-}
-
-#[cfg(feature = "metadata")]
-impl From<RejectionCode> for Code {
-    fn from(code: RejectionCode) -> Self {
-        let status = match code.kind() {
-            RejectionKind::NotFound => StatusCode::NOT_FOUND,
-            RejectionKind::Conflict => StatusCode::CONFLICT,
-            RejectionKind::Invalid => StatusCode::BAD_REQUEST,
-        };
-        Self { name: code.as_str(), status, meaning: code.meaning() }
-    }
-}
-
-#[cfg(all(test, feature = "metadata"))]
-mod tests {
-    use super::*;
-
-    const OPERATIONS: &str = include_str!("../../docs/operations.md");
-
-    /// The statuses and codes in the table under "HTTP errors". A row without a status continues
-    /// the status above it.
-    fn documented() -> Vec<(u16, &'static str)> {
-        let (_, table) =
-            OPERATIONS.split_once("| status | code | cause |").expect("the table of codes");
-        let mut status = 0;
-        let mut codes = Vec::new();
-        for row in table.trim_start().lines().skip(1).take_while(|line| line.starts_with('|')) {
-            let columns: Vec<_> = row.split('|').map(str::trim).collect();
-            status = columns[1].parse().unwrap_or(status);
-            codes.extend(columns[2].split('`').skip(1).step_by(2).map(|code| (status, code)));
-        }
-        codes.sort_unstable();
-        codes
-    }
-
-    #[test]
-    fn the_documents_list_every_code() {
-        let mut codes: Vec<_> =
-            Code::all().iter().map(|code| (code.status.as_u16(), code.name)).collect();
-        codes.sort_unstable();
-        assert_eq!(documented(), codes);
-    }
 }

@@ -21,13 +21,13 @@ use serde_json::{Map, Value};
 use crate::quote::quoted;
 
 /// Reads a `T` from `value`.
-pub(super) fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, FieldError> {
+pub fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, FieldError> {
     T::deserialize(Reader(value))
 }
 
 /// The field that could not be read, and the reason.
 #[derive(Debug)]
-pub(super) struct FieldError {
+pub struct FieldError {
     /// The path in JavaScript's notation, such as `replicas[1]`.
     path: String,
     reason: String,

@@ -4,6 +4,16 @@
 //! [`Router`] over any environment's byte streams. With the feature `metadata`, `router` contains
 //! the whole API of the metadata.
 //!
+//! The metadata's endpoints use only the public parts of this module, so your service can use
+//! the same parts:
+//!
+//! | part | purpose |
+//! |---|---|
+//! | [`Problem`], [`Code`] | errors with stable codes |
+//! | [`body`], [`fields`], [`extract`] | parsing of requests, with errors that name the field |
+//! | [`protect`] | checks of the headers `Host` and `Origin` |
+//! | [`description`] | an `OpenAPI` document with the errors of each endpoint |
+//!
 //! Rules for all endpoints:
 //!
 //! - Any node accepts any request. It forwards changes to the leader.
@@ -36,18 +46,19 @@ use crate::env::Env;
 use crate::machine::Machine;
 use crate::node;
 
-mod body;
+pub mod body;
 mod cluster;
 mod cluster_watch;
 mod code;
-mod extract;
-mod fields;
+pub mod description;
+pub mod extract;
+pub mod fields;
+mod host;
 mod instance;
 mod json;
 #[cfg(feature = "metadata")]
 mod metadata;
 mod only;
-mod openapi;
 mod origin;
 mod overload;
 mod problem;
@@ -56,6 +67,8 @@ mod slots;
 
 use only::only;
 
+pub use cluster::{READY_LIMIT, cluster_description, cluster_routes};
+pub use code::Code;
 pub use instance::INSTANCE_HEADER;
 #[cfg(feature = "metadata")]
 pub use metadata::{Node, openapi, router};
@@ -83,14 +96,33 @@ pub const FAREWELLS_MAX: usize = 64;
 /// and the requests of operators. If a service merges its own routes with these, `yakt status`,
 /// `yakt remove` and `yakt transfer` work with the service.
 pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
-    let routes = cluster::routes::<E, M>().into_iter();
-    routes
-        .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
-        .layer(only(
-            origin::has_origin,
-            middleware::from_fn_with_state(node.clone(), origin::check::<E, M>),
-        ))
-        .with_state(node)
+    let routes = cluster_routes::<E, M>().into_iter();
+    let router = routes.fold(Router::new(), |router, (path, methods)| router.route(path, methods));
+    protect(node, router)
+}
+
+/// Makes `node` the state of `router`, and checks two headers of each request:
+///
+/// - A request without a legal `Host` gets 400 `invalid_host`.
+/// - A change from a web page of another `Origin` gets 403 `cross_origin`. Pages of the cluster's
+///   other members may read the answers to GET requests.
+///
+/// [`cluster_router`] has these checks already.
+///
+/// ```
+/// # use axum::{Router, routing::get};
+/// # use yakt::{env::Env, machine::Machine, node::Node};
+/// fn routes<E: Env, M: Machine>(node: Node<E, M>) -> Router {
+///     yakt::http::protect(node, Router::new().route("/hello", get("hello")))
+/// }
+/// ```
+pub fn protect<E: Env, M: Machine>(
+    node: node::Node<E, M>,
+    router: Router<node::Node<E, M>>,
+) -> Router {
+    let host = middleware::from_fn(host::check);
+    let origin = middleware::from_fn_with_state(node.clone(), origin::check::<E, M>);
+    router.layer((only(host::is_illegal, host), only(origin::has_origin, origin))).with_state(node)
 }
 
 /// The `OpenAPI` 3.1 description of [`cluster_router`]'s endpoints, as JSON. A service merges it
@@ -102,5 +134,5 @@ pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 pub fn cluster_openapi() -> String {
-    openapi::text(&<cluster::Description as utoipa::OpenApi>::openapi(), &[])
+    description::text(&cluster_description(), Code::BUILT_IN, &[])
 }

@@ -28,7 +28,7 @@ pub struct Problem {
     title: &'static str,
     /// The HTTP status.
     status: u16,
-    #[schema(schema_with = super::openapi::code)]
+    /// The error, for programs. Stable across releases.
     code: &'static str,
     /// The error, for people.
     detail: String,
@@ -58,7 +58,8 @@ impl Problem {
         }
     }
 
-    pub(super) fn new(code: Code, detail: impl Into<String>) -> Self {
+    /// An error with the name and the status of `code`.
+    pub fn new(code: Code, detail: impl Into<String>) -> Self {
         Self::custom(code.status, code.name, detail)
     }
 
@@ -76,29 +77,9 @@ impl Problem {
         Self::new(Code::NO_LEADER, detail)
     }
 
-    /// Converts a read error for an endpoint that accepts `?consistency=`.
-    #[cfg(feature = "metadata")]
-    pub(super) fn of_read(error: ReadError) -> Self {
-        match error {
-            ReadError::NoLeader => Self::new(
-                Code::NO_LEADER,
-                "no leader could be reached; try again later, or read this node's own data with \
-                 ?consistency=stale",
-            ),
-            ReadError::Starting => Self::starting(),
-        }
-    }
-
     /// A bug in the node. Its log has the details.
-    pub(super) fn internal() -> Self {
+    pub fn internal() -> Self {
         Self::new(Code::INTERNAL, "the node failed to answer, which is a bug; see its log")
-    }
-}
-
-#[cfg(feature = "metadata")]
-impl From<crate::metadata::Rejection> for Problem {
-    fn from(rejection: crate::metadata::Rejection) -> Self {
-        Self::new(rejection.code.into(), rejection.message)
     }
 }
 

@@ -14,8 +14,8 @@ use super::extract::{Consistency, Query};
 use super::schema::READ;
 use crate::controller;
 use crate::env::Env;
-use crate::http::openapi::refusals;
-use crate::http::problem::Problem;
+use crate::http::Problem;
+use crate::http::description::refusals;
 use crate::metadata::{BrokerId, Timestamp};
 use crate::node::REQUEST_DEADLINE;
 

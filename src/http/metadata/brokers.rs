@@ -18,9 +18,8 @@ use super::sessions::session;
 use super::write::{KeyHeader, commit, commit_since, idempotency_key};
 use crate::api::{RegisterBrokerRequest, UpdateBrokerRequest};
 use crate::env::{Env, rt};
-use crate::http::code::Code;
-use crate::http::openapi::{BODY, refusals};
-use crate::http::problem::Problem;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
 use crate::metadata::{
     BrokerRef, Change, Fields, RegisterBroker, RegisterBrokerRecord,
     RegistrationChangeBrokerRecord, RejectionCode, UnregisterBroker, UpdateBroker,

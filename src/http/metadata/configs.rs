@@ -14,9 +14,8 @@ use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
 use super::write::{KeyHeader, Keyed, commit};
 use crate::api::{AlterConfigsRequest, ConfigAlteration, ConfigOperationType};
 use crate::env::Env;
-use crate::http::code::Code;
-use crate::http::openapi::{BODY, refusals};
-use crate::http::problem::Problem;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
 use crate::metadata::{
     AlterConfigs, Change, ConfigChange, ConfigDescription, ConfigOperation, ConfigResource,
     RejectionCode, ResourceName, ResourceType, Timestamp,

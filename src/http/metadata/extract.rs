@@ -10,11 +10,11 @@ use serde_json::{Map, Value};
 use utoipa::{IntoParams, ToSchema};
 
 use super::Node;
+use super::problems;
 use crate::env::{Env, rt};
-use crate::http::code::Code;
 use crate::http::extract::{integer, path_text};
 use crate::http::fields;
-use crate::http::problem::Problem;
+use crate::http::{Code, Problem};
 use crate::metadata::{BrokerRef, RecordOffset, State as Metadata, Timestamp};
 use crate::node::{self, REQUEST_DEADLINE};
 use crate::quote::quoted;
@@ -83,12 +83,12 @@ impl Consistency {
 
     /// Reads the metadata at the requested consistency level.
     pub(super) async fn read<E: Env>(&self, node: &Node<E>) -> Result<Image<E>, Problem> {
-        node.read(self.level(), REQUEST_DEADLINE).await.map_err(Problem::of_read)
+        node.read(self.level(), REQUEST_DEADLINE).await.map_err(problems::of_read)
     }
 
     /// Like [`read`](Self::read), for answers that report the cluster time as their `offset`.
     pub(super) async fn read_with_time<E: Env>(&self, node: &Node<E>) -> Result<Image<E>, Problem> {
-        node.read_with_time(self.level(), REQUEST_DEADLINE).await.map_err(Problem::of_read)
+        node.read_with_time(self.level(), REQUEST_DEADLINE).await.map_err(problems::of_read)
     }
 
     /// Like [`read_with_time`](Self::read_with_time), for answers that depend on the time: see
@@ -100,7 +100,7 @@ impl Consistency {
         agree: impl Fn(Timestamp, Timestamp) -> bool + Send + Sync,
     ) -> Result<Image<E>, Problem> {
         let image = node.read_at(self.level(), REQUEST_DEADLINE, earlier, agree).await;
-        image.map_err(Problem::of_read)
+        image.map_err(problems::of_read)
     }
 }
 

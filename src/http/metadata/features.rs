@@ -13,8 +13,8 @@ use super::schema::{FeatureEnvelope, READ, WRITE, rejections};
 use super::write::{KeyHeader, Keyed, commit};
 use crate::api::{FeatureDescription, UpdateFeatureRequest};
 use crate::env::Env;
-use crate::http::openapi::{BODY, refusals};
-use crate::http::problem::Problem;
+use crate::http::Problem;
+use crate::http::description::{BODY, refusals};
 use crate::metadata::{Change, FEATURES, RejectionCode, Timestamp, UpdateFeature};
 
 refusals! {

@@ -14,9 +14,9 @@ use axum::response::IntoResponse;
 
 use super::Node;
 use crate::env::Env;
-use crate::http::cluster::READY_LIMIT;
-use crate::http::code::Code;
-use crate::http::openapi::refusals;
+use crate::http::Code;
+use crate::http::READY_LIMIT;
+use crate::http::description::refusals;
 use crate::metadata::{BrokerStatus, Timestamp};
 use crate::node::LogStatus;
 use crate::raft::NodeId;

@@ -27,12 +27,9 @@ use std::sync::Arc;
 
 use axum::http::{Method, Uri};
 use axum::routing::{MethodRouter, delete, get, post};
-use axum::{Extension, Router, middleware};
+use axum::{Extension, Router};
 
-use super::code::Code;
-use super::only::only;
-use super::problem::Problem;
-use super::{cluster, origin};
+use super::{Code, Problem, cluster_routes, protect};
 use crate::controller::Controller;
 use crate::env::Env;
 use crate::metadata::State;
@@ -47,13 +44,13 @@ mod configs;
 mod console;
 mod extract;
 mod features;
-mod host;
 mod metrics;
 mod mgmt;
 mod openapi;
 mod pages;
 mod partition_list;
 mod partitions;
+mod problems;
 mod producers;
 mod record;
 mod render_queue;
@@ -77,18 +74,11 @@ pub type Node<E> = crate::node::Node<E, State>;
 pub fn router<E: Env>(node: Node<E>) -> Router {
     node.serve_as_leader(Arc::new(Controller::default()));
     let empty = Router::new();
-    routes::<E>(&RenderQueue::default())
+    let router = routes::<E>(&RenderQueue::default())
         .fold(empty, |router, (path, methods)| router.route(path, methods))
         .method_not_allowed_fallback(no_such_method)
-        .fallback(no_such_path)
-        .layer((
-            only(host::is_illegal, middleware::from_fn(host::check)),
-            only(
-                origin::has_origin,
-                middleware::from_fn_with_state(node.clone(), origin::check::<E, State>),
-            ),
-        ))
-        .with_state(node)
+        .fallback(no_such_path);
+    protect(node, router)
 }
 
 /// Every path and its methods. A test compares this list with the API's description. Long answers
@@ -137,7 +127,7 @@ fn routes<E: Env>(
         ("/", get(console::page::<E>)),
         ("/console/{file}", get(console::file)),
     ];
-    metadata.into_iter().chain(cluster::routes::<E, State>())
+    metadata.into_iter().chain(cluster_routes::<E, State>())
 }
 
 /// Compresses the answers of `route` with gzip or zstd, if the `compression` feature is enabled.

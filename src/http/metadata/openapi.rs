@@ -11,11 +11,10 @@ use utoipa::OpenApi;
 
 use super::{
     broker_work, brokers, configs, console, features, metrics, mgmt, partition_list, partitions,
-    producers, sessions, topics, watch,
+    problems, producers, sessions, topics, watch,
 };
-use crate::http::cluster;
-use crate::http::code::Code;
-use crate::http::openapi::{self as shared, refusals};
+use crate::http::description::{self, refusals};
+use crate::http::{Code, cluster_description};
 
 refusals! {
     AnyPath: [Code::METHOD_NOT_ALLOWED];
@@ -87,7 +86,7 @@ struct Description;
 
 static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
     let mut document = Description::openapi();
-    document.merge(cluster::Description::openapi());
+    document.merge(cluster_description());
     // Operation ids must be unique, and these handlers take two methods each.
     for (path, second) in [
         ("/update_broker", "putBroker"),
@@ -98,7 +97,7 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
         let operation = if item.put.is_some() { &mut item.put } else { &mut item.post };
         operation.as_mut().expect("it takes the method").operation_id = Some(second.to_owned());
     }
-    shared::text(&document, &KEYS)
+    description::text(&document, &problems::codes(), &KEYS)
 });
 
 /// For each type of map: the schema of its values, and the schema of its keys.
@@ -216,7 +215,7 @@ mod tests {
         let document = parsed();
         let codes = &document["components"]["schemas"]["Problem"]["properties"]["code"]["enum"];
         let codes: Vec<_> = codes.as_array().unwrap().iter().map(|code| code.as_str()).collect();
-        let expected: Vec<_> = Code::all().into_iter().map(|code| Some(code.name)).collect();
+        let expected: Vec<_> = problems::codes().into_iter().map(|code| Some(code.name)).collect();
         assert_eq!(codes, expected);
     }
 

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::render_queue::RenderQueue;
-use crate::http::problem::Problem;
+use crate::http::Problem;
 use crate::machine::Position;
 use crate::metadata::{Deleted, Deletions, Diff, Image, Record, Records, Timestamp};
 

@@ -15,8 +15,8 @@ use super::pages::Pages;
 use super::render_queue::RenderQueue;
 use super::schema::{PartitionPage, READ};
 use crate::env::Env;
-use crate::http::openapi::refusals;
-use crate::http::problem::Problem;
+use crate::http::Problem;
+use crate::http::description::refusals;
 use crate::metadata::{
     Fields, PartitionHealth, PartitionId, PartitionRecord, Record, Records, TopicRecord,
 };

@@ -17,9 +17,8 @@ use crate::api::{
     ElectionType, ReassignPartitionRequest,
 };
 use crate::env::Env;
-use crate::http::code::Code;
-use crate::http::openapi::{BODY, refusals};
-use crate::http::problem::Problem;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
 use crate::metadata::{
     AlterPartition, Change, CreatePartition, ElectLeaders, Election, Fields, IsrMember,
     PartitionRecord, ReassignPartition, RejectionCode,

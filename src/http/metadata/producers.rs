@@ -18,9 +18,8 @@ use super::schema::{
 use super::write::{KeyHeader, Keyed, commit};
 use crate::api::{AllocateProducerIdsRequest, RegisterProducerRequest};
 use crate::env::Env;
-use crate::http::code::Code;
-use crate::http::openapi::{BODY, refusals};
-use crate::http::problem::Problem;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
 use crate::metadata::{
     AllocateProducerIds, Change, Fields, Incarnation, ProducerId, ProducerIdBlockRecord,
     ProducerIdsRecord, Record, Records, RegisterProducer, RejectionCode,

@@ -8,7 +8,7 @@ use utoipa::openapi::schema::{
 use utoipa::openapi::{Ref, RefOr};
 use utoipa::{PartialSchema, ToSchema};
 
-use crate::http::code::Code;
+use crate::http::Code;
 use crate::metadata::{
     Audience, ConfigRecord, DeletedBroker, DeletedPartition, DeletedTopic, FeatureLevelRecord,
     Fields, PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,

@@ -11,9 +11,8 @@ use crate::api::{HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest};
 use crate::controller::{self, HeartbeatError};
 use crate::env::{Env, rt};
 use crate::http::body::Plain;
-use crate::http::code::Code;
-use crate::http::openapi::{BODY, refusals};
-use crate::http::problem::Problem;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
 use crate::metadata::{FEATURES, FeatureName, FeatureRange, RejectionCode, Session};
 use crate::node::REQUEST_DEADLINE;
 

@@ -19,9 +19,8 @@ use super::schema::{
 use super::write::{KeyHeader, Keyed, commit, idempotency_key};
 use crate::api::{CreatePartitionsRequest, CreateTopicRequest, Replicas};
 use crate::env::{Env, rt};
-use crate::http::code::Code;
-use crate::http::openapi::{BODY, refusals};
-use crate::http::problem::Problem;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
 use crate::metadata::{
     BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Fields, Layout, PartitionId,
     PartitionRecord, Record, Records, RejectionCode, Stamped, State as Metadata, TopicRecord, Uuid,

@@ -49,9 +49,8 @@ use super::render_queue::RenderQueue;
 use super::schema::READ;
 use crate::api::uuids;
 use crate::env::{Env, rt};
-use crate::http::code::Code;
-use crate::http::openapi::refusals;
-use crate::http::problem::Problem;
+use crate::http::description::refusals;
+use crate::http::{Code, Problem};
 use crate::machine::{HistoryId, Replicated};
 use crate::metadata::{
     Audience, Batch, ConfigResource, Record, RecordOffset, Records, SnapshotKind,

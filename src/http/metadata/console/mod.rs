@@ -11,7 +11,7 @@
 //!
 //! The page may load only these files, and may connect only to the members of the cluster. Inline
 //! scripts are blocked, so no text from the metadata can become a script. The page uses the public
-//! API, and [`origin`](crate::http::origin) decides which requests it may send to other nodes.
+//! API, and [`origin`](crate::http::protect) decides which requests it may send to other nodes.
 //!
 //! Limitation: browsers do not accept IPv6 addresses in a Content Security Policy. So the page
 //! reaches other members only at names and IPv4 addresses.
@@ -28,10 +28,9 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Node;
 use crate::env::Env;
-use crate::http::code::Code;
+use crate::http::description::refusals;
 use crate::http::extract::path_text;
-use crate::http::openapi::refusals;
-use crate::http::problem::Problem;
+use crate::http::{Code, Problem};
 use crate::node::ClusterStatus;
 use crate::quote::quoted;
 

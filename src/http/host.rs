@@ -9,8 +9,8 @@ use axum::http::{HeaderMap, Version, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
-use crate::http::code::Code;
-use crate::http::problem::Problem;
+use super::code::Code;
+use super::problem::Problem;
 
 /// Whether [`check`] refuses `request`.
 pub(super) fn is_illegal(request: &Request) -> bool {

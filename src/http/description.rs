@@ -1,4 +1,4 @@
-//! The parts of the API's description that endpoints share.
+//! Describes a service's endpoints as an `OpenAPI` document, with the crate `utoipa`.
 //!
 //! Each handler has its description beside it (`#[utoipa::path]`). Each type that appears in JSON
 //! derives its schema (`ToSchema`). [`refusals!`] describes the errors of an endpoint by their
@@ -16,7 +16,7 @@ use utoipa::openapi::{OpenApi, Ref, RefOr, Response, ResponseBuilder};
 use super::code::Code;
 
 /// Errors of every endpoint that reads a JSON body.
-pub(super) const BODY: [Code; 8] = [
+pub const BODY: [Code; 8] = [
     Code::MALFORMED_JSON,
     Code::DUPLICATE_KEY,
     Code::INCOMPLETE_BODY,
@@ -28,26 +28,40 @@ pub(super) const BODY: [Code; 8] = [
 ];
 
 /// Declares types that describe the errors of endpoints. `#[utoipa::path]` takes them as responses.
-macro_rules! refusals {
+///
+/// ```
+/// use utoipa::IntoResponses;
+/// use yakt::http::Code;
+/// use yakt::http::description::{BODY, refusals};
+///
+/// refusals! {
+///     AcquireRefusals: BODY, [Code::NO_LEADER, Code::OUTCOME_UNKNOWN];
+/// }
+/// assert!(AcquireRefusals::responses().contains_key("504"));
+/// ```
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __refusals {
     ($($name:ident: $($codes:expr),+;)+) => {$(
         struct $name;
 
         impl utoipa::IntoResponses for $name {
-            fn responses() -> $crate::http::openapi::Responses {
-                let mut codes: Vec<$crate::http::code::Code> = Vec::new();
+            fn responses() -> $crate::http::description::Responses {
+                let mut codes: Vec<$crate::http::Code> = Vec::new();
                 $(codes.extend($codes);)+
-                $crate::http::openapi::responses(codes)
+                $crate::http::description::responses(codes)
             }
         }
     )+};
 }
-pub(super) use refusals;
+#[doc(inline)]
+pub use __refusals as refusals;
 
 /// Responses by status.
-pub(super) type Responses = BTreeMap<String, RefOr<Response>>;
+pub type Responses = BTreeMap<String, RefOr<Response>>;
 
 /// One response for each status of `codes`, and one for a method that the path does not take.
-pub(super) fn responses(mut codes: Vec<Code>) -> Responses {
+pub fn responses(mut codes: Vec<Code>) -> Responses {
     if codes.iter().all(|code| code.status != StatusCode::METHOD_NOT_ALLOWED) {
         codes.push(Code::METHOD_NOT_ALLOWED);
     }
@@ -83,9 +97,8 @@ fn response(status: StatusCode, codes: &[Code]) -> Response {
     .build()
 }
 
-/// The schema of an error code.
-pub(super) fn code() -> Object {
-    let codes = Code::all();
+/// The schema of a field that contains one of `codes`.
+fn code_schema(codes: &[Code]) -> Object {
     let rows = codes
         .iter()
         .map(|code| format!("| `{}` | {} | {} |", code.name, code.status.as_str(), code.meaning));
@@ -100,11 +113,14 @@ pub(super) fn code() -> Object {
         .build()
 }
 
-/// `document` as the text that a node serves. For each type of map, `keys` contains the schema of
-/// the values and the schema of the keys.
-pub(super) fn text(document: &OpenApi, keys: &[(&str, &str)]) -> String {
+/// `document` as the text that a node serves. `codes` lists every error code of the API. For each
+/// type of map, `keys` names the schema of the values and the schema of the keys.
+pub fn text(document: &OpenApi, codes: &[Code], keys: &[(&str, &str)]) -> String {
     // A `Value` has sorted keys. So the text is the same in every process.
-    let mut document = serde_json::to_value(document).expect("a description has only text keys");
+    let mut document = json!(document);
+    if let Some(code) = document.pointer_mut("/components/schemas/Problem/properties/code") {
+        *code = json!(code_schema(codes));
+    }
     name_keys(&mut document, keys);
     format!("{document:#}")
 }
