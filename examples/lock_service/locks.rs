@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use axum::extract::{Path, State};
-use axum::routing::{get, post};
+use axum::extract::State;
+use axum::routing::get;
 use axum::{Json, Router};
 use serde::{Deserialize, Serialize};
 use yakt::env::Env;
@@ -31,14 +31,13 @@ struct Lease {
     until: Timestamp,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Command {
     Acquire { name: String, owner: u32 },
     Release { name: String, token: u64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
 pub(crate) enum Output {
     Granted { token: u64 },
     HeldBy { owner: u32 },
@@ -75,30 +74,17 @@ impl Machine for Locks {
 
 /// The routes of the service.
 pub(crate) fn routes<E: Env>(node: Node<E, Locks>) -> Router {
-    Router::new()
-        .route("/locks/{name}", post(acquire::<E>))
-        .route("/locks/{name}/{token}", axum::routing::delete(release::<E>))
-        .route("/tokens", get(tokens::<E>))
-        .with_state(node)
+    yakt::http::protect(node, Router::new().route("/locks", get(list::<E>).post(change::<E>)))
 }
 
-async fn acquire<E: Env>(
-    State(node): State<Node<E, Locks>>,
-    Path(name): Path<String>,
-    Json(owner): Json<u32>,
-) -> Result<Json<Output>, Problem> {
-    Ok(Json(node.propose(&Command::Acquire { name, owner }, None, REQUEST_DEADLINE).await?))
+type LockNode<E> = State<Node<E, Locks>>;
+
+/// Applies a command. An error becomes 503 if nothing was changed, and 504 if that is unknown.
+async fn change<E: Env>(node: LockNode<E>, body: Json<Command>) -> Result<Json<Output>, Problem> {
+    Ok(Json(node.propose(&body, None, REQUEST_DEADLINE).await?))
 }
 
-async fn release<E: Env>(
-    State(node): State<Node<E, Locks>>,
-    Path((name, token)): Path<(String, u64)>,
-) -> Result<Json<Output>, Problem> {
-    Ok(Json(node.propose(&Command::Release { name, token }, None, REQUEST_DEADLINE).await?))
-}
-
-/// Returns the number of tokens that were ever granted. The read is linearizable.
-async fn tokens<E: Env>(State(node): State<Node<E, Locks>>) -> Result<Json<u64>, Problem> {
-    let locks = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-    Ok(Json(locks.last_token))
+/// Returns the last lease of each lock that was not released. The read is linearizable.
+async fn list<E: Env>(node: LockNode<E>) -> Result<Json<BTreeMap<String, Lease>>, Problem> {
+    Ok(Json(node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?.held.clone()))
 }

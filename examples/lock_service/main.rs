@@ -5,7 +5,8 @@
 //! cargo run --example lock_service -- 1 7010
 //! cargo run --example lock_service -- 2 7020 7010
 //! cargo run --example lock_service -- 3 7030 7010
-//! curl -s localhost:7021/locks/printer -H 'Content-Type: application/json' -d 42
+//! curl -s localhost:7021/locks --json '{"Acquire": {"name": "printer", "owner": 42}}'
+//! curl -s localhost:7031/locks
 //! ```
 //!
 //! The arguments are the node's id, its Raft port on this machine, and the Raft port of an existing

@@ -10,93 +10,67 @@
 //! YAKt's own service. The rule: each fencing token of a lock must be larger than all earlier
 //! tokens of this lock.
 
-use std::process::ExitCode;
-
-use axum::Router;
 use rand::RngExt;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 use yakt::node::Node;
 use yakt_sim::{Call, Request, SeededRng, SimEnv, Subject};
 
 #[path = "../../examples/lock_service/locks.rs"]
 mod locks;
 
-use locks::{Locks, Output};
+use locks::{Command, Locks, Output};
 
 struct LockService;
 
-/// An operation of a client.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-enum Operation {
-    Acquire {
-        name: String,
-        owner: u32,
-    },
-    /// Releases the lock with the last token that this client got for it.
-    Release {
-        name: String,
-    },
-}
-
 impl Subject for LockService {
     type Machine = Locks;
-    type Operation = Operation;
+    type Operation = Command;
     /// The largest token that a client got for a lock.
     type Model = u64;
 
-    fn routes(&self, node: Node<SimEnv, Locks>) -> Router {
+    fn routes(&self, node: Node<SimEnv, Locks>) -> axum::Router {
         locks::routes(node)
     }
 
-    fn draw(&self, rng: &mut SeededRng) -> Operation {
+    fn draw(&self, rng: &mut SeededRng) -> Command {
         let name = ["a", "b", "c"][rng.random_range(0..3)].to_owned();
-        if rng.random_bool(0.5) {
-            Operation::Acquire { name, owner: rng.random_range(1..5) }
-        } else {
-            Operation::Release { name }
+        match rng.random_range(1..=8) {
+            owner @ 1..=4 => Command::Acquire { name, owner },
+            _ => Command::Release { name, token: 0 },
         }
     }
 
-    fn probe(&self, name: &str) -> Operation {
-        Operation::Acquire { name: name.to_owned(), owner: 0 }
+    fn probe(&self, name: &str) -> Command {
+        Command::Acquire { name: name.to_owned(), owner: 0 }
     }
 
-    fn request(&self, operation: &Operation, told: &[Call<Operation>]) -> Option<Request> {
-        Some(match operation {
-            Operation::Acquire { name, owner } => {
-                Request::post(format!("/locks/{name}"), json!(owner))
-            }
-            Operation::Release { name } => {
-                let of_lock = |call: &&Call<Operation>| self.object(&call.operation) == *name;
-                let token = told.iter().rev().filter(of_lock).find_map(granted)?;
-                Request::delete(format!("/locks/{name}/{token}"))
-            }
-        })
+    /// A client releases a lock with the last token that it got for this lock.
+    fn request(&self, command: &Command, told: &[Call<Command>]) -> Option<Request> {
+        let mut command = command.clone();
+        if let Command::Release { name, token } = &mut command {
+            let of_lock = told.iter().filter(|call| self.object(&call.operation) == *name);
+            *token = of_lock.rev().find_map(granted)?;
+        }
+        Some(Request::post("/locks", serde_json::json!(command)))
     }
 
-    fn object(&self, operation: &Operation) -> String {
-        let (Operation::Acquire { name, .. } | Operation::Release { name }) = operation;
+    fn object(&self, command: &Command) -> String {
+        let (Command::Acquire { name, .. } | Command::Release { name, .. }) = command;
         name.clone()
     }
 
-    fn step(last: &u64, call: &Call<Operation>) -> Option<u64> {
-        match granted(call) {
-            Some(token) => (token > *last).then_some(token),
-            None => Some(*last),
-        }
+    fn step(last: &u64, call: &Call<Command>) -> Option<u64> {
+        let Some(token) = granted(call) else { return Some(*last) };
+        (token > *last).then_some(token)
     }
 }
 
 /// The token that `call` granted.
-fn granted(call: &Call<Operation>) -> Option<u64> {
-    match call.body()? {
-        Output::Granted { token } => Some(token),
-        _ => None,
-    }
+fn granted(call: &Call<Command>) -> Option<u64> {
+    let Output::Granted { token } = call.body()? else { return None };
+    Some(token)
 }
 
-fn main() -> ExitCode {
+fn main() -> std::process::ExitCode {
     yakt_sim::main(LockService)
 }
 
