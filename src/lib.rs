@@ -51,7 +51,7 @@
 //!
 //! # Features
 //!
-//! All features are on by default. A program that embeds a node needs at most `http`:
+//! These features are on by default. A program that embeds a node needs at most `http`:
 //!
 //! ```toml
 //! yakt = { version = "0.2", default-features = false, features = ["http"] }
@@ -69,6 +69,10 @@
 //! No module outside `env` may call tokio's runtime, `std::time`, `std::fs` or a random number
 //! generator. `clippy.toml` lists the forbidden functions, and `cargo clippy` enforces the list.
 
+#![cfg_attr(
+    not(feature = "inspect"),
+    allow(rustdoc::private_intra_doc_links, reason = "the published docs have all features")
+)]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 #[cfg(feature = "metadata")]

@@ -10,13 +10,14 @@
 //! ```
 //!
 //! The arguments are the node's id, its Raft port on this machine, and the Raft port of an existing
-//! member. The HTTP port is the node's Raft port plus 1. Ctrl-C stops a node. A leader first hands
-//! over its leadership.
+//! member. The HTTP port is the node's Raft port plus 1. Ctrl-C or SIGTERM stops a node. A leader
+//! first hands over its leadership.
 
 mod locks;
 
 use std::error::Error;
 
+use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 use yakt::env::{TokioEnv, rt};
@@ -37,12 +38,13 @@ async fn main() -> Result<(), Box<dyn Error>> {
     options.ensemble = args.map(|member| format!("127.0.0.1:{member}")).collect();
 
     let node = Node::new(TokioEnv, options);
-    let stopping = node.clone();
-    rt::detach::<TokioEnv>(async move {
-        if tokio::signal::ctrl_c().await.is_ok() {
-            stopping.stop();
-        }
-    });
+    for kind in [SignalKind::interrupt(), SignalKind::terminate()] {
+        let (mut signals, node) = (signal(kind)?, node.clone());
+        rt::detach::<TokioEnv>(async move {
+            signals.recv().await;
+            node.stop();
+        });
+    }
     // `yakt status` and `yakt remove` need the cluster routes.
     let router = locks::routes(node.clone()).merge(cluster_router(node.clone()));
     Ok(Box::pin(yakt::server::serve(node, &http, router)).await?)

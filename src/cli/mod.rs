@@ -27,7 +27,7 @@ use yakt::client::{Client, ClientError};
 use yakt::codec::FORMAT_VERSION;
 use yakt::env::TokioEnv;
 use yakt::node::RunError;
-use yakt::raft::storage::OpenError;
+use yakt::raft::OpenError;
 
 mod addr;
 mod bench;

@@ -1,7 +1,7 @@
 //! `yakt status`: a table of a cluster.
 
 use yakt::node::ClusterStatus;
-use yakt::raft::network::health::Unreachable;
+use yakt::raft::Unreachable;
 
 use super::{Failure, addr, ask_node, print, table};
 

@@ -19,7 +19,7 @@ use yakt::client::Connection;
 use yakt::env::{TokioEnv, rt};
 use yakt::http::INSTANCE_HEADER;
 use yakt::node::ClusterStatus;
-use yakt::raft::storage::CLAIMED_NAME;
+use yakt::raft::CLAIMED_NAME;
 
 use super::{CONDEMNED_STATUS, Failure, REMOVED_STATUS, print};
 

@@ -61,8 +61,6 @@ codes! {
     INCOMPLETE_BODY = "incomplete_body", BAD_REQUEST;
     /// The body is not a JSON object.
     INVALID_BODY = "invalid_body", BAD_REQUEST;
-    /// The `name` in the envelope is not the record that the endpoint accepts.
-    WRONG_RECORD = "wrong_record", BAD_REQUEST;
     /// A field is missing, has the wrong type, or is out of range.
     INVALID_FIELD = "invalid_field", BAD_REQUEST;
     /// The parameter in the path has a value outside of its limits.

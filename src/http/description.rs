@@ -1,4 +1,5 @@
-//! Describes a service's endpoints as an `OpenAPI` document, with the crate `utoipa`.
+//! Describes a service's endpoints as an `OpenAPI` document, with the crate `utoipa`. The service
+//! must depend on `utoipa` 6 itself.
 //!
 //! Each handler has its description beside it (`#[utoipa::path]`). Each type that appears in JSON
 //! derives its schema (`ToSchema`). [`refusals!`] describes the errors of an endpoint by their
@@ -39,9 +40,8 @@ pub const BODY: [Code; 8] = [
 /// }
 /// assert!(AcquireRefusals::responses().contains_key("504"));
 /// ```
-#[doc(hidden)]
 #[macro_export]
-macro_rules! __refusals {
+macro_rules! refusals {
     ($($name:ident: $($codes:expr),+;)+) => {$(
         struct $name;
 
@@ -54,8 +54,7 @@ macro_rules! __refusals {
         }
     )+};
 }
-#[doc(inline)]
-pub use __refusals as refusals;
+pub use refusals;
 
 /// Responses by status.
 pub type Responses = BTreeMap<String, RefOr<Response>>;

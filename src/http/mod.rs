@@ -94,7 +94,8 @@ pub const FAREWELLS_MAX: usize = 64;
 
 /// The endpoints about `node` and its cluster, for any machine: `/cluster`, `/healthz`, `/readyz`,
 /// and the requests of operators. If a service merges its own routes with these, `yakt status`,
-/// `yakt remove` and `yakt transfer` work with the service.
+/// `yakt remove` and `yakt transfer` work with the service. [`serve`](crate::server::serve) has an
+/// example.
 pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
     let routes = cluster_routes::<E, M>().into_iter();
     let router = routes.fold(Router::new(), |router, (path, methods)| router.route(path, methods));

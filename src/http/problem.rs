@@ -18,7 +18,7 @@ pub(super) const RETRY_AFTER_SECONDS: &str = "1";
     "title": "Bad Request",
     "status": 400,
     "code": "invalid_field",
-    "detail": "brokerPort: 99999 is not a port (1 to 65535)"
+    "detail": "node: 0 is not a node id (1 or more)"
 })))]
 pub struct Problem {
     /// Always the same. The `code` identifies the error.

@@ -74,6 +74,26 @@ pub use timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE, TIME_RESOLUTION};
 use timing::{RETRY_PAUSE, SHUTDOWN_LIMIT};
 
 /// The handle of a node. All clones refer to the same node.
+///
+/// This function creates a cluster of one node, writes, reads and stops:
+///
+/// ```no_run
+/// use yakt::env::TokioEnv;
+/// use yakt::machine::Machine;
+/// use yakt::node::{Consistency, Node, NodeOptions, REQUEST_DEADLINE};
+///
+/// async fn write_once<M: Machine>(command: M::Command) -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::<_, M>::new(TokioEnv, NodeOptions::new(1, "127.0.0.1:5010", "", "data"));
+///     let running = tokio::spawn({
+///         let node = node.clone();
+///         async move { node.run().await }
+///     });
+///     let output = node.propose(&command, None, REQUEST_DEADLINE).await?;
+///     let state = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+///     node.stop();
+///     Ok(running.await??)
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Node<E: Env, M: Machine> {
     setup: Arc<Setup<E>>,

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::raft::config::{
     APPEND_DEADLINE, ELECTION_TIMEOUT_MAX, HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL_MAX,
+    RECONNECT_PAUSE,
 };
 
 /// Whether `limit` is longer than all `parts` together.
@@ -155,6 +156,9 @@ const _: () = {
 
 // Changes of members.
 
+/// After its start, a member waits this long for the leader to call it. Then it asks to join.
+pub(super) const CALL_LIMIT: Duration = Duration::from_secs(1);
+
 /// Longest time that the leader works on one request to join. A node that has not caught up by then
 /// asks again. Meanwhile it is a learner, and continues to catch up.
 pub(super) const ADMIT_LIMIT: Duration = Duration::from_millis(1_200);
@@ -187,6 +191,10 @@ pub(super) const MEMBER_LIMIT: Duration = Duration::from_millis(800);
 pub(super) const MEMBER_ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
 const _: () = {
+    assert!(
+        exceeds(CALL_LIMIT, &[RECONNECT_PAUSE, ROUND_TRIP_MAX, ROUND_TRIP_MAX]),
+        "a started member must wait until the leader has connected to it again"
+    );
     assert!(
         exceeds(PASS_ON_LIMIT, &[ADMIT_LIMIT, ROUND_TRIP_MAX, ROUND_TRIP_MAX]),
         "a member must wait longer than the connection to the leader, the question, and the \

@@ -26,31 +26,71 @@
 //! | [`candidacy`] | decides whether this node may stand for election |
 //! | [`config`] | settings, timeouts and limits |
 //! | [`observe`] | reports the steps of this node to the checkers of a simulation |
+//!
+//! All of these modules except `config` are public only with the feature `inspect`. Semantic
+//! versioning does not cover them.
+
+#![cfg_attr(
+    not(feature = "inspect"),
+    allow(dead_code, unreachable_pub, unused_imports, reason = "checkers use the other items")
+)]
 
 mod any_machine;
 mod breach;
+#[cfg(feature = "inspect")]
 pub mod candidacy;
+#[cfg(not(feature = "inspect"))]
+pub(crate) mod candidacy;
 mod checksum;
 mod cluster_clock;
 pub mod config;
 mod counter;
 mod database;
+#[cfg(feature = "inspect")]
 pub mod guard;
+#[cfg(not(feature = "inspect"))]
+pub(crate) mod guard;
 mod log;
 #[cfg(test)]
 mod memory_file;
+#[cfg(feature = "inspect")]
 pub mod network;
+#[cfg(not(feature = "inspect"))]
+pub(crate) mod network;
+#[cfg(feature = "inspect")]
 pub mod observe;
+#[cfg(not(feature = "inspect"))]
+pub(crate) mod observe;
 mod open_error;
 mod open_files;
+#[cfg(feature = "inspect")]
 pub mod state_machine;
+#[cfg(not(feature = "inspect"))]
+pub(crate) mod state_machine;
+#[cfg(feature = "inspect")]
 pub mod storage;
+#[cfg(not(feature = "inspect"))]
+pub(crate) mod storage;
 mod types;
 
-pub use any_machine::{AnyStateMachine, NodeSnapshot, Raft};
+pub use breach::Breach;
 pub use cluster_clock::ClusterClock;
 pub use counter::Counter;
-pub use types::{
-    Ballot, CommittedLeader, EntryId, Leader, LogEntry, Membership, NodeId, Payload, Peer, Reply,
-    SharedProposal, SnapshotMeta, Term, TypeConfig,
-};
+pub use network::health::{PeerHealth, Unreachable};
+pub use state_machine::AppliedState;
+pub use storage::{CLAIMED_NAME, OpenError};
+pub use types::{NodeId, Peer, Term};
+
+#[cfg(feature = "inspect")]
+pub use openraft_types::*;
+#[cfg(not(feature = "inspect"))]
+pub(crate) use openraft_types::*;
+
+/// These types depend on the version of openraft.
+mod openraft_types {
+    pub use super::any_machine::{AnyStateMachine, NodeSnapshot, Raft};
+    pub use super::types::{
+        Ballot, CommittedLeader, EntryId, Leader, LogEntry, Membership, Payload, Reply,
+        SharedProposal, SnapshotMeta, TypeConfig,
+    };
+}

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::Node;
 use super::extract::{BrokerPath, Consistency, Query};
 use super::pages::Pages;
+use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::render_queue::RenderQueue;
 use super::schema::{
@@ -26,7 +27,7 @@ use crate::metadata::{
 };
 
 refusals! {
-    RegisterRefusals: BODY, [Code::WRONG_RECORD], WRITE,
+    RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
         [Code::STARTING],
         rejections([
             RejectionCode::DuplicateBroker,
@@ -34,7 +35,7 @@ refusals! {
             RejectionCode::InvalidRegistration,
             RejectionCode::UnsupportedVersion,
         ]);
-    UpdateRefusals: BODY, [Code::WRONG_RECORD], WRITE,
+    UpdateRefusals: BODY, [WRONG_RECORD], WRITE,
         rejections([
             RejectionCode::UnknownBroker,
             RejectionCode::BrokerClosed,

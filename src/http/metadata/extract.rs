@@ -18,7 +18,7 @@ use crate::http::{Code, Problem};
 use crate::metadata::{BrokerRef, RecordOffset, State as Metadata, Timestamp};
 use crate::node::{self, REQUEST_DEADLINE};
 use crate::quote::quoted;
-use crate::raft::state_machine::AppliedState;
+use crate::raft::AppliedState;
 
 /// The query parameters that are fields of `T`. Other parameters are ignored.
 pub(super) struct Query<T>(pub(super) T);

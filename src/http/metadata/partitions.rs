@@ -8,6 +8,7 @@ use axum::response::Response;
 use super::Node;
 use super::extract::{Consistency, Query};
 use super::pages::Pages;
+use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::render_queue::RenderQueue;
 use super::schema::{PartitionEnvelope, PartitionList, READ, WRITE, rejections};
@@ -25,7 +26,7 @@ use crate::metadata::{
 };
 
 refusals! {
-    CreateRefusals: BODY, [Code::WRONG_RECORD], WRITE,
+    CreateRefusals: BODY, [WRONG_RECORD], WRITE,
         rejections([
             RejectionCode::InvalidReplicas,
             RejectionCode::InvalidIsr,

@@ -6,9 +6,15 @@ use crate::http::{Code, Problem};
 use crate::metadata::{Rejection, RejectionCode, RejectionKind};
 use crate::node::ReadError;
 
+pub(super) const WRONG_RECORD: Code = Code::new(
+    "wrong_record",
+    StatusCode::BAD_REQUEST,
+    "The `name` in the envelope is not the record that the endpoint accepts.",
+);
+
 /// Every error code of the metadata's API, by status.
 pub(super) fn codes() -> Vec<Code> {
-    let mut codes = Code::BUILT_IN.to_vec();
+    let mut codes = [Code::BUILT_IN, &[WRONG_RECORD]].concat();
     codes.extend(RejectionCode::ALL.iter().copied().map(Code::from));
     codes.sort_by_key(|code| code.status);
     codes

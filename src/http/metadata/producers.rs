@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::Node;
 use super::extract::{Consistency, PageLimit, Query};
 use super::pages::Pages;
+use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::render_queue::RenderQueue;
 use super::schema::{
@@ -18,15 +19,15 @@ use super::schema::{
 use super::write::{KeyHeader, Keyed, commit};
 use crate::api::{AllocateProducerIdsRequest, RegisterProducerRequest};
 use crate::env::Env;
+use crate::http::Problem;
 use crate::http::description::{BODY, refusals};
-use crate::http::{Code, Problem};
 use crate::metadata::{
     AllocateProducerIds, Change, Fields, Incarnation, ProducerId, ProducerIdBlockRecord,
     ProducerIdsRecord, Record, Records, RegisterProducer, RejectionCode,
 };
 
 refusals! {
-    RegisterRefusals: BODY, [Code::WRONG_RECORD], WRITE,
+    RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
         rejections([
             RejectionCode::UnknownBroker,
             RejectionCode::BrokerClosed,

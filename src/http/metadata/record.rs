@@ -9,6 +9,7 @@ use utoipa::openapi::schema::{AnyOfBuilder, Object, ObjectBuilder, Schema, Schem
 use utoipa::{PartialSchema, ToSchema};
 
 use super::Node;
+use super::problems::WRONG_RECORD;
 use super::write::read_keyed;
 use crate::env::Env;
 use crate::http::body::parse;
@@ -60,7 +61,7 @@ fn check_name<R: Fields>(envelope: &Value) -> Result<(), Problem> {
         Some(other) => quoted(&other.to_string()),
     };
     let detail = format!("name: {shown} is not {}, the record of this endpoint", R::NAME);
-    Err(Problem::new(Code::WRONG_RECORD, detail))
+    Err(Problem::new(WRONG_RECORD, detail))
 }
 
 /// The schema accepts both the flat fields and the envelope.

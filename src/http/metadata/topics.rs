@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::Node;
 use super::extract::{Consistency, PageLimit, Query, TopicPath};
 use super::pages::Pages;
+use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::render_queue::RenderQueue;
 use super::schema::{
@@ -37,7 +38,7 @@ const PLACEMENT: [RejectionCode; 4] = [
 ];
 
 refusals! {
-    CreateRefusals: BODY, [Code::WRONG_RECORD], WRITE,
+    CreateRefusals: BODY, [WRONG_RECORD], WRITE,
         [Code::STARTING],
         rejections(PLACEMENT),
         rejections([

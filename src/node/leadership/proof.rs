@@ -50,9 +50,12 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Whether a majority of the voters answers within `limit`, without counting this leader's own
     /// vote. If so, those voters can elect another leader.
     ///
-    /// The majority may be one of the last membership, or of the last committed one. A leader that
-    /// cannot replicate may be the only node that knows the last membership. (Found by simulation:
-    /// fleet, seed 122900005149.)
+    /// A leader that cannot replicate may be the only node that knows the last membership. So a
+    /// majority of the last committed membership is also enough. Each membership gets its own
+    /// `limit`. (Found by simulation: fleet, seed 122900005149.)
+    ///
+    /// If only some followers know the last membership, the election may fail after all. Then the
+    /// leader pauses in vain, which delays writes by at most one pause.
     pub(crate) async fn others_can_elect(&self, limit: Duration) -> bool {
         let channel = |voter, peer: &Peer| self.network.patient(voter, peer, limit);
         let Some(claim) = self.claim().await else { return false };

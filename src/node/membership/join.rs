@@ -17,17 +17,13 @@ use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
-use crate::node::timing::{JOIN_LIMIT, RETRY_PAUSE};
+use crate::node::timing::{CALL_LIMIT, JOIN_LIMIT, RETRY_PAUSE};
 use crate::raft::Peer;
 use crate::raft::network::client::Channel;
 use crate::raft::network::message::{Request, Response};
 
 /// Pause between two attempts to join.
 pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(100);
-
-/// After its start, a member waits this long for the leader to call it. Then it asks to join. This
-/// time is longer than a leader's pause between two calls to an unreachable node.
-const CALL_LIMIT: Duration = Duration::from_secs(1);
 
 /// A leader hands over after this many consecutive failures to commit its own new address.
 /// Followers call the committed address, so they cannot forward requests to a leader that moved.

@@ -78,7 +78,7 @@ impl<E: Env> SnapshotData<E> {
     }
 
     /// The length of the whole snapshot, including bytes that were taken.
-    #[expect(clippy::len_without_is_empty, reason = "no snapshot is empty")]
+    #[allow(clippy::len_without_is_empty, reason = "no snapshot is empty")]
     pub const fn len(&self) -> u64 {
         self.len
     }
