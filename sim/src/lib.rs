@@ -86,7 +86,8 @@ pub mod world;
 
 #[cfg(madsim)]
 pub use self::{
-    record::request::Request,
+    record::exchanges::Effect,
+    record::request::{Answer, Request},
     subject::{Call, Subject},
     world::clock::HostClock,
     world::disk::{CrashMode, CrashReport, FaultKind, SimDisk, SimFile},

@@ -19,7 +19,7 @@ pub(super) struct Draw {
     /// The seed
     #[arg(long, value_name = "N")]
     seed: u64,
-    /// The scenario of the seed: see `cargo sim list`
+    /// The scenario of the seed: see the command `list`
     #[arg(long, value_name = "NAME", default_value = DEFAULT_SCENARIO)]
     scenario: String,
 }

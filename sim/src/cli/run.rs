@@ -29,7 +29,7 @@ pub(super) struct RunArgs {
     /// The seed
     #[arg(long, value_name = "N")]
     pub(super) seed: u64,
-    /// The scenario: see `cargo sim list`
+    /// The scenario: see the command `list`
     #[arg(long, value_name = "NAME", default_value = DEFAULT_SCENARIO)]
     pub(super) scenario: String,
     #[command(flatten)]
@@ -41,7 +41,7 @@ pub(super) struct RunArgs {
 /// `cargo sim replay`.
 #[derive(Args)]
 pub(super) struct Replay {
-    /// The schedule: see `cargo sim schedule` and `cargo sim shrink`
+    /// The schedule: see the commands `schedule` and `shrink`
     file: PathBuf,
     #[command(flatten)]
     show: Show,

@@ -31,7 +31,7 @@ pub(super) struct Shrink {
     /// The seed that fails
     #[arg(long, value_name = "N", required_unless_present = "file", conflicts_with = "file")]
     seed: Option<u64>,
-    /// The scenario of the seed: see `cargo sim list`
+    /// The scenario of the seed: see the command `list`
     #[arg(long, value_name = "NAME", default_value = DEFAULT_SCENARIO)]
     scenario: String,
     /// A schedule that fails, instead of a seed

@@ -41,7 +41,7 @@ impl Missing {
     pub(super) fn of(system: Sut, sweep: &Sweep, plan: &Plan) -> Self {
         Self {
             sites: sweep.missing(system, plan),
-            declared: sweep.missing_declared(plan),
+            declared: sweep.missing_declared(system, plan),
             points: sweep.missing_points(system, plan),
         }
     }

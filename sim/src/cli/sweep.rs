@@ -34,7 +34,7 @@ pub(super) struct Sweep {
     /// The first seed
     #[arg(long, value_name = "SEED", default_value_t = 1)]
     from: u64,
-    /// The scenario, or `all`: see `cargo sim list`
+    /// The scenario, or `all`: see the command `list`
     #[arg(long, value_name = "NAME", default_value = DEFAULT_SCENARIO)]
     pub(super) scenario: String,
     /// Number of runs at the same time [default: the number of cores]

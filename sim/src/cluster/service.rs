@@ -40,6 +40,11 @@ pub trait Service: Sync {
     /// A node that has not started.
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server>;
 
+    /// The `sometimes!` sites that a sweep must reach.
+    fn required_sites(&self) -> &[&str] {
+        &[]
+    }
+
     /// A checker for one run.
     fn judge(&self) -> Box<dyn Judge>;
 

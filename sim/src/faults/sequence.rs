@@ -20,7 +20,7 @@ const PATIENCE_HEARTBEATS: u64 = 200;
 
 impl Stage {
     /// Injects the faults in `steps`, in order. `chosen` is the node that the sequence affects.
-    /// When the last step is over, all faults in the background also end.
+    /// When the last step is over, [`wait`](Self::wait) returns in all background faults.
     pub(super) async fn play_sequence(&self, chosen: NodeId, steps: Vec<Fault>) {
         // When `_running` is dropped, the faults in the background end.
         let (_running, ended) = watch::channel(());

@@ -289,10 +289,13 @@ impl Coverage {
     }
 
     /// The declared sites that should have fired within `seeds` seeds, but did not. Fault points
-    /// need not fire.
+    /// need not fire. The sites in `required` count even if no run executed them.
     #[must_use]
-    pub fn missing_declared(&self, seeds: u64) -> Vec<String> {
+    pub fn missing_declared(&self, seeds: u64, required: &[&str]) -> Vec<String> {
         let mut missing = self.declared();
+        for name in required {
+            missing.entry((*name).to_owned()).or_default();
+        }
         missing.retain(|name, count| {
             seeds >= DECLARED_SEEDS && count.fired == 0 && !name.starts_with(FAULT_POINT)
         });
@@ -373,6 +376,6 @@ mod tests {
         let json = serde_json::to_string(&other).unwrap();
         one.merge(&serde_json::from_str(&json).unwrap());
         assert_eq!(one.declared()["a lease expired"], Count { reached: 2, fired: 1 });
-        assert_eq!(one.missing_declared(DECLARED_SEEDS), ["a lock is contended"]);
+        assert_eq!(one.missing_declared(DECLARED_SEEDS, &[]), ["a lock is contended"]);
     }
 }

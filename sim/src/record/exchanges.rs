@@ -49,15 +49,25 @@ pub enum Effect<'a> {
     Unknown,
 }
 
+impl<'a> Effect<'a> {
+    /// Reads the effect from the status of `answer`. After 504, the outcome is unknown. Other
+    /// server errors, 408 and 429 mean that the request had no effect.
+    #[must_use]
+    pub fn of(answer: &'a Answer) -> Self {
+        match answer.status {
+            StatusCode::GATEWAY_TIMEOUT => Self::Unknown,
+            status if status.is_server_error() || is_without_effect(status) => Self::None,
+            _ => Self::Decided(answer),
+        }
+    }
+}
+
 impl Exchange {
     /// The known effect of the request.
     #[must_use]
     pub fn effect(&self) -> Effect<'_> {
         match &self.answer {
-            Some(Ok(answer)) if answer.status == StatusCode::GATEWAY_TIMEOUT => Effect::Unknown,
-            Some(Ok(answer)) if answer.status.is_server_error() => Effect::None,
-            Some(Ok(answer)) if is_without_effect(answer.status) => Effect::None,
-            Some(Ok(answer)) => Effect::Decided(answer),
+            Some(Ok(answer)) => Effect::of(answer),
             Some(Err(NoAnswer::NotSent)) => Effect::None,
             Some(Err(NoAnswer::Lost)) | None => Effect::Unknown,
         }

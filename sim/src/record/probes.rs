@@ -127,7 +127,7 @@ mod tests {
         yakt::sometimes!("once", true);
         // A fault point need not fire.
         _ = yakt::buggify!("a fault");
-        assert_eq!(coverage.missing_declared(100), ["never"]);
-        assert!(coverage.missing_declared(99).is_empty());
+        assert_eq!(coverage.missing_declared(100, &["once", "unreached"]), ["never", "unreached"]);
+        assert!(coverage.missing_declared(99, &[]).is_empty());
     }
 }

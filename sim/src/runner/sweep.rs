@@ -178,8 +178,8 @@ impl Sweep {
     /// The `sometimes!` conditions that should have been true at least once in a sweep of this
     /// size, but never were.
     #[must_use]
-    pub fn missing_declared(&self, plan: &Plan) -> Vec<String> {
-        self.coverage.missing_declared(self.seeds(plan))
+    pub fn missing_declared(&self, system: Sut, plan: &Plan) -> Vec<String> {
+        self.coverage.missing_declared(self.seeds(plan), system.required_sites())
     }
 
     /// The API coverage points of `system` that clients should have reached in a sweep of this

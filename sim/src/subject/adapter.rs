@@ -109,6 +109,10 @@ impl<S: Subject> Service for Adapter<S> {
         self.subject.recovery_limit()
     }
 
+    fn required_sites(&self) -> &[&str] {
+        self.subject.required_sites()
+    }
+
     fn judge(&self) -> Box<dyn Judge> {
         Box::new(SubjectJudge(Arc::clone(&self.subject)))
     }

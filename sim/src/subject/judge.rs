@@ -59,12 +59,17 @@ impl<O: PartialEq> PartialEq for Judged<O> {
 
 /// The calls that may have had an effect, each with the index of its exchange.
 fn calls<S: Subject>(
+    subject: &S,
     exchanges: &[Exchange],
 ) -> Result<Vec<(usize, Call<S::Operation>)>, Violation> {
     let mut calls = Vec::new();
     for (number, exchange) in exchanges.iter().enumerate() {
         let Some(operation) = exchange.request.operation.clone() else { continue };
-        let (answer, ended) = match exchange.effect() {
+        let effect = match &exchange.answer {
+            Some(Ok(answer)) => subject.effect(answer),
+            _ => exchange.effect(),
+        };
+        let (answer, ended) = match effect {
             Effect::Decided(answer) => (Some(answer.clone()), exchange.ended),
             Effect::Unknown => (None, None),
             Effect::None => continue,
@@ -87,9 +92,14 @@ fn calls<S: Subject>(
 }
 
 impl<S: Subject> Judge for SubjectJudge<S> {
+    fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
+        let checked = self.0.check_state(machine::<S::Machine>(state));
+        checked.map_err(|broken| format!("at index {index}: {broken}"))
+    }
+
     fn finish(&self, exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
         let mut histories: BTreeMap<String, Vec<Timed<Judged<S::Operation>>>> = BTreeMap::new();
-        for (number, call) in calls::<S>(exchanges)? {
+        for (number, call) in calls(&*self.0, exchanges)? {
             let checked = self.0.check_call(&call);
             checked.map_err(|broken| Violation::blaming("answers", (number, broken)))?;
             let object = self.0.object(&call.operation);
@@ -105,7 +115,7 @@ impl<S: Subject> Judge for SubjectJudge<S> {
     }
 
     fn rest(&self, exchanges: &[Exchange], state: &dyn Inspect) -> Result<(), Violation> {
-        let calls = calls::<S>(exchanges)?.into_iter().map(|(_, call)| call);
+        let calls = calls(&*self.0, exchanges)?.into_iter().map(|(_, call)| call);
         let checked = self.0.check_end(machine::<S::Machine>(state), &calls.collect::<Vec<_>>());
         checked.map_err(|broken| Violation::safety(format!("last state: {broken}")))
     }

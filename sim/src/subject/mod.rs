@@ -9,18 +9,19 @@
 //! model ([`Subject::step`]). The model receives one operation at a time, and decides whether the
 //! service's answer to it is possible.
 //!
-//! Further rules are optional. A run that breaks one of them fails:
+//! The model and all further rules are optional. A run that breaks one of them fails:
 //!
 //! | rule about | method | checked |
 //! |---|---|---|
-//! | each state | [`Machine::check_invariants`] | when a node reaches a new state |
+//! | each state | [`Subject::check_state`] | whenever a node has applied a command |
+//! | states, for slow rules | [`Machine::check_invariants`] | when a node reaches a new state |
 //! | each answer | [`Subject::check_call`] | at the end of a run |
 //! | the last state and all answers | [`Subject::check_end`] | at the end of a run |
 //! | recovery | [`Subject::recovery_limit`] | after the last fault |
 //!
-//! A state is checked once, on the first node that reaches it. Checking a large state is slow. From
-//! 256 objects on ([`Machine::object_count`]), the check runs only after every second log entry.
-//! Larger states are checked even less often.
+//! The invariants of a state are checked once, on the first node that reaches it. From 256 objects
+//! on ([`Machine::object_count`]), they are checked only after every second log entry. Larger
+//! states are checked even less often.
 //!
 //! A service without HTTP needs neither routes nor requests. This is the complete simulation of a
 //! replicated counter:
@@ -93,6 +94,7 @@ use yakt::raft::NodeId;
 
 use self::adapter::PLAY_PATH;
 use crate::check::liveness::RECOVERY_LIMIT;
+use crate::record::exchanges::Effect;
 use crate::record::hosts::NODES;
 use crate::record::request::{Answer, Request};
 use crate::world::env::SimEnv;
@@ -112,7 +114,8 @@ pub trait Subject: Send + Sync + 'static {
     /// are part of the run's schedule, which can be replayed and shrunk.
     type Operation: Clone + Debug + PartialEq + Serialize + DeserializeOwned + Send + Sync + 'static;
 
-    /// The state of one object in the model. The initial state is the default.
+    /// The state of one object in the model. The initial state is the default. A subject without a
+    /// model uses `()`, and does not implement [`step`](Self::step).
     type Model: Clone + Ord + Debug + Default;
 
     /// The number of nodes in a cluster, from 1 to 9. Scenarios that need more nodes are omitted.
@@ -161,6 +164,14 @@ pub trait Subject: Send + Sync + 'static {
         async move { panic!("implement `Subject::request` or `Subject::play` for {operation:?}") }
     }
 
+    /// Reads `answer`: the operation was decided, had no effect, or has an unknown outcome. The
+    /// default, [`Effect::of`], fits a service that answers errors with a [`Problem`].
+    ///
+    /// A server error other than 503 and 504 always fails the run, as a bug of the service.
+    fn effect<'a>(&self, answer: &'a Answer) -> Effect<'a> {
+        Effect::of(answer)
+    }
+
     /// The object that `operation` affects. Each object is judged separately, which keeps the
     /// search for a linearizable order small.
     fn object(&self, _operation: &Self::Operation) -> String {
@@ -174,7 +185,11 @@ pub trait Subject: Send + Sync + 'static {
     /// state. Do not return `None`. The simulator also tries the case that the operation had no
     /// effect. Do not use the time of such a call, because the operation may have taken effect at
     /// any later time.
-    fn step(model: &Self::Model, call: &Call<Self::Operation>) -> Option<Self::Model>;
+    ///
+    /// The default accepts every answer.
+    fn step(model: &Self::Model, _call: &Call<Self::Operation>) -> Option<Self::Model> {
+        Some(model.clone())
+    }
 
     /// A number in `model` that no operation decreases, such as a count of changes.
     ///
@@ -189,6 +204,16 @@ pub trait Subject: Send + Sync + 'static {
     /// call's answer implies no bound.
     fn progress_before(_call: &Call<Self::Operation>) -> Option<u64> {
         None
+    }
+
+    /// Checks the state of a node after each command. This method is called often, so it must be
+    /// fast.
+    ///
+    /// # Errors
+    ///
+    /// A description of the broken rule.
+    fn check_state(&self, _state: &Self::Machine) -> Result<(), String> {
+        Ok(())
     }
 
     /// Checks a single call against rules that the model does not contain.
@@ -220,6 +245,12 @@ pub trait Subject: Send + Sync + 'static {
     /// each node, again within this time.
     fn recovery_limit(&self) -> Duration {
         RECOVERY_LIMIT
+    }
+
+    /// The names of the [`sometimes!`](yakt::sometimes) sites that `sweep --coverage` must reach.
+    /// The simulator learns of other sites only when a run executes them.
+    fn required_sites(&self) -> &[&str] {
+        &[]
     }
 }
 
@@ -259,130 +290,4 @@ impl<O> Call<O> {
 }
 
 #[cfg(test)]
-mod tests {
-    use rand::RngExt;
-    use serde::Deserialize;
-    use serde_json::json;
-    use yakt::machine::Timestamp;
-    use yakt::node::REQUEST_DEADLINE;
-
-    use super::*;
-    use crate::play::scenario::Script;
-    use crate::play::{Wants, find, play};
-    use crate::record::Verdict;
-
-    /// The sum of all increments, and their count. With `LOSES`, every tenth increment is lost.
-    #[derive(Clone, Default, Serialize, Deserialize)]
-    struct Counter<const LOSES: bool>(u64, u64);
-
-    impl<const LOSES: bool> Machine for Counter<LOSES> {
-        type Command = u64;
-        type Output = u64;
-
-        fn apply(&mut self, _now: Timestamp, number: &u64) -> u64 {
-            self.1 += 1;
-            if !(LOSES && self.1.is_multiple_of(10)) {
-                self.0 += number;
-            }
-            self.0
-        }
-    }
-
-    /// The rule that every run breaks, if any.
-    #[derive(Clone, Copy, PartialEq)]
-    enum Broken {
-        None,
-        Call,
-        End,
-        Recovery,
-    }
-
-    /// A service without HTTP routes.
-    struct Counting<const LOSES: bool>(Broken);
-
-    impl<const LOSES: bool> Subject for Counting<LOSES> {
-        type Machine = Counter<LOSES>;
-        type Operation = u64;
-        type Model = u64;
-
-        fn draw(&self, rng: &mut SeededRng) -> u64 {
-            rng.random_range(1..9)
-        }
-
-        fn probe(&self, _name: &str) -> u64 {
-            1
-        }
-
-        async fn play(
-            &self,
-            node: Node<SimEnv, Self::Machine>,
-            step: u64,
-        ) -> Result<Value, Problem> {
-            Ok(json!(node.propose(&step, None, REQUEST_DEADLINE).await?))
-        }
-
-        fn step(count: &u64, call: &Call<u64>) -> Option<u64> {
-            let count = count + call.operation;
-            call.body().is_none_or(|answer: u64| answer == count).then_some(count)
-        }
-
-        fn progress(count: &u64) -> u64 {
-            *count
-        }
-
-        fn progress_before(call: &Call<u64>) -> Option<u64> {
-            call.body().map(|answer: u64| answer.saturating_sub(call.operation))
-        }
-
-        fn check_call(&self, call: &Call<u64>) -> Result<(), String> {
-            assert!(call.answered.is_none_or(|answered| answered > call.sent));
-            if self.0 == Broken::Call { Err("no call is allowed".to_owned()) } else { Ok(()) }
-        }
-
-        fn check_end(&self, state: &Self::Machine, calls: &[Call<u64>]) -> Result<(), String> {
-            let answered = calls.iter().filter(|call| call.answer.is_some());
-            let sum: u64 = answered.map(|call| call.operation).sum();
-            let most = calls.iter().map(|call| call.operation).sum();
-            if self.0 == Broken::End || !(sum..=most).contains(&state.0) {
-                return Err(format!(
-                    "the count is {}, but the answered calls added {sum}",
-                    state.0
-                ));
-            }
-            Ok(())
-        }
-
-        fn recovery_limit(&self) -> Duration {
-            if self.0 == Broken::Recovery { Duration::ZERO } else { RECOVERY_LIMIT }
-        }
-    }
-
-    fn verdict(scenario: &str, subject: impl Subject) -> Verdict {
-        let system = system(subject, "sim".to_owned());
-        let script = Script::Seed(find(system, scenario).unwrap(), 1);
-        play(system, script, Wants::default()).outcome.verdict
-    }
-
-    #[test]
-    fn a_service_without_http_is_simulated_and_its_bug_is_found() {
-        assert_eq!(verdict("leader_kills", Counting::<false>(Broken::None)), Verdict::Clean);
-        let Verdict::Violated(found) = verdict("leader_kills", Counting::<true>(Broken::None))
-        else {
-            panic!("no violation was found")
-        };
-        assert!(found.what.starts_with("linearizability of"), "{found}");
-    }
-
-    #[test]
-    fn the_rules_of_a_subject_are_checked() {
-        let found = |rule| match verdict("elect_write_read", Counting::<false>(rule)) {
-            Verdict::Violated(found) => found.to_string(),
-            other => panic!("expected a violation, but the verdict is {other:?}"),
-        };
-        assert_eq!(found(Broken::Call), "safety: answers: no call is allowed");
-        let end = found(Broken::End);
-        assert!(end.starts_with("safety: last state: the count is "), "{end}");
-        let late = found(Broken::Recovery);
-        assert!(late.starts_with("liveness: convergence: after 0ns"), "{late}");
-    }
-}
+mod tests;
