@@ -35,14 +35,15 @@ fn workspace() -> PathBuf {
 }
 
 /// The sections of the workspace's manifest that decide how dependencies are built. With the same
-/// sections, cargo reuses the dependencies that are already built. The crate itself is optimised
-/// less than its dependencies, to save time.
+/// sections, cargo reuses the dependencies that are already built. But cargo rebuilds YAKt's own
+/// crates, so they are not optimised.
 fn profiles() -> String {
     let manifest = fs::read_to_string(workspace().join("Cargo.toml")).unwrap();
     let (_, profiles) = manifest.split_once("[profile.dev]").unwrap();
     let patched = format!("path = \"{}/.cargo", workspace().display());
-    let own = "[profile.dev.package.lockd]\nopt-level = 1\ndebug-assertions = true\n";
-    format!("{own}\n[profile.dev]{}", profiles.replace("path = \".cargo", &patched))
+    let own = "[profile.dev.package.lockd]\nopt-level = 0\ndebug-assertions = true\n";
+    let profiles = profiles.replace("path = \".cargo", &patched);
+    format!("{own}\n[profile.dev]{}", profiles.replace("opt-level = 1", "opt-level = 0"))
 }
 
 /// Writes the crate, and returns its directory.
