@@ -43,7 +43,7 @@ macro_rules! codes {
                 };
             )+
 
-            /// Every code that the library defines.
+            /// The codes that do not depend on the state machine.
             pub const BUILT_IN: &[Self] = &[$(Self::$code),+];
         }
     };

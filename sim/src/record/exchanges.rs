@@ -51,7 +51,7 @@ pub enum Effect<'a> {
 
 impl<'a> Effect<'a> {
     /// Reads the effect from the status of `answer`. After 504, the outcome is unknown. Other
-    /// server errors, 408 and 429 mean that the request had no effect.
+    /// server errors mean that the request had no effect, and so do 408 and 429.
     #[must_use]
     pub fn of(answer: &'a Answer) -> Self {
         match answer.status {
