@@ -3,6 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full};
@@ -30,6 +32,7 @@ pub struct Client {
     connections: BTreeMap<String, Connection>,
     patience: Duration,
     exchanges: Exchanges,
+    stop: Arc<AtomicBool>,
 }
 
 /// A connection, and the number that identifies it in the recorded exchanges.
@@ -42,8 +45,20 @@ impl Client {
     /// A client on the host of `env`.
     #[must_use]
     pub fn new(env: SimEnv) -> Self {
-        let exchanges = Exchanges::default();
-        Self { env, connections: BTreeMap::new(), patience: PATIENCE, exchanges }
+        let (exchanges, stop) = Default::default();
+        Self { env, connections: BTreeMap::new(), patience: PATIENCE, exchanges, stop }
+    }
+
+    /// Makes `stop` the answer of [`should_stop`](Self::should_stop).
+    pub(super) fn stopped_by(self, stop: Arc<AtomicBool>) -> Self {
+        Self { stop, ..self }
+    }
+
+    /// Whether the run has told its clients to stop. An operation that sends many requests must
+    /// check this between them, because each request to a broken cluster takes seconds.
+    #[must_use]
+    pub fn should_stop(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
     }
 
     /// Makes the client record its requests and the answers in `exchanges`.

@@ -59,6 +59,7 @@ impl Workload {
             let (cluster, stop) = (cluster.clone(), Arc::clone(&stop));
             cluster.world().clone().start(&client_host(number), move |env| async move {
                 let client = Client::new(env).noting(cluster.exchanges().clone());
+                let client = client.stopped_by(Arc::clone(&stop));
                 let mut session = service.session(number, client, &cluster);
                 let begun = rt::now::<SimEnv>();
                 for operation in &plan {

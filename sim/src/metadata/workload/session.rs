@@ -240,14 +240,15 @@ impl Session {
 
     /// Creates many topics. [`BULK_WIDTH`] clients work at the same time.
     async fn bulk(&mut self, node: NodeId, first: u32, count: u16) {
+        let owner = &self.client;
         let lanes = (0..BULK_WIDTH).map(|lane| {
             let exchanges = self.cluster.exchanges().clone();
-            let mut client = Client::new(self.client.env().clone()).noting(exchanges);
+            let mut client = Client::new(owner.env().clone()).noting(exchanges);
             let topics = (first..first + u32::from(count)).skip(lane as usize);
             let topics: Vec<_> = topics.step_by(BULK_WIDTH as usize).collect();
             async move {
                 let mut bytes = 0;
-                for topic in topics {
+                for topic in topics.into_iter().take_while(|_| !owner.should_stop()) {
                     let name = long_name(topic);
                     let length = name.len();
                     let request = Request::post("/create_topic", json!({ "name": name }));

@@ -85,21 +85,19 @@ impl Run {
             self.cluster.start(id);
         }
         self.unrecoverable = self.cluster.is_unrecoverable();
-        if !self.unrecoverable
-            && let Err(disorder) = self.cluster.settle_under_load(self.cluster.size()).await
-        {
-            // A node that started only now may have found its data damaged. Without this node,
-            // there may be no majority.
+        if !self.unrecoverable {
+            let settled = self.cluster.settle_under_load(self.cluster.size()).await;
+            // A node that started only now may have found its data damaged or rolled back. The
+            // cluster can still look settled for a moment: nodes with different histories are ready
+            // until they have compared their logs. (Found by simulation: swarm, seed 123100001510.)
             self.unrecoverable = self.cluster.is_unrecoverable();
             if !self.unrecoverable {
-                return Err(disorder);
+                settled?;
             }
         }
-        if self.unrecoverable {
-            // The cluster cannot continue. All answers until now must still be correct.
-            workload.stop().await?;
-        } else {
-            workload.stop().await?;
+        workload.stop().await?;
+        // An unrecoverable cluster cannot continue. All answers until now must still be correct.
+        if !self.unrecoverable {
             self.cluster.settle(self.cluster.size()).await?;
             self.service.end(&self.cluster).await?;
             self.check_service().await?;
