@@ -236,6 +236,7 @@ impl<E: Env> Watch<E> {
         match message.event.as_str() {
             "batch" | "snapshot" | "objects" | "ready" | "progress" => {}
             "end" => {
+                tracing::info!(reason = message.data, "the node ended a watch; connecting again");
                 self.open = None;
                 return Ok(None);
             }

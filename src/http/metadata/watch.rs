@@ -21,9 +21,9 @@
 //! # Bounds
 //!
 //! All watchers share the records. A node renders only a few pieces of [`PIECE_BYTES`] ahead of
-//! each watcher. A watcher that reads nothing for [`STALL_LIMIT`] is disconnected. While many
-//! changes arrive, a watcher gets them in groups, every [`GROUP_PAUSE`]. So a write does not wake
-//! thousands of watchers.
+//! each watcher. A watcher that reads nothing for [`STALL_LIMIT`] is disconnected. So is a watcher
+//! that reads too slowly to catch up: see [`HOLD_LIMIT`]. While many changes arrive, a watcher gets
+//! them in groups, every [`GROUP_PAUSE`]. So a write does not wake thousands of watchers.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -62,6 +62,12 @@ use crate::quote::quoted;
 
 /// A watcher is disconnected if it does not accept the next piece of text within this time.
 const STALL_LIMIT: Duration = Duration::from_secs(30);
+
+/// A node holds one version of the metadata in memory while it sends this version to a watcher.
+/// After this time, the watcher is disconnected if the node has forgotten the records that follow
+/// the version. The version may then share little memory with the present one, and the watcher
+/// needs a new snapshot anyway.
+const HOLD_LIMIT: Duration = Duration::from_mins(5);
 
 /// Target size of one piece of the response, in bytes. The last record of a piece may run past this
 /// size. Pieces are small, because each of 10,000 watchers may hold a few pieces.
@@ -246,7 +252,7 @@ pub(super) async fn watch<E: Env>(
     let (pieces, taken) = mpsc::channel(1);
     let (end, ended) = oneshot::channel();
     let told = (offset, rt::now::<E>());
-    let watcher = Watcher { node, queue, filter, offset, told, pieces };
+    let watcher = Watcher { node, queue, filter, offset, told, held: None, pieces };
     rt::detach::<E>(async move {
         let cut = match watcher.run().await {
             Err(End::Gone) => return,
@@ -299,6 +305,8 @@ struct Watcher<E: Env> {
     offset: RecordOffset,
     /// The last offset that the client received, and when it was sent.
     told: (RecordOffset, rt::Instant<E>),
+    /// The end of the metadata that is being sent, and when the sending began.
+    held: Option<(RecordOffset, rt::Instant<E>)>,
     pieces: mpsc::Sender<Bytes>,
 }
 
@@ -318,6 +326,7 @@ impl<E: Env> Watcher<E> {
                 continue;
             };
             let image = image.ok_or(End::Because("the node stops"))?;
+            self.held = Some((image.state.next_offset(), rt::now::<E>()));
             match image.state.batches_from(offset) {
                 Some(batches) => {
                     for batch in batches {
@@ -326,6 +335,7 @@ impl<E: Env> Watcher<E> {
                 }
                 None => self.send_snapshot(&image.state).await?,
             }
+            self.held = None;
             drop(image);
             rt::sleep::<E>(GROUP_PAUSE).await;
         }
@@ -425,11 +435,23 @@ impl<E: Env> Watcher<E> {
 
     /// Waits until the client has taken the last piece, and gives it the next one.
     async fn send(&self, piece: Vec<u8>) -> Result<(), End> {
+        const TOO_SLOW: End = End::Because("the client reads too slowly");
+        if self.has_fallen_behind() {
+            return Err(TOO_SLOW);
+        }
         match rt::timeout::<E, _>(STALL_LIMIT, self.pieces.send(piece.into())).await {
             Some(Ok(())) => Ok(()),
             Some(Err(_)) => Err(End::Gone),
-            None => Err(End::Because("the client reads too slowly")),
+            None => Err(TOO_SLOW),
         }
+    }
+
+    /// See [`HOLD_LIMIT`].
+    fn has_fallen_behind(&self) -> bool {
+        self.held.is_some_and(|(end, since)| {
+            rt::now::<E>() - since > HOLD_LIMIT
+                && self.node.image().is_some_and(|latest| latest.state.batches_from(end).is_none())
+        })
     }
 }
 
