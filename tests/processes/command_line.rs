@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use serde_json::{Value, json};
 
 use crate::client::Request;
-use crate::cluster::{Process, voters, wait_for};
+use crate::cluster::{Cluster, Process, voters, wait_for};
 use crate::scratch::{Directory, Ports};
 use crate::shared::Shared;
 
@@ -272,6 +272,28 @@ fn a_bench_measures_and_finds_all_acknowledged_topics() {
     let sanity = &report["sanity"];
     assert!(sanity["acknowledged"].as_u64() > Some(50), "{report}");
     assert_eq!(sanity["missing"], 0, "{report}");
+}
+
+#[test]
+fn a_bench_counts_its_fenced_brokers_and_unregisters_all_of_them() {
+    let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
+    let addr = cluster.node(1).http;
+    let records = |path: &str, name: &str| {
+        Request::get(path).ask(addr).json()["records"][name].as_array().map_or(0, Vec::len)
+    };
+    let bench = std::thread::spawn(move || {
+        run(&["bench", "--connections=1", "--duration=5", "--brokers=3", &addr.to_string()])
+    });
+    // The bench creates its first topic after all brokers are active.
+    wait_for("the measurement", || (records("/get_topics", "TopicRecord") > 0).then_some(()));
+    assert_eq!(records("/get_active_brokers", "RegisterBrokerRecord"), 3);
+    let fence = json!({"brokerId": 2_000_000_001, "brokerStatus": "FENCED"});
+    assert_eq!(Request::post("/update_broker", &fence).ask(addr).status, 200);
+    let output = bench.join().expect("the bench");
+    assert!(output.status.success(), "{}", stderr(&output));
+    let expected = "3 brokers sent heartbeats; the cluster fenced 1";
+    assert!(stdout(&output).contains(expected), "{}", stdout(&output));
+    assert_eq!(records("/get_brokers", "RegisterBrokerRecord"), 0);
 }
 
 #[test]

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use super::{Failure, addr, print};
 
+mod brokers;
 mod check;
 mod cost;
 mod cpu;
@@ -19,6 +20,7 @@ mod measurements;
 mod mix;
 mod report;
 
+use brokers::Fleet;
 use cost::{Counters, PerWrite};
 use load::{Load, Stop};
 use measurements::Measurements;
@@ -46,6 +48,10 @@ pub(crate) struct Args {
     /// Topics to create before the measurement
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     preload: u64,
+    /// Brokers that send a heartbeat every 2 s during the measurement. They store nothing, so do
+    /// not use this flag while other clients create partitions
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    brokers: Option<u32>,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -86,19 +92,33 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         let before = play(&load, &args, Mix::WRITES, Stop::After(args.preload)).await?;
         before.0.must_be_clean()?;
     }
+    let Some(count) = args.brokers else { return measure(&load, &args, None).await };
+    let fleet = Fleet::register(&args.addrs, count).await?;
+    let measured = measure(&load, &args, Some(&fleet)).await;
+    let unregistered = fleet.unregister().await;
+    measured.and(unregistered)
+}
+
+/// Runs the load, and prints the report.
+async fn measure(load: &Arc<Load>, args: &Args, fleet: Option<&Fleet>) -> Result<(), Failure> {
     if args.mix.has(Kind::Mgmt) {
         load.poll_first().await?;
     }
     let before = Counters::of_cluster(&args.addrs[0]).await;
     let cpu = cpu::used();
-    let (measured, took) = play(&load, &args, args.mix, Stop::At(args.duration)).await?;
+    let (measured, took) = play(load, args, args.mix, Stop::At(args.duration)).await?;
     let cpu = cpu.zip(cpu::used()).map(|(before, after)| after.saturating_sub(before));
     let after = Counters::of_cluster(&args.addrs[0]).await;
     let writes = measured.latencies().get(&Kind::Write).map_or(0, hdrhistogram::Histogram::len);
     let cost =
         before.zip(after).and_then(|(before, after)| PerWrite::between(before, after, writes));
-    let checked = check::acknowledged(&load, args.connections).await?;
-    let report = report::Report::new(&args, &measured, took, &report::Used { cpu, cost }, checked);
+    let sessions = match fleet {
+        Some(fleet) => Some(fleet.count().await?),
+        None => None,
+    };
+    let checked = check::acknowledged(load, args.connections).await?;
+    let used = report::Used { cpu, cost };
+    let report = report::Report::new(args, &measured, took, &used, sessions, checked);
     if args.json {
         print::result(serde_json::to_string_pretty(&report)?)?;
     } else {

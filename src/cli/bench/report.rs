@@ -10,6 +10,7 @@ use hdrhistogram::Histogram;
 use serde::Serialize;
 
 use super::Args;
+use super::brokers::Sessions;
 use super::check::Checked;
 use super::cost::PerWrite;
 use super::measurements::Measurements;
@@ -42,6 +43,8 @@ pub(super) struct Report {
     processors: usize,
     /// The cost of a write for the cluster, if there were writes and every node has metrics.
     per_write: Option<PerWrite>,
+    /// The sessions of `--brokers`.
+    sessions: Option<Sessions>,
     /// The check of acknowledged topics.
     sanity: Checked,
 }
@@ -59,6 +62,7 @@ impl Report {
         measured: &Measurements,
         took: Duration,
         used: &Used,
+        sessions: Option<Sessions>,
         sanity: Checked,
     ) -> Self {
         let seconds = took.as_secs_f64();
@@ -87,6 +91,7 @@ impl Report {
             generator_processors: used.cpu.map(|cpu| cpu.as_secs_f64() / seconds),
             processors: std::thread::available_parallelism().map_or(1, usize::from),
             per_write: used.cost,
+            sessions,
             sanity,
         }
     }
@@ -139,6 +144,9 @@ impl fmt::Display for Report {
         }
         if let Some(cost) = &self.per_write {
             writeln!(f, "{cost}")?;
+        }
+        if let Some(Sessions { brokers, fenced }) = self.sessions {
+            writeln!(f, "{brokers} brokers sent heartbeats; the cluster fenced {fenced}")?;
         }
         let Checked { acknowledged, checked, missing } = self.sanity;
         write!(
