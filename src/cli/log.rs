@@ -172,4 +172,26 @@ mod tests {
         assert!(log.waiting.load(Ordering::Relaxed) <= LINES_MAX + 1);
         drop(permit);
     }
+
+    /// The panic hook belongs to the whole process, so the test runs itself again as a child.
+    #[test]
+    fn a_panic_in_a_task_ends_the_process_unless_it_is_caught() {
+        const CHILD: &str = "YAKT_TEST_PANICS";
+        if std::env::var_os(CHILD).is_some() {
+            Log::start("warn").unwrap();
+            yakt::env::catch_panic(|| panic!("a damaged page")).unwrap_err();
+            let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+            // Without the hook, tokio would return the panic as an error, and the child would pass.
+            runtime.block_on(runtime.spawn(async { panic!("a broken task") })).unwrap_err();
+            return;
+        }
+        let child = std::process::Command::new(std::env::current_exe().unwrap())
+            .arg("a_panic_in_a_task_ends_the_process")
+            .env(CHILD, "1")
+            .output()
+            .unwrap();
+        let log = String::from_utf8_lossy(&child.stderr);
+        assert_eq!(child.status.code(), Some(PANIC_STATUS), "{log}");
+        assert!(log.contains("a broken task") && !log.contains("a damaged page"), "{log}");
+    }
 }
