@@ -9,11 +9,11 @@
 //! 2. **Watchers.** 10,000 clients follow the metadata at one node.
 //! 3. **Large changes.** One request fences a broker that leads 300,000 partitions, one creates
 //!    10,000 partitions, and one deletes a topic with 100,000. Meanwhile, a client creates topics,
-//!    one after the other, and other clients ask each node for `/healthz`. The slowest answer shows
-//!    how long the change kept a node from answering.
+//!    one after the other, and other clients ask each node for `/healthz`.
 //!
 //! The nodes and the clients share the processors of this machine, so latencies include the time
-//! that a node waits for a processor.
+//! that a node waits for a processor. The program therefore also prints a node's longest *pause*:
+//! the processor time that its main thread used while one request for `/healthz` waited.
 
 #![expect(clippy::disallowed_methods, reason = "it measures real processes")]
 
@@ -30,12 +30,11 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use hdrhistogram::Histogram;
-use hyper::Request;
-use hyper::body::Bytes;
+use hyper::{Request, StatusCode};
 use processes::Place;
 use processes::cluster::Cluster;
 use processes::measure::{
-    Quantiles, float, histogram, mebibytes, metric, micros, processor_time, resident,
+    Quantiles, histogram, main_thread_time, mebibytes, metric, micros, processor_time, resident,
 };
 use socket2::{Domain, Socket, Type};
 use tokio::time::sleep;
@@ -52,6 +51,9 @@ const SESSION_TIMEOUT_MS: u32 = 8_000;
 
 /// Duration of a measurement of processor time.
 const MEASURED: Duration = Duration::from_secs(20);
+
+/// Time between an answer and the next request, for the clients that run during a large change.
+const REQUEST_GAP: Duration = Duration::from_millis(1);
 
 /// The broker that leads many partitions, and is fenced.
 const VICTIM: u32 = 1;
@@ -261,14 +263,12 @@ async fn fill(client: &Client<TokioEnv>, args: &Args) -> Result<u32, Failure> {
 async fn during<T>(cluster: &Cluster, name: &str, change: impl Future<Output = T>) -> T {
     let stop = Arc::new(AtomicBool::new(false));
     let leader = cluster.node(cluster.leader()).http;
-    let writing = tokio::spawn(repeat(leader, Arc::clone(&stop), |number| {
-        let body = format!("{{\"name\":\"during-{number}\"}}");
-        Request::post("/create_topic").body(body.into())
-    }));
-    let health = |_| Request::get("/healthz").body(Bytes::new());
-    let asking: Vec<_> = (cluster.addrs().into_iter())
-        .map(|addr| tokio::spawn(repeat(addr, Arc::clone(&stop), health)))
-        .collect();
+    let writing = tokio::spawn(write(leader, Arc::clone(&stop)));
+    let asking = cluster.up().map(|node| {
+        let (addr, pid, stop) = (node.http, node.pid().expect("it runs"), Arc::clone(&stop));
+        std::thread::spawn(move || ask_health(addr, pid, &stop))
+    });
+    let asking: Vec<_> = asking.collect();
     // The clients send some requests before the change, and after it.
     sleep(Duration::from_millis(200)).await;
     let begun = Instant::now();
@@ -276,36 +276,55 @@ async fn during<T>(cluster: &Cluster, name: &str, change: impl Future<Output = T
     let took = begun.elapsed().as_millis();
     sleep(Duration::from_secs(1)).await;
     stop.store(true, Ordering::Relaxed);
-    let writes = writing.await.expect("a writer");
-    let mut longest = Vec::new();
+    let (writes, timeouts) = writing.await.expect("a writer");
+    let (mut latencies, mut pauses) = (Vec::new(), Vec::new());
     for asking in asking {
-        longest.push(format!("{:.0}", float(asking.await.expect("a client").max()) / 1e3));
+        let (latency, pause) = asking.join().expect("a client").expect("an answer");
+        latencies.push(latency.as_millis());
+        pauses.push(pause.as_millis());
     }
-    println!(
-        "{name}: {took} ms; writes meanwhile: {}; longest /healthz of each node: {} ms",
-        Quantiles(&writes),
-        longest.join(", ")
-    );
+    println!("{name}: {took} ms; writes meanwhile: {}, {timeouts} timeouts", Quantiles(&writes));
+    println!("    each node's slowest /healthz: {latencies:?} ms; longest pause: {pauses:?} ms");
     done
 }
 
-/// Sends requests until `stop` is set, with a pause of 1 ms after each answer. Returns the
-/// latencies.
-async fn repeat(
-    addr: SocketAddr,
-    stop: Arc<AtomicBool>,
-    request: impl Fn(u128) -> hyper::http::Result<Request<Bytes>> + Send,
-) -> Histogram<u64> {
+/// Creates topics until `stop` is set. Returns the latencies, and the number of writes that reached
+/// their deadline. On a slow machine, a write may wait that long for a large change.
+async fn write(addr: SocketAddr, stop: Arc<AtomicBool>) -> (Histogram<u64>, u32) {
     let mut connection = Connection::new(TokioEnv, addr.to_string());
-    let mut latencies = histogram();
+    let (mut latencies, mut timeouts) = (histogram(), 0);
     while !stop.load(Ordering::Relaxed) {
         let unique = std::time::UNIX_EPOCH.elapsed().expect("a clock after 1970").as_nanos();
-        let request = request(unique).expect("a good request");
+        let body = format!("{{\"name\":\"during-{unique}\"}}");
+        let request = Request::post("/create_topic").body(body.into()).expect("a good request");
         let begun = Instant::now();
         let answer = connection.send(request).await.expect("an answer");
-        assert!(answer.status().is_success(), "{:?}", answer.body());
+        let is_timeout = answer.status() == StatusCode::GATEWAY_TIMEOUT;
+        assert!(answer.status().is_success() || is_timeout, "{:?}", answer.body());
+        timeouts += u32::from(is_timeout);
         latencies.saturating_record(micros(begun.elapsed()));
-        sleep(Duration::from_millis(1)).await;
+        sleep(REQUEST_GAP).await;
     }
-    latencies
+    (latencies, timeouts)
+}
+
+/// Asks the node with the process id `pid` for `/healthz` until `stop` is set. Returns the longest
+/// latency, and the longest pause of the node.
+fn ask_health(
+    addr: SocketAddr,
+    pid: u32,
+    stop: &AtomicBool,
+) -> std::io::Result<(Duration, Duration)> {
+    let mut stream = TcpStream::connect(addr)?;
+    let request = format!("HEAD /healthz HTTP/1.1\r\nHost: {addr}\r\n\r\n");
+    let (mut latency, mut pause) = (Duration::ZERO, Duration::ZERO);
+    while !stop.load(Ordering::Relaxed) {
+        let (begun, used) = (Instant::now(), main_thread_time(pid));
+        stream.write_all(request.as_bytes())?;
+        read_until(&mut stream, "\r\n\r\n")?;
+        pause = pause.max(main_thread_time(pid).saturating_sub(used));
+        latency = latency.max(begun.elapsed());
+        std::thread::sleep(REQUEST_GAP);
+    }
+    Ok((latency, pause))
 }

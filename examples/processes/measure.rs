@@ -55,6 +55,14 @@ pub(crate) fn processor_time(pid: u32) -> Duration {
     Duration::from_millis(10 * ticks.map(|ticks| ticks.parse::<u64>().expect("ticks")).sum::<u64>())
 }
 
+/// The processor time that the main thread of a process has used. While the thread runs, Linux
+/// updates this time only at each timer tick, usually every 4 ms.
+pub(crate) fn main_thread_time(pid: u32) -> Duration {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/schedstat")).expect("a process");
+    let nanos = stat.split_whitespace().next().and_then(|nanos| nanos.parse().ok());
+    Duration::from_nanos(nanos.expect("nanoseconds"))
+}
+
 /// Converts `count` to a float without rounding. A count above `u32::MAX` becomes infinity.
 pub(crate) fn float(count: u64) -> f64 {
     u32::try_from(count).map_or(f64::INFINITY, f64::from)
