@@ -49,7 +49,7 @@ impl Client {
         Self { env, connections: BTreeMap::new(), patience: PATIENCE, exchanges, stop }
     }
 
-    /// Makes `stop` the answer of [`should_stop`](Self::should_stop).
+    /// Sets the flag that [`should_stop`](Self::should_stop) reads.
     pub(super) fn stopped_by(self, stop: Arc<AtomicBool>) -> Self {
         Self { stop, ..self }
     }

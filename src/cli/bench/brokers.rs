@@ -60,8 +60,8 @@ impl Fleet {
         Ok(Sessions { brokers: self.sessions.len(), fenced })
     }
 
-    /// Unregisters all brokers. If a run ends without this call, its brokers stay fenced until a
-    /// later run replaces them.
+    /// Unregisters all brokers. Without this call, the brokers are fenced when their sessions
+    /// expire, and stay registered.
     pub(super) async fn unregister(self) -> Result<(), Failure> {
         for session in self.sessions {
             self.client.unregister_broker(session.record().fields.uuid.into()).await?;
@@ -81,7 +81,7 @@ async fn activate(client: Client<TokioEnv>, id: u32) -> Result<BrokerSession, Fa
     }
 }
 
-/// The epoch of each live broker's record.
+/// The record epoch of each registered broker, including fenced ones.
 async fn epochs(client: &Client<TokioEnv>) -> Result<BTreeMap<BrokerId, Epoch>, Failure> {
     let brokers = client.brokers().await?.into_iter();
     Ok(brokers.map(|broker| (broker.fields.broker_id, broker.fields.epoch)).collect())

@@ -48,8 +48,8 @@ pub(crate) struct Args {
     /// Topics to create before the measurement
     #[arg(long, value_name = "COUNT", default_value_t = 0)]
     preload: u64,
-    /// Brokers that send a heartbeat every 2 s during the measurement. They store nothing, so do
-    /// not use this flag while other clients create partitions
+    /// Brokers that send a heartbeat every 2 s during the measurement. Do not create partitions
+    /// meanwhile: these brokers could be assigned replicas, but store no data
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     brokers: Option<u32>,
     /// Print the result as JSON

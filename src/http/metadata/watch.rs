@@ -63,10 +63,9 @@ use crate::quote::quoted;
 /// A watcher is disconnected if it does not accept the next piece of text within this time.
 const STALL_LIMIT: Duration = Duration::from_secs(30);
 
-/// A node holds one version of the metadata in memory while it sends this version to a watcher.
-/// After this time, the watcher is disconnected if the node has forgotten the records that follow
-/// the version. The version may then share little memory with the present one, and the watcher
-/// needs a new snapshot anyway.
+/// Time for a watcher to read one version of the metadata, which stays in memory meanwhile.
+/// Afterwards, the node disconnects the watcher if the records after that version are no longer
+/// kept. Such a watcher needs a new snapshot anyway.
 const HOLD_LIMIT: Duration = Duration::from_mins(5);
 
 /// Target size of one piece of the response, in bytes. The last record of a piece may run past this
@@ -305,7 +304,7 @@ struct Watcher<E: Env> {
     offset: RecordOffset,
     /// The last offset that the client received, and when it was sent.
     told: (RecordOffset, rt::Instant<E>),
-    /// The end of the metadata that is being sent, and when the sending began.
+    /// The next offset of the version that is being sent, and when the sending began.
     held: Option<(RecordOffset, rt::Instant<E>)>,
     pieces: mpsc::Sender<Bytes>,
 }
