@@ -98,6 +98,7 @@ impl RaftCheck {
             return Ok(());
         }
         for (index, entry) in log {
+            self.judge_late_commit(entry);
             self.check_quorum(node, entry, None)?;
             self.committed.insert(index, Committed { entry, in_term });
         }

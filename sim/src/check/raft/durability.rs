@@ -1,5 +1,7 @@
 //! A node that restarts must find the data that it had stored on its disk.
 
+use std::collections::BTreeSet;
+
 use yakt::raft::observe::{Recovered, Stored};
 use yakt::raft::{Ballot, EntryId, NodeId};
 
@@ -34,22 +36,28 @@ impl RaftCheck {
         let Some(now) = self.nodes.get(&node) else { return };
         let last_term = self.leaders.last_key_value().map_or(0, |(term, _)| *term);
         let vote_lost = rank(now.vote) < rank(before.vote) && rank(before.vote).0 >= last_term;
-        let holds = |voter: &NodeId, id: EntryId| {
+        let voters = self.voters();
+        let entry_lost = self.committed.values().any(|it| self.is_lost(it.entry, &voters));
+        self.forked |= vote_lost || entry_lost;
+    }
+
+    /// Sets `forked` if a rollback took `entry` from a majority before the leader committed it. The
+    /// acknowledgements were still on their way to the leader. (Found by simulation: swarm, seed
+    /// 123200001205.)
+    pub(super) fn judge_late_commit(&mut self, entry: EntryId) {
+        self.forked |= self.rolled_back.iter().any(|log| log.holds(entry))
+            && self.is_lost(entry, &self.voters());
+    }
+
+    /// Whether a majority of some set of `voters` lacks the entry `id`. These voters can elect a
+    /// leader that lacks it too. A copy on a learner does not prevent this.
+    fn is_lost(&self, id: EntryId, voters: &[BTreeSet<NodeId>]) -> bool {
+        let holds = |voter: &&NodeId| {
             self.nodes.get(voter).is_some_and(|known| {
                 known.disk.holds(id) || known.snapshot.is_some_and(|last| last.index >= id.index)
             })
         };
-        let voters = self.voters();
-        // Only voters count. If a majority of them lacks the entry, they can elect a leader that
-        // lacks it too. A copy on a learner does not prevent this.
-        let is_lost = |id: EntryId| {
-            voters.iter().any(|set| {
-                let holders = set.iter().filter(|voter| holds(voter, id)).count();
-                holders < set.len() - set.len() / 2
-            })
-        };
-        let entry_lost = self.committed.values().any(|committed| is_lost(committed.entry));
-        self.forked |= vote_lost || entry_lost;
+        voters.iter().any(|set| set.iter().filter(holds).count() < set.len() - set.len() / 2)
     }
 
     /// `node` starts and finds `found` on its disk.
@@ -84,8 +92,8 @@ impl RaftCheck {
         if let Some(before) = relapsed {
             self.judge_relapse(node, &before);
             // Keeps the old log, as for a lost disk: a leader may still count the node's earlier
-            // acknowledgements towards a commit. The node stops when that leader calls it, and
-            // votes for no other leader.
+            // acknowledgements towards a commit.
+            self.rolled_back.push(before.disk.clone());
             self.lost.insert(node, before.disk);
         }
         kept.and(noted).and(voted)

@@ -91,6 +91,9 @@ pub struct RaftCheck {
     /// The old model of each node whose directory was rolled back. It is kept until the node
     /// restarts.
     relapsed: BTreeMap<NodeId, Known>,
+    /// The logs that nodes had before their directories were rolled back. Unlike a node with a new
+    /// disk, such a node still votes, although it has forgotten entries that it had acknowledged.
+    rolled_back: Vec<Log>,
     /// Whether the history may have forked: directories lost more data than Raft tolerates, so two
     /// nodes may have different committed entries.
     forked: bool,

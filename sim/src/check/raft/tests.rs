@@ -237,6 +237,24 @@ fn a_lost_vote_or_entry_is_caught() {
 }
 
 #[test]
+fn a_rollback_before_the_commit_forks_only_if_a_majority_lacks_the_entry() {
+    let forks = |stored: &[u64], damage: fn(&mut RaftCheck, u64)| {
+        let mut check = cluster(stored);
+        check.committed_at(1, id(1, 0)).unwrap();
+        damage(&mut check, 2);
+        let short = Recovered { entries: vec![members(0, &[1, 2, 3])], ..Recovered::default() };
+        check.recovered(2, &short).unwrap();
+        assert!(!check.has_forked());
+        check.committed_at(1, id(1, 1)).unwrap();
+        check.has_forked()
+    };
+    assert!(forks(&[1, 2], RaftCheck::relapsed));
+    assert!(!forks(&[1, 2, 3], RaftCheck::relapsed));
+    // A node with a new disk is another voter, so Raft's guarantees still hold.
+    assert!(!forks(&[1, 2], RaftCheck::disk_lost));
+}
+
+#[test]
 fn a_vote_that_is_answered_before_it_is_saved_is_caught() {
     let mut check = cluster(&[]);
     assert!(check.vote_answered(2, ballot(4, 1), true).unwrap_err().starts_with("durability"));
