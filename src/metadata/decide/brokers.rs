@@ -12,7 +12,7 @@ use super::step::Step;
 use super::{Decider, Decision};
 use crate::metadata::feature::{FEATURES, Feature};
 use crate::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
-use crate::metadata::state::BrokerEntry;
+use crate::metadata::state::{BrokerEntry, Slot};
 use crate::metadata::{
     BrokerId, BrokerStatus, Epoch, Incarnation, Record, RecordOffset, RegisterBroker,
     RegisterBrokerRecord, RegistrationChangeBrokerRecord, Rejection, RejectionCode, Session,
@@ -213,10 +213,7 @@ impl Decider<'_> {
         let change = records[1].clone();
         let mut decision = Decision::records(records.into());
         if was_active && !is_active {
-            let slots: Vec<_> = self.state.partitions.in_sync(id).collect();
-            if !slots.is_empty() {
-                decision.steps.push_front(Step::Leave { broker: id, slots: slots.into_iter() });
-            }
+            decision.steps.push_front(Step::Leave { broker: id, from: Slot::MIN });
         } else if is_active && !was_active {
             decision.steps.extend(self.returning(id));
         }

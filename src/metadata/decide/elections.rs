@@ -1,11 +1,8 @@
 //! The election of a partition's leader, and the partition's next record.
 
 use super::Decider;
-use crate::metadata::state::{Replicas, Slot};
-use crate::metadata::{
-    BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Record, Stamped,
-    TopicName, Uuid,
-};
+use crate::metadata::state::{Replicas, Row, Slot, TopicNumber};
+use crate::metadata::{BrokerId, PartitionId, Record, Uuid};
 
 impl Replicas {
     /// Whether a replica may become leader without a loss of records.
@@ -36,95 +33,80 @@ impl Replicas {
 }
 
 impl Decider<'_> {
-    fn replicas_in(&self, slot: Slot) -> Replicas {
-        self.state.partitions.row(slot).lists().to_replicas()
-    }
-
     /// Elects an eligible leader. If there is none, the topic's configs decide whether an unclean
     /// leader is elected.
     pub(super) fn elect(
         &self,
         replicas: &mut Replicas,
-        topic: &TopicName,
+        topic: TopicNumber,
         is_active: impl Fn(BrokerId) -> bool,
     ) {
+        let allows_unclean =
+            || self.state.allows_unclean_leaders(&self.state.topics[topic].fields.name);
         replicas.elect(&is_active);
-        if replicas.leader.is_none() && self.state.allows_unclean_leaders(topic) {
+        if replicas.leader.is_none() && allows_unclean() {
             replicas.elect_uncleanly(&is_active);
         }
     }
 
-    /// The record of a partition after `broker` has left its ISR.
+    /// A partition after `broker` has left its ISR, or `None` if nothing changes.
     ///
     /// The last member of an ISR stays in it, since it is known to have all records. Only its
     /// leadership ends. (KRaft does the same when the Eligible Leader Replicas feature of KIP-966
     /// is off.)
-    pub(super) fn partition_without(&self, slot: Slot, broker: BrokerId) -> Option<Record> {
-        let mut next = self.replicas_in(slot);
+    pub(super) fn partition_without(&self, slot: Slot, broker: BrokerId) -> Option<Row> {
+        let row = self.state.partitions.row(slot);
+        let mut next = row.lists().to_replicas();
         next.isr.retain(|id| *id != broker);
-        let topic = self.state.partitions.row(slot).topic();
-        let topic = &self.state.topics[topic].fields.name;
-        self.elect(&mut next, topic, |id| id != broker && self.state.brokers.is_active(id));
+        self.elect(&mut next, row.topic(), |id| id != broker && self.state.brokers.is_active(id));
         if next.isr.is_empty() {
             next.isr.push(broker);
         }
-        self.next_partition(slot, next)
+        self.next_row(row, &next)
     }
 
-    /// The record of a partition after the election of a leader, if there is a candidate.
-    pub(super) fn partition_with_leader(&self, slot: Slot) -> Option<Record> {
-        let mut next = self.replicas_in(slot);
-        let topic = self.state.partitions.row(slot).topic();
-        let topic = &self.state.topics[topic].fields.name;
-        self.elect(&mut next, topic, |id| self.state.brokers.is_active(id));
-        self.next_partition(slot, next)
+    /// A partition with a newly elected leader, or `None` if there is no candidate.
+    pub(super) fn partition_with_leader(&self, slot: Slot) -> Option<Row> {
+        let row = self.state.partitions.row(slot);
+        let mut next = row.lists().to_replicas();
+        self.elect(&mut next, row.topic(), |id| self.state.brokers.is_active(id));
+        self.next_row(row, &next)
     }
 
     /// The next record of a partition, or `None` if nothing changes.
+    pub(super) fn next_partition(&self, slot: Slot, next: &Replicas) -> Option<Record> {
+        let row = self.next_row(self.state.partitions.row(slot), next)?;
+        Some(self.state.partition_record(&row).into())
+    }
+
+    /// `row` with its replicas replaced by `next`, or `None` if nothing changes.
     ///
     /// The leader epoch is incremented when the leader changes (including to no leader), and when a
     /// replica is removed. A change of the ISR alone does not increment it.
-    pub(super) fn next_partition(&self, slot: Slot, next: Replicas) -> Option<Record> {
-        let row = self.state.partitions.row(slot);
+    fn next_row(&self, row: &Row, next: &Replicas) -> Option<Row> {
         let before = row.lists();
         let is_removed = |id: &BrokerId| !next.all.contains(id);
         let new_leadership = next.leader != before.leader || before.all.iter().any(is_removed);
-        if before.are(&next) {
+        if before.are(next) {
             return None;
         }
-        let mut fields = self.state.partition_record(row, next);
-        fields.partition_epoch = fields.partition_epoch.next();
-        if new_leadership {
-            fields.leader_epoch = fields.leader_epoch.next();
-        }
-        Some(Stamped { timestamp: self.now, fields }.into())
+        let epoch = row.leader_epoch();
+        Some(row.changed(self.now, if new_leadership { epoch.next() } else { epoch }, next))
     }
 
-    /// The first record of a partition on `replicas`.
+    /// A new partition. `all` lists its replicas.
     ///
     /// The ISR contains the active replicas. If there are none, it contains the first replica,
     /// which leads as soon as it is active.
     pub(super) fn new_partition(
         &self,
-        topic: Uuid,
-        partition_id: PartitionId,
-        replicas: Vec<BrokerId>,
-    ) -> Record {
-        let isr = self.first_isr(&replicas);
-        let leader = isr.iter().find(|id| self.state.brokers.is_active(**id));
-        let fields = PartitionRecord {
-            partition_id,
-            topic,
-            leader: leader.and_then(|id| self.uuid_of(*id)),
-            replicas,
-            isr,
-            removing: Vec::new(),
-            adding: Vec::new(),
-            partition_epoch: PartitionEpoch::ZERO,
-            leader_epoch: LeaderEpoch::ZERO,
-            recovering: false,
-        };
-        Stamped { timestamp: self.now, fields }.into()
+        topic: TopicNumber,
+        id: PartitionId,
+        all: Vec<BrokerId>,
+    ) -> Row {
+        let isr = self.first_isr(&all);
+        let leader = isr.iter().copied().find(|id| self.state.brokers.is_active(*id));
+        Row::new(topic, id, self.now, &Replicas { all, isr, leader, ..Replicas::default() })
     }
 
     /// The ISR of a new partition.

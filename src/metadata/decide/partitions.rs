@@ -156,14 +156,13 @@ impl Decider<'_> {
         next.isr = next.all.iter().copied().filter(|id| isr.contains(id)).collect();
         next.recovering = change.recovering;
         next.complete_reassignment();
-        let number = self.state.partitions.row(slot).topic();
-        let topic = &self.state.topics[number].fields.name;
+        let topic = self.state.partitions.row(slot).topic();
         self.elect(&mut next, topic, |id| self.state.brokers.is_active(id));
-        Ok(self.changed(slot, next))
+        Ok(self.changed(slot, &next))
     }
 
     /// Replaces the replicas of a partition. The answer is the partition's record.
-    pub(super) fn changed(&self, slot: Slot, next: Replicas) -> Decision {
+    pub(super) fn changed(&self, slot: Slot, next: &Replicas) -> Decision {
         match self.next_partition(slot, next) {
             Some(record) => Decision::record(record),
             None => Decision::unchanged(self.state.partition_in(slot)),
@@ -305,7 +304,7 @@ impl Decider<'_> {
                 (RejectionCode::EligibleLeaderUnavailable, "no replica is active")
             }
         };
-        self.next_partition(slot, next).ok_or_else(|| Rejection::new(code, message))
+        self.next_partition(slot, &next).ok_or_else(|| Rejection::new(code, message))
     }
 
     /// The broker, if it is not closed.

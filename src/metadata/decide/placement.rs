@@ -12,15 +12,46 @@ use std::collections::BTreeMap;
 
 use crate::metadata::{BrokerId, RackId};
 
-/// Chooses the brokers of new partitions, one partition at a time.
+/// The replicas of the partitions that one command creates.
+#[derive(Debug)]
+pub(super) enum Placement {
+    /// The client has listed the replicas of each partition.
+    Assigned(Vec<Vec<BrokerId>>),
+    /// `placer` chooses the replicas of a partition when that partition is created. Choosing all of
+    /// them at once would block the node.
+    Chosen { placer: Placer, partitions: usize, replication_factor: usize },
+}
+
+impl Placement {
+    /// The number of partitions.
+    pub(super) const fn len(&self) -> usize {
+        match self {
+            Self::Assigned(assignments) => assignments.len(),
+            Self::Chosen { partitions, .. } => *partitions,
+        }
+    }
+
+    /// The replicas of one partition, the leader first. `position` must be less than
+    /// [`len`](Self::len).
+    pub(super) fn replicas(&self, position: usize) -> Vec<BrokerId> {
+        match self {
+            Self::Assigned(assignments) => assignments[position].clone(),
+            Self::Chosen { placer, replication_factor, .. } => {
+                placer.place(position, *replication_factor)
+            }
+        }
+    }
+}
+
+/// Chooses the brokers of new partitions.
+#[derive(Debug)]
 pub(super) struct Placer {
     active: Racks,
     others: Racks,
-    /// The number of partitions placed so far.
-    placed: usize,
 }
 
 /// Brokers by rack. No rack is empty.
+#[derive(Debug)]
 struct Racks {
     racks: Vec<Vec<BrokerId>>,
     /// The number of brokers in all racks.
@@ -47,7 +78,7 @@ impl Placer {
             let lens = || racks.iter().map(Vec::len);
             Racks { len: lens().sum(), longest: lens().max().unwrap_or(0), racks, seed }
         };
-        Self { active: racks(active), others: racks(others), placed: 0 }
+        Self { active: racks(active), others: racks(others) }
     }
 
     /// The number of active brokers, and the number of all brokers.
@@ -55,12 +86,10 @@ impl Placer {
         (self.active.len, self.active.len + self.others.len)
     }
 
-    /// The brokers of the next partition, the leader first. Returns fewer than `count` if there are
-    /// not enough brokers.
-    pub(super) fn place(&mut self, count: usize) -> Vec<BrokerId> {
-        let placed = self.placed;
-        self.placed += 1;
-        self.active.order(placed).chain(self.others.order(placed)).take(count).collect()
+    /// The brokers of the partition at `position`, the leader first. Returns fewer than `count` if
+    /// there are not enough brokers.
+    fn place(&self, position: usize, count: usize) -> Vec<BrokerId> {
+        self.active.order(position).chain(self.others.order(position)).take(count).collect()
     }
 }
 
@@ -112,10 +141,10 @@ mod tests {
     #[test]
     fn replicas_are_in_different_racks_and_spread_evenly() {
         for seed in 0..20 {
-            let mut placer = placer(seed, 9, 0, 3);
+            let placer = placer(seed, 9, 0, 3);
             let (mut held, mut led) = (BTreeMap::new(), BTreeMap::new());
-            for _ in 0..90 {
-                let replicas = placer.place(3);
+            for position in 0..90 {
+                let replicas = placer.place(position, 3);
                 let racks: BTreeSet<_> = replicas.iter().map(|id| id.get() % 3).collect();
                 assert_eq!(racks.len(), 3, "{replicas:?}");
                 *led.entry(replicas[0]).or_insert(0) += 1;
@@ -131,10 +160,10 @@ mod tests {
     #[test]
     fn a_fenced_broker_is_the_last_resort() {
         for seed in 0..20 {
-            let mut placer = placer(seed, 3, 2, 2);
+            let placer = placer(seed, 3, 2, 2);
             assert_eq!(placer.counts(), (3, 5));
-            for count in [1, 3, 4, 5, 6] {
-                let replicas = placer.place(count);
+            for (position, count) in [1, 3, 4, 5, 6].into_iter().enumerate() {
+                let replicas = placer.place(position, count);
                 assert_eq!(replicas.len(), count.min(5));
                 assert_eq!(replicas.iter().collect::<BTreeSet<_>>().len(), replicas.len());
                 assert!(replicas.iter().take(3).all(|id| id.get() < 3), "{replicas:?}");

@@ -54,10 +54,10 @@ impl Decider<'_> {
                 let number = self.state.partitions.row(slot).topic();
                 let topic = &self.state.topics[number].fields.name;
                 cancel(&mut next, self.state.allows_unclean_leaders(topic))?;
-                self.elect(&mut next, topic, |id| self.state.brokers.is_active(id));
+                self.elect(&mut next, number, |id| self.state.brokers.is_active(id));
             }
         }
-        Ok(self.changed(slot, next))
+        Ok(self.changed(slot, &next))
     }
 
     /// The ids of the brokers that will store a partition. They must be registered and distinct. If

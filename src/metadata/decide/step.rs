@@ -1,9 +1,11 @@
 //! The steps of a decision.
 
+use std::ops::Range;
 use std::vec;
 
 use super::Decider;
-use crate::metadata::state::{Slot, State, TopicNumber};
+use super::placement::Placement;
+use crate::metadata::state::{Row, Slot, State, TopicNumber};
 use crate::metadata::{BrokerId, PartitionId, Record, Timestamp, Uuid};
 
 /// One step of a decision. It sees the changes of earlier steps.
@@ -11,18 +13,25 @@ use crate::metadata::{BrokerId, PartitionId, Record, Timestamp, Uuid};
 pub(super) enum Step {
     /// Replays a record.
     Replay(Record),
-    /// Removes a broker from the ISRs of these partitions, because it stops being active.
-    Leave { broker: BrokerId, slots: vec::IntoIter<Slot> },
+    /// Removes a broker from the ISRs of its partitions, because it stops being active. The next
+    /// part begins at `from`.
+    Leave { broker: BrokerId, from: Slot },
     /// Elects leaders for these partitions, because one of their replicas became active.
     Return { slots: vec::IntoIter<Slot> },
-    /// Creates partitions of a topic, with consecutive numbers from `next`.
-    Create { topic: Uuid, next: PartitionId, replicas: vec::IntoIter<Vec<BrokerId>> },
+    /// Creates partitions of a topic, with consecutive numbers from `next`. `rest` is the range of
+    /// `placement` that is not created yet.
+    Create { topic: Uuid, next: PartitionId, placement: Placement, rest: Range<usize> },
     /// Removes the partitions of a topic incrementally. Otherwise the `RemoveTopic` record that
     /// follows would remove them all in one call, and block the node.
     Clear(TopicNumber),
 }
 
 impl Step {
+    /// The step that creates all partitions of `placement`, numbered from `first`.
+    pub(super) fn create(topic: Uuid, first: PartitionId, placement: Placement) -> Self {
+        Self::Create { topic, next: first, rest: 0..placement.len(), placement }
+    }
+
     /// Continues the step, and returns whether it is complete. `left` is the remaining budget: how
     /// many more partitions may be processed before the command pauses.
     pub(super) fn take(&mut self, state: &mut State, now: Timestamp, left: &mut usize) -> bool {
@@ -31,20 +40,27 @@ impl Step {
                 state.replay(record);
                 true
             }
-            Self::Leave { broker, slots } => {
+            Self::Leave { broker, from } => {
                 let broker = *broker;
-                replay_some(slots, state, now, left, |decider, slot| {
+                // Takes one slot more than the budget. If it exists, the next part begins there.
+                let slots: Vec<_> =
+                    state.partitions.in_sync(broker, *from).take(*left + 1).collect();
+                *from = slots.last().copied().unwrap_or(*from);
+                replay_some(&mut slots.into_iter(), state, now, left, |decider, slot| {
                     decider.partition_without(slot, broker)
                 })
             }
             Self::Return { slots } => replay_some(slots, state, now, left, |decider, slot| {
                 decider.partition_with_leader(slot)
             }),
-            Self::Create { topic, next, replicas } => {
-                let topic = *topic;
-                replay_some(replicas, state, now, left, |decider, replicas| {
+            Self::Create { topic, next, placement, rest } => {
+                // The topic may be new, so its number is unknown until the earlier steps have run.
+                let Some(topic) = state.topics.number(topic) else {
+                    panic!("there is no topic {topic}")
+                };
+                replay_some(rest, state, now, left, |decider, position| {
                     let id = std::mem::replace(next, next_id(*next));
-                    Some(decider.new_partition(topic, id, replicas))
+                    Some(decider.new_partition(topic, id, placement.replicas(position)))
                 })
             }
             Self::Clear(topic) => {
@@ -62,21 +78,21 @@ pub(super) fn next_id(id: PartitionId) -> PartitionId {
     PartitionId::try_from(id.get() + 1).unwrap_or(PartitionId::MAX)
 }
 
-/// Calls `record` on up to `left` items, and replays each record that it returns. Returns true once
+/// Calls `make_row` on up to `left` items, and replays each row that it returns. Returns true once
 /// `items` is exhausted.
 fn replay_some<T>(
-    items: &mut vec::IntoIter<T>,
+    items: &mut impl ExactSizeIterator<Item = T>,
     state: &mut State,
     now: Timestamp,
     left: &mut usize,
-    mut record: impl FnMut(Decider<'_>, T) -> Option<Record>,
+    mut make_row: impl FnMut(Decider<'_>, T) -> Option<Row>,
 ) -> bool {
     while *left > 0 {
         let Some(item) = items.next() else { return true };
         *left -= 1;
-        if let Some(record) = record(Decider { state: &*state, now }, item) {
-            state.replay(&record);
+        if let Some(row) = make_row(Decider { state: &*state, now }, item) {
+            state.replay_row(row);
         }
     }
-    items.as_slice().is_empty()
+    items.len() == 0
 }

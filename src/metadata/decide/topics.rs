@@ -1,18 +1,15 @@
 //! The rules for topics: creating them, adding partitions, and deleting them.
 
 use super::partitions::unknown_topic;
-use super::placement::Placer;
+use super::placement::{Placement, Placer};
 use super::step::{Step, next_id};
 use super::{Decider, Decision};
 use crate::metadata::limits::{CONFIG_CHANGES_MAX, PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use crate::metadata::{
-    BrokerId, BrokerRef, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigValue,
+    BrokerRef, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigValue,
     CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, Record, Rejection,
     RejectionCode, RemoveTopicRecord, Stamped, TopicRecord,
 };
-
-/// The replicas of each new partition.
-type Placement = Vec<Vec<BrokerId>>;
 
 impl Decider<'_> {
     /// Creates a topic.
@@ -55,12 +52,8 @@ impl Decider<'_> {
             .steps
             .extend(records.into_iter().filter_map(|(_, record)| record).map(Step::Replay));
         if let Some(layout) = layout {
-            let replicas = self.placement(layout)?.into_iter();
-            decision.steps.push_back(Step::Create {
-                topic: *uuid,
-                next: PartitionId::MIN,
-                replicas,
-            });
+            let placement = self.placement(layout)?;
+            decision.steps.push_back(Step::create(*uuid, PartitionId::MIN, placement));
         }
         Ok(decision)
     }
@@ -97,7 +90,7 @@ impl Decider<'_> {
             }
             Ok(ids)
         };
-        assignments.iter().map(assigned).collect()
+        assignments.iter().map(assigned).collect::<Result<_, _>>().map(Placement::Assigned)
     }
 
     /// A placement of `partitions` partitions with `replicas` replicas each.
@@ -110,7 +103,7 @@ impl Decider<'_> {
         check_partition_count(partitions)?;
         let live = self.state.brokers.by_id().values().map(|broker| &broker.fields);
         let live = live.filter(|broker| !broker.is_closed());
-        let mut placer = Placer::new(seed, live.map(|b| (b.broker_id, &b.rack_id, b.is_active())));
+        let placer = Placer::new(seed, live.map(|b| (b.broker_id, &b.rack_id, b.is_active())));
         let (active, registered) = placer.counts();
         let problem = if active == 0 {
             "no broker is active".to_owned()
@@ -118,7 +111,7 @@ impl Decider<'_> {
             let max = registered.min(REPLICAS_MAX);
             format!("the replication factor must be 1 to {max}, not {replicas}")
         } else {
-            return Ok((0..partitions).map(|_| placer.place(replicas)).collect());
+            return Ok(Placement::Chosen { placer, partitions, replication_factor: replicas });
         };
         Err(Rejection::new(RejectionCode::InvalidReplicationFactor, problem))
     }
@@ -163,10 +156,10 @@ impl Decider<'_> {
                 self.placed(more, replicas.unwrap_or_else(default), *seed)?
             }
         };
-        let first = self.new_partition(*topic, next, placement[0].clone());
-        let replicas = placement.into_iter();
-        let steps = [Step::Create { topic: *topic, next, replicas }].into();
-        Ok(Decision { answer: first, steps })
+        let first = self.new_partition(number, next, placement.replicas(0));
+        let answer = self.state.partition_record(&first).into();
+        let steps = [Step::create(*topic, next, placement)].into();
+        Ok(Decision { answer, steps })
     }
 
     pub(super) fn delete_topic(&self, change: &DeleteTopic) -> Result<Decision, Rejection> {

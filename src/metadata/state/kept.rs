@@ -31,9 +31,14 @@ impl KeptRecords {
         &self.records
     }
 
+    /// Whether the batch with this stamp has already become too long to be kept.
+    pub(super) fn skips(&self, stamp: Timestamp) -> bool {
+        self.skipped == Some(stamp)
+    }
+
     pub(super) fn push(&mut self, record: Record) {
         let stamp = record.timestamp();
-        if self.skipped == Some(stamp) {
+        if self.skips(stamp) {
             return;
         }
         let continues = self.records.last().is_some_and(|last| last.timestamp() == stamp);

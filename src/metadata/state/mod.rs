@@ -1,9 +1,12 @@
 //! The state of the metadata, and how records change it.
 //!
 //! [`State::replay`] applies one record. Every node that replays the same records reaches the same
-//! state, whether it begins with the first record or with a snapshot. Only one change bypasses
-//! `replay`: `Step::Clear` removes a deleted topic's partitions incrementally, ahead of the
-//! `RemoveTopic` record. The resulting state is the same.
+//! state, whether it begins with the first record or with a snapshot. Commands that change many
+//! partitions take two shortcuts, which lead to the same state as `replay`:
+//!
+//! - `State::replay_row` accepts a partition in its stored form, instead of as a record.
+//! - `Step::Clear` removes a deleted topic's partitions incrementally, ahead of the `RemoveTopic`
+//!   record.
 //!
 //! All collections are persistent (`imbl`). Cloning the state copies only some pointers. Readers
 //! and snapshots use a clone while the node replays the next records. Replaying a record costs
@@ -117,15 +120,7 @@ impl State {
     ///
     /// When the record contradicts the state, for example because it names an unknown topic.
     pub fn replay(&mut self, record: &Record) {
-        let stamp = record.timestamp();
-        assert!(
-            stamp >= self.last_change,
-            "the stamp {stamp} of a record is before the last one, {}",
-            self.last_change
-        );
-        self.last_change = stamp;
-        self.next_offset = self.next_offset.next();
-        self.topics.forget_removed(stamp);
+        self.advance(record.timestamp());
         match record {
             Record::RegisterBroker(broker) => self.brokers.replay(broker),
             Record::RegistrationChange(change) => self.brokers.replay_change(change.clone()),
@@ -147,6 +142,31 @@ impl State {
         self.kept.push(record.clone());
     }
 
+    /// Like [`replay`](Self::replay) for a partition record, but takes the row.
+    ///
+    /// This avoids converting the topic and the leader to UUIDs and back. The record is built only
+    /// while its batch is short enough to be kept for watchers.
+    pub(super) fn replay_row(&mut self, row: Row) {
+        let stamp = row.stamp();
+        self.advance(stamp);
+        if !self.kept.skips(stamp) {
+            self.kept.push(self.partition_record(&row).into());
+        }
+        self.partitions.replay(row);
+    }
+
+    /// Advances the offset and the last stamp, and forgets old deletions.
+    fn advance(&mut self, stamp: Timestamp) {
+        assert!(
+            stamp >= self.last_change,
+            "the stamp {stamp} of a record is before the last one, {}",
+            self.last_change
+        );
+        self.last_change = stamp;
+        self.next_offset = self.next_offset.next();
+        self.topics.forget_removed(stamp);
+    }
+
     fn replay_partition(&mut self, partition: &Stamped<PartitionRecord>) {
         let PartitionRecord { topic, partition_id, leader, .. } = &partition.fields;
         let Some(topic) = self.topics.number(topic) else { panic!("there is no topic {topic}") };
@@ -156,7 +176,7 @@ impl State {
                 panic!("the leader {uuid} of partition {partition_id} is unknown or replaced")
             })
         });
-        self.partitions.replay(Row::new(topic, leader, partition));
+        self.partitions.replay(Row::of(topic, leader, partition));
     }
 
     /// The latest records and the offset of the first one.
@@ -168,19 +188,16 @@ impl State {
 
     /// The record of the partition in a slot.
     pub(super) fn partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
-        let row = self.partitions.row(slot);
-        let fields = self.partition_record(row, row.lists().to_replicas());
-        Stamped { timestamp: row.stamp(), fields }
+        self.partition_record(self.partitions.row(slot))
     }
 
-    /// The record that a partition would have with these replicas. `replicas` names the leader only
-    /// by broker id. The record uses the latest incarnation's UUID, because earlier incarnations
-    /// are closed and cannot lead.
-    pub(super) fn partition_record(&self, row: &Row, replicas: Replicas) -> PartitionRecord {
-        let Replicas { all, isr, removing, adding, leader, recovering } = replicas;
+    /// The record of a partition. A row names the leader only by broker id. The record uses the
+    /// latest incarnation's UUID, because earlier incarnations are closed and cannot lead.
+    pub(super) fn partition_record(&self, row: &Row) -> Stamped<PartitionRecord> {
+        let Replicas { all, isr, removing, adding, leader, recovering } = row.lists().to_replicas();
         let TopicRecord { uuid: topic, .. } = self.topics[row.topic()].fields;
         let leader = leader.and_then(|id| self.brokers.latest(id)).map(|broker| broker.fields.uuid);
-        PartitionRecord {
+        let fields = PartitionRecord {
             partition_id: row.partition_id(),
             topic,
             replicas: all,
@@ -191,6 +208,7 @@ impl State {
             partition_epoch: row.partition_epoch(),
             leader_epoch: row.leader_epoch(),
             recovering,
-        }
+        };
+        Stamped { timestamp: row.stamp(), fields }
     }
 }

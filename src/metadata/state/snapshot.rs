@@ -147,7 +147,7 @@ fn read_partitions(
         }
         let leader = parts.take()?;
         fields.recovering = parts.take()?;
-        Ok(Some(Row::new(topic, leader, &record)))
+        Ok(Some(Row::of(topic, leader, &record)))
     };
     (0..count).map(read).collect()
 }

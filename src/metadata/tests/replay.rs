@@ -64,7 +64,7 @@ fn change() -> impl Strategy<Value = Change> {
     ]
 }
 
-fn bytes(state: &State) -> Vec<u8> {
+pub(super) fn bytes(state: &State) -> Vec<u8> {
     encode_versioned(&state.written())
 }
 

@@ -26,7 +26,7 @@ pub(in crate::metadata) use self::row::{Lists, Replicas, Row};
 pub(in crate::metadata) struct Slot(u32);
 
 impl Slot {
-    const MIN: Self = Self(0);
+    pub(in crate::metadata) const MIN: Self = Self(0);
     const MAX: Self = Self(u32::MAX);
 
     fn new(index: usize) -> Self {
@@ -80,29 +80,25 @@ impl Partitions {
         RecentChanges::of(now, self.iter().map(|(slot, row)| (row.stamp(), slot)))
     }
 
-    /// Applies the new value of a partition. The partition may be new.
+    /// Stores the new value of a partition. The partition may be new.
     pub(super) fn replay(&mut self, row: Row) {
         let (key, stamp) = (key(&row), row.stamp());
-        let slot = match self.slot(key.0, key.1) {
-            Some(slot) => {
-                let before = self.row(slot);
+        let slot = self.slot(key.0, key.1).unwrap_or_else(|| self.add(key));
+        let Index { roles, recent, .. } = &mut self.index;
+        let stored = &mut self.rows[slot.index()];
+        match stored {
+            Some(before) => {
                 let epochs = (before.partition_epoch(), before.leader_epoch());
                 let grown = epochs.0 <= row.partition_epoch() && epochs.1 <= row.leader_epoch();
                 assert!(
                     grown && before.stamp() < stamp,
                     "an epoch of {key:?} fell below {epochs:?}, or its stamp did not increase"
                 );
-                slot
+                roles.change(slot, &before.lists(), &row.lists());
             }
-            None => self.add(key),
-        };
-        let before = self.rows.set(slot.index(), Some(row));
-        let Some(row) = &self.rows[slot.index()] else { unreachable!("the row was set before") };
-        let Index { roles, recent, .. } = &mut self.index;
-        match &before {
-            Some(before) => roles.change(slot, &before.lists(), &row.lists()),
             None => roles.change(slot, &Lists::NONE, &row.lists()),
         }
+        *stored = Some(row);
         let rows = &self.rows;
         recent.push((stamp, slot), rows.len(), |change| is_latest(rows, change));
     }
@@ -178,9 +174,13 @@ impl Partitions {
         self.index.slots.of_topic(topic, from)
     }
 
-    /// The partitions whose ISR contains `broker`, ordered by slot.
-    pub(in crate::metadata) fn in_sync(&self, broker: BrokerId) -> impl Iterator<Item = Slot> {
-        self.index.roles.in_sync(broker)
+    /// The partitions whose ISR contains `broker`, ordered by slot and beginning at `from`.
+    pub(in crate::metadata) fn in_sync(
+        &self,
+        broker: BrokerId,
+        from: Slot,
+    ) -> impl Iterator<Item = Slot> {
+        self.index.roles.in_sync(broker, from)
     }
 
     /// The number of partitions that a broker leads.

@@ -30,6 +30,24 @@ struct InSync {
     led: u32,
 }
 
+/// The role of a broker in the ISR of one partition.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    Outside,
+    Follower,
+    Leader,
+}
+
+impl Role {
+    fn of(id: BrokerId, lists: &Lists<'_>) -> Self {
+        match (lists.isr.contains(&id), lists.leader == Some(id)) {
+            (false, _) => Self::Outside,
+            (true, false) => Self::Follower,
+            (true, true) => Self::Leader,
+        }
+    }
+}
+
 impl Roles {
     pub(super) fn of<'a>(rows: impl Iterator<Item = (Slot, &'a Row)>) -> Self {
         let mut in_sync = BTreeMap::<BrokerId, (Vec<Slot>, u32)>::new();
@@ -60,24 +78,9 @@ impl Roles {
 
     /// Records that the lists of a partition changed from `before` to `after`.
     pub(super) fn change(&mut self, slot: Slot, before: &Lists<'_>, after: &Lists<'_>) {
-        for id in after.isr.iter().filter(|id| !before.isr.contains(id)) {
-            self.in_sync.entry(*id).or_default().slots.insert(slot);
-        }
-        if before.leader != after.leader {
-            if let Some(leader) = before.leader {
-                self.in_sync.entry(leader).or_default().led -= 1;
-            }
-            if let Some(leader) = after.leader {
-                self.in_sync.entry(leader).or_default().led += 1;
-            }
-        }
-        for id in before.isr.iter().filter(|id| !after.isr.contains(id)) {
-            if let Some(broker) = self.in_sync.get_mut(id) {
-                broker.slots.remove(slot);
-                if broker.slots.is_empty() {
-                    self.in_sync.remove(id);
-                }
-            }
+        let joined = after.isr.iter().filter(|id| !before.isr.contains(id));
+        for id in before.isr.iter().chain(joined) {
+            self.change_role(*id, slot, Role::of(*id, before), Role::of(*id, after));
         }
         if (before.leader, before.all) != (after.leader, after.all) {
             self.change_leaderless(slot, before, after);
@@ -86,6 +89,28 @@ impl Roles {
             self.reassigned.insert(slot);
         } else if before.is_reassigned() {
             self.reassigned.remove(&slot);
+        }
+    }
+
+    /// Updates a broker's entry for its new role in one partition.
+    fn change_role(&mut self, id: BrokerId, slot: Slot, before: Role, after: Role) {
+        if before == after {
+            return;
+        }
+        // Lookups dominate the time of a large change. `entry` needs two, and `get_mut` only one.
+        let broker = match self.in_sync.get_mut(&id) {
+            Some(broker) => broker,
+            None => self.in_sync.entry(id).or_default(),
+        };
+        broker.led += u32::from(after == Role::Leader);
+        broker.led -= u32::from(before == Role::Leader);
+        if before == Role::Outside {
+            broker.slots.insert(slot);
+        } else if after == Role::Outside {
+            broker.slots.remove(slot);
+            if broker.slots.is_empty() {
+                self.in_sync.remove(&id);
+            }
         }
     }
 
@@ -100,9 +125,9 @@ impl Roles {
         }
     }
 
-    /// The partitions whose ISR contains `broker`, ordered by slot.
-    pub(super) fn in_sync(&self, broker: BrokerId) -> impl Iterator<Item = Slot> {
-        self.in_sync.get(&broker).into_iter().flat_map(|broker| broker.slots.iter())
+    /// The partitions whose ISR contains `broker`, ordered by slot and beginning at `from`.
+    pub(super) fn in_sync(&self, broker: BrokerId, from: Slot) -> impl Iterator<Item = Slot> {
+        self.in_sync.get(&broker).into_iter().flat_map(move |broker| broker.slots.iter_from(from))
     }
 
     /// The number of partitions that a broker leads.

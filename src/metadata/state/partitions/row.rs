@@ -144,21 +144,62 @@ impl Lists<'_> {
     }
 }
 
+impl Replicas {
+    fn lists(&self) -> Lists<'_> {
+        let Self { all, isr, removing, adding, leader, recovering } = self;
+        let (leader, recovering) = (*leader, *recovering);
+        Lists { all, isr: Isr::Listed(isr), removing, adding, leader, recovering }
+    }
+}
+
 impl Row {
-    /// A partition of `topic`, led by the broker with the id `leader`.
-    pub(in crate::metadata) fn new(
+    /// The partition that `record` describes. `leader` is the leader's broker id, because the
+    /// record has only its UUID.
+    pub(in crate::metadata) fn of(
         topic: TopicNumber,
         leader: Option<BrokerId>,
         record: &Stamped<PartitionRecord>,
     ) -> Self {
+        let PartitionRecord { replicas: all, isr, removing, adding, .. } = &record.fields;
+        let recovering = record.fields.recovering;
+        let lists = Lists { all, isr: Isr::Listed(isr), removing, adding, leader, recovering };
         Self {
             topic,
             partition_id: record.fields.partition_id,
             stamp: record.timestamp,
             partition_epoch: record.fields.partition_epoch,
             leader_epoch: record.fields.leader_epoch,
-            placement: Placement::new(&record.fields, leader),
+            placement: Placement::new(&lists),
         }
+    }
+
+    /// A new partition, created at `stamp`. Both of its epochs are zero.
+    pub(in crate::metadata) fn new(
+        topic: TopicNumber,
+        partition_id: PartitionId,
+        stamp: Timestamp,
+        replicas: &Replicas,
+    ) -> Self {
+        Self {
+            topic,
+            partition_id,
+            stamp,
+            partition_epoch: PartitionEpoch::ZERO,
+            leader_epoch: LeaderEpoch::ZERO,
+            placement: Placement::new(&replicas.lists()),
+        }
+    }
+
+    /// This partition after a change at `stamp`. Every change increments the partition epoch.
+    pub(in crate::metadata) fn changed(
+        &self,
+        stamp: Timestamp,
+        leader_epoch: LeaderEpoch,
+        replicas: &Replicas,
+    ) -> Self {
+        let partition_epoch = self.partition_epoch.next();
+        let placement = Placement::new(&replicas.lists());
+        Self { stamp, partition_epoch, leader_epoch, placement, ..*self }
     }
 
     pub(in crate::metadata) const fn topic(&self) -> TopicNumber {
@@ -194,11 +235,7 @@ impl Row {
                     ..Lists::NONE
                 }
             }
-            Placement::Unusual(replicas) => {
-                let Replicas { all, isr, removing, adding, leader, recovering } = &**replicas;
-                let (leader, recovering) = (*leader, *recovering);
-                Lists { all, isr: Isr::Listed(isr), removing, adding, leader, recovering }
-            }
+            Placement::Unusual(replicas) => replicas.lists(),
         }
     }
 }
@@ -209,33 +246,28 @@ const fn bit(place: usize) -> u8 {
 }
 
 impl Placement {
-    fn new(record: &PartitionRecord, leader: Option<BrokerId>) -> Self {
-        Self::usual(record, leader).unwrap_or_else(|| {
-            let PartitionRecord { replicas, isr, removing, adding, recovering, .. } =
-                record.clone();
-            let replicas = Replicas { all: replicas, isr, removing, adding, leader, recovering };
-            Self::Unusual(Arc::new(replicas))
-        })
+    fn new(lists: &Lists<'_>) -> Self {
+        Self::usual(lists).unwrap_or_else(|| Self::Unusual(Arc::new(lists.to_replicas())))
     }
 
     /// [`Placement::Usual`], if the partition fits into it.
-    fn usual(record: &PartitionRecord, leader: Option<BrokerId>) -> Option<Self> {
-        let PartitionRecord { replicas, isr, removing, adding, recovering, .. } = record;
-        if !removing.is_empty() || !adding.is_empty() || *recovering {
+    fn usual(lists: &Lists<'_>) -> Option<Self> {
+        let Lists { all: replicas, isr, leader, recovering, .. } = lists;
+        if lists.is_reassigned() || *recovering {
             return None;
         }
         let mut ids = [BrokerId::MIN; USUAL_REPLICAS_MAX];
         ids.get_mut(..replicas.len())?.copy_from_slice(replicas);
         let place = |id: &BrokerId| replicas.iter().position(|replica| replica == id);
         let mut in_sync = 0;
-        for id in isr {
+        for id in &**isr {
             let bit = bit(place(id)?);
             if bit <= in_sync {
                 return None;
             }
             in_sync |= bit;
         }
-        let leader = match &leader {
+        let leader = match leader {
             Some(id) => Some(u8::try_from(place(id)?).ok()?),
             None => None,
         };
@@ -299,7 +331,7 @@ mod tests {
                 recovering,
             };
             let record = Stamped { timestamp: Timestamp::from_micros(7), fields };
-            let row = Row::new(Topics::FIRST, leader, &record);
+            let row = Row::of(Topics::FIRST, leader, &record);
             prop_assert_eq!(row.lists().to_replicas(), replicas);
             prop_assert_eq!(row.partition_id(), PartitionId::MAX);
             prop_assert_eq!(row.partition_epoch(), PartitionEpoch::MAX);

@@ -78,6 +78,13 @@ impl SlotSet {
         self.chunks.values().flat_map(|chunk| chunk.iter().copied())
     }
 
+    /// The slots from `first` on, in order.
+    pub(super) fn iter_from(&self, first: Slot) -> impl Iterator<Item = Slot> {
+        let key = self.chunks.get_prev(&first).map_or(first, |(key, _)| *key);
+        let slots = self.chunks.range(key..).flat_map(|(_, chunk)| chunk.iter().copied());
+        slots.skip_while(move |slot| *slot < first)
+    }
+
     pub(super) fn insert(&mut self, slot: Slot) {
         let Some((_, chunk)) = self.chunks.get_prev_mut(&slot) else {
             return self.add_chunk(Slot::MIN, slot);
@@ -166,6 +173,7 @@ mod tests {
         #[test]
         fn it_contains_the_same_slots_as_a_btree_set(
             first in 0_u32..20_000,
+            from in 0_u32..21_000,
             changes in prop::collection::vec((any::<bool>(), 0_u32..20_000), 0..5_000),
         ) {
             let mut set = SlotSet::of(&slots(0..first));
@@ -181,6 +189,7 @@ mod tests {
                 prop_assert_eq!(set.len(), model.len());
             }
             prop_assert!(set.iter().eq(model.iter().copied()));
+            prop_assert!(set.iter_from(Slot(from)).eq(model.range(Slot(from)..).copied()));
             prop_assert!(set.chunks.values().all(|it| (1..=CHUNK_MAX).contains(&it.len())));
             let sorted: Vec<_> = model.into_iter().collect();
             prop_assert!(set == SlotSet::of(&sorted));
