@@ -8,8 +8,8 @@
 //! 1. **Heartbeats.** 1,000 brokers each send a heartbeat every two seconds.
 //! 2. **Watchers.** 10,000 clients follow the metadata at one node.
 //! 3. **Large changes.** One request fences a broker that leads 300,000 partitions, one creates
-//!    10,000 partitions, and one deletes a topic with 100,000. Meanwhile, a client creates topics,
-//!    one after the other, and other clients ask each node for `/healthz`.
+//!    10,000 partitions, and one deletes a topic with 100,000. Meanwhile, one client creates
+//!    topics, one sends heartbeats through a follower, and others ask each node for `/healthz`.
 //!
 //! The nodes and the clients share the processors of this machine, so latencies include the time
 //! that a node waits for a processor. The program therefore also prints a node's longest *pause*:
@@ -39,7 +39,7 @@ use processes::measure::{
 use socket2::{Domain, Socket, Type};
 use tokio::time::sleep;
 use yakt::api::{
-    CreatePartitionsRequest, CreateTopicRequest, RegisterBrokerRequest, Replicas,
+    CreatePartitionsRequest, CreateTopicRequest, HeartbeatRequest, RegisterBrokerRequest, Replicas,
     UpdateBrokerRequest,
 };
 use yakt::client::{BrokerSession, Client, Connection, SessionState};
@@ -118,20 +118,21 @@ async fn measure(args: &Args) -> Result<(), Failure> {
     let victims = fill(&client, args).await?;
     println!("{victims} partitions are led by broker {VICTIM}: {} MiB a node", mebibytes(&cluster));
     let victim = sessions.remove(0);
+    let heartbeat = HeartbeatRequest::new(sessions[0].incarnation());
     let mut fence = UpdateBrokerRequest::new(victim.incarnation().broker_id);
     fence.broker_status = Some(BrokerStatus::Fenced);
-    during(&cluster, "nothing", sleep(Duration::from_secs(5))).await;
+    during(&cluster, heartbeat, "nothing", sleep(Duration::from_secs(5))).await;
     // The victim sends heartbeats until just before the request. Otherwise, its session would
     // expire and the leader would fence it too early.
     drop(victim);
     let name = format!("fencing the leader of {victims} partitions");
-    during(&cluster, &name, client.update_broker(&fence)).await?;
+    during(&cluster, heartbeat, &name, client.update_broker(&fence)).await?;
     let name = format!("deleting {} partitions", args.deleted);
-    during(&cluster, &name, client.delete_topic(&"deleted".parse()?)).await?;
+    during(&cluster, heartbeat, &name, client.delete_topic(&"deleted".parse()?)).await?;
     let mut create = CreateTopicRequest::new("created".parse()?);
     (create.partitions, create.replication_factor) = (Some(PARTITIONS_IN_COMMAND), Some(3));
     let name = format!("creating {PARTITIONS_IN_COMMAND} partitions");
-    during(&cluster, &name, client.create_topic(&create)).await?;
+    during(&cluster, heartbeat, &name, client.create_topic(&create)).await?;
 
     let lost = sessions.iter().filter(|session| session.state() != SessionState::Active).count();
     println!("{lost} of {} other brokers lost their sessions", sessions.len());
@@ -260,10 +261,16 @@ async fn fill(client: &Client<TokioEnv>, args: &Args) -> Result<u32, Failure> {
 }
 
 /// Runs `change`, and prints its duration and the latencies of concurrent requests.
-async fn during<T>(cluster: &Cluster, name: &str, change: impl Future<Output = T>) -> T {
+async fn during<T>(
+    cluster: &Cluster,
+    heartbeat: HeartbeatRequest,
+    name: &str,
+    change: impl Future<Output = T>,
+) -> T {
     let stop = Arc::new(AtomicBool::new(false));
     let leader = cluster.node(cluster.leader()).http;
     let writing = tokio::spawn(write(leader, Arc::clone(&stop)));
+    let beating = tokio::spawn(beat(cluster.follower().http, heartbeat, Arc::clone(&stop)));
     let asking = cluster.up().map(|node| {
         let (addr, pid, stop) = (node.http, node.pid().expect("it runs"), Arc::clone(&stop));
         std::thread::spawn(move || ask_health(addr, pid, &stop))
@@ -277,6 +284,7 @@ async fn during<T>(cluster: &Cluster, name: &str, change: impl Future<Output = T
     sleep(Duration::from_secs(1)).await;
     stop.store(true, Ordering::Relaxed);
     let (writes, timeouts) = writing.await.expect("a writer");
+    let heartbeats = beating.await.expect("a broker");
     let (mut latencies, mut pauses) = (Vec::new(), Vec::new());
     for asking in asking {
         let (latency, pause) = asking.join().expect("a client").expect("an answer");
@@ -284,6 +292,7 @@ async fn during<T>(cluster: &Cluster, name: &str, change: impl Future<Output = T
         pauses.push(pause.as_millis());
     }
     println!("{name}: {took} ms; writes meanwhile: {}, {timeouts} timeouts", Quantiles(&writes));
+    println!("    heartbeats: {}", Quantiles(&heartbeats));
     println!("    each node's slowest /healthz: {latencies:?} ms; longest pause: {pauses:?} ms");
     done
 }
@@ -306,6 +315,23 @@ async fn write(addr: SocketAddr, stop: Arc<AtomicBool>) -> (Histogram<u64>, u32)
         sleep(REQUEST_GAP).await;
     }
     (latencies, timeouts)
+}
+
+/// Repeats `heartbeat` until `stop` is set. Returns the latencies.
+async fn beat(
+    addr: SocketAddr,
+    heartbeat: HeartbeatRequest,
+    stop: Arc<AtomicBool>,
+) -> Histogram<u64> {
+    let client = Client::new(TokioEnv, [addr.to_string()]);
+    let mut latencies = histogram();
+    while !stop.load(Ordering::Relaxed) {
+        let begun = Instant::now();
+        client.heartbeat(&heartbeat).await.expect("an answer");
+        latencies.saturating_record(micros(begun.elapsed()));
+        sleep(REQUEST_GAP).await;
+    }
+    latencies
 }
 
 /// Asks the node with the process id `pid` for `/healthz` until `stop` is set. Returns the longest
