@@ -21,14 +21,14 @@ pub(in crate::metadata) struct Row {
     stamp: Timestamp,
     partition_epoch: PartitionEpoch,
     leader_epoch: LeaderEpoch,
-    placement: Placement,
+    packed: PackedReplicas,
 }
 
-/// Largest number of replicas that `Placement::Usual` stores inline.
+/// Largest number of replicas that `PackedReplicas::Usual` stores inline.
 const USUAL_REPLICAS_MAX: usize = 5;
 
 #[derive(Clone, Debug)]
-enum Placement {
+enum PackedReplicas {
     /// At most [`USUAL_REPLICAS_MAX`] replicas, an ISR in the same order, no reassignment and no
     /// recovery.
     Usual {
@@ -169,7 +169,7 @@ impl Row {
             stamp: record.timestamp,
             partition_epoch: record.fields.partition_epoch,
             leader_epoch: record.fields.leader_epoch,
-            placement: Placement::new(&lists),
+            packed: PackedReplicas::new(&lists),
         }
     }
 
@@ -186,7 +186,7 @@ impl Row {
             stamp,
             partition_epoch: PartitionEpoch::ZERO,
             leader_epoch: LeaderEpoch::ZERO,
-            placement: Placement::new(&replicas.lists()),
+            packed: PackedReplicas::new(&replicas.lists()),
         }
     }
 
@@ -198,8 +198,8 @@ impl Row {
         replicas: &Replicas,
     ) -> Self {
         let partition_epoch = self.partition_epoch.next();
-        let placement = Placement::new(&replicas.lists());
-        Self { stamp, partition_epoch, leader_epoch, placement, ..*self }
+        let packed = PackedReplicas::new(&replicas.lists());
+        Self { stamp, partition_epoch, leader_epoch, packed, ..*self }
     }
 
     pub(in crate::metadata) const fn topic(&self) -> TopicNumber {
@@ -225,8 +225,8 @@ impl Row {
 
     #[inline]
     pub(in crate::metadata) fn lists(&self) -> Lists<'_> {
-        match &self.placement {
-            Placement::Usual { replicas, in_sync, leader, ids } => {
+        match &self.packed {
+            PackedReplicas::Usual { replicas, in_sync, leader, ids } => {
                 let all = &ids[..usize::from(*replicas)];
                 Lists {
                     all,
@@ -235,7 +235,7 @@ impl Row {
                     ..Lists::NONE
                 }
             }
-            Placement::Unusual(replicas) => replicas.lists(),
+            PackedReplicas::Unusual(replicas) => replicas.lists(),
         }
     }
 }
@@ -245,12 +245,12 @@ const fn bit(place: usize) -> u8 {
     1 << place
 }
 
-impl Placement {
+impl PackedReplicas {
     fn new(lists: &Lists<'_>) -> Self {
         Self::usual(lists).unwrap_or_else(|| Self::Unusual(Arc::new(lists.to_replicas())))
     }
 
-    /// [`Placement::Usual`], if the partition fits into it.
+    /// [`PackedReplicas::Usual`], if the partition fits into it.
     fn usual(lists: &Lists<'_>) -> Option<Self> {
         let Lists { all: replicas, isr, leader, recovering, .. } = lists;
         if lists.is_reassigned() || *recovering {
