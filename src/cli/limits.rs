@@ -66,9 +66,10 @@ fn needed(limits: ConnectionLimits) -> usize {
 /// of the unreserved descriptors, but at least [`RAFT_MIN`] and at most the `wanted` number.
 fn fit(wanted: ConnectionLimits, descriptors: usize) -> ConnectionLimits {
     let room = descriptors.saturating_sub(RESERVED_CONNECTIONS + FAREWELLS_MAX + RESERVE);
-    let raft = wanted.raft.min((room / 4).max(RAFT_MIN));
-    let http = wanted.http.min(room.saturating_sub(raft).max(HTTP_MIN));
-    ConnectionLimits { http, raft }
+    let mut limits = wanted;
+    limits.raft = wanted.raft.min((room / 4).max(RAFT_MIN));
+    limits.http = wanted.http.min(room.saturating_sub(limits.raft).max(HTTP_MIN));
+    limits
 }
 
 #[cfg(test)]
@@ -80,11 +81,11 @@ mod tests {
         let fit = |descriptors| fit(ConnectionLimits::default(), descriptors);
         assert_eq!(fit(usize::MAX), ConnectionLimits::default());
         assert_eq!(fit(needed(ConnectionLimits::default())), ConnectionLimits::default());
-        let least = ConnectionLimits { http: HTTP_MIN, raft: RAFT_MIN };
+        let least = fit(0);
+        assert_eq!((least.http, least.raft), (HTTP_MIN, RAFT_MIN));
         for descriptors in needed(least)..5_000 {
             assert!(needed(fit(descriptors)) <= descriptors, "{descriptors}");
         }
-        assert_eq!(fit(1_024), ConnectionLimits { http: 640, raft: 128 });
-        assert_eq!(fit(0), least);
+        assert_eq!((fit(1_024).http, fit(1_024).raft), (640, 128));
     }
 }

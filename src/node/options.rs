@@ -87,6 +87,7 @@ impl NodeOptions {
 /// A process cannot open a file when its connections use up all descriptors. The embedding program
 /// lowers these limits to fit its descriptor limit; `yakt node` does so at its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct ConnectionLimits {
     /// Ordinary HTTP connections. The reserved ones
     /// ([`http::RESERVED_CONNECTIONS`](crate::http::RESERVED_CONNECTIONS) and

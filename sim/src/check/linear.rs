@@ -53,7 +53,7 @@ pub struct Timed<O> {
 
 /// The result of a search.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
+pub enum SearchResult {
     /// An order of the operations explains every answer.
     Linearizable,
     /// No order explains every answer.
@@ -192,7 +192,7 @@ fn earlier_equals<O: PartialEq>(history: &[Timed<O>]) -> Vec<Option<usize>> {
 /// such an operation, the search may leave it out, as if it took effect after all answers. Equal
 /// unanswered operations are tried only in the order in which they began. In a linearizable
 /// history, unanswered operations therefore cost little.
-pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> Outcome {
+pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> SearchResult {
     let mut marks = Marks::new(history);
     let mut state = M::State::default();
     let mut done = vec![0_u64; history.len().div_ceil(64)];
@@ -213,7 +213,7 @@ pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> Outcome {
     let (mut at, mut trying_open) = (marks.marks[HEAD].next, false);
     for _ in 0..STEPS_MAX {
         if answers_left == 0 {
-            return Outcome::Linearizable;
+            return SearchResult::Linearizable;
         }
         let Mark { operation, begins, next, .. } = marks.marks[at];
         let open = is_open(operation);
@@ -252,7 +252,7 @@ pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> Outcome {
         }
         let Some((begin, former)) = taken.pop() else {
             let (explained, stuck, state) = deepest.unwrap_or_default();
-            return Outcome::Illegal { stuck, explained, state };
+            return SearchResult::Illegal { stuck, explained, state };
         };
         let operation = marks.marks[begin].operation;
         done[operation / 64] &= !(1 << (operation % 64));
@@ -263,7 +263,7 @@ pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> Outcome {
         answers_left += usize::from(!trying_open);
         at = marks.marks[begin].next;
     }
-    Outcome::Undecided
+    SearchResult::Undecided
 }
 
 /// Checks that the history of the object `name` is linearizable. The id of an operation must be the
@@ -275,15 +275,15 @@ pub fn check<M: Model>(history: &[Timed<M::Operation>]) -> Outcome {
 /// because it proves nothing.
 pub fn explain<M: Model>(name: &str, history: &[Timed<M::Operation>]) -> Result<(), Contradiction> {
     match check::<M>(history) {
-        Outcome::Linearizable => Ok(()),
-        Outcome::Undecided => Err(Contradiction {
+        SearchResult::Linearizable => Ok(()),
+        SearchResult::Undecided => Err(Contradiction {
             what: format!(
                 "undecided: the search for an order of the {} operations of {name} reached its limit",
                 history.len()
             ),
             exchanges: Vec::new(),
         }),
-        Outcome::Illegal { stuck, explained, state } => {
+        SearchResult::Illegal { stuck, explained, state } => {
             let operation = history.iter().find(|timed| timed.id == stuck);
             let stuck_operation =
                 operation.map(|timed| format!("{:?}", timed.operation)).unwrap_or_default();
@@ -333,22 +333,22 @@ mod tests {
         operations.iter().enumerate().map(timed).collect()
     }
 
-    fn judge(operations: &[(Op, u64, Option<u64>)]) -> Outcome {
+    fn judge(operations: &[(Op, u64, Option<u64>)]) -> SearchResult {
         check::<Register>(&history(operations))
     }
 
     #[test]
     fn an_empty_and_a_sequential_history_are_linearizable() {
-        assert_eq!(judge(&[]), Outcome::Linearizable);
+        assert_eq!(judge(&[]), SearchResult::Linearizable);
         let plain = [(Op::Write(1), 0, Some(1)), (Op::Read(1), 2, Some(3))];
-        assert_eq!(judge(&plain), Outcome::Linearizable);
+        assert_eq!(judge(&plain), SearchResult::Linearizable);
     }
 
     #[test]
     fn a_stale_read_is_caught_and_named() {
         let stale =
             [(Op::Write(1), 0, Some(1)), (Op::Write(2), 2, Some(3)), (Op::Read(1), 4, Some(5))];
-        let Outcome::Illegal { stuck, explained, .. } = judge(&stale) else {
+        let SearchResult::Illegal { stuck, explained, .. } = judge(&stale) else {
             panic!("the stale read was accepted")
         };
         assert_eq!((stuck, explained), (2, 2));
@@ -358,16 +358,16 @@ mod tests {
     fn a_read_that_overlaps_the_write_may_see_either() {
         for seen in [0, 1] {
             let overlapping = [(Op::Write(1), 0, Some(10)), (Op::Read(seen), 5, Some(6))];
-            assert_eq!(judge(&overlapping), Outcome::Linearizable);
+            assert_eq!(judge(&overlapping), SearchResult::Linearizable);
         }
     }
 
     #[test]
     fn an_unanswered_write_may_show_up_late_but_not_vanish_again() {
         let late = [(Op::Write(1), 0, None), (Op::Read(0), 5, Some(6)), (Op::Read(1), 7, Some(8))];
-        assert_eq!(judge(&late), Outcome::Linearizable);
+        assert_eq!(judge(&late), SearchResult::Linearizable);
         let back = [(Op::Write(1), 0, None), (Op::Read(1), 5, Some(6)), (Op::Read(0), 7, Some(8))];
-        assert!(matches!(judge(&back), Outcome::Illegal { stuck: 2, .. }));
+        assert!(matches!(judge(&back), SearchResult::Illegal { stuck: 2, .. }));
     }
 
     #[test]
@@ -377,7 +377,7 @@ mod tests {
             (Op::Read(1), 10, Some(20)),
             (Op::Read(0), 30, Some(40)),
         ];
-        assert!(matches!(judge(&inverted), Outcome::Illegal { .. }));
+        assert!(matches!(judge(&inverted), SearchResult::Illegal { .. }));
     }
 
     #[test]
@@ -391,7 +391,7 @@ mod tests {
         }
         // One of the forty writes explains the last read.
         operations.push((Op::Read(117), 2_000, Some(2_001)));
-        assert_eq!(judge(&operations), Outcome::Linearizable);
+        assert_eq!(judge(&operations), SearchResult::Linearizable);
     }
 
     /// A counter.
@@ -422,11 +422,11 @@ mod tests {
             |seen, begun| Timed { id: 100, operation: Some(seen), begun, ended: Some(begun + 1) };
         let counts: Vec<_> = (0..60).map(count).collect();
         let up = [counts.clone(), vec![see(0, 1), see(3, 3), see(3, 5), see(40, 7)]].concat();
-        assert_eq!(check::<Counter>(&up), Outcome::Linearizable);
+        assert_eq!(check::<Counter>(&up), SearchResult::Linearizable);
         // The second read sees 2, and the counter never decreases. So the search gives up on every
         // order that reaches 3 first.
         let back = [counts, vec![see(3, 1), see(2, 3)]].concat();
-        assert!(matches!(check::<Counter>(&back), Outcome::Illegal { .. }));
+        assert!(matches!(check::<Counter>(&back), SearchResult::Illegal { .. }));
     }
 
     /// A register that counts its writes. A read also returns the count.
@@ -467,8 +467,8 @@ mod tests {
             let seen = (1..=writes).map(|height| see(height, 1, 10 * height));
             check::<Counted>(&written.chain(seen).collect::<Vec<_>>())
         };
-        assert_eq!(after(30), Outcome::Linearizable);
-        assert!(matches!(after(31), Outcome::Illegal { .. }), "{:?}", after(31));
+        assert_eq!(after(30), SearchResult::Linearizable);
+        assert!(matches!(after(31), SearchResult::Illegal { .. }), "{:?}", after(31));
     }
 
     #[test]
@@ -480,6 +480,6 @@ mod tests {
             operations.push((Op::Read(turn), begun + 16, Some(begun + 19)));
         }
         // Each read begins after its own write has ended, and while the next write runs.
-        assert_ne!(judge(&operations), Outcome::Undecided);
+        assert_ne!(judge(&operations), SearchResult::Undecided);
     }
 }

@@ -136,7 +136,7 @@ impl Default for RaftOptions {
 ///
 /// When `options` violate openraft's rules, such as an election timeout below the heartbeat
 /// interval.
-pub fn raft_config(options: &RaftOptions) -> Result<Arc<Config>, ConfigError> {
+pub(crate) fn raft_config(options: &RaftOptions) -> Result<Arc<Config>, ConfigError> {
     let config = Config {
         cluster_name: "yakt".to_owned(),
         heartbeat_interval: millis(options.heartbeat_interval),
