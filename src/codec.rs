@@ -8,6 +8,15 @@
 //! - Decoding invalid bytes returns an error. It never panics, and never allocates without a limit.
 //! - Bytes with a flipped bit may decode to another valid value. The storage engine, the journal
 //!   and TCP detect flipped bits with checksums.
+//!
+//! ```
+//! use yakt::codec::{FORMAT_VERSION, decode_versioned, encode_versioned};
+//!
+//! let bytes = encode_versioned("hi");
+//! assert_eq!(bytes, [FORMAT_VERSION, 2, b'h', b'i']);
+//! assert_eq!(decode_versioned(&bytes), Ok(String::from("hi")));
+//! assert!(decode_versioned::<String>(&bytes[..3]).is_err());
+//! ```
 
 use std::any::type_name;
 use std::fmt::Display;

@@ -19,6 +19,29 @@
 //! No other module of the library reads a clock, starts a task or a thread, opens a file or a
 //! socket, or generates a random number directly. `clippy.toml` enforces this. The command line is
 //! an exception: `yakt up`, `yakt status` and `yakt bench` talk to nodes, but are not nodes.
+//!
+//! # Example
+//!
+//! This function runs unchanged on real sockets and in a simulation:
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use yakt::env::{Env, Listener, TokioEnv, rt};
+//!
+//! /// Whether `addr` accepts a connection within a second.
+//! async fn is_listening<E: Env>(env: &E, addr: &str) -> bool {
+//!     let dialed = rt::timeout::<E, _>(Duration::from_secs(1), rt::dial(env, addr)).await;
+//!     matches!(dialed, Some(Ok(_)))
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() -> std::io::Result<()> {
+//! let listener = TokioEnv.listen("127.0.0.1:0").await?;
+//! assert!(is_listening(&TokioEnv, &Listener::local_addr(&listener)?).await);
+//! # Ok(())
+//! # }
+//! ```
 
 use std::fmt::{Debug, Display};
 use std::future::Future;

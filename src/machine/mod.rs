@@ -143,6 +143,28 @@ pub enum Progress<M: Machine> {
 /// To write a form that differs from the one in memory, implement this trait by hand. Such a type
 /// must not implement both of serde's traits. Equal states must be written as equal bytes, and
 /// reading the bytes must return an equal state.
+///
+/// ```
+/// use yakt::codec::{DecodeError, Parts};
+/// use yakt::machine::{Snapshot, Timestamp};
+///
+/// /// The sum follows from the numbers, so a snapshot omits it.
+/// struct Numbers {
+///     all: Vec<u32>,
+///     sum: u64,
+/// }
+///
+/// impl Snapshot for Numbers {
+///     fn written(&self) -> impl serde::Serialize + '_ {
+///         &self.all
+///     }
+///
+///     fn read(parts: &mut Parts<'_>, _now: Timestamp) -> Result<Self, DecodeError> {
+///         let all: Vec<u32> = parts.take()?;
+///         Ok(Self { sum: all.iter().copied().map(u64::from).sum(), all })
+///     }
+/// }
+/// ```
 pub trait Snapshot: Sized {
     /// The form that is written.
     fn written(&self) -> impl Serialize + '_;

@@ -18,6 +18,29 @@
 //! madsim's network and file system, whose failures are milder than real ones. With madsim, a
 //! cut-off peer refuses connections immediately, and no unsynced write is ever lost.
 //!
+//! # Example
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use yakt::env::rt;
+//! use yakt_sim::world::env::SimEnv;
+//! use yakt_sim::world::runtime::simulate;
+//! use yakt_sim::world::{World, WorldConfig};
+//!
+//! // An hour of virtual time passes immediately.
+//! let slept = simulate(7, || async {
+//!     let world = World::new(WorldConfig::default());
+//!     let process = world.start("host", |_env| async {
+//!         let begun = rt::now::<SimEnv>();
+//!         rt::sleep::<SimEnv>(Duration::from_hours(1)).await;
+//!         rt::now::<SimEnv>() - begun
+//!     });
+//!     process.await.expect("the process was not killed")
+//! });
+//! assert_eq!(slept.as_secs(), 3_600);
+//! ```
+//!
 //! # Processes
 //!
 //! A host has a disk, a clock and a place on the network, which all outlive its processes. At most
