@@ -29,7 +29,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use yakt_sim::cli::output::{print_json, print_line};
+use yakt_sim::cli::output::{print_error, print_json, print_line};
 use yakt_sim::world::trace::fnv1a;
 
 mod catalogue;
@@ -97,7 +97,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            eprintln!("sim: {error}");
+            print_error(format_args!("sim: {error}"));
             ExitCode::FAILURE
         }
     }
@@ -199,7 +199,7 @@ struct Search<'a> {
 impl Search<'_> {
     fn search(&mut self, position: usize, bug: &Bug) -> Result<Finding, Failure> {
         let mut trials: Vec<Trial> = Vec::new();
-        eprintln!("{position:>3} {}", bug.name);
+        print_error(format_args!("{position:>3} {}", bug.name));
         for base in (0..self.bases()).map(|step| 1 + step * BASE_STEP) {
             let key = Key { tree: self.scratch.digest(), bug, base, limit: self.args.limit };
             if let Some(known) = self.results.get(&key) {
@@ -212,7 +212,7 @@ impl Search<'_> {
             self.build()?;
             let trial = self.scratch.sweep(bug.switch(), &bug.scenario, base, self.args.limit)?;
             let trial = trial.at(self.revision.map(str::to_owned));
-            eprintln!("    from {base}: {trial}");
+            print_error(format_args!("    from {base}: {trial}"));
             self.results.insert(&key, trial.clone())?;
             trials.push(trial);
         }
@@ -236,7 +236,7 @@ impl Search<'_> {
         self.build()?;
         let trial = self.scratch.replay(bug.switch(), &file)?;
         let trial = trial.at(self.revision.map(str::to_owned));
-        eprintln!("    {schedule}: {trial}");
+        print_error(format_args!("    {schedule}: {trial}"));
         self.results.insert(&key, trial.clone())?;
         Ok(trial)
     }
@@ -266,12 +266,12 @@ impl Search<'_> {
         let Some(first) = group.first() else { return Ok(BTreeSet::new()) };
         self.build()?;
         let names = group.iter().map(Bug::switch).collect::<Vec<_>>().join(",");
-        eprintln!("together: {names}");
+        print_error(format_args!("together: {names}"));
         let enough = together::SEEDS_PER_BUG * u64::try_from(group.len())?;
         let seeds = (1, self.args.limit);
         let sweep = self.scratch.sweep_until(&names, &first.scenario, seeds, enough)?;
         let seeds = sweep.failed_seeds();
-        eprintln!("    {} seeds fail", seeds.len());
+        print_error(format_args!("    {} seeds fail", seeds.len()));
         Ok(seeds)
     }
 
@@ -280,7 +280,7 @@ impl Search<'_> {
         for seed in seeds {
             let trial = self.scratch.sweep(bug.switch(), &bug.scenario, *seed, 1)?;
             if trial.caught.is_some() {
-                eprintln!("    {} alone: {trial}", bug.name);
+                print_error(format_args!("    {} alone: {trial}", bug.name));
                 let trial = Trial { base: 1, seeds: Some(*seed), at_most: true, ..trial };
                 return Ok(Some(trial.at(self.revision.map(str::to_owned))));
             }
@@ -291,7 +291,7 @@ impl Search<'_> {
     /// Builds the copy with all bugs, unless it has been built.
     fn build(&mut self) -> Result<(), Failure> {
         if !self.built {
-            eprintln!("building the code with all bugs");
+            print_error("building the code with all bugs");
             self.scratch.restore()?;
             self.scratch.plant()?;
             self.scratch.build()?;
