@@ -102,13 +102,17 @@ impl<const LOSES: bool> Subject for Counting<LOSES> {
     }
 }
 
-/// A subject without a model, for the counter that loses increments.
-struct Unjudged;
+/// A subject without a model, for the counter that loses increments. It has this many nodes.
+struct Unjudged(NodeId);
 
 impl Subject for Unjudged {
     type Machine = Counter<true>;
     type Operation = u64;
     type Model = ();
+
+    fn nodes(&self) -> NodeId {
+        self.0
+    }
 
     fn draw(&self, _rng: &mut SeededRng) -> u64 {
         1
@@ -125,7 +129,16 @@ impl Subject for Unjudged {
 
 #[test]
 fn without_a_model_every_answer_is_accepted() {
-    assert_eq!(verdict("leader_kills", Unjudged), Verdict::Clean);
+    assert_eq!(verdict("leader_kills", Unjudged(NODES)), Verdict::Clean);
+}
+
+#[test]
+fn a_subject_chooses_its_number_of_nodes() {
+    for nodes in [1, 2, 9] {
+        let swarm = find(system(Unjudged(nodes), "sim".to_owned()), "swarm").unwrap();
+        assert_eq!(swarm.draw(1).unwrap().settings.nodes, nodes);
+        assert_eq!(verdict("elect_write_read", Unjudged(nodes)), Verdict::Clean, "{nodes} nodes");
+    }
 }
 
 fn verdict(scenario: &str, subject: impl Subject) -> Verdict {
