@@ -28,7 +28,7 @@ const SEEDS: u64 = 30;
 const TWICE_EVERY: u64 = 10;
 
 /// Scenarios with runs that take seconds of real time, because they simulate hours or a full load.
-const LONG: &[&str] = &["hours", "standard", "ten_minutes"];
+const LONG: &[&str] = &["hours", "standard", "ten_minutes", "watchers", "polling_fleet"];
 
 /// The number of seeds to run for each scenario in `LONG`.
 const SEEDS_LONG: u64 = 6;
@@ -253,7 +253,7 @@ mod tests {
     #[test]
     fn every_scenario_of_any_system_has_a_test() {
         let mut names: Vec<_> = play::of(SYSTEM).iter().map(|scenario| scenario.name).collect();
-        names.retain(|name| !["ten_minutes", "fleet"].contains(name));
+        names.retain(|name| !["ten_minutes", "watchers", "fleet", "polling_fleet"].contains(name));
         assert_eq!(names, crate::tests!(@scenarios names));
     }
 }

@@ -1,5 +1,5 @@
-//! YAKt's metadata service as a system under test: its clients, its checkers, a scenario for the
-//! ten-minute rule, and a [`fleet`] of brokers.
+//! YAKt's metadata service as a system under test: its clients, its checkers, scenarios for the
+//! ten-minute rule and for watchers, and a [`fleet`] of brokers.
 
 use std::sync::Arc;
 
@@ -28,6 +28,7 @@ pub mod check;
 pub mod contract;
 pub mod fleet;
 mod ten_minutes;
+mod watchers;
 pub mod workload;
 
 /// The state that the nodes replicate.
@@ -167,6 +168,12 @@ impl System for MetadataService {
             "the ten-minute rule to the microsecond, across leader changes and clocks minutes apart",
             |run| Box::pin(ten_minutes::play(run)),
         );
-        vec![ten_minutes, fleet::SCENARIO]
+        let watchers = Scenario::scripted(
+            self,
+            "watchers",
+            "a hundred readers wait for changes at one node, and one stops reading",
+            |run| Box::pin(watchers::play(run)),
+        );
+        vec![ten_minutes, watchers, fleet::SCENARIO, fleet::POLLING_SCENARIO]
     }
 }

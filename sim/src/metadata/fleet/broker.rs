@@ -14,11 +14,12 @@ use tokio::sync::{Notify, watch};
 use yakt::api::{AlterPartitionRequest, RegisterBrokerRequest, Replicas};
 use yakt::client::{BrokerSession, Client, Event, SessionState};
 use yakt::env::{Env, Listener, rt};
-use yakt::metadata::{BrokerId, BrokerRef, PartitionRecord, Record, RecordOffset, Uuid};
+use yakt::metadata::{BrokerId, BrokerRef, Record, RecordOffset, Timestamp, Uuid};
 use yakt::sync::Mutex;
 
-use super::log::Log;
+use super::log::{Entry, Log};
 use super::partition::{ISR_MIN, Leading};
+use super::polls::{Partitions, Polled};
 use super::wire::{self, Answer, Key, Request};
 use crate::record::hosts::http;
 use crate::world::env::SimEnv;
@@ -40,7 +41,7 @@ const ISR_PAUSE: Duration = Duration::from_millis(250);
 /// Pause between two checks whether a record is committed.
 const COMMIT_PAUSE: Duration = Duration::from_millis(10);
 
-/// Pause before a failed registration is repeated.
+/// Pause before a failed registration or poll is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The host of a broker.
@@ -65,7 +66,13 @@ pub(super) struct Disk {
     /// Whether the process believes that the broker is active, and may lead partitions.
     pub(super) is_active: bool,
     /// The partitions as the process knows them from the metadata.
-    pub(super) partitions: BTreeMap<Key, PartitionRecord>,
+    pub(super) partitions: Partitions,
+    /// Whether the broker polls for diffs. Otherwise, it watches the records.
+    pub(super) is_poller: bool,
+    /// The offset of each answer to a poll, and the partitions after that answer.
+    pub(super) copies: Vec<(Timestamp, Partitions)>,
+    /// Every record that was ever below this broker's high watermark, with its offset.
+    pub(super) committed: BTreeSet<(Key, usize, Entry)>,
     /// The registrations that ended with a controlled shutdown.
     pub(super) shut_down: Vec<Uuid>,
     /// The first violation that any process of this broker detected.
@@ -84,6 +91,17 @@ impl Disk {
     pub(super) fn lose(&mut self, directory: Uuid) -> Uuid {
         self.logs.clear();
         std::mem::replace(&mut self.directory, directory)
+    }
+
+    /// Remembers the records of a partition that are below `high_watermark`.
+    fn note_committed(&mut self, key: Key, high_watermark: usize) {
+        let Some(log) = self.logs.get(&key) else { return };
+        for offset in (0..high_watermark.min(log.end())).rev() {
+            // If an earlier call noted this record, it also noted all records before it.
+            if log.get(offset).is_some_and(|entry| !self.committed.insert((key, offset, entry))) {
+                return;
+            }
+        }
     }
 
     fn complain(&mut self, what: impl FnOnce() -> String) {
@@ -138,10 +156,16 @@ pub(super) async fn run(
         appended: Notify::new(),
     });
     rt::detach::<SimEnv>(Arc::clone(&broker).serve());
-    rt::detach::<SimEnv>(Arc::clone(&broker).follow_metadata());
+    let is_poller = broker.disk.lock().is_poller;
+    if is_poller {
+        rt::detach::<SimEnv>(Arc::clone(&broker).poll_metadata());
+    } else {
+        rt::detach::<SimEnv>(Arc::clone(&broker).watch_metadata());
+    }
     rt::detach::<SimEnv>(Arc::clone(&broker).replicate());
     loop {
-        let applied = Some(broker.state.lock().applied);
+        // A diff has no record offset, so a poller cannot report its progress.
+        let applied = (!is_poller).then(|| broker.state.lock().applied);
         let begun = BrokerSession::begin(broker.client.clone(), broker.request(), applied).await;
         let Ok(mut session) = begun else {
             rt::sleep::<SimEnv>(RETRY_PAUSE).await;
@@ -203,11 +227,13 @@ impl Broker {
     /// Notes the state of the session, and reports the progress of this broker.
     fn note(&self, state: SessionState, session: &BrokerSession) {
         let Memory { applied, reached, .. } = *self.state.lock();
-        session.report_applied(applied);
         let mut disk = self.disk.lock();
+        if !disk.is_poller {
+            session.report_applied(applied);
+        }
         let is_active = matches!(state, SessionState::Active | SessionState::ShuttingDown);
         let epoch = session.incarnation().broker_epoch;
-        if is_active && !disk.is_active && reached <= epoch {
+        if is_active && !disk.is_active && !disk.is_poller && reached <= epoch {
             disk.complain(|| {
                 let id = self.id;
                 format!("sessions: broker {id} with the epoch {epoch} is active at {reached}")
@@ -222,7 +248,7 @@ impl Broker {
     }
 
     /// Applies the records of the metadata. Never returns.
-    async fn follow_metadata(self: Arc<Self>) {
+    async fn watch_metadata(self: Arc<Self>) {
         let mut watch = self.client.watch(RecordOffset::ZERO, "");
         loop {
             let next = watch.offset();
@@ -245,16 +271,38 @@ impl Broker {
                     }
                 }
                 Event::Snapshot => self.disk.lock().partitions.clear(),
-                Event::Ready => {
-                    let (mut state, disk) = (self.state.lock(), self.disk.lock());
-                    state.leading.retain(|key, _| disk.partitions.contains_key(key));
-                }
+                Event::Ready => self.resign_from_deleted(),
                 _ => {}
             }
             let mut state = self.state.lock();
             state.applied = watch.offset();
             state.reached = state.reached.max(state.applied);
         }
+    }
+
+    /// Applies a snapshot of the metadata, and then diffs. Never returns.
+    async fn poll_metadata(self: Arc<Self>) {
+        let (mut path, mut previous) = (Polled::FIRST_PATH.to_owned(), Timestamp::default());
+        loop {
+            let Ok(polled) = self.client.get::<Polled>(&path).await else {
+                rt::sleep::<SimEnv>(RETRY_PAUSE).await;
+                continue;
+            };
+            polled.delete_from(&mut self.disk.lock().partitions);
+            polled.records().for_each(|record| self.apply(record, false));
+            self.resign_from_deleted();
+            let disk = &mut *self.disk.lock();
+            if let Err(what) = polled.check_new(previous) {
+                disk.complain(|| what);
+            }
+            disk.copies.push((polled.offset, disk.partitions.clone()));
+            (path, previous) = (polled.next_path(), polled.offset);
+        }
+    }
+
+    fn resign_from_deleted(&self) {
+        let (mut state, disk) = (self.state.lock(), self.disk.lock());
+        state.leading.retain(|key, _| disk.partitions.contains_key(key));
     }
 
     /// Applies a record. A repeated record may name this broker as leader in an old epoch, so
@@ -369,6 +417,7 @@ impl Broker {
             Some(Answer::Records { entries, committed }) => {
                 log.append(entries);
                 state.committed.insert(key, committed.min(log.end()));
+                disk.note_committed(key, committed);
             }
             Some(Answer::Diverges(end)) => log.truncate(end),
             _ => {}
@@ -420,7 +469,9 @@ impl Broker {
     fn lead<T>(&self, key: Key, work: impl FnOnce(&mut Leading, &mut Log) -> T) -> Option<T> {
         let (mut state, mut disk) = (self.state.lock(), self.disk.lock());
         let leading = state.leading.get_mut(&key).filter(|_| disk.is_active)?;
-        Some(work(leading, disk.logs.entry(key).or_default()))
+        let done = work(leading, disk.logs.entry(key).or_default());
+        disk.note_committed(key, leading.committed);
+        Some(done)
     }
 
     /// Appends a record, and waits until it is committed (`acks=all`).

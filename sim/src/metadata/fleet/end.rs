@@ -1,10 +1,12 @@
 //! The checks at the end of a fleet's run. No client is active, and all faults are over.
 //!
 //! 1. Every broker and every partition recovers, and no record is lost (`check_logs`).
+//!    No two replicas have ever disagreed below their high watermarks (`check_agreement`).
 //! 2. Every broker knows the present metadata (`check_views`).
 //! 3. A broker completes a controlled shutdown (`check_departure`).
 //! 4. The nodes' clocks jump, their leader dies, and no live broker is fenced (`check_succession`).
 //! 5. A broker dies or is cut off, and its partitions get other leaders in time (`check_death`).
+//! 6. In some runs: the broker returns, and leads its partitions again (`check_balance`).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +18,8 @@ use yakt::metadata::{
 
 use super::broker::{self, SESSION_MILLIS};
 use super::judge::FleetJudge;
-use super::log::Log;
+use super::log::{Entry, Log};
+use super::polls::partitions_of;
 use super::session::{RETENTION, name};
 use super::wire::Key;
 use super::{BROKERS, Fleet, Seen};
@@ -42,6 +45,9 @@ const HEARTBEAT_MAX: Duration = Duration::from_millis(SESSION_MILLIS as u64 / 4 
 /// remaining broker, and a few writes.
 const DEPARTURE_MAX: Duration = Duration::from_secs(3);
 
+/// Longest time until a preferred leader leads again. The cluster checks every five minutes.
+const BALANCE_MAX: Duration = Duration::from_secs(5 * 60 + 1);
+
 const SESSION: Duration = Duration::from_millis(SESSION_MILLIS as u64);
 
 type Checked = Result<(), Violation>;
@@ -56,17 +62,32 @@ pub(super) async fn check(fleet: &Fleet) -> Checked {
     let partitions = recover(fleet).await?;
     fleet.cluster.wait_for(RECOVERY, || in_sync(fleet, &partitions)).await?;
     check_logs(fleet)?;
+    let committed = fleet.disks.iter().flat_map(|disk| disk.lock().committed.clone()).collect();
+    let agreed = fleet.cluster.watch().with_judge(|judge: &mut FleetJudge| {
+        check_agreement(&committed, |key, epoch| judge.promises.holds(key, epoch))
+    });
+    agreed.map_err(Violation::safety)?;
     fleet.cluster.wait_for(RECOVERY, || check_views(fleet)).await?;
     check_processes(fleet).map_err(Violation::safety)?;
     look(fleet, |state| check_topics(fleet, state)).map_err(Violation::safety)?;
     check_producer_ids(&fleet.cluster.exchanges().all()).map_err(Violation::safety)?;
     check_departure(fleet).await?;
     check_succession(fleet).await?;
-    check_death(fleet).await?;
-    for id in 1..=BROKERS {
-        fleet.cluster.world().kill(&broker::host(id));
-    }
-    Ok(())
+    check_death(fleet).await
+}
+
+/// Waits until every partition has its preferred leader, although no operator asks for that.
+pub(super) async fn check_balance(fleet: &Fleet) -> Checked {
+    recover(fleet).await?;
+    let is_balanced = |state: &State| {
+        let leader =
+            |it: &PartitionRecord| Some(state.broker(&it.leader?.into())?.fields.broker_id);
+        let mut partitions = state.partitions().map(|partition| partition.fields);
+        let wrong = partitions.find(|it| leader(it) != it.replicas.first().copied());
+        wrong.map_or(Ok(()), |it| Err(format!("elections: {it:?} lacks its preferred leader")))
+    };
+    yakt::sometimes!("a preferred leader had to return", look(fleet, is_balanced).is_err());
+    fleet.cluster.wait_for(BALANCE_MAX, || look(fleet, is_balanced)).await
 }
 
 /// Starts all brokers, and waits until every replica is in sync. Returns the partitions.
@@ -155,6 +176,19 @@ fn check_record(Seen { key, offset, value, .. }: &Seen, log: Option<&Log>) -> Re
     Ok(())
 }
 
+/// Checks that all replicas had the same record at each offset below their high watermarks. Skips
+/// the leader epochs for which `holds` is false, because all in-sync disks were lost.
+fn check_agreement(
+    committed: &BTreeSet<(Key, usize, Entry)>,
+    holds: impl Fn(Key, u32) -> bool,
+) -> Result<(), String> {
+    let due: Vec<_> = committed.iter().filter(|(key, _, entry)| holds(*key, entry.epoch)).collect();
+    let differ = due.windows(2).find(|pair| (pair[0].0, pair[0].1) == (pair[1].0, pair[1].1));
+    differ.map_or(Ok(()), |pair| {
+        Err(format!("agreement of replicas: both of {pair:?} were below a high watermark"))
+    })
+}
+
 /// A broker that holds the partition.
 fn replica(fleet: &Fleet, (topic, number): Key) -> Result<u32, String> {
     look(fleet, |state| {
@@ -168,16 +202,13 @@ fn replica(fleet: &Fleet, (topic, number): Key) -> Result<u32, String> {
 
 /// Whether every broker knows the present partitions, and no others.
 fn check_views(fleet: &Fleet) -> Result<(), String> {
-    let key = |partition: &PartitionRecord| (partition.topic, partition.partition_id.get());
-    let present = look(fleet, |state| {
-        Ok(state.partitions().map(|it| (key(&it.fields), it.fields)).collect())
-    })?;
+    let present = look(fleet, |state| Ok(partitions_of(state)))?;
     let wrong = (1..=BROKERS).find(|id| fleet.disk(*id).lock().partitions != present);
     wrong.map_or(Ok(()), |id| Err(format!("broker {id} does not know the present partitions")))
 }
 
-/// Checks that no broker process reported a violation, and that no controlled shutdown was granted
-/// too early.
+/// Checks that no broker process reported a violation, that each poll gave the right partitions,
+/// and that no controlled shutdown was granted too early.
 fn check_processes(fleet: &Fleet) -> Result<(), String> {
     for disk in &fleet.disks {
         let disk = disk.lock();
@@ -185,6 +216,9 @@ fn check_processes(fleet: &Fleet) -> Result<(), String> {
             return Err(complaint.clone());
         }
         fleet.cluster.watch().with_judge(|judge: &mut FleetJudge| {
+            disk.copies
+                .iter()
+                .try_for_each(|(offset, copy)| judge.versions.check(*offset, copy))?;
             disk.shut_down.iter().try_for_each(|uuid| judge.departures.granted(*uuid))
         })?;
     }
@@ -360,11 +394,9 @@ mod tests {
     use serde_json::json;
     use yakt::metadata::{Stamped, Timestamp, TopicRecord};
 
-    use super::super::log::Entry;
+    use super::super::forged::{KEY, state};
     use super::*;
     use crate::record::request::Request;
-
-    const KEY: Key = (Uuid::from_u128(9), 0);
 
     fn log(values: &[u64]) -> Log {
         let mut log = Log::default();
@@ -387,6 +419,26 @@ mod tests {
         assert_eq!(check_equal(KEY, &[log(&[6, 7]), log(&[6, 7])]), Ok(()));
         assert!(check_equal(KEY, &[log(&[6, 7]), log(&[6, 7]), log(&[5, 7])]).is_err());
         assert!(check_equal(KEY, &[log(&[6, 7]), log(&[6])]).is_err());
+    }
+
+    #[test]
+    fn replicas_that_disagree_below_their_high_watermarks_are_caught() {
+        let record = |offset, epoch, value| (KEY, offset, Entry { epoch, value });
+        let mut committed = BTreeSet::from([record(0, 0, 6), record(1, 0, 7)]);
+        assert_eq!(check_agreement(&committed, |_, _| true), Ok(()));
+        committed.insert(record(1, 1, 8));
+        assert!(check_agreement(&committed, |_, _| true).unwrap_err().starts_with("agreement"));
+        // All in-sync replicas lost their disks in epoch 0.
+        assert_eq!(check_agreement(&committed, |_, epoch| epoch > 0), Ok(()));
+    }
+
+    #[test]
+    fn a_partition_with_an_active_replica_and_no_leader_is_caught() {
+        assert_eq!(check_leaders(&state(BrokerStatus::Alive, Some(1))), Ok(()));
+        assert_eq!(check_leaders(&state(BrokerStatus::Fenced, None)), Ok(()));
+        assert!(
+            check_leaders(&state(BrokerStatus::Alive, None)).unwrap_err().contains("no leader")
+        );
     }
 
     #[test]

@@ -9,6 +9,7 @@ use yakt::sync::Mutex;
 
 use super::broker::Disk;
 use super::plan::is_scratch;
+use super::polls::Versions;
 use super::promise::Promises;
 use super::replay::ReplayCheck;
 use crate::check::facts::Facts;
@@ -26,6 +27,8 @@ pub(super) struct FleetJudge {
     /// The last index that any node has applied.
     index: u64,
     replay: ReplayCheck,
+    topics: TopicIds,
+    pub(super) versions: Versions,
     pub(super) promises: Promises,
     pub(super) departures: Departures,
 }
@@ -36,6 +39,8 @@ impl Default for FleetJudge {
             metadata: MetadataJudge::with_changing_isrs(),
             index: 0,
             replay: ReplayCheck::default(),
+            topics: TopicIds::default(),
+            versions: Versions::default(),
             promises: Promises::default(),
             departures: Departures::default(),
         }
@@ -53,6 +58,8 @@ impl Judge for FleetJudge {
             let state = machine::<State>(state);
             self.replay.applied(index, state)?;
             check_clean(state)?;
+            self.topics.applied(state)?;
+            self.versions.applied(state);
             self.promises.applied(state);
             self.departures.applied(state);
         }
@@ -85,6 +92,23 @@ fn check_clean(state: &State) -> Result<(), String> {
     })
 }
 
+/// Checks that the id of a deleted topic never returns, not even for a new topic with its name.
+#[derive(Debug, Default)]
+struct TopicIds {
+    present: BTreeSet<Uuid>,
+    deleted: BTreeSet<Uuid>,
+}
+
+impl TopicIds {
+    fn applied(&mut self, state: &State) -> Result<(), String> {
+        let present: BTreeSet<_> = state.topics().map(|topic| topic.fields.uuid).collect();
+        self.deleted.extend(self.present.difference(&present));
+        self.present = present;
+        let back = self.present.intersection(&self.deleted).next();
+        back.map_or(Ok(()), |uuid| Err(format!("topics: the id {uuid} of a deleted topic is back")))
+    }
+}
+
 /// Checks controlled shutdowns. A departing broker may stop only after no active broker still
 /// regards it as a leader. Otherwise clients and followers would keep sending requests to it.
 #[derive(Debug, Default)]
@@ -115,8 +139,8 @@ impl Departures {
     }
 
     fn left(&mut self, broker: Uuid, witnesses: &BTreeSet<Uuid>) {
-        for disk in &self.disks {
-            let disk = disk.lock();
+        // The cluster does not know how far a poller has read, and does not wait for it.
+        for disk in self.disks.iter().map(|disk| disk.lock()).filter(|disk| !disk.is_poller) {
             let Some(witness) = disk.registration.filter(|uuid| witnesses.contains(uuid)) else {
                 continue;
             };
@@ -142,8 +166,9 @@ impl Departures {
 
 #[cfg(test)]
 mod tests {
-    use yakt::metadata::{LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord};
+    use yakt::metadata::BrokerStatus;
 
+    use super::super::forged::{KEY, partition, state};
     use super::*;
 
     fn uuid(number: u128) -> Uuid {
@@ -152,21 +177,18 @@ mod tests {
 
     /// Broker 2, which knows that `leader` leads a partition.
     fn knows(leader: u128) -> Departures {
-        let partition = PartitionRecord {
-            partition_id: PartitionId::MIN,
-            topic: uuid(9),
-            replicas: vec![],
-            isr: vec![],
-            removing: vec![],
-            adding: vec![],
-            leader: Some(uuid(leader)),
-            partition_epoch: PartitionEpoch::ZERO,
-            leader_epoch: LeaderEpoch::ZERO,
-            recovering: false,
-        };
-        let partitions = [((uuid(9), 0), partition)].into();
+        let partitions = [(KEY, partition(Some(leader)))].into();
         let disk = Disk { registration: Some(uuid(2)), partitions, ..Disk::default() };
         Departures { disks: vec![Arc::new(Mutex::new(disk))], ..Departures::default() }
+    }
+
+    #[test]
+    fn a_new_topic_with_the_id_of_a_deleted_one_is_caught() {
+        let (mut ids, with_topic) = (TopicIds::default(), state(BrokerStatus::Alive, Some(1)));
+        for state in [&with_topic, &with_topic, &State::new()] {
+            assert_eq!(ids.applied(state), Ok(()));
+        }
+        assert!(ids.applied(&with_topic).unwrap_err().contains("is back"));
     }
 
     #[test]

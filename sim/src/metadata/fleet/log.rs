@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// A record, and the leader epoch in which it was appended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Entry {
     /// The leader epoch.
     pub(super) epoch: u32,

@@ -9,6 +9,7 @@
 //! | `plan` | the operations of producers, consumers and operators, and the faults of brokers |
 //! | `session`, `calls` | executes these operations |
 //! | `broker`, `partition` | a broker, and its part in one partition |
+//! | `polls` | the diffs that some brokers poll for, and their checks |
 //! | `log` | a partition's log |
 //! | `wire` | the messages between brokers |
 //! | `judge`, `promise`, `replay` | the checks of each state of the metadata |
@@ -50,10 +51,13 @@ use crate::world::rng::SeededRng;
 mod broker;
 mod calls;
 mod end;
+#[cfg(test)]
+mod forged;
 mod judge;
 mod log;
 mod partition;
 mod plan;
+mod polls;
 mod promise;
 mod replay;
 mod session;
@@ -66,37 +70,52 @@ const STEADY_MILLIS: u64 = 120_000;
 /// The number of brokers.
 const BROKERS: u32 = 5;
 
-/// The scenario. Only the last fault of a run may destroy the nodes' data. If a majority of the
-/// nodes lose their data, the cluster's guarantees to its brokers no longer hold.
+/// One in this many runs of [`POLLING_SCENARIO`] waits for the return of the preferred leaders.
+const BALANCE_EVERY: u64 = 6;
+
+/// The faults of the nodes. Only the last fault of a run may destroy the nodes' data. If a majority
+/// of the nodes lose their data, the cluster's guarantees to its brokers no longer hold.
+const THEME: Theme = Theme {
+    name: "fleet",
+    duration: (Duration::from_secs(20), Duration::from_secs(90)),
+    duration_long: None,
+    operations_max: 400,
+    families: &[
+        Family::Process,
+        Family::Power,
+        Family::Pause,
+        Family::Network,
+        Family::Slow,
+        Family::Clock,
+        Family::Operator,
+        Family::Calendar,
+        Family::Names,
+        Family::BlackHoles,
+        Family::Refusals,
+    ],
+    all_on: false,
+    nodes: 3,
+    is_varied: false,
+};
+
+/// The scenario in which all brokers watch the metadata.
 pub const SCENARIO: Scenario = Scenario::drawn(
-    &FleetService,
-    Theme {
-        name: "fleet",
-        duration: (Duration::from_secs(20), Duration::from_secs(90)),
-        duration_long: None,
-        operations_max: 400,
-        families: &[
-            Family::Process,
-            Family::Power,
-            Family::Pause,
-            Family::Network,
-            Family::Slow,
-            Family::Clock,
-            Family::Operator,
-            Family::Calendar,
-            Family::Names,
-            Family::BlackHoles,
-            Family::Refusals,
-        ],
-        all_on: false,
-        nodes: 3,
-        is_varied: false,
-    },
+    &FleetService { has_pollers: false },
+    THEME,
     "brokers that replicate records lose none, whatever happens to them and to the nodes",
 );
 
+/// The scenario in which three of the five brokers poll for diffs instead.
+pub const POLLING_SCENARIO: Scenario = Scenario::drawn(
+    &FleetService { has_pollers: true },
+    Theme { name: "polling_fleet", ..THEME },
+    "like fleet, but some brokers follow the metadata by polling for diffs",
+);
+
 /// The metadata service with a fleet of brokers.
-struct FleetService;
+struct FleetService {
+    has_pollers: bool,
+}
 
 /// A record that a producer or consumer has seen.
 #[derive(Clone, Copy, Debug)]
@@ -141,8 +160,11 @@ fn directory(number: u32) -> Uuid {
 }
 
 impl Fleet {
-    fn new(cluster: Cluster) -> Self {
-        let disk = |id| Arc::new(Mutex::new(Disk { directory: directory(id), ..Disk::default() }));
+    fn new(cluster: Cluster, has_pollers: bool) -> Self {
+        let disk = |id: u32| {
+            let is_poller = has_pollers && id % 2 == 1;
+            Arc::new(Mutex::new(Disk { directory: directory(id), is_poller, ..Disk::default() }))
+        };
         let disks: Vec<_> = (1..=BROKERS).map(disk).collect();
         let (watch, shared) = (cluster.watch().clone(), disks.clone());
         watch.with_judge(|judge: &mut FleetJudge| judge.departures.disks = shared);
@@ -252,13 +274,22 @@ impl Clients for FleetService {
     }
 
     fn begin(&self, cluster: &Cluster) {
-        let fleet = Arc::new(Fleet::new(cluster.clone()));
+        let fleet = Arc::new(Fleet::new(cluster.clone(), self.has_pollers));
         (1..=BROKERS).for_each(|id| fleet.start(id));
         cluster.attach(fleet);
     }
 
     fn end<'a>(&'a self, cluster: &'a Cluster) -> Pinned<'a, Result<(), Violation>> {
-        Box::pin(async { end::check(&cluster.attached::<Fleet>()).await })
+        Box::pin(async {
+            let fleet = cluster.attached::<Fleet>();
+            end::check(&fleet).await?;
+            // This check takes several times as long as the rest of the run.
+            if self.has_pollers && cluster.world().draw().is_multiple_of(BALANCE_EVERY) {
+                end::check_balance(&fleet).await?;
+            }
+            (1..=BROKERS).for_each(|id| cluster.world().kill(&broker::host(id)));
+            Ok(())
+        })
     }
 
     fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {

@@ -1,0 +1,177 @@
+//! Tests a node with many readers that wait for changes, and with a watcher that stops reading.
+//!
+//! A node wakes its watchers and long polls a few at a time. The other scenarios have too few
+//! readers to fill that queue.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::{join, try_join, try_join_all};
+use hyper::body::Bytes;
+use rand::RngExt;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use yakt::client::{Connection, Event};
+use yakt::env::rt;
+use yakt::metadata::{Record, RecordOffset};
+
+use crate::load::client::Client;
+use crate::play::run::Run;
+use crate::record::Violation;
+use crate::record::hosts::{NODES, http};
+use crate::record::request::Request;
+use crate::world::env::SimEnv;
+use crate::world::rng::spread;
+
+/// The number of watchers, and the number of pollers. A node wakes 32 readers at a time.
+const READERS: usize = 50;
+
+/// The number of topics that every reader must see.
+const TOPICS: usize = 12;
+
+/// Longest time from a write until all readers have seen it.
+const DELAY_MAX: Duration = Duration::from_millis(500);
+
+/// The value of `wait` in a poll. It is much longer than the test, so only a change ends the wait.
+const WAIT: Duration = Duration::from_mins(1);
+
+/// The number of topics whose records fill all buffers between a node and a watcher.
+const FILLING_TOPICS: usize = 600;
+
+/// Longer than a node waits for a watcher that reads nothing.
+const STALL: Duration = Duration::from_secs(31);
+
+/// The time at which a reader received each topic.
+type Arrivals = Vec<rt::Instant<SimEnv>>;
+
+pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
+    run.cluster.form(NODES).await?;
+    let mut workload = run.start_clients(1, NODES);
+    run.pause(500..1_000).await;
+    workload.stop().await?;
+
+    let addr = http(run.rng.random_range(1..=NODES));
+    // After a short pause, the readers are still busy with the last change. After a long one, the
+    // next change comes too late to hide a lost wake-up.
+    let pauses: Vec<_> =
+        (0..TOPICS).map(|_| Duration::from_millis(spread(&mut run.rng, 1, 2_000))).collect();
+    let exchanges = run.cluster.exchanges().clone();
+    let readers = run.cluster.world().start("readers", move |env| async move {
+        let mut writer = Client::new(env.clone()).noting(exchanges);
+        check_crowd(&env, &mut writer, &addr, &pauses).await?;
+        check_stalled(&env, &mut writer, &addr).await
+    });
+    let checked = readers.await.map_err(|_| Violation::liveness("the readers did not end"))?;
+    checked.map_err(|what| Violation::safety(format!("watchers: {what}")))?;
+    run.finish(workload).await
+}
+
+async fn create(writer: &mut Client, addr: &str, name: &str) -> Result<(), String> {
+    match writer.send(addr, &Request::post("/create_topic", json!({ "name": name }))).await {
+        Ok(answer) if answer.status.is_success() => Ok(()),
+        other => Err(format!("creating the topic {name} gave {other:?}")),
+    }
+}
+
+fn name(number: usize) -> String {
+    format!("watched-{number}")
+}
+
+/// Creates a topic after each of the `pauses`. Every reader must see each topic in time.
+async fn check_crowd(
+    env: &SimEnv,
+    writer: &mut Client,
+    addr: &str,
+    pauses: &[Duration],
+) -> Result<(), String> {
+    let write = async {
+        let mut written = Vec::new();
+        for (number, pause) in pauses.iter().enumerate() {
+            rt::sleep::<SimEnv>(*pause).await;
+            create(writer, addr, &name(number)).await?;
+            written.push(rt::now::<SimEnv>());
+        }
+        Ok::<_, String>(written)
+    };
+    let watchers = try_join_all((0..READERS).map(|_| watch(env, addr)));
+    let pollers = try_join_all((0..READERS).map(|_| poll(env, addr)));
+    let read = rt::timeout::<SimEnv, _>(WAIT / 2, try_join(watchers, pollers));
+    let (written, read) = join(write, read).await;
+    let written = written?;
+    let (watchers, pollers) = read.ok_or("a reader still waits for a topic")??;
+    for arrivals in watchers.iter().chain(&pollers) {
+        let delays =
+            arrivals.iter().zip(&written).map(|(read, written)| *read.max(written) - *written);
+        if let Some(delay) = delays.max().filter(|delay| *delay > DELAY_MAX) {
+            return Err(format!("a reader saw a topic after {delay:?}"));
+        }
+    }
+    Ok(())
+}
+
+/// Watches until all topics have arrived, each once and in order.
+async fn watch(env: &SimEnv, addr: &str) -> Result<Arrivals, String> {
+    let client = yakt::client::Client::new(env.clone(), [addr]);
+    let mut watch = client.watch(RecordOffset::ZERO, "kinds=TopicRecord");
+    let mut arrivals = Arrivals::new();
+    while arrivals.len() < TOPICS {
+        let event = watch.next().await.map_err(|error| error.to_string())?;
+        let Event::Batch { records, .. } = event else { continue };
+        for record in records {
+            let Record::Topic(topic) = record else { return Err(format!("{record:?} was sent")) };
+            let (topic, expected) = (topic.fields.name.as_str(), name(arrivals.len()));
+            if topic == expected {
+                arrivals.push(rt::now::<SimEnv>());
+            } else if topic.starts_with("watched-") {
+                return Err(format!("a watcher expected {expected}, and got {topic}"));
+            }
+        }
+    }
+    Ok(arrivals)
+}
+
+/// Polls until all topics have arrived, each once.
+async fn poll(env: &SimEnv, addr: &str) -> Result<Arrivals, String> {
+    let mut connection = Connection::new(env.clone(), addr).with_limit(2 * WAIT);
+    let (mut offset, mut seen) = (json!(0), BTreeSet::new());
+    let mut arrivals = Arrivals::new();
+    while arrivals.len() < TOPICS {
+        let path = format!("/client_mgmt/{offset}?mode=diff&wait={}", WAIT.as_secs());
+        let request = hyper::Request::get(path).body(Bytes::new()).expect("a legal path");
+        let answer = connection.send(request).await.map_err(|error| error.to_string())?;
+        let mut body: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
+        let lists = if body["snapshot"] == "diff" { &body["upserted"] } else { &body["records"] };
+        let Some(topics) = lists["TopicRecord"].as_array() else {
+            return Err(format!("a long poll ended without a topic: {body}"));
+        };
+        for topic in topics.iter().filter_map(|topic| topic["fields"]["name"].as_str()) {
+            if !seen.insert(topic.to_owned()) {
+                return Err(format!("a poller got {topic} twice"));
+            }
+        }
+        while seen.contains(&name(arrivals.len())) {
+            arrivals.push(rt::now::<SimEnv>());
+        }
+        offset = body["offset"].take();
+    }
+    Ok(arrivals)
+}
+
+/// Opens a watch and does not read it. The node must end the stream, and say why.
+async fn check_stalled(env: &SimEnv, writer: &mut Client, addr: &str) -> Result<(), String> {
+    let failed = |error: std::io::Error| format!("the stalled watch failed: {error}");
+    let mut stream = rt::dial(env, addr).await.map_err(failed)?;
+    // With HTTP/1.0, the answer has no chunk headers, and ends with the connection.
+    stream.write_all(b"GET /watch/0 HTTP/1.0\r\n\r\n").await.map_err(failed)?;
+    for number in 0..FILLING_TOPICS {
+        create(writer, addr, &format!("filling-{number:0>200}")).await?;
+    }
+    rt::sleep::<SimEnv>(STALL).await;
+    let mut text = String::new();
+    let read = rt::timeout::<SimEnv, _>(STALL, stream.read_to_string(&mut text)).await;
+    read.ok_or("a watcher that read nothing was not disconnected")?.map_err(failed)?;
+    if text.ends_with("\n\nevent: end\ndata: {\"reason\":\"the client reads too slowly\"}\n\n") {
+        return Ok(());
+    }
+    Err(format!("the stalled watch ended with {:?}", text.rsplit("event: ").next()))
+}
