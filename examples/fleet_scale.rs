@@ -113,7 +113,8 @@ async fn measure(args: &Args) -> Result<(), Failure> {
     let mut sessions = begin_sessions(&cluster, args.brokers).await?;
     leader_load(&cluster, &format!("{} brokers", args.brokers)).await;
 
-    watchers(&cluster, &client, args.watchers).await?;
+    // The watchers stay connected during the large changes.
+    let _watchers = watchers(&cluster, &client, args.watchers).await?;
 
     let victims = fill(&client, args).await?;
     println!("{victims} partitions are led by broker {VICTIM}: {} MiB a node", mebibytes(&cluster));
@@ -174,11 +175,12 @@ async fn begin_sessions(cluster: &Cluster, count: u32) -> Result<Vec<BrokerSessi
 }
 
 /// Prints the memory that watchers take at one node, and the time until all of them see a change.
+/// Returns their connections.
 async fn watchers(
     cluster: &Cluster,
     client: &Client<TokioEnv>,
     count: usize,
-) -> Result<(), Failure> {
+) -> Result<Vec<TcpStream>, Failure> {
     let follower = cluster.follower();
     let pid = follower.pid().expect("a node that runs");
     let before = resident(pid);
@@ -205,7 +207,7 @@ async fn watchers(
             mebibytes(cluster)
         );
     }
-    Ok(())
+    Ok(open)
 }
 
 fn watch(addr: SocketAddr, number: usize) -> std::io::Result<TcpStream> {

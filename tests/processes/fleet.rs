@@ -240,6 +240,57 @@ fn the_command_line_changes_and_shows_the_metadata() {
     assert_eq!(yakt(&cluster, &["topics", "list"]), Value::Array(vec![]));
 }
 
+/// A node wakes only 32 watchers at a time. The topic `wide` has more partitions than a node copies
+/// at a time for a snapshot.
+#[test]
+fn each_of_many_watchers_gets_its_snapshot_and_the_next_change() {
+    let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
+    let client = client(&cluster);
+    let create = async |name: &str, partitions| {
+        let mut request = CreateTopicRequest::new(name.parse().expect("a name"));
+        (request.partitions, request.replication_factor) = (Some(partitions), Some(1));
+        client.create_topic(&request).await.map(|topic| topic.fields.uuid)
+    };
+    run(async {
+        let _broker = begin(&client, 1).await?;
+        let (wide, narrow) = (create("wide", 513).await?, create("narrow", 2).await?);
+        // Each filter, and the number of topics and partitions in its snapshot.
+        let filters = [
+            (String::new(), (2, 515)),
+            ("kinds=TopicRecord".to_owned(), (2, 0)),
+            (format!("topicUUID={narrow}"), (1, 2)),
+            (format!("topicUUID={wide}&kinds=PartitionRecord"), (0, 513)),
+        ];
+        let mut watches = Vec::new();
+        for (filter, expected) in filters.iter().cycle().take(100) {
+            // This cluster never issued the offset, so the watch begins with a snapshot.
+            let mut watch = client.watch(RecordOffset::MAX, filter);
+            let (mut topics, mut partitions) = (0, 0);
+            loop {
+                let objects = match watch.next().await? {
+                    Event::Objects(objects) => objects,
+                    Event::Ready => break,
+                    _ => continue,
+                };
+                topics += objects.iter().filter(|it| matches!(it, Record::Topic(_))).count();
+                partitions +=
+                    objects.iter().filter(|it| matches!(it, Record::Partition(_))).count();
+            }
+            assert_eq!((topics, partitions), *expected, "{filter}");
+            watches.push(watch);
+        }
+        let before = watches[0].offset();
+        create("last", 1).await?;
+        for watch in &mut watches {
+            while watch.offset() == before {
+                watch.next().await?;
+            }
+            assert_eq!(watch.offset().get(), before.get() + 2);
+        }
+        Ok(())
+    });
+}
+
 #[test]
 fn the_watch_command_announces_a_reset_and_ends_with_its_reader() {
     let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);

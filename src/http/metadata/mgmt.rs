@@ -31,6 +31,7 @@ use super::extract::{Consistency, OffsetPath, Query};
 use super::pages::Pages;
 use super::render_queue::RenderQueue;
 use super::schema::{BrokerAnswer, ClientAnswer, READ, snapshot_name};
+use super::waiting_room::WaitingRoom;
 use crate::env::{Env, rt};
 use crate::http::description::refusals;
 use crate::http::extract::integer;
@@ -124,9 +125,10 @@ type Poll = (OffsetPath, Query<Consistency>, Query<PollQuery>);
 pub(super) async fn brokers<E: Env>(
     State(node): State<Node<E>>,
     Extension(queue): Extension<RenderQueue>,
+    Extension(room): Extension<WaitingRoom>,
     request: Poll,
 ) -> Result<Response, Problem> {
-    poll(&node, queue, request, Audience::Broker).await
+    poll(&node, queue, &room, request, Audience::Broker).await
 }
 
 /// Poll topics, partitions and brokers as a client
@@ -154,14 +156,16 @@ pub(super) async fn brokers<E: Env>(
 pub(super) async fn clients<E: Env>(
     State(node): State<Node<E>>,
     Extension(queue): Extension<RenderQueue>,
+    Extension(room): Extension<WaitingRoom>,
     request: Poll,
 ) -> Result<Response, Problem> {
-    poll(&node, queue, request, Audience::Client).await
+    poll(&node, queue, &room, request, Audience::Client).await
 }
 
 async fn poll<E: Env>(
     node: &Node<E>,
     queue: RenderQueue,
+    room: &WaitingRoom,
     (OffsetPath(previous), Query(consistency), Query(query)): Poll,
     audience: Audience,
 ) -> Result<Response, Problem> {
@@ -183,9 +187,11 @@ async fn poll<E: Env>(
         };
         let left = deadline - rt::now::<E>().min(deadline);
         if diff.is_empty() && !left.is_zero() {
-            let last = state.last_change();
-            let changed = node.wait_for(move |image| image.state.last_change() > last);
-            if let Some(Some(changed)) = rt::timeout::<E, _>(left, changed).await {
+            let waiter = room.enter();
+            let changed = waiter.next_change(node, state.next_offset());
+            let changed = rt::timeout::<E, _>(left, changed).await;
+            waiter.take_turn().await;
+            if let Some(Some(changed)) = changed {
                 image = changed;
                 continue;
             }

@@ -35,6 +35,7 @@ use crate::env::Env;
 use crate::metadata::State;
 use crate::quote::quoted;
 use render_queue::RenderQueue;
+use waiting_room::WaitingRoom;
 
 mod broker_work;
 mod brokers;
@@ -57,6 +58,7 @@ mod render_queue;
 mod schema;
 mod sessions;
 mod topics;
+mod waiting_room;
 mod watch;
 mod write;
 
@@ -87,6 +89,8 @@ fn routes<E: Env>(
     queue: &RenderQueue,
 ) -> impl Iterator<Item = (&'static str, MethodRouter<Node<E>>)> {
     let long = |route: MethodRouter<Node<E>>| route.layer(Extension(queue.clone()));
+    let room = WaitingRoom::default();
+    let waiting = |route: MethodRouter<Node<E>>| long(route).layer(Extension(room.clone()));
     let metadata = [
         ("/register_broker", post(brokers::register::<E>)),
         ("/update_broker", post(brokers::update::<E>).put(brokers::update::<E>)),
@@ -118,9 +122,9 @@ fn routes<E: Env>(
         ("/register_producer", post(producers::register::<E>)),
         ("/allocate_producer_ids", post(producers::allocate::<E>)),
         ("/get_producers", long(get(producers::list::<E>))),
-        ("/watch/{offset}", long(get(watch::watch::<E>))),
-        ("/broker_mgmt/{previous_offset}", compressed(long(get(mgmt::brokers::<E>)))),
-        ("/client_mgmt/{previous_offset}", compressed(long(get(mgmt::clients::<E>)))),
+        ("/watch/{offset}", waiting(get(watch::watch::<E>))),
+        ("/broker_mgmt/{previous_offset}", compressed(waiting(get(mgmt::brokers::<E>)))),
+        ("/client_mgmt/{previous_offset}", compressed(waiting(get(mgmt::clients::<E>)))),
         ("/metrics", get(metrics::metrics::<E>)),
         ("/openapi.json", get(openapi::document)),
         ("/docs", get(openapi::page)),

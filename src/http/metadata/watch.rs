@@ -23,8 +23,10 @@
 //! All watchers share the records. A node renders only a few pieces of [`PIECE_BYTES`] ahead of
 //! each watcher. A watcher that reads nothing for [`STALL_LIMIT`] is disconnected. So is a watcher
 //! that reads too slowly to catch up: see [`HOLD_LIMIT`]. While many changes arrive, a watcher gets
-//! them in groups, every [`GROUP_PAUSE`]. So a write does not wake thousands of watchers.
+//! them in groups, every [`GROUP_PAUSE`]. So a write does not wake thousands of watchers. The
+//! [`WaitingRoom`] wakes waiting watchers a few at a time.
 
+use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -47,14 +49,15 @@ use super::extract::{OffsetInLog, Query};
 use super::mgmt::history;
 use super::render_queue::RenderQueue;
 use super::schema::READ;
+use super::waiting_room::{Waiter, WaitingRoom};
 use crate::api::uuids;
 use crate::env::{Env, rt};
 use crate::http::description::refusals;
 use crate::http::{Code, Problem};
 use crate::machine::{HistoryId, Replicated};
 use crate::metadata::{
-    Audience, Batch, ConfigResource, Record, RecordOffset, Records, SnapshotKind,
-    State as Metadata, Timestamp, Uuid,
+    Audience, Batch, ConfigResource, Fields, PartitionId, PartitionRecord, Record, RecordOffset,
+    SnapshotKind, State as Metadata, Timestamp, Uuid,
 };
 use crate::node::{Consistency, REQUEST_DEADLINE};
 use crate::probe::buggify;
@@ -149,8 +152,29 @@ fn names_schema() -> Schema {
 
 impl Filter {
     fn wants(&self, state: &Metadata, record: &Record) -> bool {
-        self.kinds.as_ref().is_none_or(|kinds| kinds.contains(record.name()))
+        self.wants_kind(record.name())
             && self.topic.as_ref().is_none_or(|topic| belongs_to(state, record, topic))
+    }
+
+    /// The current objects that may match the filter. Skips unwanted kinds and the partitions of
+    /// other topics. After a large change, all watchers need a snapshot, and each would otherwise
+    /// examine every partition.
+    fn candidates<'a>(&self, state: &'a Metadata) -> impl Iterator<Item = Record> + use<'a> {
+        let mut lists: Vec<Box<dyn Iterator<Item = Record> + Send + 'a>> = Vec::new();
+        let all = state.image(SnapshotKind::Current, Audience::Broker).lists().into_iter();
+        for (kind, list) in all.filter(|(kind, _)| self.wants_kind(kind)) {
+            lists.push(match &self.topic {
+                Some(topic) if kind == PartitionRecord::NAME => {
+                    Box::new(state.partitions_of(topic, PartitionId::MIN).map(Record::from))
+                }
+                _ => list,
+            });
+        }
+        lists.into_iter().flatten()
+    }
+
+    fn wants_kind(&self, kind: &str) -> bool {
+        self.kinds.as_ref().is_none_or(|kinds| kinds.contains(kind))
     }
 }
 
@@ -219,6 +243,7 @@ struct ServerSentEvent {
 pub(super) async fn watch<E: Env>(
     State(node): State<Node<E>>,
     Extension(queue): Extension<RenderQueue>,
+    Extension(room): Extension<WaitingRoom>,
     OffsetInLog(offset): OffsetInLog,
     headers: HeaderMap,
     Query(filter): Query<Filter>,
@@ -251,7 +276,8 @@ pub(super) async fn watch<E: Env>(
     let (pieces, taken) = mpsc::channel(1);
     let (end, ended) = oneshot::channel();
     let told = (offset, rt::now::<E>());
-    let watcher = Watcher { node, queue, filter, offset, told, held: None, pieces };
+    let waiter = room.enter();
+    let watcher = Watcher { node, queue, waiter, filter, offset, told, held: None, pieces };
     rt::detach::<E>(async move {
         let cut = match watcher.run().await {
             Err(End::Gone) => return,
@@ -299,6 +325,7 @@ impl End {
 struct Watcher<E: Env> {
     node: Node<E>,
     queue: RenderQueue,
+    waiter: Waiter,
     filter: Filter,
     /// The offset of the next record that the client needs.
     offset: RecordOffset,
@@ -315,8 +342,9 @@ impl<E: Env> Watcher<E> {
             let (offset, (told, at)) = (self.offset, self.told);
             let limit = if told == offset { SILENCE_MAX } else { UNTOLD_MAX };
             let left = limit.saturating_sub(rt::now::<E>() - at);
-            let has_news = self.node.wait_for(move |image| image.state.next_offset() != offset);
+            let has_news = self.waiter.next_change(&self.node, offset);
             let news = rt::timeout::<E, _>(left, has_news).await.filter(|_| !left.is_zero());
+            self.waiter.take_turn().await;
             let Some(image) = news else {
                 let history = self.node.image().and_then(|image| history_of(&image.state, offset));
                 let progress = json!({ "history": history });
@@ -328,7 +356,13 @@ impl<E: Env> Watcher<E> {
             self.held = Some((image.state.next_offset(), rt::now::<E>()));
             match image.state.batches_from(offset) {
                 Some(batches) => {
+                    let mut examined = 0;
                     for batch in batches {
+                        // Let other tasks run: a filter may skip thousands of small batches.
+                        if examined >= EXAMINED_MAX {
+                            self.queue.run(|| examined = 0).await;
+                        }
+                        examined += batch.record_count();
                         self.send_batch(&image.state, batch).await?;
                     }
                 }
@@ -345,12 +379,12 @@ impl<E: Env> Watcher<E> {
         let (next, term) = (batch.next_offset(), state.term_at(batch.stamp));
         // Most batches are small. Checking them here is faster than waiting in the render queue.
         let wants = |record: &Record| self.filter.wants(state, record);
-        if batch.records().len() <= EXAMINED_MAX && !batch.records().any(wants) {
+        if batch.record_count() <= EXAMINED_MAX && !batch.records().any(wants) {
             self.offset = next;
             return Ok(());
         }
         let offset = batch.offset;
-        let mut records: Records = Box::new(batch.into_records());
+        let mut records = batch.records();
         let (mut text, mut may_have_more) = self.wanted(state, &mut records).await?;
         if !text.is_empty() {
             let (term, history) = (json!(term), json!(history_of(state, next)));
@@ -390,8 +424,7 @@ impl<E: Env> Watcher<E> {
         // before `ready`, the watcher must not continue from its former offset. (Found by
         // simulation: fleet, seed 83000000079.)
         self.send(event("snapshot", Some(RecordOffset::ZERO), &offset)).await?;
-        let lists = state.image(SnapshotKind::Current, Audience::Broker).lists().into_iter();
-        let mut objects: Records = Box::new(lists.flat_map(|(_, records)| records));
+        let mut objects = self.filter.candidates(state);
         loop {
             let (text, _) = self.wanted(state, &mut objects).await?;
             if text.is_empty() {
@@ -417,7 +450,7 @@ impl<E: Env> Watcher<E> {
     async fn wanted(
         &self,
         state: &Metadata,
-        records: &mut Records,
+        records: &mut impl Iterator<Item: Borrow<Record>>,
     ) -> Result<(Vec<u8>, bool), End> {
         let mut text = Vec::new();
         let wants = |record: &Record| self.filter.wants(state, record);
@@ -456,17 +489,22 @@ impl<E: Env> Watcher<E> {
 
 /// Appends the next records that a client wants, separated by commas, until `text` has
 /// [`PIECE_BYTES`] bytes. Stops after [`EXAMINED_MAX`] records. Returns false if there are no more.
-fn append(text: &mut Vec<u8>, records: &mut Records, wants: impl Fn(&Record) -> bool) -> bool {
+fn append(
+    text: &mut Vec<u8>,
+    records: &mut impl Iterator<Item: Borrow<Record>>,
+    wants: impl Fn(&Record) -> bool,
+) -> bool {
     for _ in 0..EXAMINED_MAX {
         let Some(record) = records.next() else { return false };
-        if !wants(&record) {
+        let record = record.borrow();
+        if !wants(record) {
             continue;
         }
         if !text.is_empty() {
             text.push(b',');
         }
         // Writing to memory fails only if a record has no JSON form, and every record has one.
-        drop(serde_json::to_writer(&mut *text, &record));
+        drop(serde_json::to_writer(&mut *text, record));
         if text.len() >= PIECE_BYTES {
             break;
         }

@@ -89,6 +89,11 @@ impl Configs {
         self.entries.values().flat_map(OrdMap::values)
     }
 
+    /// Like [`all`](Self::all), but the iterator shares the entries instead of borrowing them.
+    pub(in crate::metadata) fn shared(&self) -> impl Iterator<Item = ConfigEntry> + use<> {
+        self.entries.clone().into_iter().flat_map(|(_, configs)| configs).map(|(_, config)| config)
+    }
+
     pub(super) const fn len(&self) -> usize {
         self.len
     }

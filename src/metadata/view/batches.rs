@@ -27,7 +27,13 @@ pub struct Batch {
 impl Batch {
     /// The records, in order.
     pub fn records(&self) -> impl ExactSizeIterator<Item = &Record> {
-        self.places.clone().map(|place| &self.kept[place])
+        // Unlike indexing, imbl's `Focus` does not search the tree for each record.
+        self.kept.focus().narrow(self.places.clone()).into_iter()
+    }
+
+    /// The number of records.
+    pub fn record_count(&self) -> usize {
+        self.places.len()
     }
 
     /// Copies of the records, which are made one at a time.

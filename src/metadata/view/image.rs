@@ -1,16 +1,21 @@
 //! Snapshots for brokers and clients: either the objects that exist now, or the complete metadata
 //! with the history of brokers.
 
+use std::sync::Arc;
+
 use imbl::OrdMap;
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 
-use crate::metadata::state::State;
+use crate::metadata::state::{Slot, State, TopicNumber};
 use crate::metadata::{
     ConfigRecord, FeatureLevelRecord, Fields, PartitionId, PartitionRecord, ProducerIdBlockRecord,
     ProducerIdsRecord, Record, RegisterBrokerRecord, RegistrationChangeBrokerRecord, SnapshotKind,
     TopicRecord,
 };
+
+/// Number of slots that a reader of a snapshot copies at a time.
+const SLOTS_IN_GROUP: usize = 256;
 
 /// The reader of a snapshot or diff.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,11 +72,8 @@ impl Image<'_> {
         let former = if is_complete { state.brokers.former().clone() } else { OrdMap::new() };
         let brokers = latest.chain(former.into_iter().map(|(_, broker)| broker));
         let topics = || state.topics.by_uuid().clone().into_iter().map(|(_, number)| number);
-        let (frozen, own) = (state.clone(), state.clone());
-        let slots = topics().flat_map(move |topic| {
-            let slots = own.partitions.of_topic(topic, PartitionId::MIN);
-            slots.map(|(_, slot)| slot).collect::<Vec<_>>()
-        });
+        let (frozen, own) = (state.clone(), Arc::new(state.clone()));
+        let slots = topics().flat_map(move |topic| slots_of(Arc::clone(&own), topic));
         let named = state.clone();
         let mut lists = vec![
             list::<RegisterBrokerRecord>(brokers.map(Record::from)),
@@ -97,18 +99,31 @@ impl Image<'_> {
     /// Adds the lists of the newer kinds of records, if they are not empty.
     fn add_settings(&self, lists: &mut Vec<(&'static str, Records)>) {
         let block = self.state.producers.block().cloned();
-        let configs: Vec<_> = self.state.configs().cloned().collect();
+        let configs = self.state.configs.shared().filter(|config| config.fields.value.is_some());
         let features: Vec<_> = self.state.features().cloned().collect();
         if block.is_some() {
             lists.push(list::<ProducerIdBlockRecord>(block.into_iter().map(Record::from)));
         }
-        if !configs.is_empty() {
-            lists.push(list::<ConfigRecord>(configs.into_iter().map(Record::from)));
+        if self.state.configs().next().is_some() {
+            lists.push(list::<ConfigRecord>(configs.map(Record::from)));
         }
         if !features.is_empty() {
             lists.push(list::<FeatureLevelRecord>(features.into_iter().map(Record::from)));
         }
     }
+}
+
+/// The slots of a topic's partitions, in order. They are copied a few at a time, because thousands
+/// of watchers may read a large topic at once.
+fn slots_of(state: Arc<State>, topic: TopicNumber) -> impl Iterator<Item = Slot> {
+    let mut next = Some(PartitionId::MIN);
+    let groups = std::iter::from_fn(move || {
+        let mut slots = state.partitions.of_topic(topic, next?);
+        let group: Vec<_> = slots.by_ref().take(SLOTS_IN_GROUP).map(|(_, slot)| slot).collect();
+        next = slots.next().map(|(id, _)| id);
+        Some(group)
+    });
+    groups.flatten()
 }
 
 impl Serialize for Image<'_> {

@@ -94,7 +94,7 @@ impl State {
         &self,
         topic: &Uuid,
         first: PartitionId,
-    ) -> impl Iterator<Item = Stamped<PartitionRecord>> {
+    ) -> impl Iterator<Item = Stamped<PartitionRecord>> + use<'_> {
         let slots = self.topics.number(topic).map(|topic| self.partitions.of_topic(topic, first));
         slots.into_iter().flatten().map(|(_, slot)| self.partition_in(slot))
     }
