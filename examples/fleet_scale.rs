@@ -5,8 +5,9 @@
 //! cargo build --release && (ulimit -n 16000 && cargo run --release --example fleet_scale)
 //! ```
 //!
-//! 1. **Heartbeats.** 1,000 brokers each send a heartbeat every two seconds.
-//! 2. **Watchers.** 10,000 clients follow the metadata at one node.
+//! 1. **Heartbeats.** 1,000 brokers each send a heartbeat every two seconds. For comparison, one
+//!    client first asks the leader for `/healthz` at the same total rate.
+//! 2. **Watchers.** 10,000 clients follow the metadata at one node. They stay connected.
 //! 3. **Large changes.** One request fences a broker that leads 300,000 partitions, one creates
 //!    10,000 partitions, and one deletes a topic with 100,000. Meanwhile, one client creates
 //!    topics, one sends heartbeats through a follower, and others ask each node for `/healthz`.
@@ -110,6 +111,7 @@ async fn measure(args: &Args) -> Result<(), Failure> {
         .with_limit(Duration::from_mins(1));
 
     leader_load(&cluster, "idle").await;
+    health_load(&cluster, args.brokers).await?;
     let mut sessions = begin_sessions(&cluster, args.brokers).await?;
     leader_load(&cluster, &format!("{} brokers", args.brokers)).await;
 
@@ -153,6 +155,27 @@ async fn leader_load(cluster: &Cluster, name: &str) {
     println!(
         "{name}: the leader uses {share:.1} % of a core, {entries} log entries in {seconds} s"
     );
+}
+
+/// Prints the leader's CPU usage while it answers as many `/healthz` requests as the brokers would
+/// send heartbeats. This shows the cost of any request on this machine.
+async fn health_load(cluster: &Cluster, brokers: u32) -> Result<(), Failure> {
+    let (addr, stop) = (cluster.node(cluster.leader()).http, Arc::new(AtomicBool::new(false)));
+    let gap = Duration::from_millis(SESSION_TIMEOUT_MS.into()) / 4 / brokers;
+    let stopped = Arc::clone(&stop);
+    let asking = std::thread::spawn(move || {
+        let (mut stream, mut next) = (TcpStream::connect(addr)?, Instant::now());
+        while !stopped.load(Ordering::Relaxed) {
+            stream.write_all(b"HEAD /healthz HTTP/1.1\r\nHost: leader\r\n\r\n")?;
+            read_until(&mut stream, "\r\n\r\n")?;
+            next += gap;
+            std::thread::sleep(next.saturating_duration_since(Instant::now()));
+        }
+        Ok::<_, std::io::Error>(())
+    });
+    leader_load(cluster, &format!("/healthz at the rate of {brokers} brokers")).await;
+    stop.store(true, Ordering::Relaxed);
+    Ok(asking.join().expect("a client")?)
 }
 
 /// Registers the brokers. Each has its own connection, and the connections are spread evenly over
