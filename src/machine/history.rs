@@ -50,6 +50,7 @@ pub struct HistoryId(u64);
 /// A text that is not a [`HistoryId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a history id must have 16 hexadecimal digits; copy it from an earlier answer")]
+#[non_exhaustive]
 pub struct InvalidHistoryId;
 
 impl fmt::Display for HistoryId {

@@ -67,7 +67,11 @@ pub use idempotency::{
     InvalidIdempotencyKey,
 };
 pub use proposal::{Applied, COMMAND_BYTES_MAX, Outcome, Proposal};
-pub use replicated::{Applying, Inspect, Replicated, Unfinished};
+#[cfg(feature = "inspect")]
+pub use replicated::Inspect;
+#[cfg(not(feature = "inspect"))]
+pub(crate) use replicated::Inspect;
+pub use replicated::{Applying, Replicated, Unfinished};
 pub use time::{CLOCK_MAX_MICROS, STAMP_MAX_MICROS, Timestamp};
 
 /// A deterministic state machine.

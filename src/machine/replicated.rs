@@ -285,6 +285,10 @@ pub struct Unfinished<M: Machine> {
 }
 
 /// A replicated machine of any type, as checkers see it.
+#[cfg_attr(
+    not(feature = "inspect"),
+    allow(dead_code, unreachable_pub, reason = "only checkers use it")
+)]
 pub trait Inspect: Any + Send + Sync {
     /// See [`Replicated::last_stamp`].
     fn last_stamp(&self) -> Timestamp;

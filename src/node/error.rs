@@ -56,7 +56,7 @@ pub enum RunError {
     #[error(
         "this data directory belongs to cluster {own}, which this node founded and is alone in, \
          and {addr} belongs to cluster {other}. To join cluster {other}, start with an empty \
-         directory; the metadata in this directory is not taken over. To keep cluster {own}, leave \
+         directory; the state in this directory is not taken over. To keep cluster {own}, leave \
          -e out"
     )]
     OtherCluster {

@@ -130,7 +130,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         match self.ask_leader(leader, request, READ_ROUND_LIMIT).await {
             Ok(Response::ReadIndex(read_index)) => Some(read_index),
             Ok(Response::OtherHistory(theirs)) => {
-                self.breaches.report(&Breach::Metadata { ours: reader.position, theirs });
+                self.breaches.report(&Breach::History { ours: reader.position, theirs });
                 None
             }
             _ => None,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-use super::types::{EntryId, NodeId, Term};
+use super::types::{NodeId, Term, TermIndex};
 use crate::machine::Position;
 
 /// How an operator recovers a node that stopped for one of these reasons.
@@ -37,9 +37,9 @@ pub enum Breach {
     Entry {
         /// The committed entry that contradicts the leader's entry. This is the entry at the same
         /// index or, if that index is purged, the last committed entry.
-        ours: EntryId,
+        ours: TermIndex,
         /// The leader's entry. Its index is at most that of `ours`.
-        theirs: EntryId,
+        theirs: TermIndex,
     },
     /// Raft wants to remove committed entries.
     #[error(
@@ -49,7 +49,7 @@ pub enum Breach {
         /// The first index to be removed.
         from: u64,
         /// The last entry that is committed.
-        committed: EntryId,
+        committed: TermIndex,
     },
     /// The leader's snapshot contradicts this node's committed entries. Either the two logs have
     /// different entries at one index, or one log ends at a higher index but in an earlier term.
@@ -58,19 +58,19 @@ pub enum Breach {
     )]
     Snapshot {
         /// The last entry that this node knows to be committed.
-        ours: EntryId,
+        ours: TermIndex,
         /// The last entry in the snapshot.
-        theirs: EntryId,
+        theirs: TermIndex,
     },
-    /// The metadata of the leader, or of its snapshot, does not descend from this node's metadata.
+    /// The state of the leader, or of its snapshot, does not descend from this node's state.
     #[error(
         "this node's state (at {}) is not a prefix of the leader's state (at {}): two histories of one cluster. {REMEDY}",
         shown(*.ours), shown(*.theirs)
     )]
-    Metadata {
-        /// The position of this node's metadata.
+    History {
+        /// The position of this node's state.
         ours: Option<Position>,
-        /// The position of the leader's metadata, or of its snapshot.
+        /// The position of the leader's state, or of its snapshot.
         theirs: Option<Position>,
     },
     /// The log lacks an entry that this node has acknowledged.
@@ -79,7 +79,7 @@ pub enum Breach {
     )]
     Lost {
         /// The missing entry.
-        acknowledged: EntryId,
+        acknowledged: TermIndex,
     },
 }
 

@@ -14,11 +14,11 @@
 //!   [`Guard::check_append`] detects this.
 //! - The last entry in a snapshot contradicts an entry that this node knows to be committed.
 //!   [`Guard::check_snapshot`] detects this in the snapshot's first message.
-//! - The metadata in a snapshot does not descend from this node's metadata: the two come from
+//! - The state in a snapshot does not descend from this node's state: the two come from
 //!   different histories (see [`Position`](crate::machine::Position)). `state_machine` detects this
 //!   when it installs the snapshot.
 //! - A snapshot lacks the last entry that this node has applied. `state_machine` detects this, too.
-//! - The leader's metadata does not descend from this node's metadata, although the logs may agree
+//! - The leader's state does not descend from this node's state, although the logs may agree
 //!   in terms and indices. A linearizable read or `/readyz` detects this (`node::read`).
 //! - This node lacks an entry that it has acknowledged to this leader. [`Guard::check_append`]
 //!   detects this, because each append names the last acknowledged entry.
@@ -39,7 +39,7 @@
 //!
 //! - The log does not contain the ids of purged entries. The guard therefore accepts a different
 //!   entry at a purged index, if its term is not later than that of the last committed entry. A
-//!   later linearizable read or `/readyz` detects the difference if the metadata differs.
+//!   later linearizable read or `/readyz` detects the difference if the states differ.
 //! - The commit point reaches the disk with the next log record, or when the node shuts down. After
 //!   a crash, a node may therefore not know that its last entries were committed. It restarts
 //!   without applying them, and a majority that was restored from a backup may replace them. The
@@ -55,7 +55,7 @@ use openraft::raft::AppendEntriesRequest;
 
 pub use super::breach::{Breach, Breaches};
 use super::log::LogStore;
-use super::types::{Ballot, EntryId, SnapshotMeta, TypeConfig};
+use super::types::{Ballot, EntryId, SnapshotMeta, TermIndex, TypeConfig};
 use crate::env::Env;
 
 /// Checks the messages of leaders before Raft receives them. Clones share one log.
@@ -91,7 +91,7 @@ impl<E: Env> Guard<E> {
         if let Some(acknowledged) = acknowledged
             && !self.log.holds(acknowledged)?
         {
-            return self.refuse(Breach::Lost { acknowledged });
+            return self.refuse(Breach::Lost { acknowledged: TermIndex::of(acknowledged) });
         }
         let Some(committed) = self.log.committed() else { return Ok(()) };
         let sent = request.prev_log_id.into_iter().chain(request.entries.iter().map(|e| e.log_id));
@@ -103,6 +103,7 @@ impl<E: Env> Guard<E> {
             // entry for an already purged entry (found by simulation: swarm, seed 7000000585).
             let contradicted = ours.or((theirs > committed).then_some(committed));
             if let Some(ours) = contradicted {
+                let (ours, theirs) = (TermIndex::of(ours), TermIndex::of(theirs));
                 return self.refuse(Breach::Entry { ours, theirs });
             }
         }
@@ -128,6 +129,7 @@ impl<E: Env> Guard<E> {
         let contradicts = known.is_some_and(|known| known != theirs)
             || (theirs.index > ours.index) != (theirs > ours);
         if contradicts && theirs != ours {
+            let (ours, theirs) = (TermIndex::of(ours), TermIndex::of(theirs));
             return self.refuse(Breach::Snapshot { ours, theirs });
         }
         Ok(())

@@ -79,7 +79,7 @@ pub use counter::Counter;
 pub use network::health::{PeerHealth, Unreachable};
 pub use state_machine::AppliedState;
 pub use storage::{CLAIMED_NAME, OpenError};
-pub use types::{NodeId, Peer, Term};
+pub use types::{NodeId, Peer, Term, TermIndex};
 
 #[cfg(feature = "inspect")]
 pub use openraft_types::*;

@@ -25,7 +25,7 @@ use super::config::SNAPSHOT_LOG_BYTES;
 use super::counter::Counter;
 use super::database::{Rows, SnapshotData, SnapshotStore};
 use super::observe::{Observer, Step};
-use super::types::{EntryId, Membership, Reply, SnapshotMeta, TypeConfig};
+use super::types::{EntryId, Membership, Reply, SnapshotMeta, TermIndex, TypeConfig};
 use crate::codec::DecodeError;
 use crate::env::{Env, rt};
 use crate::machine::{Applied, Applying, Machine, Proposal, Replicated, Timestamp};
@@ -35,13 +35,26 @@ use crate::machine::{Applied, Applying, Machine, Proposal, Replicated, Timestamp
 #[derive(Clone, Debug)]
 pub struct AppliedState<I, M> {
     /// The last entry that was applied to `state`.
-    pub applied: Option<EntryId>,
+    pub(crate) applied: Option<EntryId>,
     /// The last membership up to `applied`.
-    pub membership: Membership,
+    pub(crate) membership: Membership,
     /// The machine with cluster time, a history and an idempotency table.
     pub state: Replicated<M>,
     /// This node's estimate of cluster time.
     pub clock: ClusterClock<I>,
+}
+
+impl<I, M> AppliedState<I, M> {
+    /// The last entry that was applied to this state, or `None` before the first entry.
+    pub fn last_applied(&self) -> Option<TermIndex> {
+        self.applied.map(TermIndex::of)
+    }
+
+    /// The last applied entry and the last applied membership, as openraft's types.
+    #[cfg(feature = "inspect")]
+    pub const fn raft_state(&self) -> (Option<EntryId>, &Membership) {
+        (self.applied, &self.membership)
+    }
 }
 
 impl<I, M> Deref for AppliedState<I, M> {
@@ -173,10 +186,11 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     fn contradiction(&self, meta: &SnapshotMeta, state: &Replicated<M>) -> Option<Breach> {
         let position = self.current.state.position();
         if position.is_some_and(|ours| !state.continues(ours)) {
-            return Some(Breach::Metadata { ours: position, theirs: state.position() });
+            return Some(Breach::History { ours: position, theirs: state.position() });
         }
         let (ours, theirs) = self.current.applied.zip(meta.last_log_id)?;
-        let is_missing = !state.may_contain(ours.leader_id.term, ours.index);
+        let (ours, theirs) = (TermIndex::of(ours), TermIndex::of(theirs));
+        let is_missing = !state.may_contain(ours.term, ours.index);
         is_missing.then_some(Breach::Snapshot { ours, theirs })
     }
 

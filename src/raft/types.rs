@@ -37,6 +37,34 @@ pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeader, NodeId, Peer>;
 /// for this candidate, and it leads the term (Raft §5.2).
 pub type Ballot = Vote<Leader>;
 
+/// The term and the index of a log entry. Together they identify the entry (Raft §5.3).
+///
+/// It is displayed as `TERM.INDEX`:
+///
+/// ```
+/// assert_eq!(yakt::raft::TermIndex { term: 3, index: 17 }.to_string(), "3.17");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct TermIndex {
+    /// The term of the leader that created the entry.
+    pub term: Term,
+    /// The position of the entry in the log. The first entry has index 0.
+    pub index: u64,
+}
+
+impl TermIndex {
+    /// Converts openraft's type. `From` would put that type into the public API.
+    pub(crate) const fn of(id: EntryId) -> Self {
+        Self { term: id.leader_id.term, index: id.index }
+    }
+}
+
+impl fmt::Display for TermIndex {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.term, self.index)
+    }
+}
+
 /// The addresses of a member, and the directory in which it stores its vote.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Peer {

@@ -166,11 +166,8 @@ impl<M: Machine> Server for Hosted<M> {
 
     fn applied(&self) -> Option<Applied> {
         let image = self.node.image()?;
-        Some(Applied {
-            last: image.applied,
-            membership: image.membership.clone(),
-            state: Box::new(image.state.clone()),
-        })
+        let (last, membership) = image.raft_state();
+        Some(Applied { last, membership: membership.clone(), state: Box::new(image.state.clone()) })
     }
 
     fn metrics(&self) -> Option<Metrics> {

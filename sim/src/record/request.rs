@@ -6,6 +6,7 @@ use serde_json::Value;
 
 /// The answer of a server.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Answer {
     /// The status.
     pub status: StatusCode,
@@ -24,6 +25,7 @@ pub enum NoAnswer {
 
 /// A request.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Request {
     /// GET, POST, …
     pub method: Method,

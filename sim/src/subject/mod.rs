@@ -268,6 +268,7 @@ pub fn play_request(operation: &impl Serialize) -> Request {
 
 /// An operation, its request, and the answer. Times are virtual times since the start of the run.
 #[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
 pub struct Call<O> {
     /// The operation.
     pub operation: O,

@@ -92,6 +92,7 @@ pub mod trace;
 
 /// The settings of a world.
 #[derive(Clone, Debug, Default)]
+#[non_exhaustive]
 pub struct WorldConfig {
     /// The network without faults.
     pub net: NetConfig,

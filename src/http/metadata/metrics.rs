@@ -100,7 +100,7 @@ impl Sample {
         sample.log.last = sample.log.last.max(sample.committed);
         if let Some(image) = image {
             let state = &image.state;
-            sample.applied = image.applied.map_or(0, |last| last.index());
+            sample.applied = image.last_applied().map_or(0, |last| last.index);
             sample.cluster_time = state.last_stamp();
             sample.time_ahead = node.cluster_time_ahead();
             for broker in state.brokers() {

@@ -8,7 +8,7 @@
 //! If `-e` was forgotten at the first start, the node created a cluster. It stays alone in that
 //! cluster even if `-e` is given later, because its directory belongs to that cluster. If a node of
 //! the ensemble belongs to another cluster, this node stops with [`RunError::OtherCluster`].
-//! Otherwise it would serve metadata that no other node has.
+//! Otherwise it would serve a state that no other node has.
 
 use std::io;
 use std::time::Duration;

@@ -19,7 +19,7 @@ use crate::raft::breach::{Breach, Breaches};
 use crate::raft::config::APPEND_BYTES_MAX;
 use crate::raft::counter::Counter;
 use crate::raft::observe::{Observer, Step};
-use crate::raft::types::{Ballot, EntryId, LogEntry, TypeConfig};
+use crate::raft::types::{Ballot, EntryId, LogEntry, TermIndex, TypeConfig};
 use crate::sync::Mutex;
 
 /// The log after the purge point, and the vote.
@@ -217,7 +217,7 @@ impl<E: Env> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
             if let Some(committed) = cached.committed.max(cached.purged)
                 && from <= committed.index
             {
-                let breach = Breach::Truncation { from, committed };
+                let breach = Breach::Truncation { from, committed: TermIndex::of(committed) };
                 self.breaches.report(&breach);
                 return Err(io::Error::other(breach));
             }

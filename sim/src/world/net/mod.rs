@@ -75,6 +75,7 @@ use self::topology::Topology;
 
 /// The settings of a network without faults.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct NetConfig {
     /// Default one-way latency between two hosts. It can be overridden per link.
     pub latency: Range<Duration>,
