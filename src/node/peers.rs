@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use super::member::Member;
+use super::timing::PROBE_LIMIT;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::raft::network::message::Request;
@@ -16,9 +17,6 @@ use crate::raft::{NodeId, Peer};
 /// Pause between two rounds. Each round sends one small request to every peer that is recorded as
 /// unreachable.
 const ROUND_PAUSE: Duration = Duration::from_secs(5);
-
-/// Longest time that an unreachable peer may take to answer.
-const PROBE_LIMIT: Duration = Duration::from_secs(1);
 
 /// A member's name is looked up again after this time, even if no connection needs it. So the
 /// remembered address is recent when the name service fails.

@@ -4,16 +4,12 @@ use std::time::Duration;
 
 use super::error::ReadError;
 use super::member::{AppliedStateRef, Member};
-use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE, TIME_RESOLUTION};
+use super::timing::{OVERTAKEN_LIMIT, READ_ROUND_LIMIT, RETRY_PAUSE, TIME_RESOLUTION};
 use crate::env::{Env, rt};
 use crate::machine::{Machine, Timestamp};
 use crate::raft::guard::Breach;
 use crate::raft::network::message::{ReadIndex, Reader, Request, Response};
 use crate::raft::state_machine::AppliedState;
-
-/// Longest time that a stale read waits for this node to reach a stamp (a command's cluster time)
-/// that the caller saw on another node. A follower learns of a commit within milliseconds.
-const OVERTAKEN_LIMIT: Duration = Duration::from_millis(500);
 
 /// A stale read does not wait if the caller's stamp is more than this far ahead of this node. Such
 /// a stamp is unlikely to come from another node.

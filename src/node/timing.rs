@@ -58,6 +58,10 @@ const _: () = {
 /// so the node begins another round after this time.
 pub(super) const READ_ROUND_LIMIT: Duration = Duration::from_millis(500);
 
+/// Longest time that a stale read waits for this node to reach a stamp (a command's cluster time)
+/// that the caller saw on another node. A follower learns of a commit within milliseconds.
+pub(super) const OVERTAKEN_LIMIT: Duration = Duration::from_millis(500);
+
 /// Largest lag of the cluster time that a linearizable read returns, relative to the leader's
 /// clock. If the lag is larger, the node first proposes a tick: an empty command that advances
 /// cluster time.
@@ -104,6 +108,14 @@ const _: () = {
         "a read must have time for two rounds that a dead leader does not answer, and one more"
     );
     assert!(
+        exceeds(OVERTAKEN_LIMIT, &[ROUND_TRIP_MAX, HEARTBEAT_INTERVAL_MAX]),
+        "a stale read must wait until the next heartbeat has announced a commit"
+    );
+    assert!(
+        exceeds(REQUEST_DEADLINE, &[OVERTAKEN_LIMIT]),
+        "a stale read must stop waiting before the client's deadline"
+    );
+    assert!(
         exceeds(READING_AGE_MAX, &[SURVEY_PAUSE, PERIODIC_PAUSE, PERIODIC_PAUSE]),
         "a reading of a clock must count until the next survey is answered"
     );
@@ -120,6 +132,16 @@ pub(super) const LEADER_SILENCE_MAX: u32 = 3;
 
 /// Longest time in which a leader may append entries without committing any.
 pub(super) const STALL_LIMIT: Duration = Duration::from_secs(4);
+
+/// The stall limit is this many heartbeat intervals, if that is longer than [`STALL_LIMIT`].
+pub(super) const STALL_HEARTBEATS: u32 = 20;
+
+/// Time for which a stalled leader does not stand for election after it stepped down. It also sends
+/// no appends for this time, or until another leader is elected.
+pub(super) const REST_PAUSE: Duration = Duration::from_secs(10);
+
+/// The rest also lasts at least this many maximum election timeouts.
+pub(super) const REST_TIMEOUTS: u32 = 6;
 
 /// Longest time that a stopping leader waits for another node to take over.
 pub(super) const HANDOVER_LIMIT: Duration = Duration::from_millis(1_500);
@@ -141,6 +163,14 @@ const _: () = {
         "a leader must wait for a follower that answers only the second attempt"
     );
     assert!(
+        exceeds(HEARTBEAT_INTERVAL.saturating_mul(STALL_HEARTBEATS), &[ELECTION_MAX]),
+        "the stall limit must exceed one election, if all timeouts follow the heartbeat interval"
+    );
+    assert!(
+        exceeds(ELECTION_TIMEOUT_MAX.saturating_mul(REST_TIMEOUTS), &[ELECTION_MAX; 2]),
+        "the followers of a resting leader must have time for two elections"
+    );
+    assert!(
         exceeds(HANDOVER_ATTEMPT, &[ROUND_TRIP_MAX; 2]),
         "an attempt must have time for the request, the votes, and the new leader's first message"
     );
@@ -155,6 +185,13 @@ const _: () = {
 };
 
 // Changes of members.
+
+/// Number of heartbeat intervals for which a founder listens for calls from another cluster. A
+/// leader calls every member once per interval, but some calls are lost or delayed.
+pub(super) const LISTEN_HEARTBEATS: u32 = 6;
+
+/// Timeout for asking a node for its cluster id.
+pub(super) const IDENTIFY_LIMIT: Duration = Duration::from_secs(1);
 
 /// After its start, a member waits this long for the leader to call it. Then it asks to join.
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(1);
@@ -191,6 +228,17 @@ pub(super) const MEMBER_LIMIT: Duration = Duration::from_millis(800);
 pub(super) const MEMBER_ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
 const _: () = {
+    assert!(
+        exceeds(
+            HEARTBEAT_INTERVAL.saturating_mul(LISTEN_HEARTBEATS),
+            &[RECONNECT_PAUSE, HEARTBEAT_INTERVAL, RECONNECT_PAUSE, HEARTBEAT_INTERVAL],
+        ),
+        "a founder must listen long enough for a second call after a refused connection"
+    );
+    assert!(
+        exceeds(IDENTIFY_LIMIT, &[ROUND_TRIP_MAX; 2]),
+        "a node must have time for a connection and one question"
+    );
     assert!(
         exceeds(CALL_LIMIT, &[RECONNECT_PAUSE, ROUND_TRIP_MAX, ROUND_TRIP_MAX]),
         "a started member must wait until the leader has connected to it again"
@@ -233,6 +281,9 @@ const _: () = {
 
 // Copies of a data directory, and nodes that move.
 
+/// Timeout for probing a peer that is recorded as unreachable.
+pub(super) const PROBE_LIMIT: Duration = Duration::from_secs(1);
+
 /// Longest time that a process may take to answer a ping.
 pub(super) const PING_LIMIT: Duration = Duration::from_millis(500);
 
@@ -250,8 +301,8 @@ pub(super) const ALIVE_LIMIT: Duration = Duration::from_secs(3);
 
 const _: () = {
     assert!(
-        exceeds(PING_LIMIT, &[ROUND_TRIP_MAX; 2]),
-        "a ping must have time for a connection and one question"
+        exceeds(PING_LIMIT, &[ROUND_TRIP_MAX; 2]) && exceeds(PROBE_LIMIT, &[ROUND_TRIP_MAX; 2]),
+        "a ping or a probe must have time for a connection and one question"
     );
     assert!(
         exceeds(PING_ANSWER_LIMIT, &[PING_LIMIT, ROUND_TRIP_MAX]),

@@ -17,8 +17,8 @@
 //! follower cannot catch up while the leader is silent. A leader steps down as follows:
 //!
 //! 1. It logs a warning.
-//! 2. For up to [`PAUSE`], it sends no appends and does not stand for election. Its followers elect
-//!    another leader after an election timeout, if a majority of them can.
+//! 2. For up to [`REST_PAUSE`], it sends no appends and does not stand for election. Its followers
+//!    elect another leader after an election timeout, if a majority of them can.
 //! 3. It continues as a follower of that leader. If no leader was elected, it resumes leading after
 //!    the pause, or stands for election again.
 //!
@@ -30,7 +30,6 @@
 //! only voter of a cluster does not step down, because it always has a lease.
 
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, LogIdOptionExt, RaftMetrics};
@@ -38,19 +37,8 @@ use openraft::{Instant, LogIdOptionExt, RaftMetrics};
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::node::member::Member;
-use crate::node::timing::{RETRY_PAUSE, STALL_LIMIT};
+use crate::node::timing::{REST_PAUSE, REST_TIMEOUTS, RETRY_PAUSE, STALL_HEARTBEATS, STALL_LIMIT};
 use crate::raft::{Term, TypeConfig};
-
-/// The stall limit is this many heartbeat intervals, if that is longer than [`STALL_LIMIT`].
-const STALL_HEARTBEATS: u32 = 20;
-
-/// Time for which a leader that stepped down does not stand for election. It also sends no appends
-/// for this time, or until another leader is elected.
-const PAUSE: Duration = Duration::from_secs(10);
-
-/// The pause lasts this many election timeouts, if that is longer than [`PAUSE`]. The followers
-/// wait out the leader's lease and their own timeouts, and may have to vote more than once.
-const PAUSE_TIMEOUTS: u32 = 6;
 
 /// A period in which the leader commits nothing, and either has uncommitted entries or lacks a
 /// lease.
@@ -150,7 +138,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Gives the other voters time to elect another leader.
     async fn step_down(&self) {
         self.network.be_silent(true);
-        let pause = PAUSE.max(self.setup.options.raft.election_timeout_max * PAUSE_TIMEOUTS);
+        let pause = REST_PAUSE.max(self.setup.options.raft.election_timeout_max * REST_TIMEOUTS);
         self.candidacy.rest(pause);
         let succeeded = async {
             while self.leads() {

@@ -25,13 +25,11 @@ use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::setup::Setup;
+use crate::node::timing::IDENTIFY_LIMIT;
 use crate::quiet::Quiet;
 use crate::raft::NodeId;
 use crate::raft::network::message::{Call, Hello, Request, Response, Return};
 use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
-
-/// Timeout for asking one node for its cluster id.
-const IDENTIFY_LIMIT: Duration = Duration::from_secs(1);
 
 /// Interval at which a node that is alone in its cluster polls the ensemble.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);

@@ -26,13 +26,10 @@ use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::setup::Setup;
+use crate::node::timing::LISTEN_HEARTBEATS;
 use crate::raft::NodeId;
 use crate::raft::network::message::Hello;
 use crate::raft::network::{HELLO_BYTES_MAX, frame};
-
-/// Number of heartbeat intervals for which a founder listens. A leader calls every member once per
-/// interval. Some calls may be lost, or delayed until an earlier one is refused.
-const LISTEN_HEARTBEATS: u32 = 6;
 
 impl<E: Env> Setup<E> {
     /// Binds the Raft address, and listens there for members of another cluster that expect this
