@@ -60,6 +60,7 @@ mod sessions;
 mod topics;
 mod waiting_room;
 mod watch;
+mod watch_filter;
 mod write;
 
 pub use openapi::openapi;
