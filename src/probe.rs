@@ -1,8 +1,10 @@
 //! Macros that connect the code of a service with its simulation: [`sometimes!`](crate::sometimes)
 //! and [`buggify!`](crate::buggify).
 //!
-//! Outside a simulation, each probe costs one load of a static variable.
+//! Without the feature `inspect`, the compiler removes every probe. `yakt-sim` turns that feature
+//! on. In a program with `inspect`, a probe costs one load of a static variable.
 
+#[cfg(feature = "inspect")]
 use std::sync::OnceLock;
 
 /// Receives the calls of all probes in this process.
@@ -14,17 +16,23 @@ pub trait Probes: Sync {
     fn buggify(&self, name: &'static str) -> bool;
 }
 
+#[cfg(feature = "inspect")]
 static PROBES: OnceLock<&'static dyn Probes> = OnceLock::new();
 
 /// Makes `probes` the receiver of this process's probes. Only the first call has an effect.
+#[cfg(feature = "inspect")]
 pub fn install(probes: &'static dyn Probes) {
     PROBES.get_or_init(|| probes);
 }
 
 /// The receiver of this process's probes. `None` in production.
 #[must_use]
+#[inline]
 pub fn installed() -> Option<&'static dyn Probes> {
-    PROBES.get().copied()
+    cfg_select! {
+        feature = "inspect" => PROBES.get().copied(),
+        _ => None,
+    }
 }
 
 /// Declares a state that simulations should sometimes reach, such as a rare branch.
