@@ -22,6 +22,9 @@ use crate::record::request::Request;
 use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 
+/// The names of the files of a node's log begin with this text.
+const LOG_FILES: &str = "yakt.log.";
+
 /// Pause between two readiness checks of all nodes.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -110,7 +113,7 @@ impl Stage {
         }
         self.cluster.hold(id);
         self.cluster.crash(id, CrashMode::LoseUnsynced);
-        if self.world().disk(&host(id)).rot_tail(&mut self.world().fork_rng()) {
+        if self.world().disk(&host(id)).rot_tail(LOG_FILES, &mut self.world().fork_rng()) {
             self.cluster.begin_rotten(id);
             self.cluster.relapse(id);
             self.cluster.watch().coverage().fire(Site::TailDamaged);

@@ -277,13 +277,14 @@ impl SimDisk {
         flipped.len() as u64
     }
 
-    /// Flips one bit in the most recently synced data of a log file. On a real disk, a cell may
-    /// lose its charge soon after a write. Returns `false` if there was no data to damage.
-    pub fn rot_tail(&self, rng: &mut impl Rng) -> bool {
+    /// Flips one bit in the most recently synced data of a file whose path contains `name`. On a
+    /// real disk, a cell may lose its charge soon after a write. Returns `false` if there was no
+    /// data to damage.
+    pub fn rot_tail(&self, name: &str, rng: &mut impl Rng) -> bool {
         let mut state = self.lock();
-        let logs = state.files.iter_mut().filter(|(path, _)| path.contains("yakt.log."));
+        let files = state.files.iter_mut().filter(|(path, _)| path.contains(name));
         let mut places = Vec::new();
-        for (path, entry) in logs {
+        for (path, entry) in files {
             places.extend(entry.image.newest_sectors().map(|sector| (path.clone(), sector)));
         }
         if places.is_empty() {
