@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::sync::{Notify, watch};
 use yakt::api::{AlterPartitionRequest, RegisterBrokerRequest, Replicas};
-use yakt::client::{BrokerSession, Client, Event, SessionState};
+use yakt::client::{BrokerSession, Client, ClientError, Event, SessionState};
 use yakt::env::{Env, Listener, rt};
 use yakt::metadata::{BrokerId, BrokerRef, Record, RecordOffset, Timestamp, Uuid};
 use yakt::sync::Mutex;
@@ -284,9 +284,16 @@ impl Broker {
     async fn poll_metadata(self: Arc<Self>) {
         let (mut path, mut previous) = (Polled::FIRST_PATH.to_owned(), Timestamp::default());
         loop {
-            let Ok(polled) = self.client.get::<Polled>(&path).await else {
-                rt::sleep::<SimEnv>(RETRY_PAUSE).await;
-                continue;
+            let polled = match self.client.get::<Polled>(&path).await {
+                Ok(polled) => polled,
+                Err(error) => {
+                    // The client has retried all transient errors. Any other error is a bug.
+                    if !matches!(error, ClientError::NoAnswer(_)) {
+                        self.disk.lock().complain(|| format!("polls: GET {path} failed: {error}"));
+                    }
+                    rt::sleep::<SimEnv>(RETRY_PAUSE).await;
+                    continue;
+                }
             };
             polled.delete_from(&mut self.disk.lock().partitions);
             polled.records().for_each(|record| self.apply(record, false));
