@@ -138,7 +138,6 @@ fn try_run(args: &Args) -> Result<bool, Failure> {
             findings.push(search.search(position, &bug)?);
         }
     }
-    scratch.restore()?;
 
     if let Some(path) = &args.markdown {
         let old = fs::read_to_string(path).map_err(|error| at(path, &error))?;
@@ -292,7 +291,6 @@ impl Search<'_> {
     fn build(&mut self) -> Result<(), Failure> {
         if !self.built {
             print_error("building the code with all bugs");
-            self.scratch.restore()?;
             self.scratch.plant()?;
             self.scratch.build()?;
             self.built = true;

@@ -2,8 +2,7 @@
 //!
 //! - The copy is updated file by file. Files that are already equal are not written. So their
 //!   modification time stays the same, and cargo rebuilds only the changed parts.
-//! - [`restore`](Scratch::restore) makes the copy equal to the workspace, even after an interrupted
-//!   call.
+//! - [`plant`](Scratch::plant) brings the copy up to date, even after an interrupted call.
 //! - The copy has its own target directory, which is never deleted.
 
 use std::collections::BTreeSet;
@@ -93,10 +92,30 @@ impl Scratch {
         self.digest
     }
 
-    /// Makes the copy equal to the workspace.
-    pub(super) fn restore(&self) -> Result<(), Failure> {
+    /// Makes the copy equal to the workspace with all bugs.
+    pub(super) fn plant(&self) -> Result<(), Failure> {
+        // Patching the copy itself would rewrite the patched files in every call, and cargo would
+        // rebuild them.
+        let staging = self.tree.with_extension("staging");
+        self.mirror(&self.root, &staging)?;
+        let mut apply = git(&staging);
+        // The copy is in a directory that the surrounding repository ignores. Without this
+        // variable, `git apply` would change nothing in the copy, and report success.
+        if let Some(parent) = staging.parent() {
+            apply.env("GIT_CEILING_DIRECTORIES", parent);
+        }
+        let output = output(apply.arg("apply").arg(self.root.join(PATCH)))?;
+        if !output.status.success() {
+            let why = text(&output.stderr);
+            return Err(format!("{PATCH} does not apply and must be updated: {why}").into());
+        }
+        self.mirror(&staging, &self.tree)
+    }
+
+    /// Makes the files in `target` equal to those in `source`. Writes only those that differ.
+    fn mirror(&self, source: &Path, target: &Path) -> Result<(), Failure> {
         for file in &self.files {
-            let (from, to) = (self.root.join(file), self.tree.join(file));
+            let (from, to) = (source.join(file), target.join(file));
             let wanted = fs::read(&from).map_err(|error| at(&from, &error))?;
             if fs::read(&to).is_ok_and(|present| present == wanted) {
                 continue;
@@ -106,25 +125,9 @@ impl Scratch {
             }
             fs::write(&to, wanted).map_err(|error| at(&to, &error))?;
         }
-        let wanted: BTreeSet<_> = self.files.iter().map(|file| self.tree.join(file)).collect();
-        for source in ["src", "sim"] {
-            remove_others(&self.tree.join(source), &wanted)?;
-        }
-        Ok(())
-    }
-
-    /// Applies the patch with all bugs to a restored copy.
-    pub(super) fn plant(&self) -> Result<(), Failure> {
-        let mut apply = git(&self.tree);
-        // The copy is in a directory that the surrounding repository ignores. Without this
-        // variable, `git apply` would change nothing in the copy, and report success.
-        if let Some(parent) = self.tree.parent() {
-            apply.env("GIT_CEILING_DIRECTORIES", parent);
-        }
-        let output = output(apply.arg("apply").arg(self.root.join(PATCH)))?;
-        if !output.status.success() {
-            let why = text(&output.stderr);
-            return Err(format!("{PATCH} does not apply and must be updated: {why}").into());
+        let wanted: BTreeSet<_> = self.files.iter().map(|file| target.join(file)).collect();
+        for folder in ["src", "sim"] {
+            remove_others(&target.join(folder), &wanted)?;
         }
         Ok(())
     }
@@ -243,4 +246,32 @@ fn remove_others(directory: &Path, wanted: &BTreeSet<PathBuf>) -> io::Result<()>
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::SystemTime;
+
+    use super::*;
+
+    #[test]
+    fn planting_again_writes_no_file() {
+        let directory = env::temp_dir().join(format!("yakt-planting-{}", std::process::id()));
+        let root = directory.join("workspace");
+        let patch = "--- a/src/lib.rs\n+++ b/src/lib.rs\n@@ -1 +1 @@\n-correct\n+planted\n";
+        for (file, content) in [("src/lib.rs", "correct\n"), (PATCH, patch)] {
+            fs::create_dir_all(root.join(file).parent().unwrap()).unwrap();
+            fs::write(root.join(file), content).unwrap();
+        }
+        let files = vec!["src/lib.rs".into(), PATCH.into()];
+        let scratch = Scratch { root, tree: directory.join("tree"), files, digest: 0 };
+        scratch.plant().unwrap();
+        let lib = scratch.tree.join("src/lib.rs");
+        assert_eq!(fs::read_to_string(&lib).unwrap(), "planted\n");
+        fs::File::open(&lib).unwrap().set_modified(SystemTime::UNIX_EPOCH).unwrap();
+        scratch.plant().unwrap();
+        let modified = fs::metadata(&lib).unwrap().modified().unwrap();
+        fs::remove_dir_all(directory).unwrap();
+        assert_eq!(modified, SystemTime::UNIX_EPOCH);
+    }
 }
