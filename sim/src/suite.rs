@@ -73,7 +73,8 @@ impl Suite {
     /// When the path of the test program is unknown.
     #[must_use]
     pub fn of(subject: impl Subject, module: &str, name: &str) -> Self {
-        let system = subject::system(subject, format!("cargo run --bin {name} --"));
+        let program = std::env::current_exe().expect("this program has a path");
+        let system = subject::system(subject, run_command(&program, name));
         let suite = Self::new(system).expect("this program has a path");
         // Test names do not start with the name of the crate.
         let (_, module) = module.split_once("::").unwrap_or_default();
@@ -193,14 +194,23 @@ fn traces() -> PathBuf {
     program.with_file_name("sim-traces")
 }
 
+/// The command that runs the binary or the example `name`, whose tests are in `program`.
+fn run_command(program: &Path, name: &str) -> String {
+    // cargo tells a crate its name, but not its kind. It builds examples into their own folder.
+    let is_example = program.parent().is_some_and(|folder| folder.ends_with("examples"));
+    format!("cargo run --{} {name} --", if is_example { "example" } else { "bin" })
+}
+
 /// Generates a test for each scenario of a [`Subject`].
 ///
 /// Call this macro in the file whose `main` calls [`yakt_sim::main`](crate::main), and run `cargo
 /// test`:
 ///
 /// ```
-/// yakt_sim::tests!(LockService);
+/// yakt_sim::tests!(Counting);
 /// ```
+///
+/// The [`subject`](crate::subject) module shows the whole program, with the subject `Counting`.
 #[macro_export]
 macro_rules! tests {
     (@scenarios $then:ident $($input:tt)*) => {
@@ -247,8 +257,16 @@ macro_rules! tests {
 
 #[cfg(test)]
 mod tests {
+    use super::run_command;
     use crate::metadata::SYSTEM;
     use crate::play;
+
+    #[test]
+    fn a_printed_command_fits_binaries_and_examples() {
+        let command = |program: &str| run_command(program.as_ref(), "locks");
+        assert_eq!(command("examples/target/debug/deps/locks-1f"), "cargo run --bin locks --");
+        assert_eq!(command("target/debug/examples/locks-1f"), "cargo run --example locks --");
+    }
 
     #[test]
     fn every_scenario_of_any_system_has_a_test() {
