@@ -25,6 +25,16 @@ const _: () = assert!(
 /// The API is served for the node's whole lifetime. So a node can report that it is waiting to join
 /// a cluster, and a leader still answers while it hands over its leadership.
 ///
+/// ```no_run
+/// use yakt::env::TokioEnv;
+/// use yakt::node::{Node, NodeOptions, RunError};
+///
+/// async fn found_a_cluster() -> Result<(), RunError> {
+///     let options = NodeOptions::new(1, "127.0.0.1:5010", "127.0.0.1:5011", "data");
+///     yakt::server::run(Node::new(TokioEnv, options), "127.0.0.1:5011").await
+/// }
+/// ```
+///
 /// # Errors
 ///
 /// See [`RunError`].
@@ -66,7 +76,18 @@ pub async fn serve<E: Env, M: Machine>(
     run_router(node, listener, router).await
 }
 
-/// Like [`run`], with a listener that is already bound.
+/// Like [`run`], with a listener that is already bound. This example lets the system choose a port:
+///
+/// ```no_run
+/// use yakt::env::{Env, Listener, TokioEnv};
+/// use yakt::node::{Node, NodeOptions};
+///
+/// async fn serve_on_any_port() -> Result<(), Box<dyn std::error::Error>> {
+///     let listener = TokioEnv.listen("127.0.0.1:0").await?;
+///     let options = NodeOptions::new(1, "127.0.0.1:5010", listener.local_addr()?, "data");
+///     Ok(yakt::server::run_on(Node::new(TokioEnv, options), listener).await?)
+/// }
+/// ```
 ///
 /// # Errors
 ///
@@ -78,6 +99,17 @@ pub async fn run_on<E: Env>(node: http::Node<E>, listener: E::Listener) -> Resul
 }
 
 /// Like [`serve`], with a listener that is already bound.
+///
+/// ```no_run
+/// use yakt::env::Env;
+/// use yakt::machine::Machine;
+/// use yakt::node::{Node, RunError};
+///
+/// async fn embed<E: Env, M: Machine>(node: Node<E, M>, on: E::Listener) -> Result<(), RunError> {
+///     let router = yakt::http::cluster_router(node.clone());
+///     yakt::server::run_router(node, on, router).await
+/// }
+/// ```
 ///
 /// # Errors
 ///

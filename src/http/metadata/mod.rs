@@ -71,6 +71,19 @@ pub type Node<E> = crate::node::Node<E, State>;
 /// Every endpoint, answered by `node`. While `node` leads, it also does the work of a
 /// [`Controller`].
 ///
+/// This example serves the metadata's API together with a route of its own:
+///
+/// ```no_run
+/// use yakt::env::TokioEnv;
+/// use yakt::node::RunError;
+///
+/// async fn embed(node: yakt::http::Node<TokioEnv>) -> Result<(), RunError> {
+///     let greeting = axum::routing::get(|| async { "hello\n" });
+///     let router = yakt::http::router(node.clone()).route("/hello", greeting);
+///     yakt::server::serve(node, "0.0.0.0:8080", router).await
+/// }
+/// ```
+///
 /// # Panics
 ///
 /// When called twice for one node.
