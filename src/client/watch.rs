@@ -243,8 +243,9 @@ impl<E: Env> Watch<E> {
             // An incomplete batch, or an event of a later release.
             _ => return Ok(None),
         }
-        let data: Data = serde_json::from_str(&message.data).map_err(|error| invalid(&error))?;
-        let Data { offset, term, history, records } = data;
+        // Other answers use `from_slice`, too. `from_str` would compile a second parser of records.
+        let data = serde_json::from_slice(message.data.as_bytes());
+        let Data { offset, term, history, records } = data.map_err(|error| invalid(&error))?;
         let before = self.offset;
         if let Some(id) = &message.id {
             let id: u64 = id.parse().map_err(|error| invalid(&error))?;

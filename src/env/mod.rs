@@ -198,6 +198,7 @@ impl<E: Env> Worker for TaskWorker<E> {
 pub mod rt {
     use std::future::Future;
     use std::io;
+    use std::pin::Pin;
     use std::time::Duration;
 
     use openraft::AsyncRuntime;
@@ -219,6 +220,9 @@ pub mod rt {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
+        // With a trait object, the runtime's task code is compiled once per output type, not once
+        // per future.
+        let future: Pin<Box<dyn Future<Output = F::Output> + Send>> = Box::pin(future);
         E::Runtime::spawn(future)
     }
 
