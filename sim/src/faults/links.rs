@@ -85,6 +85,11 @@ impl Stage {
     /// other nodes. In that case, it receives no forwarded writes. Without a direct write, the
     /// leader would never notice that it cannot commit.
     async fn expect_writes(&self, leader: NodeId, fault: &str) -> bool {
+        // One or two nodes have no majority without their leader, so Raft promises no progress.
+        // (Found by simulation: the schedule `two-nodes-apart`.)
+        if self.cluster.size() <= 2 {
+            return false;
+        }
         let limit = black_hole_limit(Duration::from_millis(self.settings.heartbeat_millis));
         let (lives, deadline) = (self.cluster.lives(), rt::now::<SimEnv>() + limit);
         let nodes: Vec<_> = iter::once(leader).chain(self.others(leader)).collect();
