@@ -66,8 +66,8 @@ macro_rules! sometimes {
 /// or calling one more often, changes nothing else in the run.
 ///
 /// Use it for behaviour that is allowed but rare: a small batch, an early timeout, or an omitted
-/// optional step. Do not use it in [`Machine::apply`](crate::machine::Machine::apply), which must
-/// do the same on every node.
+/// optional step. It must not change the state or the output of a
+/// [`Machine`](crate::machine::Machine), which must be the same on every node.
 ///
 /// ```
 /// let batch = if yakt::buggify!("small batches") { 1 } else { 1_000 };

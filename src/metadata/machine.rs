@@ -1,9 +1,10 @@
 //! The metadata as a replicated state machine.
 
-use super::decide::{Decision, decide};
+use super::decide::{Decision, PART_PARTITIONS, decide};
 use super::state::State;
 use super::{Change, Record, Rejection, Timestamp};
 use crate::machine::{Machine, Progress};
+use crate::probe::buggify;
 
 /// The answer to a command: its main record, or the reason for its refusal.
 ///
@@ -29,7 +30,7 @@ impl Machine for State {
     fn apply(&mut self, now: Timestamp, change: &Change) -> Outcome {
         let mut decision = decide(self, now, change)?;
         loop {
-            if let Some(answer) = decision.take_part(self, now) {
+            if let Some(answer) = decision.take_part(self, now, PART_PARTITIONS) {
                 return Ok(answer);
             }
         }
@@ -40,9 +41,14 @@ impl Machine for State {
             Ok(decision) => decision,
             Err(rejection) => return Progress::Done(Err(rejection)),
         };
-        match decision.take_part(self, now) {
+        // Simulated commands are small, so only a tiny part splits them. Each node may choose its
+        // own size, because the size must not change the result.
+        let part = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
+        match decision.take_part(self, now, part) {
             Some(answer) => Progress::Done(Ok(answer)),
-            None => Progress::More(Box::new(move |state| decision.take_part(state, now).map(Ok))),
+            None => {
+                Progress::More(Box::new(move |state| decision.take_part(state, now, part).map(Ok)))
+            }
         }
     }
 

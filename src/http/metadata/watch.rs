@@ -348,12 +348,14 @@ impl<E: Env> Watcher<E> {
     ) -> Result<(Vec<u8>, bool), End> {
         let mut text = Vec::new();
         let wants = |record: &Record| self.filter.wants(state, record);
+        // Simulated batches are small, so only a tiny piece splits them.
+        let size = if buggify!("a watcher gets a tiny piece") { 1 } else { PIECE_BYTES };
         loop {
             if self.pieces.is_closed() {
                 return Err(End::Gone);
             }
-            let may_have_more = self.queue.run(|| append(&mut text, records, wants)).await;
-            if !may_have_more || text.len() >= PIECE_BYTES {
+            let may_have_more = self.queue.run(|| append(&mut text, size, records, wants)).await;
+            if !may_have_more || text.len() >= size {
                 return Ok((text, may_have_more));
             }
         }
@@ -381,10 +383,11 @@ impl<E: Env> Watcher<E> {
     }
 }
 
-/// Appends the next records that a client wants, separated by commas, until `text` has
-/// [`PIECE_BYTES`] bytes. Stops after [`EXAMINED_MAX`] records. Returns false if there are no more.
+/// Appends the next records that a client wants, separated by commas, until `text` has `size`
+/// bytes. Stops after [`EXAMINED_MAX`] records. Returns false if there are no more.
 fn append(
     text: &mut Vec<u8>,
+    size: usize,
     records: &mut impl Iterator<Item: Borrow<Record>>,
     wants: impl Fn(&Record) -> bool,
 ) -> bool {
@@ -399,7 +402,7 @@ fn append(
         }
         // Writing to memory fails only if a record has no JSON form, and every record has one.
         drop(serde_json::to_writer(&mut *text, record));
-        if text.len() >= PIECE_BYTES {
+        if text.len() >= size {
             break;
         }
     }

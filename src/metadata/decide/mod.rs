@@ -31,7 +31,7 @@ use self::step::Step;
 
 /// Largest number of partitions that one part of a decision changes. A part takes about 1 ms. No
 /// work may block a node for more than 20 ms.
-const PART_PARTITIONS: usize = 1_000;
+pub(super) const PART_PARTITIONS: usize = 1_000;
 
 /// An accepted command: its answer, and its remaining steps.
 #[derive(Debug)]
@@ -67,10 +67,15 @@ impl Decision {
         self.answer
     }
 
-    /// Runs the next steps until they have changed [`PART_PARTITIONS`] partitions. Returns the
-    /// answer after the last step, and `None` if steps are left.
-    pub(super) fn take_part(&mut self, state: &mut State, now: Timestamp) -> Option<Record> {
-        let mut left = PART_PARTITIONS;
+    /// Runs the next steps until they have changed `partitions` partitions (at least one). Returns
+    /// the answer after the last step, and `None` if steps are left.
+    pub(super) fn take_part(
+        &mut self,
+        state: &mut State,
+        now: Timestamp,
+        partitions: usize,
+    ) -> Option<Record> {
+        let mut left = partitions;
         while let Some(step) = self.steps.front_mut() {
             if !step.take(state, now, &mut left) {
                 return None;
