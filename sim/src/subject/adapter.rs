@@ -22,6 +22,7 @@ use crate::load::client::Client;
 use crate::load::operation::{LEADER, Operation};
 use crate::load::{Clients, Demand, RUSH_OPERATIONS, STEADY_OPERATIONS, Session};
 use crate::play::scenario::{Sut, System};
+use crate::record::coverage::Site;
 use crate::record::hosts::{NODES_MAX, http};
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
@@ -133,6 +134,10 @@ impl<S: Subject> Service for Adapter<S> {
 }
 
 impl<S: Subject> Clients for Adapter<S> {
+    fn reaches(&self, site: Site) -> bool {
+        !site.needs_metadata() && site.nodes_min() <= self.nodes()
+    }
+
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
         let Demand { duration, rushes, operations_max, nodes } = *demand;
         if rushes.is_empty() {

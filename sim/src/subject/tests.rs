@@ -10,6 +10,7 @@ use super::*;
 use crate::play::scenario::Script;
 use crate::play::{Wants, find, play};
 use crate::record::Verdict;
+use crate::record::coverage::Site;
 
 /// The sum of all increments, and their count. With `LOSES`, every tenth increment is lost.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -139,6 +140,15 @@ fn a_subject_chooses_its_number_of_nodes() {
         assert_eq!(swarm.draw(1).unwrap().settings.nodes, nodes);
         assert_eq!(verdict("elect_write_read", Unjudged(nodes)), Verdict::Clean, "{nodes} nodes");
     }
+}
+
+#[test]
+fn a_sweep_requires_only_sites_that_the_subject_can_reach() {
+    let requires = |nodes, site| system(Unjudged(nodes), "sim".to_owned()).reaches(site);
+    assert!(requires(1, Site::Recovery));
+    assert!(!requires(2, Site::Truncation) && requires(3, Site::Truncation));
+    assert!(!requires(4, Site::Swapped) && requires(5, Site::Swapped));
+    assert!(!requires(9, Site::Backpressure));
 }
 
 fn verdict(scenario: &str, subject: impl Subject) -> Verdict {
