@@ -79,12 +79,13 @@ pub async fn serve<E: Env, M: Machine>(
 /// Like [`run`], with a listener that is already bound. This example lets the system choose a port:
 ///
 /// ```no_run
-/// use yakt::env::{Env, Listener, TokioEnv};
+/// use yakt::env::{Env, TokioEnv};
 /// use yakt::node::{Node, NodeOptions};
 ///
 /// async fn serve_on_any_port() -> Result<(), Box<dyn std::error::Error>> {
 ///     let listener = TokioEnv.listen("127.0.0.1:0").await?;
-///     let options = NodeOptions::new(1, "127.0.0.1:5010", listener.local_addr()?, "data");
+///     let http = listener.local_addr()?.to_string();
+///     let options = NodeOptions::new(1, "127.0.0.1:5010", http, "data");
 ///     Ok(yakt::server::run_on(Node::new(TokioEnv, options), listener).await?)
 /// }
 /// ```
