@@ -201,6 +201,7 @@ pub mod rt {
     use std::pin::Pin;
     use std::time::Duration;
 
+    use futures_util::future::{FutureExt, lazy};
     use openraft::AsyncRuntime;
     /// The output of [`race`]: the output of the first or of the second future.
     pub use openraft_rt::Select2;
@@ -233,12 +234,15 @@ pub mod rt {
 
     /// Polls two futures until one of them is ready, and drops the other one. `first` wins if both
     /// are ready.
-    pub async fn race<E: Env, A, B>(first: A, second: B) -> Select2<A::Output, B::Output>
+    pub fn race<E: Env, A, B>(
+        first: A,
+        second: B,
+    ) -> impl Future<Output = Select2<A::Output, B::Output>> + Send
     where
         A: Future + Send,
         B: Future + Send,
     {
-        E::Runtime::select2(Box::pin(first), Box::pin(second)).await
+        E::Runtime::select2(Box::pin(first), Box::pin(second))
     }
 
     /// Resolves `addr`, a `HOST:PORT`, and opens a connection to the first address that accepts
@@ -283,11 +287,13 @@ pub mod rt {
     }
 
     /// The output of `future`, or `None` if it takes longer than `limit`.
-    pub async fn timeout<E: Env, F: Future + Send>(
+    pub fn timeout<E: Env, F: Future + Send>(
         limit: Duration,
         future: F,
-    ) -> Option<F::Output> {
-        E::Runtime::timeout(limit, future).await.ok()
+    ) -> impl Future<Output = Option<F::Output>> + Send {
+        // An `async fn` would reserve room for `future` twice, and large futures are slow to move.
+        // `lazy` starts the timer at the first poll, because tokio's timers need a running runtime.
+        lazy(move |_| E::Runtime::timeout(limit, future)).flatten().map(Result::ok)
     }
 
     /// A random (version 4) UUID.
