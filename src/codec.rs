@@ -67,8 +67,12 @@ impl DecodeError {
 pub fn encode_versioned<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     // Counting the bytes first is cheaper than growing the buffer several times. Also, some encoded
     // values are kept for a long time, and must not keep unused memory.
-    let bytes = postcard::experimental::serialized_size(&(FORMAT_VERSION, value)).unwrap_or(0);
-    encode_versioned_to(Vec::with_capacity(bytes), value)
+    encode_versioned_to(Vec::with_capacity(encoded_len(value)), value)
+}
+
+/// The number of bytes that [`encode_versioned`] returns for `value`. 0 if encoding would fail.
+pub(crate) fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
+    postcard::experimental::serialized_size(&(FORMAT_VERSION, value)).unwrap_or(0)
 }
 
 /// Like [`encode_versioned`], but appends to `bytes`.

@@ -17,7 +17,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 use super::open_error::OpenError;
 
 /// Bytes of a checksum.
-const CHECKSUM_BYTES: usize = 8;
+pub(super) const CHECKSUM_BYTES: usize = 8;
 
 /// Appends the checksum of `bytes[from..]`, seeded with `key`.
 pub(super) fn append(key: &[u8], mut bytes: Vec<u8>, from: usize) -> Vec<u8> {

@@ -4,8 +4,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 
-use bytes::Bytes;
-
 use crate::codec;
 use crate::raft::types::{EntryId, LogEntry};
 
@@ -15,19 +13,19 @@ const USUAL_ENTRIES: usize = 64;
 /// Log entries without gaps.
 ///
 /// Raft reads a new entry a few times: once for each follower, and once to apply it. It seldom
-/// reads older entries, but the log can contain more than a hundred thousand of them. So only the
-/// last entries are kept decoded. The others are kept only in encoded form. A decoded entry takes
-/// more than twice the memory, because its encoding is kept beside it, and both contain the
-/// command.
+/// reads older entries, but the log can contain more than a hundred thousand of them. So all
+/// entries are kept in encoded form, and only the last ones also in decoded form. Both forms
+/// contain the command, so keeping both takes more than twice the memory.
 #[derive(Debug)]
 pub(super) struct Entries {
     /// Largest total size of the encodings of all decoded entries. A single entry may be larger.
     decoded_bytes_max: usize,
     /// The index of the first entry. It has no meaning while there are no entries.
     first: u64,
+    /// All entries.
     encoded: VecDeque<Box<[u8]>>,
-    /// The entries after the encoded ones. Empty only if there are no entries at all.
-    decoded: VecDeque<(LogEntry, Bytes)>,
+    /// The last entries. Empty only if there are no entries at all.
+    decoded: VecDeque<LogEntry>,
     /// The total size of the encodings of all decoded entries.
     decoded_bytes: usize,
 }
@@ -41,7 +39,7 @@ impl Entries {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.encoded.len() + self.decoded.len()
+        self.encoded.len()
     }
 
     /// The index of the first entry.
@@ -50,7 +48,7 @@ impl Entries {
     }
 
     pub(super) fn last(&self) -> Option<EntryId> {
-        self.decoded.back().map(|(entry, _)| entry.log_id)
+        self.decoded.back().map(|entry| entry.log_id)
     }
 
     /// The id of the entry at `index`, if there is such an entry.
@@ -64,30 +62,27 @@ impl Entries {
         else {
             return Ok(None);
         };
-        Ok(Some(match position.checked_sub(self.encoded.len()) {
+        Ok(Some(match position.checked_sub(self.first_decoded()) {
             None => decode(&self.encoded[position])?.log_id,
-            Some(position) => self.decoded[position].0.log_id,
+            Some(position) => self.decoded[position].log_id,
         }))
     }
 
     /// The encoded size of each entry.
     pub(super) fn lengths(&self) -> impl Iterator<Item = usize> {
-        let encoded = self.encoded.iter().map(|bytes| bytes.len());
-        encoded.chain(self.decoded.iter().map(|(_, bytes)| bytes.len()))
+        self.encoded.iter().map(|bytes| bytes.len())
     }
 
     /// Adds `entry`, whose encoding is `bytes`. It must follow the last entry.
-    pub(super) fn push(&mut self, entry: LogEntry, bytes: Bytes) {
+    pub(super) fn push(&mut self, entry: LogEntry, bytes: Box<[u8]>) {
         if self.len() == 0 {
             self.first = entry.log_id.index();
         }
         self.decoded_bytes += bytes.len();
-        self.decoded.push_back((entry, bytes));
+        self.encoded.push_back(bytes);
+        self.decoded.push_back(entry);
         while self.decoded_bytes > self.decoded_bytes_max && self.decoded.len() > 1 {
-            if let Some((_, bytes)) = self.decoded.pop_front() {
-                self.decoded_bytes -= bytes.len();
-                self.encoded.push_back(Box::from(&*bytes));
-            }
+            self.forget_oldest_decoded();
         }
     }
 
@@ -105,14 +100,14 @@ impl Entries {
         let mut read = Vec::with_capacity(positions.len().min(USUAL_ENTRIES));
         let mut bytes_left = bytes_max;
         for position in positions {
-            let length = self.length(position);
+            let length = self.encoded[position].len();
             if length > bytes_left && !read.is_empty() {
                 break;
             }
             bytes_left = bytes_left.saturating_sub(length);
-            read.push(match position.checked_sub(self.encoded.len()) {
+            read.push(match position.checked_sub(self.first_decoded()) {
                 None => decode(&self.encoded[position])?,
-                Some(position) => self.decoded[position].0.clone(),
+                Some(position) => self.decoded[position].clone(),
             });
         }
         Ok(read)
@@ -121,11 +116,10 @@ impl Entries {
     /// Removes the entries with an index below `first`.
     pub(super) fn forget_below(&mut self, first: u64) {
         let forgotten = self.positions(&(..first)).len();
-        let encoded = forgotten.min(self.encoded.len());
-        self.encoded.drain(..encoded);
-        for (_, bytes) in self.decoded.drain(..forgotten - encoded) {
-            self.decoded_bytes -= bytes.len();
+        while self.first_decoded() < forgotten {
+            self.forget_oldest_decoded();
         }
+        self.encoded.drain(..forgotten);
         self.first += forgotten as u64;
     }
 
@@ -136,28 +130,29 @@ impl Entries {
     /// When an entry in memory cannot be decoded.
     pub(super) fn truncate_from(&mut self, index: u64) -> io::Result<()> {
         let kept = self.positions(&(..index)).len();
-        while self.len() > kept {
-            match self.decoded.pop_back() {
-                Some((_, bytes)) => self.decoded_bytes -= bytes.len(),
-                None => drop(self.encoded.pop_back()),
+        for bytes in self.encoded.drain(kept..).rev() {
+            if self.decoded.pop_back().is_some() {
+                self.decoded_bytes -= bytes.len();
             }
         }
         if self.decoded.is_empty()
             && let Some(bytes) = self.encoded.back()
         {
-            let entry = decode(bytes)?;
+            self.decoded.push_back(decode(bytes)?);
             self.decoded_bytes = bytes.len();
-            self.decoded.push_back((entry, Bytes::copy_from_slice(bytes)));
-            self.encoded.pop_back();
         }
         Ok(())
     }
 
-    fn length(&self, position: usize) -> usize {
-        match position.checked_sub(self.encoded.len()) {
-            None => self.encoded[position].len(),
-            Some(position) => self.decoded[position].1.len(),
-        }
+    /// The position of the oldest decoded entry.
+    fn first_decoded(&self) -> usize {
+        self.encoded.len() - self.decoded.len()
+    }
+
+    /// Keeps only the encoding of the oldest decoded entry. There must be such an entry.
+    fn forget_oldest_decoded(&mut self) {
+        self.decoded_bytes -= self.encoded[self.first_decoded()].len();
+        self.decoded.pop_front();
     }
 
     /// Converts a range of log indexes into positions in `self`, clamped to the existing entries.
@@ -200,7 +195,7 @@ mod tests {
         LogEntry { log_id: EntryId::new(leader, index), payload: EntryPayload::Blank }
     }
 
-    fn encoded(entry: &LogEntry) -> Bytes {
+    fn encoded(entry: &LogEntry) -> Box<[u8]> {
         codec::encode_versioned(entry).into()
     }
 
@@ -289,7 +284,7 @@ mod tests {
                 let lengths: Vec<_> = expected.iter().map(|entry| encoded(entry).len()).collect();
                 prop_assert_eq!(entries.lengths().collect::<Vec<_>>(), lengths);
                 prop_assert_eq!(Vec::from(expected.clone()), entries.read(&.., usize::MAX)?);
-                let decoded: usize = entries.decoded.iter().map(|(_, bytes)| bytes.len()).sum();
+                let decoded: usize = entries.decoded.iter().map(|entry| encoded(entry).len()).sum();
                 prop_assert_eq!(entries.decoded_bytes, decoded);
                 prop_assert!(decoded <= decoded_bytes_max || entries.decoded.len() == 1);
             }

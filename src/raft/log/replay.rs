@@ -90,7 +90,7 @@ impl Replay {
                         "the log contains entry {index} where entry {next} must be"
                     )));
                 }
-                self.entries.push(entry, bytes.clone());
+                self.entries.push(entry, bytes[..].into());
             }
             Op::TruncateFrom(index) => self.entries.truncate_from(*index)?,
             Op::Purge(_) | Op::Vote(_) | Op::Committed(_) => {}

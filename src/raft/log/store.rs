@@ -192,20 +192,22 @@ impl<E: Env> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
     {
         let entries: Vec<_> = entries.into_iter().collect();
         self.observe(Step::Appended(&entries));
-        let mut encoded = Vec::with_capacity(entries.len());
+        let encoded: Vec<_> = entries.iter().map(codec::encode_versioned).collect();
+        // The journal's thread gets its own copy, in one allocation for all entries.
+        let mut copy = Bytes::from(encoded.concat());
+        let mut written = Vec::with_capacity(entries.len());
         {
             let mut cached = self.cached();
-            for entry in entries {
+            for (entry, bytes) in entries.into_iter().zip(encoded) {
                 let index = entry.log_id.index();
                 let expected = cached.last().map_or(0, |last| last.index() + 1);
                 assert_eq!(index, expected, "openraft must append entries without gaps");
-                let bytes = Bytes::from(codec::encode_versioned(&entry));
                 self.appended.record(bytes.len());
-                encoded.push((entry.log_id, bytes.clone()));
-                cached.entries.push(entry, bytes);
+                written.push((entry.log_id, copy.split_to(bytes.len())));
+                cached.entries.push(entry, bytes.into());
             }
         }
-        self.writer.append(encoded, callback).await
+        self.writer.append(written, callback).await
     }
 
     async fn truncate_after(&mut self, last: Option<EntryId>) -> io::Result<()> {

@@ -13,9 +13,9 @@ use crate::raft::config::FRAME_BYTES_MAX;
 /// Size of a frame's length prefix, in bytes.
 const LENGTH_BYTES: usize = 4;
 
-/// Size of a buffer that is large enough for most frames, such as an answer or an append of one
-/// entry.
-const USUAL_BYTES: usize = 512;
+/// A reader reserves room for at most this many bytes of a body before they arrive. This is enough
+/// for the usual append of a busy leader.
+const RESERVED_BYTES_MAX: usize = 32 << 10;
 
 /// A call's body starts with the format version and the call's number. Together they take at most
 /// this many bytes.
@@ -27,7 +27,7 @@ const NUMBER_BYTES_MAX: usize = 16;
 ///
 /// [`io::ErrorKind::InvalidData`] if the frame would be larger than a receiver accepts.
 pub fn encode<T: Serialize>(message: &T) -> io::Result<Vec<u8>> {
-    let mut frame = Vec::with_capacity(USUAL_BYTES);
+    let mut frame = Vec::with_capacity(LENGTH_BYTES + codec::encoded_len(message));
     frame.extend_from_slice(&[0; LENGTH_BYTES]);
     let mut frame = codec::encode_versioned_to(frame, message);
     let body_bytes = frame.len() - LENGTH_BYTES;
@@ -83,9 +83,9 @@ pub(super) async fn body(
     stream: &mut (impl AsyncRead + Unpin),
     length: usize,
 ) -> io::Result<Vec<u8>> {
-    // The buffer grows as bytes arrive. Otherwise a peer could make this node allocate memory just
-    // by announcing a large frame.
-    let mut body = Vec::with_capacity(USUAL_BYTES);
+    // A large buffer grows as bytes arrive. Otherwise a peer could make this node allocate
+    // megabytes just by announcing a large frame. `read_to_end` wants room for 32 more bytes.
+    let mut body = Vec::with_capacity(length.min(RESERVED_BYTES_MAX) + 32);
     stream.take(length as u64).read_to_end(&mut body).await?;
     if body.len() < length {
         return Err(io::ErrorKind::UnexpectedEof.into());

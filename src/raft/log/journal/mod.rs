@@ -180,7 +180,8 @@ impl<D: StorageBackend> Journal<D> {
     pub(super) fn write(&mut self, ops: &[Op]) -> io::Result<usize> {
         let (secret, number) = (self.secret, self.number);
         let body = |ops: &[Op]| {
-            record::encode(secret, number, |bytes| codec::encode_versioned_to(bytes, ops))
+            let append = |bytes| codec::encode_versioned_to(bytes, ops);
+            record::encode(secret, number, codec::encoded_len(ops), append)
         };
         let mut record = body(ops);
         let fits = |segment: &Segment<D>| segment.used + record.len() as u64 <= self.segment_bytes;
@@ -258,8 +259,8 @@ impl<D: StorageBackend> Journal<D> {
     }
 
     fn is_spare_due(&self) -> bool {
-        let now = (self.env.clock)();
-        self.spare_failed_at.is_none_or(|at| now.saturating_sub(at) >= SPARE_RETRY_INTERVAL)
+        let is_old = |at| (self.env.clock)().saturating_sub(at) >= SPARE_RETRY_INTERVAL;
+        self.spare_failed_at.is_none_or(is_old)
     }
 
     /// Prepares file `n` for its first record.

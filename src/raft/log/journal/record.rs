@@ -24,9 +24,6 @@ const MAGIC: [u8; 4] = *b"YKJ1";
 /// Bytes before the body.
 const HEADER_BYTES: usize = 16;
 
-/// Size of a buffer that is large enough for the record of a few small entries.
-const USUAL_BYTES: usize = 4 * SECTOR_BYTES;
-
 /// An intact record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Record<'a> {
@@ -37,13 +34,15 @@ pub(super) struct Record<'a> {
 }
 
 /// Encodes record `number`. `body` receives a buffer with the header, and appends the record's
-/// body.
+/// body. The buffer has room for a body of `body_bytes` bytes.
 pub(super) fn encode(
     secret: Secret,
     number: u64,
+    body_bytes: usize,
     body: impl FnOnce(Vec<u8>) -> Vec<u8>,
 ) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    let unpadded = HEADER_BYTES + body_bytes + checksum::CHECKSUM_BYTES;
+    let mut bytes = Vec::with_capacity(unpadded.next_multiple_of(SECTOR_BYTES));
     bytes.resize(HEADER_BYTES, 0);
     let mut bytes = body(bytes);
     bytes[..4].copy_from_slice(&MAGIC);
@@ -81,7 +80,7 @@ mod tests {
     const SECRET: Secret = 42;
 
     fn record(number: u64, body: &[u8]) -> Vec<u8> {
-        encode(SECRET, number, |mut bytes| {
+        encode(SECRET, number, body.len(), |mut bytes| {
             bytes.extend_from_slice(body);
             bytes
         })

@@ -243,7 +243,7 @@ fn a_record_that_a_client_forged_is_ignored() {
     let directory = Directory::default();
     let (mut journal, _) = directory.open().expect("new");
     journal.write(&[append(0)]).expect("write");
-    let forged = |secret| record::encode(secret, 1_000_000, |bytes| bytes);
+    let forged = |secret| record::encode(secret, 1_000_000, 0, |bytes| bytes);
     let at = 64 * SECTOR_BYTES;
     let plant = |record: Vec<u8>| {
         let copy = directory.copy();
