@@ -103,6 +103,9 @@ impl<E: Env> Candidacy<E> {
     /// ended. If the node's address has not changed, the doubt ends within milliseconds of the
     /// node's start.
     pub async fn is_certain(&self) -> bool {
+        if !self.is_in_doubt() {
+            return true;
+        }
         let mut in_doubt = self.in_doubt.subscribe();
         let certain = in_doubt.wait_for(|in_doubt| !in_doubt);
         rt::timeout::<E, _>(DOUBT_LIMIT, certain).await.is_some_and(|certain| certain.is_ok())

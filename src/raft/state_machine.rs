@@ -36,8 +36,8 @@ use crate::machine::{Applied, Applying, Machine, Proposal, Replicated, Timestamp
 pub struct AppliedState<I, M> {
     /// The last entry that was applied to `state`.
     pub(crate) applied: Option<EntryId>,
-    /// The last membership up to `applied`.
-    pub(crate) membership: Membership,
+    /// The last membership up to `applied`. It is shared, because every batch clones this state.
+    pub(crate) membership: Arc<Membership>,
     /// The machine with cluster time, a history and an idempotency table.
     pub state: Replicated<M>,
     /// This node's estimate of cluster time.
@@ -52,7 +52,7 @@ impl<I, M> AppliedState<I, M> {
 
     /// The last applied entry and the last applied membership, as openraft's types.
     #[cfg(feature = "inspect")]
-    pub const fn raft_state(&self) -> (Option<EntryId>, &Membership) {
+    pub fn raft_state(&self) -> (Option<EntryId>, &Membership) {
         (self.applied, &self.membership)
     }
 }
@@ -122,7 +122,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     ) -> (Self, AppliedStateWatch<E, M>, SnapshotDue) {
         let current = AppliedState::<_, M> {
             applied: None,
-            membership: Membership::default(),
+            membership: Arc::default(),
             state: Replicated::default(),
             clock: ClusterClock::new(Timestamp::ZERO, rt::now::<E>()),
         };
@@ -205,7 +205,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     type SnapshotBuilder = SnapshotBuilder<E, M>;
 
     async fn applied_state(&mut self) -> io::Result<(Option<EntryId>, Membership)> {
-        Ok((self.current.applied, self.current.membership.clone()))
+        Ok((self.current.applied, Membership::clone(&self.current.membership)))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
@@ -230,7 +230,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 }
                 EntryPayload::Membership(membership) => {
                     self.current.membership =
-                        Membership::new(Some(entry.log_id), membership.clone());
+                        Arc::new(Membership::new(Some(entry.log_id), membership.clone()));
                     Reply(None)
                 }
             };
@@ -274,7 +274,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         self.snapshots.save(meta, move |rows| rows.push_all(&data)).await?;
         let is_starting = self.current.applied.is_none();
         self.current.applied = meta.last_log_id;
-        self.current.membership = meta.last_membership.clone();
+        self.current.membership = Arc::new(meta.last_membership.clone());
         self.current.state = state;
         self.note_snapshot();
         if is_starting {
@@ -315,7 +315,7 @@ impl<E: Env, M: Machine> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<
     async fn build_snapshot(&mut self) -> io::Result<NodeSnapshot<E>> {
         let meta = SnapshotMeta {
             last_log_id: self.current.applied,
-            last_membership: self.current.membership.clone(),
+            last_membership: Membership::clone(&self.current.membership),
         };
         let state = self.current.state.clone();
         // Encode one row at a time. Buffering the whole encoding would take extra memory, half the

@@ -1,5 +1,7 @@
 //! Passes the appends of one connection to Raft.
 
+use std::sync::Arc;
+
 use futures_util::{StreamExt, stream};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
 use tokio::sync::mpsc;
@@ -20,17 +22,17 @@ use crate::raft::types::{EntryId, TypeConfig};
 /// leaves later appends unanswered. A leader that searches for the last common entry would then run
 /// into a timeout after each attempt.
 pub(super) fn append_queue<E: Env>(
-    local: &Local<E>,
+    local: &Arc<Local<E>>,
     answers: mpsc::Sender<Return<E>>,
 ) -> mpsc::Sender<(u64, AppendEntriesRequest<TypeConfig<E>>, Option<EntryId>, Place)> {
     let (sender, receiver) = mpsc::channel(PIPELINE_DEPTH_MAX);
     let queued = stream::unfold(receiver, |mut receiver: mpsc::Receiver<_>| async move {
         receiver.recv().await.map(|next| (next, receiver))
     });
-    let local = local.clone();
+    let local = Arc::clone(local);
     rt::detach::<E>(async move {
         let work = |(number, request, acknowledged, place)| {
-            let appending = append(local.clone(), number, request, acknowledged);
+            let appending = append(Arc::clone(&local), number, request, acknowledged);
             async move {
                 let result = appending.await;
                 drop(place);
@@ -48,7 +50,7 @@ pub(super) fn append_queue<E: Env>(
 }
 
 async fn append<E: Env>(
-    local: Local<E>,
+    local: Arc<Local<E>>,
     number: u64,
     request: AppendEntriesRequest<TypeConfig<E>>,
     acknowledged: Option<EntryId>,
@@ -56,7 +58,7 @@ async fn append<E: Env>(
     if let Err(error) = local.guard.check_append(&request, acknowledged) {
         return Return { number, response: Response::Unavailable(error.to_string()) };
     }
-    let Local { raft, candidacy, .. } = local;
+    let (raft, candidacy) = (local.raft.clone(), &local.candidacy);
     let previous = request.prev_log_id;
     let last = request.entries.last().map(|entry| entry.log_id).or(previous);
     let mistakable = candidacy.is_mistakable(memberships(&request.entries));

@@ -184,6 +184,8 @@ where
     let is_expected = member && objection.is_none();
     let is_trusted = is_expected && slot.promote();
     let room = Arc::new(Semaphore::new(if is_trusted { CALLS_MAX } else { STRANGER_CALLS_MAX }));
+    // Every request needs `local`. Cloning one `Arc` is cheaper than cloning all its fields.
+    let local = Arc::new(local);
     let appends = append_queue(&local, answers.clone());
     let mut receiving = Receiving::new(shared.transfers);
 
@@ -253,7 +255,8 @@ where
             }
             (None, Request::SnapshotChunk(chunk)) => Some(receiving.chunk(&chunk, &local).await),
             (None, request) => {
-                let (local, handle, answers) = (local.clone(), handle.clone(), answers.clone());
+                let (local, handle, answers) =
+                    (Arc::clone(&local), handle.clone(), answers.clone());
                 let Ok(permit) = Arc::clone(&room).acquire_owned().await else { return Ok(()) };
                 rt::detach::<E>(async move {
                     let response = answer(&local, handle, request).await;
