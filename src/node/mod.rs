@@ -96,9 +96,14 @@ use timing::{RETRY_PAUSE, SHUTDOWN_LIMIT};
 /// ```
 #[derive(Clone)]
 pub struct Node<E: Env, M: Machine> {
+    /// One pointer, because axum clones a router's state five times for each request.
+    parts: Arc<NodeParts<E, M>>,
+}
+
+struct NodeParts<E: Env, M: Machine> {
     setup: Arc<Setup<E>>,
     /// Set once, when the directory is open and the cluster is known.
-    member: Arc<OnceLock<Member<E, M>>>,
+    member: OnceLock<Member<E, M>>,
     service: ServiceSlot<E, M>,
 }
 
@@ -113,11 +118,9 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// A node that does nothing until [`run`](Self::run) is called.
     #[must_use]
     pub fn new(env: E, options: NodeOptions) -> Self {
-        Self {
-            setup: Arc::new(Setup::new(env, options)),
-            member: Arc::default(),
-            service: Arc::default(),
-        }
+        let setup = Arc::new(Setup::new(env, options));
+        let parts = NodeParts { setup, member: OnceLock::new(), service: Arc::default() };
+        Self { parts: Arc::new(parts) }
     }
 
     /// Runs the node until [`stop`](Self::stop) is called, and stops it cleanly. After this
@@ -135,56 +138,57 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub async fn run(&self) -> Result<(), RunError> {
         let result = self.start_and_run().await;
         // Signal the stop even after a failed start. Otherwise status streams would never end.
-        self.setup.stop();
+        self.parts.setup.stop();
         if !matches!(result, Err(RunError::StoppedLate)) {
             // This wait times out only if the disk hangs.
-            rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.setup.files.closed()).await;
+            rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.parts.setup.files.closed()).await;
         }
         result
     }
 
     async fn start_and_run(&self) -> Result<(), RunError> {
-        let Some(started) = self.setup.unless_stopped(self.setup.start(&self.service)).await else {
+        let NodeParts { setup, service, .. } = &*self.parts;
+        let Some(started) = setup.unless_stopped(setup.start(service)).await else {
             return Ok(());
         };
         let (member, listener) = started?;
-        assert!(self.member.set(member.clone()).is_ok(), "a node runs once");
+        assert!(self.parts.member.set(member.clone()).is_ok(), "a node runs once");
         member.run(listener).await
     }
 
     /// Asks the node to stop. A leader first hands over its leadership. [`run`](Self::run) returns
     /// after that.
     pub fn stop(&self) {
-        self.setup.stop();
+        self.parts.setup.stop();
     }
 
     /// The environment of the node.
     #[must_use]
     pub fn env(&self) -> &E {
-        &self.setup.env
+        &self.parts.setup.env
     }
 
     /// The id of the node.
     #[must_use]
     pub fn id(&self) -> NodeId {
-        self.setup.id()
+        self.parts.setup.id()
     }
 
     /// The id of this process: [`NodeOptions::instance`].
     #[must_use]
     pub fn instance(&self) -> Uuid {
-        self.setup.instance
+        self.parts.setup.instance
     }
 
     /// The limits on the connections that this node accepts.
     #[must_use]
     pub fn connection_limits(&self) -> ConnectionLimits {
-        self.setup.options.connections
+        self.parts.setup.options.connections
     }
 
     /// The started node, or `None` before it has opened its directory.
     fn member(&self) -> Option<&Member<E, M>> {
-        self.member.get()
+        self.parts.member.get()
     }
 
     /// Waits until the node has opened its directory, or until `deadline`.
@@ -222,7 +226,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
         let command = propose::encode::<M>(command)?;
-        let _permit = self.setup.proposal_permit()?;
+        let _permit = self.parts.setup.proposal_permit()?;
         let deadline = rt::now::<E>() + limit;
         let member = self.started(deadline).await.ok_or(ProposeError::NoLeader)?;
         let applied = member.submit(Some(command), key, deadline).await?;
@@ -371,7 +375,9 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// is stopping.
     pub async fn serves(&self, limit: Duration) -> bool {
         match self.member() {
-            Some(member) if !self.setup.is_stopping() => member.reaches_working_leader(limit).await,
+            Some(member) if !self.parts.setup.is_stopping() => {
+                member.reaches_working_leader(limit).await
+            }
             _ => false,
         }
     }

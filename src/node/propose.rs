@@ -176,7 +176,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         // After completing its own removal and restarting, a former leader still reports itself as
         // the leader. But its Raft never answers writes. (Found by simulation: swarm, seed
         // 8400001188.)
-        if self.raft.server_metrics().borrow_watched().state != ServerState::Leader {
+        if self.roles.borrow_watched().state != ServerState::Leader {
             return AttemptResult::NotTaken;
         }
         let began = rt::now::<E>();

@@ -87,6 +87,7 @@ impl<E: Env> Setup<E> {
         let parts = MemberParts {
             setup: Arc::clone(self),
             candidacy: Candidacy::new(raft.clone(), options.id, identity.directory),
+            roles: raft.server_metrics(),
             identity,
             raft,
             log,

@@ -47,7 +47,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             // Raft does not signal when a silent leader is heard again.
             let pause = if status.cluster.leader.is_none() { RETRY_PAUSE } else { due - now };
             let Some(raft) = &mut raft else {
-                if self.setup.is_stopping() {
+                if self.parts.setup.is_stopping() {
                     return None;
                 }
                 rt::sleep::<E>(pause).await;

@@ -32,12 +32,12 @@ mod stall;
 impl<E: Env, M: Machine> Member<E, M> {
     /// The term of this node.
     pub(super) fn term(&self) -> Term {
-        self.raft.server_metrics().borrow_watched().vote.leader_id.term
+        self.roles.borrow_watched().vote.leader_id.term
     }
 
     /// The leader, as far as this node knows.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        self.raft.server_metrics().borrow_watched().current_leader
+        self.roles.borrow_watched().current_leader
     }
 
     /// Whether this node leads, as far as it knows.
@@ -97,7 +97,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// The last membership in the log. The applied membership would not do, because a new cluster's
     /// first command can arrive before any membership is applied.
     fn last_membership(&self) -> Arc<Membership> {
-        Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config)
+        Arc::clone(&self.roles.borrow_watched().membership_config)
     }
 
     /// Sends `request` to `leader`. Gives up after `limit`, or when this node learns of another

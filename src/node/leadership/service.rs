@@ -15,7 +15,7 @@ use crate::node::member::Member;
 use crate::node::propose::{AttemptResult, encode, output};
 use crate::node::service::LeaderService;
 use crate::node::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
-use crate::node::{Node, REQUEST_DEADLINE};
+use crate::node::{Node, NodeParts, REQUEST_DEADLINE};
 use crate::raft::Term;
 use crate::raft::network::message::{Request, Response};
 
@@ -26,7 +26,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// When called twice.
     pub fn serve_as_leader(&self, service: Arc<dyn LeaderService<E, M>>) {
-        assert!(self.service.set(service).is_ok(), "a node has one leader service");
+        assert!(self.parts.service.set(service).is_ok(), "a node has one leader service");
     }
 
     /// Sends `request` to the leader's [`LeaderService`], and returns the answer. Works on every
@@ -60,7 +60,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
         let command = encode::<M>(command)?;
-        let _permit = self.setup.proposal_permit()?;
+        let _permit = self.parts.setup.proposal_permit()?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
         if member.leading_term() != Some(term) {
             return Err(ProposeError::NoLeader);
@@ -85,11 +85,12 @@ impl<E: Env, M: Machine> Node<E, M> {
 impl<E: Env, M: Machine> Member<E, M> {
     /// The handle of this node.
     fn node(&self) -> Node<E, M> {
-        Node {
+        let parts = NodeParts {
             setup: Arc::clone(&self.setup),
-            member: Arc::new(OnceLock::from(self.clone())),
+            member: OnceLock::from(self.clone()),
             service: Arc::clone(&self.service),
-        }
+        };
+        Node { parts: Arc::new(parts) }
     }
 
     /// The term in which this node leads, if it has applied an entry of this term. Its state then
