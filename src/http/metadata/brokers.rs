@@ -1,12 +1,13 @@
 //! The endpoints about brokers.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
+use axum::response::Response;
 use serde_json::Value;
 
 use super::Node;
+use super::answer::answer;
 use super::extract::{BrokerPath, Consistency, Query};
 use super::pages::Pages;
 use super::problems::WRONG_RECORD;
@@ -232,5 +233,5 @@ pub(super) async fn by_id<E: Env>(
         let detail = format!("there is no broker {broker}");
         Problem::new(RejectionCode::UnknownBroker.into(), detail)
     })?;
-    Ok(Json(record).into_response())
+    answer(StatusCode::OK, &record)
 }

@@ -6,6 +6,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
+use serde_json::map::Entry;
 use serde_json::{Map, Value};
 use utoipa::{IntoParams, ToSchema};
 
@@ -27,16 +28,18 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let pairs = axum::extract::Query::<Vec<(String, String)>>::try_from_uri(&parts.uri);
-        let pairs = pairs.map_err(|error| Problem::new(Code::INVALID_QUERY, error.body_text()))?;
+        let query = parts.uri.query().unwrap_or_default();
         let mut parameters = Map::new();
-        for (name, value) in pairs.0 {
-            let value = match parameters.remove(&name) {
-                None => Value::String(value),
+        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+            let value = Value::from(value);
+            match parameters.entry(name) {
+                Entry::Vacant(entry) => drop(entry.insert(value)),
                 // A repeated parameter becomes a list, which no field of `T` accepts.
-                Some(first) => Value::Array(vec![first, Value::String(value)]),
-            };
-            parameters.insert(name, value);
+                Entry::Occupied(mut entry) => {
+                    let first = entry.get_mut();
+                    *first = Value::Array(vec![first.take(), value]);
+                }
+            }
         }
         let parameters = Value::Object(parameters);
         let query = fields::read(&parameters);

@@ -37,6 +37,7 @@ use crate::quote::quoted;
 use render_queue::RenderQueue;
 use waiting_room::WaitingRoom;
 
+mod answer;
 mod broker_work;
 mod brokers;
 #[cfg(feature = "compression")]

@@ -1,13 +1,14 @@
 //! The endpoints about topics.
 
+use axum::Extension;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri};
-use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
+use axum::response::Response;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Node;
+use super::answer::answer;
 use super::extract::{Consistency, PageLimit, Query, TopicPath};
 use super::pages::Pages;
 use super::problems::WRONG_RECORD;
@@ -117,7 +118,7 @@ pub(super) async fn create<E: Env>(
     let change = Change::CreateTopic(CreateTopic { uuid, name: request.name, layout, configs });
     if request.validate_only == Some(true) {
         let image = node.read(node::Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        return Ok(Json(image.state.preview(image.state.last_stamp(), &change)?).into_response());
+        return answer(StatusCode::OK, &image.state.preview(image.state.last_stamp(), &change)?);
     }
     commit(&node, change, idempotency, StatusCode::CREATED).await
 }
@@ -138,7 +139,7 @@ pub(super) async fn by_name<E: Env>(
 ) -> Result<Response, Problem> {
     let image = query.read(&node).await?;
     let topic = image.state.topic_by_name(&name).ok_or_else(|| unknown(&name))?;
-    Ok(Json(topic).into_response())
+    answer(StatusCode::OK, &topic)
 }
 
 fn unknown(topic: &str) -> Problem {
@@ -316,6 +317,6 @@ pub(super) async fn delete<E: Env>(
     let left = REQUEST_DEADLINE.saturating_sub(rt::now::<E>() - begun);
     match node.propose(&change, idempotency, left).await? {
         Err(rejection) if rejection.code == RejectionCode::UnknownTopic => Err(unknown(&topic)),
-        outcome => Ok(Json(outcome?).into_response()),
+        outcome => answer(StatusCode::OK, &outcome?),
     }
 }

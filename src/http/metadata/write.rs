@@ -1,9 +1,8 @@
 //! Sends a change to the cluster, and answers with the resulting record.
 
-use axum::Json;
 use axum::extract::{FromRequest, Request};
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::Response;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use utoipa::IntoParams;
@@ -13,6 +12,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Type};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::Node;
+use super::answer::answer;
 use crate::env::{Env, rt};
 use crate::http::body::{parse, read_json};
 use crate::http::{Code, Problem};
@@ -123,5 +123,5 @@ pub(super) async fn commit_since<E: Env>(
 ) -> Result<Response, Problem> {
     let left = REQUEST_DEADLINE.saturating_sub(rt::now::<E>() - begun);
     let record = node.propose(&change, idempotency, left).await??;
-    Ok((success, Json(record)).into_response())
+    answer(success, &record)
 }
