@@ -4,8 +4,7 @@
 //! needs older records continues with a diff or a snapshot. A restarted node has no such records
 //! yet.
 
-use imbl::Vector;
-
+use super::chunked::ChunkedList;
 use crate::metadata::limits::{
     BATCH_KEPT_BYTES_MAX, BATCH_KEPT_MAX, KEPT_BYTES_MAX, RECORDS_KEPT_MAX,
 };
@@ -15,9 +14,11 @@ use crate::metadata::{Record, RegisterBrokerRecord, Timestamp};
 /// the same stamp. All records of a batch are kept or forgotten together.
 #[derive(Clone, Debug, Default)]
 pub(in crate::metadata) struct KeptRecords {
-    records: Vector<Record>,
+    records: ChunkedList<Record>,
     /// The estimated size of all records, in bytes: see [`weight`].
     bytes: usize,
+    /// The stamp of the latest batch that is kept.
+    latest: Option<Timestamp>,
     /// The number of records in the latest batch.
     latest_len: usize,
     /// The estimated size of the latest batch, in bytes.
@@ -27,7 +28,7 @@ pub(in crate::metadata) struct KeptRecords {
 }
 
 impl KeptRecords {
-    pub(in crate::metadata) const fn records(&self) -> &Vector<Record> {
+    pub(in crate::metadata) const fn records(&self) -> &ChunkedList<Record> {
         &self.records
     }
 
@@ -41,8 +42,7 @@ impl KeptRecords {
         if self.skips(stamp) {
             return;
         }
-        let continues = self.records.last().is_some_and(|last| last.timestamp() == stamp);
-        if !continues {
+        if self.latest.replace(stamp) != Some(stamp) {
             (self.latest_len, self.latest_bytes) = (0, 0);
         }
         let bytes = weight(&record);
@@ -62,9 +62,11 @@ impl KeptRecords {
     }
 
     fn forget_batch(&mut self) {
-        let stamp = self.records.front().map(Record::timestamp);
-        while stamp.is_some() && self.records.front().map(Record::timestamp) == stamp {
-            self.bytes -= self.records.pop_front().map_or(0, |record| weight(&record));
+        let stamp = self.records.get(0).map(Record::timestamp);
+        while let Some(first) = self.records.get(0).filter(|first| Some(first.timestamp()) == stamp)
+        {
+            self.bytes -= weight(first);
+            self.records.remove_first();
         }
     }
 }

@@ -8,8 +8,8 @@
 //! - `Step::Clear` removes a deleted topic's partitions incrementally, ahead of the `RemoveTopic`
 //!   record.
 //!
-//! All collections are persistent (`imbl`). Cloning the state copies only some pointers. Readers
-//! and snapshots use a clone while the node replays the next records. Replaying a record costs
+//! All collections are persistent. Cloning the state copies only some pointers. Readers and
+//! snapshots use a clone while the node replays the next records. Replaying a record costs
 //! O(log n), except for `RemoveTopic`, which is linear in the number of the topic's remaining
 //! partitions.
 //!
@@ -28,6 +28,7 @@
 //! | `brokers`, `topics`, `partitions`, `producers`, `settings` | the objects and their indexes |
 //! | `recent` | the changes of the last ten minutes, for diffs |
 //! | `kept` | the latest records, for watchers |
+//! | `chunked` | a list that is cheap to append to |
 //! | `snapshot`, `invariants` | writing, reading and checking the whole state |
 
 use super::{
@@ -36,6 +37,7 @@ use super::{
 
 mod brokers;
 mod bulk_load;
+mod chunked;
 mod invariants;
 mod kept;
 mod partitions;
@@ -46,6 +48,7 @@ mod snapshot;
 mod topics;
 
 pub(super) use self::brokers::{BrokerEntry, Brokers};
+pub(super) use self::chunked::ChunkedList;
 use self::kept::KeptRecords;
 pub(super) use self::partitions::{Partitions, Replicas, Row, Slot};
 pub(super) use self::producers::Producers;
@@ -180,7 +183,7 @@ impl State {
     }
 
     /// The latest records and the offset of the first one.
-    pub(super) fn kept_records(&self) -> (RecordOffset, &imbl::Vector<Record>) {
+    pub(super) fn kept_records(&self) -> (RecordOffset, &ChunkedList<Record>) {
         let records = self.kept.records();
         let first = self.next_offset.get() - records.len() as u64;
         (RecordOffset::try_from(first).unwrap_or(self.next_offset), records)

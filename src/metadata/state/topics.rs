@@ -10,6 +10,7 @@ use imbl::{OrdMap, OrdSet, Vector};
 use serde::{Deserialize, Serialize};
 
 use super::bulk_load;
+use super::chunked::ChunkedList;
 use super::recent::{RecentChange, RecentChanges};
 use crate::metadata::limits::{HISTORY_WINDOW, REMOVED_TOPICS_MAX};
 use crate::metadata::{RemoveTopicRecord, Stamped, Timestamp, TopicName, TopicRecord, Uuid};
@@ -38,7 +39,7 @@ impl TopicNumber {
 #[derive(Clone, Debug, Default)]
 pub(in crate::metadata) struct Topics {
     /// By number. `None` stands for a free number.
-    entries: Vector<Option<TopicEntry>>,
+    entries: ChunkedList<Option<TopicEntry>>,
     /// The topics deleted in the last ten minutes, in the order of the log.
     removed: Vector<RemovedTopicEntry>,
     /// The stamp of the last deletion that was dropped because `removed` was full. Later deletions
@@ -99,15 +100,16 @@ impl Topics {
     pub(super) fn replay(&mut self, topic: TopicEntry) {
         let TopicRecord { uuid, name } = &topic.fields;
         let Index { free, by_uuid, by_name, by_collision_key, recent } = &mut self.index;
-        let number = free.remove_min().unwrap_or_else(|| {
-            self.entries.push_back(None);
-            TopicNumber::new(self.entries.len() - 1)
-        });
+        let reused = free.remove_min();
+        let number = reused.unwrap_or_else(|| TopicNumber::new(self.entries.len()));
         assert!(by_uuid.insert(*uuid, number).is_none(), "two topics have the UUID {uuid}");
         assert!(by_name.insert(name.clone(), number).is_none(), "two topics have the name {name}");
         by_collision_key.extend(name.collision_key().map(|key| (key, number)));
         let stamp = topic.timestamp;
-        self.entries.set(number.index(), Some(topic));
+        match reused {
+            Some(number) => self.entries.set(number.index(), Some(topic)),
+            None => self.entries.push_back(Some(topic)),
+        }
         let entries = &self.entries;
         recent.push((stamp, number), entries.len(), |change| is_latest(entries, change));
     }
@@ -156,7 +158,7 @@ impl Topics {
     }
 
     /// All numbers that were ever used, with their topics. `None` is a free number.
-    pub(super) const fn entries(&self) -> &Vector<Option<TopicEntry>> {
+    pub(super) const fn entries(&self) -> &ChunkedList<Option<TopicEntry>> {
         &self.entries
     }
 
@@ -224,7 +226,10 @@ impl Topics {
     }
 }
 
-fn is_latest(entries: &Vector<Option<TopicEntry>>, change: &RecentChange<TopicNumber>) -> bool {
+fn is_latest(
+    entries: &ChunkedList<Option<TopicEntry>>,
+    change: &RecentChange<TopicNumber>,
+) -> bool {
     let topic = entries.get(change.1.index()).and_then(Option::as_ref);
     topic.is_some_and(|topic| topic.timestamp == change.0)
 }

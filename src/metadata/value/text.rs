@@ -209,8 +209,7 @@ impl TopicName {
     /// The name with every `.` replaced by `_`. `None` if the name contains neither. Kafka's
     /// metrics cannot distinguish two topics with the same key.
     pub(in crate::metadata) fn collision_key(&self) -> Option<Self> {
-        let is_either = |byte: u8| matches!(byte, b'.' | b'_');
-        let has_either = self.0.bytes().fold(false, |found, byte| found | is_either(byte));
+        let has_either = self.0.contains('.') || self.0.contains('_');
         has_either.then(|| Self(self.0.replace('.', "_").into()))
     }
 }

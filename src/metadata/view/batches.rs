@@ -1,11 +1,8 @@
 //! The latest records, grouped by command, for watchers: readers that follow the metadata.
 
-use std::cmp::Ordering;
 use std::ops::Range;
 
-use imbl::Vector;
-
-use crate::metadata::state::State;
+use crate::metadata::state::{ChunkedList, State};
 use crate::metadata::{Record, RecordOffset, Timestamp};
 
 /// The records of one command. There is at least one.
@@ -19,7 +16,7 @@ pub struct Batch {
     /// its Raft term.
     pub stamp: Timestamp,
     /// All records that the state keeps.
-    kept: Vector<Record>,
+    kept: ChunkedList<Record>,
     /// The indexes of this batch's records in `kept`.
     places: Range<usize>,
 }
@@ -27,8 +24,7 @@ pub struct Batch {
 impl Batch {
     /// The records, in order.
     pub fn records(&self) -> impl ExactSizeIterator<Item = &Record> {
-        // Unlike indexing, imbl's `Focus` does not search the tree for each record.
-        self.kept.focus().narrow(self.places.clone()).into_iter()
+        self.places.clone().map(|place| &self.kept[place])
     }
 
     /// The number of records.
@@ -90,7 +86,6 @@ impl State {
 }
 
 /// The number of records whose stamp is at most `stamp`.
-fn count_until(records: &Vector<Record>, stamp: Timestamp) -> usize {
-    let order = |record: &Record| record.timestamp().cmp(&stamp).then(Ordering::Less);
-    records.binary_search_by(order).unwrap_or_else(|count| count)
+fn count_until(records: &ChunkedList<Record>, stamp: Timestamp) -> usize {
+    records.partition_point(|record| record.timestamp() <= stamp)
 }
