@@ -1,10 +1,10 @@
-//! A persistent list for items that are appended between frequent clones.
+//! A list that is cheap to clone, and cheap to append to after a clone.
 //!
 //! A node clones its state after each batch of commands. An [`imbl::Vector`] is a tree with 64
-//! items in each leaf, and the first append after a clone copies the last leaf. An append that
-//! fills this leaf also copies several other nodes. Each copied pointer needs an atomic increment,
-//! and later a decrement. [`ChunkedList`] stores chunks of items in the `Vector`, so most appends
-//! copy only a short last chunk.
+//! items in each leaf, and the first append after a clone copies the last leaf. Filling the leaf
+//! also copies other parts of the tree. Each `Arc` in these copies updates an atomic reference
+//! count. [`ChunkedList`] keeps only full chunks in the `Vector`, so most appends copy at most a
+//! separate short tail.
 
 use std::sync::Arc;
 
