@@ -1,15 +1,16 @@
 #!/usr/bin/env python3
-"""Compares two builds of `yakt`: revisions.py OLD NEW [--rounds 10] [--secs 0.2] [--partitions 1000000]
+"""Compares two builds of `yakt`: revisions.py OLD NEW [--rounds 10] [--secs 0.2] [--partitions N]
 
-Each round starts a new cluster of five nodes with each program. The same load generator then loads the two clusters
-in turns: old, new, new, old, five times. The turns are short, because the speed of a machine varies within
-seconds. Every ratio in the table is above 1 if NEW is better. Pass the same program twice to see the noise.
+Each round starts two clusters of five nodes, one for each build. Each of four workloads then runs for 20 turns of
+`--secs` seconds, which alternate between the clusters. The turns are short, because the speed of a machine varies
+within seconds. Keep `--secs` below 0.4. Otherwise a cluster may reach 100,000 writes, and its snapshot would slow down
+the other cluster.
 
-The load generator may limit the rates, so the table also has the answers per processor second of the nodes. Keep the
-turns short: after 100,000 writes, a cluster takes a snapshot, which would slow down the turn of the other cluster.
+Every ratio in the table is above 1 if NEW is better. Pass the same build twice to see the noise. The load generator may
+be the bottleneck, so the script also prints the requests per second of the nodes' processor time.
 
-A round takes 25 s. With `--partitions`, the script finally fills one cluster of each program, and compares their
-memory. The script builds `loadgen`, but not `yakt`."""
+A round takes 25 s. With `--partitions N`, the script ends by creating N partitions in a new cluster of each build, and
+compares their memory. The script builds `loadgen`, but not `yakt`."""
 import argparse, collections, shutil
 from peerlib import *
 
