@@ -17,8 +17,8 @@
 //! - Is another state a prefix of this one? Within one epoch, one leader appended one sequence of
 //!   commands. So a state that ends inside an epoch of this history is a prefix of it.
 //!
-//! Limit: only the last [`EPOCHS_MAX`] epochs are kept. A poller with an older offset gets a
-//! complete snapshot. Older states cannot be checked, and count as prefixes.
+//! Limit: only the last [`EPOCHS_MAX`] epochs are kept. A poller with an older offset gets no
+//! diff. Older states cannot be checked, and count as prefixes.
 
 use std::fmt;
 use std::str::FromStr;
@@ -213,7 +213,7 @@ impl<M> Replicated<M> {
     }
 
     /// Whether this history may have issued `offset`. If the poller also sent a `history`, the
-    /// offset must be in that epoch. A poller with any other offset gets the complete snapshot.
+    /// offset must be in that epoch. A diff from any other offset could miss changes.
     pub fn has_issued(&self, offset: Timestamp, history: Option<HistoryId>) -> bool {
         let epoch = self.history.epoch_at(offset, self.last_stamp());
         epoch.is_some_and(|(id, _)| history.is_none_or(|history| id == history))

@@ -309,12 +309,13 @@ fn the_age_of_the_offset_decides_between_current_and_complete() {
             // Offsets are timestamps. Their difference is the age of `previous` when the node chose
             // the kind of snapshot.
             let age = answer["offset"].as_f64().expect("an offset") - previous;
-            let is_issued = previous >= first && age >= 0.0;
-            let expected = if age <= 600.0 && is_issued { "current" } else { "complete" };
+            let expected = if age <= 600.0 { "current" } else { "complete" };
             assert_eq!(answer["snapshot"], expected, "{endpoint} at the age of {age}");
             answer
         };
-        for previous in [first, now] {
+        // The cluster issued only the first two. It is younger than 590 s.
+        let clock = std::time::UNIX_EPOCH.elapsed().expect("a clock").as_secs_f64();
+        for previous in [first, now, clock, now - 30.0, now - 590.0, now + 3_600.0, 1e15] {
             let answer = poll(previous);
             let records = &answer["records"];
             assert_lists(records, if endpoint == "broker_mgmt" { CURRENT } else { CLIENT });
@@ -328,7 +329,7 @@ fn the_age_of_the_offset_decides_between_current_and_complete() {
             assert_eq!(found(records, "TopicRecord", "topicUUID", uuid).len(), 1);
             assert_eq!(found(records, "PartitionRecord", "topicUUID", uuid).len(), 1);
         }
-        for previous in [now - 601.0, 0.0, -1.0, now + 3_600.0, 1e15] {
+        for previous in [now - 601.0, 0.0, -1.0] {
             let answer = poll(previous);
             assert_eq!(answer["snapshot"], "complete");
             let records = &answer["records"];

@@ -178,16 +178,16 @@ fn poll(offset: f64, query: &str) -> Value {
     Request::get(&path).ask(shared.follower()).expect(200)
 }
 
-/// The bug was: a poller with an offset of another history always received an empty diff, and kept
-/// deleted objects.
+/// A diff from an offset of another history would be empty, and the poller would keep deleted
+/// objects.
 #[test]
-fn an_offset_that_this_history_never_issued_gets_the_complete_snapshot() {
+fn an_offset_that_this_history_never_issued_gets_no_diff() {
     let _held = Shared::new();
     let first = poll(0.0, "");
     let offset = first["offset"].as_f64().expect("an offset");
     let history = first["history"].as_str().expect("a history").to_owned();
-    for foreign in [offset * 1_000.0, offset + 3_600.0, offset - 599.0 * 86_400.0, 1.0] {
-        for query in ["mode=diff", "mode=snapshot", "mode=diff&consistency=stale"] {
+    for foreign in [offset * 1_000.0, offset + 3_600.0, offset - 590.0, 1.0] {
+        for query in ["mode=diff", &format!("history={history}"), "mode=diff&consistency=stale"] {
             assert_eq!(poll(foreign, query)["snapshot"], "complete", "{foreign} {query}");
         }
     }

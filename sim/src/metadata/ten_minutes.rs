@@ -55,6 +55,8 @@ pub(super) async fn play(run: Run) -> Result<Run, Violation> {
     let poller = Poller { cluster: run.cluster.clone() };
 
     poller.closes_a_broker().await?;
+    // The cluster is seconds old, so it cannot have issued an offset of ten minutes ago.
+    poller.exact_boundary("client_mgmt").await?;
     for endpoint in ["broker_mgmt", "client_mgmt"] {
         let change_leader = run.one_in(2);
         let begun = rt::now::<SimEnv>();
@@ -81,10 +83,6 @@ pub(super) async fn play(run: Run) -> Result<Run, Violation> {
             }
             check_contents(endpoint, &poll)?;
         }
-        // The next check polls with an offset from exactly ten minutes ago. That offset must not
-        // fall into the leaderless period, or it would count as never issued and get a complete
-        // snapshot. The pause moves it past the leader change.
-        rt::sleep::<SimEnv>(Duration::from_mins(1)).await;
         poller.exact_boundary(endpoint).await?;
     }
     poller.idle_hour().await?;
@@ -235,22 +233,22 @@ impl Poller {
         Ok(())
     }
 
-    /// An offset that was never issued gets a complete snapshot. This check sends four such
-    /// offsets: one from the future, one in milliseconds instead of seconds, one from before the
-    /// cluster existed, and one with a wrong history id.
+    /// An offset that was never issued gets no diff. Without a diff or a history id, its age alone
+    /// decides. This check sends four such offsets: one from the future, one in milliseconds
+    /// instead of seconds, one from before the cluster existed, and one with a wrong history id.
     async fn foreign_offset(&self) -> Result<(), Violation> {
         let now = self.poll("client_mgmt", 0, "").await?.offset;
         let foreign = [
-            (now + 3_600 * MICROS_PER_SECOND, ""),
-            (now * 1_000, ""),
-            (1, ""),
-            (now, "history=0123456789abcdef"),
+            (now + 3_600 * MICROS_PER_SECOND, "", "current"),
+            (now * 1_000, "", "current"),
+            (1, "", "complete"),
+            (now, "history=0123456789abcdef", "complete"),
         ];
-        for (offset, query) in foreign {
-            for mode in ["snapshot", "diff"] {
+        for (offset, query, snapshot) in foreign {
+            for (mode, expected) in [("snapshot", snapshot), ("diff", "complete")] {
                 let query = format!("?mode={mode}&{query}");
                 let poll = self.poll("client_mgmt", offset, &query).await?;
-                if poll.kind != "complete" {
+                if poll.kind != expected {
                     return Err(Violation::safety(format!(
                         "the foreign offset {offset} ({query}) gives {poll:?}"
                     )));

@@ -7,9 +7,11 @@
 //! of the new answer is the present cluster time. So `offset − previous_offset` is the age of the
 //! poller's offset. Every later change has a timestamp after the new `offset`.
 //!
-//! If this cluster never issued the offset, the answer is the complete snapshot, regardless of the
-//! offset's age. Such an offset may be in milliseconds, in the future, or older than the cluster.
-//! It may also refer to writes that were lost when a majority was restored from a backup.
+//! The age alone decides, also for an offset from the poller's own clock, from before the cluster
+//! was founded, or from the future. Only `?mode=diff` and `?history=` ask whether this cluster
+//! issued the offset. If it did not, the answer is the complete snapshot. A diff from such an
+//! offset would miss changes: the offset may be in milliseconds, or refer to writes that a restore
+//! has lost.
 //!
 //! The answer's `history` identifies the leadership that issued its `offset`. If a poller sends it
 //! back as `?history=`, the node also recognises offsets of a former cluster on the same addresses.
@@ -52,7 +54,7 @@ refusals! {
 #[into_params(parameter_in = Query)]
 pub(super) struct PollQuery {
     /// `diff` returns only the changes since the offset, or the complete snapshot if the offset is
-    /// more than 10 minutes old.
+    /// more than 10 minutes old, or if this cluster never issued it.
     #[param(inline)]
     #[serde(default)]
     mode: Mode,
@@ -103,7 +105,7 @@ type Poll = (OffsetPath, Query<Consistency>, Query<PollQuery>);
 /// Poll the metadata as a broker
 ///
 /// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
-/// the complete snapshot if the offset is older, or if this cluster never issued it.
+/// the complete snapshot if the offset is older.
 #[utoipa::path(
     get,
     path = "/broker_mgmt/{previous_offset}",
@@ -134,7 +136,7 @@ pub(super) async fn brokers<E: Env>(
 /// Poll topics, partitions and brokers as a client
 ///
 /// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
-/// the complete snapshot if the offset is older, or if this cluster never issued it.
+/// the complete snapshot if the offset is older.
 #[utoipa::path(
     get,
     path = "/client_mgmt/{previous_offset}",
@@ -170,12 +172,13 @@ async fn poll<E: Env>(
     audience: Audience,
 ) -> Result<Response, Problem> {
     let agree = |one, other| snapshot_kind(one, previous) == snapshot_kind(other, previous);
+    let needs_issued_offset = query.mode == Mode::Diff || query.history.is_some();
     let deadline = rt::now::<E>() + query.wait;
     let mut image = consistency.read_at(node, previous, agree).await?;
     let pages = loop {
         let state = &image.state;
         let offset = state.last_stamp();
-        if !state.has_issued(previous, query.history) {
+        if needs_issued_offset && !state.has_issued(previous, query.history) {
             break snapshot(state, SnapshotKind::Complete, audience);
         }
         if query.mode == Mode::Snapshot {

@@ -10,8 +10,8 @@
 //! - A *diff* since `P` has exactly the changes after `P` and up to `O`, with closed brokers as
 //!   deleted. A poller that sends its last offset therefore receives every change once.
 //! - The kind of snapshot depends on the age `O − P`. Up to ten minutes, the snapshot is current.
-//!   Above ten minutes, it is complete. An offset that was never issued also gets a complete
-//!   snapshot.
+//!   Above ten minutes, it is complete. With `?mode=diff` or `?history=`, an offset that was never
+//!   issued also gets a complete snapshot.
 //! - A version of a record is the same in all answers.
 //! - Stamps agree with real time. If request A was answered before request B was sent, B's stamp is
 //!   not earlier than A's. A poll therefore shows every write that was answered before the poll
@@ -302,15 +302,14 @@ impl Versions {
     pub fn judge(&self, poll: &Poll<'_>) -> Result<(), String> {
         let Poll { offset, previous, kind, .. } = *poll;
         let age = Duration::from_micros(offset.saturating_sub(previous));
-        // An offset that this history never issued gets a complete snapshot. An offset was
-        // certainly not issued if it lies in the future, or if the request's history id appears in
-        // no answer. Otherwise, a complete snapshot is also accepted if the offset itself appears
-        // in no answer.
+        // An offset was certainly not issued if it lies in the future, or if the request's history
+        // id appears in no answer. Otherwise, it may be foreign if it appears in no answer itself.
         let is_of_another =
             poll.asks_history.is_some_and(|history| !self.histories.contains(history));
-        let is_foreign = previous > offset
-            || is_of_another
-            || (kind == "complete" && !self.issued.contains(&previous));
+        let is_foreign = (poll.asks_diff || poll.asks_history.is_some())
+            && (previous > offset
+                || is_of_another
+                || (kind == "complete" && !self.issued.contains(&previous)));
         let expected = match (age <= CURRENT_AGE_MAX && !is_foreign, poll.asks_diff) {
             (false, _) => "complete",
             (true, true) => "diff",

@@ -75,13 +75,15 @@ fn the_wrong_kind_for_the_age_is_caught() {
     let issued = poll(0, 0.0, "complete", 700.0, &[]);
     assert!(judge(&[issued.clone(), poll(2, 700.0, "complete", 1_300.0, &[])]).is_err());
     assert_eq!(judge(&[issued.clone(), poll(2, 700.0, "current", 1_300.0, &[])]), Ok(()));
-    // An offset that was never issued may get a complete snapshot. An offset from the future must
-    // get one.
-    assert_eq!(judge(&[issued.clone(), poll(2, 699.0, "complete", 1_200.0, &[])]), Ok(()));
-    assert_eq!(judge(&[poll(0, 900.0, "complete", 700.0, &[])]), Ok(()));
-    for kind in ["current", "diff"] {
-        assert!(judge(&[poll(0, 900.0, kind, 700.0, &[])]).is_err(), "{kind}");
+    // The age alone decides, also for an offset that was never issued, or lies in the future.
+    for (previous, offset) in [(699.0, 1_200.0), (1_300.0, 1_200.0)] {
+        assert_eq!(judge(&[issued.clone(), poll(2, previous, "current", offset, &[])]), Ok(()));
+        let mut complete = poll(2, previous, "complete", offset, &[]);
+        assert!(judge(&[issued.clone(), complete.clone()]).is_err(), "{previous}");
+        complete.request.path.push_str("?mode=diff");
+        assert_eq!(judge(&[issued.clone(), complete]), Ok(()));
     }
+    assert!(judge(&[poll(0, 900.0, "diff", 700.0, &[])]).is_err());
     assert!(judge(&[poll(0, 0.0, "diff", 600.000_001, &[])]).is_err());
     assert_eq!(judge(&[poll(0, 0.0, "current", 600.0, &[])]), Ok(()));
 }

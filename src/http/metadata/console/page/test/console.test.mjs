@@ -211,10 +211,12 @@ test("a cluster without partitions is not called healthy", async () => {
   await page.close();
 });
 
-test("a complete answer to a recent offset has its reason", async () => {
+test("a complete answer in place of a diff has its reason", async () => {
   const page = await open(3, "#/polls");
   // The cluster is younger than that.
   await page.getByRole("button", { name: "9 min 50 s" }).click();
+  await page.getByText("current", { exact: true }).first().waitFor();
+  await page.getByRole("button", { name: "Only changes" }).click();
   await page.getByText("The cluster never issued this offset").first().waitFor();
   await page.getByRole("button", { name: "1 h" }).click();
   await page.getByText("complete", { exact: true }).first().waitFor();
