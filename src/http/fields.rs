@@ -11,7 +11,7 @@
 
 use std::fmt::{self, Display};
 
-use serde::de::value::StrDeserializer;
+use serde::de::value::{MapAccessDeserializer, StrDeserializer};
 use serde::de::{
     self, Deserialize, DeserializeSeed, Deserializer, Expected, IntoDeserializer, MapAccess,
     SeqAccess, Unexpected, Visitor,
@@ -151,6 +151,13 @@ impl<'a> Deserializer<'a> for Reader<'a> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, FieldError> {
+        // A variant with fields is an object with one member, as in `{"Acquire": {"owner": 1}}`.
+        if let Value::Object(object) = self.0
+            && object.len() == 1
+            && !object.values().any(Value::is_null)
+        {
+            return visitor.visit_enum(MapAccessDeserializer::new(Members::of(object)));
+        }
         let Value::String(text) = self.0 else {
             let expected = format!("one of {}", variants.join(", "));
             return self.deserialize_any(Refuse(&expected)).map(|never| match never {});
@@ -272,6 +279,25 @@ mod tests {
     #[expect(dead_code, reason = "the test reads only errors")]
     struct Line {
         price: f64,
+    }
+
+    #[test]
+    fn a_variant_with_fields_is_an_object_with_one_member() {
+        #[derive(Debug, PartialEq, Deserialize)]
+        enum Command {
+            Add { number: u8 },
+            Reset,
+        }
+        let read = |value: Value| read::<Command>(&value).map_err(|error| error.to_string());
+        assert_eq!(read(json!({ "Add": { "number": 7 } })), Ok(Command::Add { number: 7 }));
+        for (value, error) in [
+            (json!({ "Add": { "number": -1 } }), "Add.number: -1 is not an integer from 0 to 255"),
+            (json!({ "Sub": {} }), "\"Sub\" is not one of Add, Reset"),
+            (json!({ "Reset": null }), "an object is not one of Add, Reset"),
+            (json!({ "Add": {}, "Reset": {} }), "an object is not one of Add, Reset"),
+        ] {
+            assert_eq!(read(value), Err(error.to_owned()));
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@
 //! |---|---|
 //! | [`Problem`], [`Code`] | errors with stable codes |
 //! | [`body`], [`fields`], [`extract`] | parsing of requests, with errors that name the field |
+//! | [`idempotency`] | the header `Idempotency-Key` |
 //! | [`protect`] | checks of the headers `Host` and `Origin` |
 //! | [`description`] | an `OpenAPI` document with the errors of each endpoint |
 //!
@@ -54,6 +55,7 @@ pub mod description;
 pub mod extract;
 pub mod fields;
 mod host;
+pub mod idempotency;
 mod instance;
 mod json;
 #[cfg(feature = "metadata")]

@@ -2,14 +2,14 @@
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::StatusCode;
 use axum::response::Response;
-use serde_json::Value;
 
 use super::Node;
 use super::answer::answer;
 use super::extract::{BrokerPath, Consistency, Query};
 use super::pages::Pages;
+use super::placeholder::ServerField;
 use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::render_queue::RenderQueue;
@@ -17,10 +17,11 @@ use super::schema::{
     ActiveBrokers, BrokerEnvelope, BrokerList, READ, RegistrationChangeEnvelope, WRITE, rejections,
 };
 use super::sessions::session;
-use super::write::{KeyHeader, commit, commit_since, idempotency_key};
+use super::write::{KeyHeader, commit, commit_since};
 use crate::api::{RegisterBrokerRequest, UpdateBrokerRequest};
 use crate::env::{Env, rt};
 use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::Key;
 use crate::http::{Code, Problem};
 use crate::metadata::{
     BrokerRef, Change, Fields, RegisterBroker, RegisterBrokerRecord,
@@ -51,6 +52,8 @@ refusals! {
 
 impl RecordRequest for RegisterBrokerRequest {
     type Record = RegisterBrokerRecord;
+    const SERVER_FIELDS: &'static [(&'static str, ServerField)] =
+        &[("internalUUID", ServerField::Uuid)];
 }
 
 type RegistrationBody = Body<RegisterBrokerRequest>;
@@ -94,6 +97,11 @@ pub(super) async fn register<E: Env>(
 impl RecordRequest for UpdateBrokerRequest {
     type Record = RegistrationChangeBrokerRecord;
     const ONE_OF: &'static [&'static str] = &["brokerId", "internalUUID"];
+    const SERVER_FIELDS: &'static [(&'static str, ServerField)] = &[
+        ("internalUUID", ServerField::Uuid),
+        ("brokerStatus", ServerField::Choice),
+        ("epoch", ServerField::Number),
+    ];
 }
 
 type UpdateBody = Body<UpdateBrokerRequest>;
@@ -123,7 +131,7 @@ pub(super) async fn update<E: Env>(
 ) -> Result<Response, Problem> {
     let broker = request.broker_id.or(request.uuid.map(BrokerRef::Uuid));
     let broker = broker.ok_or_else(|| {
-        let detail = "brokerId: the field is missing; name the broker by brokerId or internalUUID";
+        let detail = "brokerId: the field is missing; name the broker by brokerId, or by a UUID in internalUUID";
         Problem::new(Code::INVALID_FIELD, detail)
     })?;
     let change = Change::UpdateBroker(UpdateBroker {
@@ -159,10 +167,8 @@ pub(super) async fn update<E: Env>(
 pub(super) async fn unregister<E: Env>(
     State(node): State<Node<E>>,
     BrokerPath(broker): BrokerPath,
-    uri: Uri,
-    headers: HeaderMap,
+    Key(idempotency): Key,
 ) -> Result<Response, Problem> {
-    let idempotency = idempotency_key(&headers, uri.path(), &Value::Null)?;
     let change = Change::UnregisterBroker(UnregisterBroker { broker, epoch: None });
     commit(&node, change, idempotency, StatusCode::OK).await
 }

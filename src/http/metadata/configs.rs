@@ -11,10 +11,11 @@ use super::Node;
 use super::extract::{Consistency, Query};
 use super::render_queue::RenderQueue;
 use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
-use super::write::{KeyHeader, Keyed, commit};
+use super::write::{KeyHeader, commit};
 use crate::api::{AlterConfigsRequest, ConfigAlteration, ConfigOperationType};
 use crate::env::Env;
 use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::Keyed;
 use crate::http::{Code, Problem};
 use crate::metadata::{
     AlterConfigs, Change, ConfigChange, ConfigDescription, ConfigOperation, ConfigResource,

@@ -10,11 +10,12 @@ use utoipa::ToSchema;
 use super::Node;
 use super::extract::{Consistency, Query};
 use super::schema::{FeatureEnvelope, READ, WRITE, rejections};
-use super::write::{KeyHeader, Keyed, commit};
+use super::write::{KeyHeader, commit};
 use crate::api::{FeatureDescription, UpdateFeatureRequest};
 use crate::env::Env;
 use crate::http::Problem;
 use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::Keyed;
 use crate::metadata::{Change, FEATURES, RejectionCode, Timestamp, UpdateFeature};
 
 refusals! {

@@ -52,6 +52,7 @@ mod openapi;
 mod pages;
 mod partition_list;
 mod partitions;
+mod placeholder;
 mod problems;
 mod producers;
 mod record;

@@ -12,13 +12,14 @@ use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::render_queue::RenderQueue;
 use super::schema::{PartitionEnvelope, PartitionList, READ, WRITE, rejections};
-use super::write::{KeyHeader, Keyed, commit};
+use super::write::{KeyHeader, commit};
 use crate::api::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
     ElectionType, ReassignPartitionRequest,
 };
 use crate::env::Env;
 use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::Keyed;
 use crate::http::{Code, Problem};
 use crate::metadata::{
     AlterPartition, Change, CreatePartition, ElectLeaders, Election, Fields, IsrMember,

@@ -10,17 +10,19 @@ use serde_json::{Value, json};
 use super::Node;
 use super::extract::{Consistency, PageLimit, Query};
 use super::pages::Pages;
+use super::placeholder::ServerField;
 use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::render_queue::RenderQueue;
 use super::schema::{
     ProducerEnvelope, ProducerIdBlockEnvelope, ProducerPage, READ, WRITE, rejections,
 };
-use super::write::{KeyHeader, Keyed, commit};
+use super::write::{KeyHeader, commit};
 use crate::api::{AllocateProducerIdsRequest, RegisterProducerRequest};
 use crate::env::Env;
 use crate::http::Problem;
 use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::Keyed;
 use crate::metadata::{
     AllocateProducerIds, Change, Fields, Incarnation, ProducerId, ProducerIdBlockRecord,
     ProducerIdsRecord, Record, Records, RegisterProducer, RejectionCode,
@@ -41,6 +43,8 @@ refusals! {
 
 impl RecordRequest for RegisterProducerRequest {
     type Record = ProducerIdsRecord;
+    const SERVER_FIELDS: &'static [(&'static str, ServerField)] =
+        &[("brokerEpoch", ServerField::Ignored), ("producerId", ServerField::Number)];
 }
 
 type RegistrationBody = Body<RegisterProducerRequest>;

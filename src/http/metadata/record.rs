@@ -9,10 +9,11 @@ use utoipa::openapi::schema::{AnyOfBuilder, Object, ObjectBuilder, Schema, Schem
 use utoipa::{PartialSchema, ToSchema};
 
 use super::Node;
+use super::placeholder::{self, ServerField};
 use super::problems::WRONG_RECORD;
-use super::write::read_keyed;
 use crate::env::Env;
 use crate::http::body::parse;
+use crate::http::idempotency::read_keyed;
 use crate::http::{Code, Problem};
 use crate::machine::IdempotencyKey;
 use crate::metadata::Fields;
@@ -26,6 +27,9 @@ pub(super) trait RecordRequest: DeserializeOwned + ToSchema {
 
     /// The request needs at least one of these fields. Empty if there is no such rule.
     const ONE_OF: &'static [&'static str] = &[];
+
+    /// The fields in which a [`placeholder`] lets the server choose.
+    const SERVER_FIELDS: &'static [(&'static str, ServerField)] = &[];
 }
 
 /// The body of a [`RecordRequest`].
@@ -39,16 +43,20 @@ impl<E: Env, T: RecordRequest> FromRequest<Node<E>> for Body<T> {
     type Rejection = Problem;
 
     async fn from_request(request: Request, _node: &Node<E>) -> Result<Self, Problem> {
-        let (body, idempotency) = read_keyed::<E>(request).await?;
-        let Some(fields) = body.get("fields") else {
-            return Ok(Self { request: parse(&body)?, idempotency });
-        };
-        check_name::<T::Record>(&body)?;
-        if !fields.is_object() {
-            let detail = "fields: expected an object with the fields of the record";
-            return Err(Problem::new(Code::INVALID_FIELD, detail));
+        let (mut body, idempotency) = read_keyed::<E>(request).await?;
+        let timestamp = body.get_mut("timestamp").map(Value::take);
+        if let Some(fields) = body.get_mut("fields").map(Value::take) {
+            check_name::<T::Record>(&body)?;
+            if !fields.is_object() {
+                let detail = "fields: expected an object with the fields of the record";
+                return Err(Problem::new(Code::INVALID_FIELD, detail));
+            }
+            body = fields;
         }
-        Ok(Self { request: parse(fields)?, idempotency })
+        if let Some(fields) = body.as_object_mut() {
+            placeholder::remove(fields, T::SERVER_FIELDS, timestamp.as_ref());
+        }
+        Ok(Self { request: parse(&body)?, idempotency })
     }
 }
 
@@ -95,18 +103,26 @@ impl<T: RecordRequest> ToSchema for Body<T> {
     }
 }
 
-/// The schema of `T`, an object, with the constraint of [`RecordRequest::ONE_OF`].
+/// The schema of `T`, an object, with its placeholders and the constraint of
+/// [`RecordRequest::ONE_OF`].
 fn fields<T: RecordRequest>() -> Object {
     let RefOr::T(Schema::Object(mut fields)) = T::schema() else {
         panic!("a request is a struct, whose schema is an object")
     };
     if !T::ONE_OF.is_empty() {
         let has_value = |field: &&str| {
-            let types = json!({ *field: { "type": ["integer", "string"] } });
+            let value =
+                [json!(fields.properties.get(*field)), json!({ "type": ["integer", "string"] })];
+            let types = json!({ *field: { "allOf": value } });
             json!({ "required": [field], "properties": types })
         };
         let choices: Vec<Value> = T::ONE_OF.iter().map(has_value).collect();
         fields.extensions = Some(Extensions::from_iter([("anyOf", choices)]));
+    }
+    for (name, field) in T::SERVER_FIELDS {
+        if let Some(values) = fields.properties.get_mut(*name) {
+            *values = field.schema(values.clone());
+        }
     }
     fields
 }

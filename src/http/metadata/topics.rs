@@ -2,7 +2,7 @@
 
 use axum::Extension;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::StatusCode;
 use axum::response::Response;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -18,10 +18,11 @@ use super::schema::{
     PartitionEnvelope, READ, RemovedTopicEnvelope, TopicAndPartitions, TopicEnvelope, TopicList,
     WRITE, rejections,
 };
-use super::write::{KeyHeader, Keyed, commit, idempotency_key};
+use super::write::{KeyHeader, commit};
 use crate::api::{CreatePartitionsRequest, CreateTopicRequest, Replicas};
 use crate::env::{Env, rt};
 use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::{Key, Keyed};
 use crate::http::{Code, Problem};
 use crate::metadata::{
     BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Fields, Layout, PartitionId,
@@ -300,10 +301,8 @@ pub(super) async fn add_partitions<E: Env>(
 pub(super) async fn delete<E: Env>(
     State(node): State<Node<E>>,
     TopicPath(topic): TopicPath,
-    uri: Uri,
-    headers: HeaderMap,
+    Key(idempotency): Key,
 ) -> Result<Response, Problem> {
-    let idempotency = idempotency_key(&headers, uri.path(), &Value::Null)?;
     let begun = rt::now::<E>();
     let image = node.read(node::Consistency::Linearizable, REQUEST_DEADLINE).await?;
     let uuid = match find(&image.state, &topic) {

@@ -53,6 +53,12 @@ fn bad_numbers(max: u64) -> Vec<Value> {
         .collect()
 }
 
+/// A text without digits is no bad id, but a placeholder.
+fn bad_producer_ids() -> Vec<Value> {
+    let others = bad_numbers((1 << 53) - 1).into_iter().filter(|value| !value.is_string());
+    others.chain([json!("7x")]).collect()
+}
+
 fn bad_uuids() -> Vec<Value> {
     vec![json!(1), json!("x"), json!(""), json!(null), json!([]), json!({}), json!("0".repeat(33))]
 }
@@ -91,7 +97,7 @@ fn record_endpoints() -> Vec<Endpoint> {
             ("brokerHost", bad_hosts()),
             ("brokerPort", bad_ports()),
             ("securityProtocol", protocols.clone()),
-            ("brokerStatus", vec![json!("alive"), json!("GONE"), json!(""), json!(1), json!([])]),
+            ("brokerStatus", vec![json!("alive"), json!("GONE"), json!(" "), json!(1), json!([])]),
             ("epoch", vec![json!(-1), json!("0"), json!(1.5), json!(1_u64 << 53), json!([])]),
         ],
     };
@@ -109,7 +115,6 @@ fn record_endpoints() -> Vec<Endpoint> {
                 ("securityProtocol", protocols.clone()),
                 ("rackId", vec![json!(1), json!([]), json!("a\nb"), json!("r".repeat(256))]),
                 ("sessionTimeoutMs", vec![json!(0), json!(499), json!(3_600_001), json!("9000")]),
-                ("internalUUID", vec![json!(1), json!("x"), json!([])]),
                 ("listeners", vec![json!(1), json!([1]), json!([{}])]),
                 ("logDirs", vec![json!(1), json!(["x"]), json!({})]),
                 ("features", vec![json!(1), json!({"a": 1}), json!({"a": {"min": 2, "max": 1}})]),
@@ -171,7 +176,7 @@ fn record_endpoints() -> Vec<Endpoint> {
             required: &["brokerId"],
             bad: vec![
                 ("brokerId", [broker_refs, vec![json!(null)]].concat()),
-                ("producerId", bad_numbers((1 << 53) - 1)),
+                ("producerId", bad_producer_ids()),
             ],
         },
     ]

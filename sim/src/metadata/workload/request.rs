@@ -177,6 +177,22 @@ fn server_set(record: &str) -> Value {
     }
 }
 
+/// Puts placeholders into the fields of `record` that the server sets, unless they have values.
+fn leave_blank(fields: &mut Map<String, Value>, record: &str) {
+    let placeholders: &[(&str, &str)] = match record {
+        "RegisterBrokerRecord" => &[("internalUUID", ""), ("brokerStatus", ""), ("epoch", "")],
+        // A blank status would turn a guard with the epoch 0 into a placeholder.
+        "RegistrationChangeBrokerRecord" if !fields.contains_key("epoch") => {
+            &[("brokerStatus", ""), ("epoch", "unknown")]
+        }
+        "ProducerIdsRecord" => &[("producerId", "unknown")],
+        _ => &[],
+    };
+    for (name, placeholder) in placeholders {
+        fields.entry(*name).or_insert(json!(placeholder));
+    }
+}
+
 /// Returns `request` in another form. A request without this form stays as it is.
 pub(super) fn in_form(request: Request, form: Form) -> Request {
     let (record, method) = endpoint(&request.path);
@@ -205,6 +221,7 @@ pub(super) fn in_form(request: Request, form: Form) -> Request {
 fn with_fields(mut fields: Map<String, Value>, record: &str, form: Form) -> Value {
     match form {
         Form::Envelope => {
+            leave_blank(&mut fields, record);
             return json!({ "type": "metadata", "name": record, "fields": fields, "timestamp": 1.5 });
         }
         Form::InternalUuid
@@ -218,6 +235,7 @@ fn with_fields(mut fields: Map<String, Value>, record: &str, form: Form) -> Valu
             if let Some(port) = fields.get_mut("brokerPort").filter(|port| port.is_number()) {
                 *port = json!(port.to_string());
             }
+            leave_blank(&mut fields, record);
         }
         Form::Nulls => {
             for field in optional(record) {
@@ -233,6 +251,7 @@ fn with_fields(mut fields: Map<String, Value>, record: &str, form: Form) -> Valu
                     fields.entry(name).or_insert(value);
                 }
             }
+            leave_blank(&mut fields, record);
         }
         _ => {}
     }

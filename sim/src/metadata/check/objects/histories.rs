@@ -266,7 +266,7 @@ impl Histories {
                     port: text(&body["brokerPort"]),
                     host: text(&body["brokerHost"]),
                     protocol: text(&body["securityProtocol"]),
-                    status: text(&body["brokerStatus"]),
+                    status: text(&body["brokerStatus"]).filter(|status| !status.is_empty()),
                     epoch: body["epoch"].as_u64(),
                 };
                 let named = |name: &str| Some(&body[name]).filter(|value| !value.is_null());

@@ -1,0 +1,104 @@
+//! Extractors for the header `Idempotency-Key`, which makes a retry safe
+//! (draft-ietf-httpapi-idempotency-key-header).
+//!
+//! Pass the key to [`Node::propose`]. A key is bound to the request's path and JSON body, but not
+//! to its method or query. A request that reuses a key with another path or body gets 409. An
+//! illegal or repeated header gets 400.
+
+use axum::extract::{FromRequest, FromRequestParts, Request};
+use axum::http::HeaderMap;
+use axum::http::request::Parts;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::body::{parse, read_json};
+use super::code::Code;
+use super::problem::Problem;
+use crate::env::Env;
+use crate::machine::{IDEMPOTENCY_KEY_BYTES_MAX, IdempotencyKey, Machine};
+use crate::node::Node;
+use crate::quote::quoted;
+
+const IDEMPOTENCY_KEY: &str = "idempotency-key";
+
+/// A request whose body is a JSON object, and its idempotency key. The router's state must be the
+/// node.
+///
+/// ```
+/// # use axum::{Json, extract::State};
+/// # use yakt::{env::Env, http::Problem, machine::Machine, node::{Node, REQUEST_DEADLINE}};
+/// use yakt::http::idempotency::Keyed;
+///
+/// async fn change<E: Env, M: Machine>(
+///     State(node): State<Node<E, M>>,
+///     Keyed { request, idempotency }: Keyed<M::Command>,
+/// ) -> Result<Json<M::Output>, Problem> {
+///     Ok(Json(node.propose(&request, idempotency, REQUEST_DEADLINE).await?))
+/// }
+/// ```
+#[derive(Debug)]
+pub struct Keyed<T> {
+    /// The body.
+    pub request: T,
+    /// The idempotency key, if the request has one.
+    pub idempotency: Option<IdempotencyKey>,
+}
+
+impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<Node<E, M>> for Keyed<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _node: &Node<E, M>) -> Result<Self, Problem> {
+        let (body, idempotency) = read_keyed::<E>(request).await?;
+        Ok(Self { request: parse(&body)?, idempotency })
+    }
+}
+
+/// The idempotency key of a request without a body, such as a DELETE, if the request has one.
+#[derive(Debug)]
+pub struct Key(pub Option<IdempotencyKey>);
+
+impl<S: Send + Sync> FromRequestParts<S> for Key {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
+        idempotency_key(&parts.headers, parts.uri.path(), &Value::Null).map(Self)
+    }
+}
+
+/// The JSON body of `request`, and its idempotency key. Use this in an extractor that parses the
+/// body itself.
+pub async fn read_keyed<E: Env>(
+    request: Request,
+) -> Result<(Value, Option<IdempotencyKey>), Problem> {
+    let (parts, body) = request.into_parts();
+    let body = read_json::<E>(&parts.headers, body).await?;
+    let idempotency = idempotency_key(&parts.headers, parts.uri.path(), &body)?;
+    Ok((body, idempotency))
+}
+
+/// The request's idempotency key. Its fingerprint covers the path and the parsed body. So a client
+/// library may order the fields of a retry differently.
+fn idempotency_key(
+    headers: &HeaderMap,
+    path: &str,
+    body: &Value,
+) -> Result<Option<IdempotencyKey>, Problem> {
+    let invalid = |detail: String| {
+        Problem::new(Code::INVALID_IDEMPOTENCY_KEY, format!("Idempotency-Key: {detail}"))
+    };
+    let mut keys = headers.get_all(IDEMPOTENCY_KEY).iter();
+    let Some(key) = keys.next() else { return Ok(None) };
+    if keys.next().is_some() {
+        return Err(invalid("the request has more than one; send one".to_owned()));
+    }
+    let shown = || quoted(&String::from_utf8_lossy(key.as_bytes()));
+    let refused = || {
+        let limits = format!("1 to {IDEMPOTENCY_KEY_BYTES_MAX} printable ASCII characters");
+        invalid(format!("{} is not an idempotency key ({limits})", shown()))
+    };
+    let text = key.to_str().map_err(|_| refused())?;
+    // serde_json sorts the keys of objects, so equal bodies have equal texts.
+    let fingerprint = xxh3_64(format!("{path}\n{body}").as_bytes());
+    IdempotencyKey::new(text, fingerprint).map(Some).map_err(|_| refused())
+}
