@@ -26,13 +26,16 @@ pub type ServiceFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// The part of a service that runs on the leader. See [`Node::serve_as_leader`].
 pub trait LeaderService<E: Env, M: Machine>: Send + Sync {
     /// Answers a request sent with [`Node::ask_leader`]. `node` leads in `term`, and has applied
-    /// every entry that was committed before this term.
+    /// every entry that was committed before this term. By default, the answer is empty.
+    #[expect(unused_variables, reason = "the names are documentation")]
     fn answer<'a>(
         &'a self,
         node: &'a Node<E, M>,
         term: Term,
         request: Bytes,
-    ) -> ServiceFuture<'a, Bytes>;
+    ) -> ServiceFuture<'a, Bytes> {
+        Box::pin(std::future::ready(Bytes::new()))
+    }
 
     /// Runs while `node` leads in `term`. The future is dropped when the node no longer leads.
     fn lead<'a>(&'a self, node: &'a Node<E, M>, term: Term) -> ServiceFuture<'a, ()>;

@@ -149,7 +149,7 @@ impl Stage {
         let pause = PROBE_INTERVAL.max(heartbeats);
         let read = cluster.service().probe();
         let probing = self.world().start("probe", move |env| async move {
-            let mut client = Client::new(env);
+            let mut client = Client::new(env).noting_changes(cluster.exchanges().clone());
             let mut wrong: BTreeMap<NodeId, u32> = BTreeMap::new();
             loop {
                 for id in 1..=cluster.size() {

@@ -32,6 +32,8 @@ pub struct Client {
     connections: BTreeMap<String, Connection>,
     patience: Duration,
     exchanges: Exchanges,
+    /// Whether requests that cannot change a state stay out of `exchanges`.
+    omits_reads: bool,
     stop: Arc<AtomicBool>,
 }
 
@@ -46,7 +48,14 @@ impl Client {
     #[must_use]
     pub fn new(env: SimEnv) -> Self {
         let (exchanges, stop) = Default::default();
-        Self { env, connections: BTreeMap::new(), patience: PATIENCE, exchanges, stop }
+        Self {
+            env,
+            connections: BTreeMap::new(),
+            patience: PATIENCE,
+            exchanges,
+            omits_reads: false,
+            stop,
+        }
     }
 
     /// Sets the flag that [`should_stop`](Self::should_stop) reads.
@@ -67,6 +76,13 @@ impl Client {
         Self { exchanges, ..self }
     }
 
+    /// Like [`noting`](Self::noting), for a client that reads too often for the checkers. It
+    /// records only the requests that can change a state. Without those, no history explains later
+    /// answers.
+    pub(crate) fn noting_changes(self, exchanges: Exchanges) -> Self {
+        Self { exchanges, omits_reads: true, ..self }
+    }
+
     /// The environment of the client's host.
     #[must_use]
     pub fn env(&self) -> &SimEnv {
@@ -79,6 +95,9 @@ impl Client {
     ///
     /// See [`NoAnswer`].
     pub async fn send(&mut self, addr: &str, request: &Request) -> Result<Answer, NoAnswer> {
+        if self.omits_reads && request.method.is_safe() && request.operation.is_none() {
+            return self.send_unnoted(addr, request).await.map(|(_, answer)| answer);
+        }
         let number = self.exchanges.begin(self.env.host(), addr, request, nanos());
         let (connection, answer) = match self.send_unnoted(addr, request).await {
             Ok((connection, answer)) => (Some(connection), Ok(answer)),
@@ -200,6 +219,25 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[test]
+    fn a_client_that_omits_its_reads_records_every_request_that_can_change_a_state() {
+        let paths = crate::world::runtime::simulate(1, || async {
+            let world = crate::world::World::new(crate::world::WorldConfig::default());
+            let exchanges = Exchanges::default();
+            let noted = exchanges.clone();
+            let sending = world.start("c1", |env| async move {
+                let mut client = Client::new(env).noting_changes(noted);
+                let operation = Request { operation: Some(Value::Null), ..Request::get("/play") };
+                for request in [Request::get("/read"), Request::delete("/write"), operation] {
+                    assert_eq!(client.send("n1:1", &request).await, Err(NoAnswer::NotSent));
+                }
+            });
+            sending.await.unwrap();
+            exchanges.all().iter().map(|exchange| exchange.path().to_owned()).collect::<Vec<_>>()
+        });
+        assert_eq!(paths, ["/write", "/play"]);
+    }
 
     #[test]
     fn a_compressed_answer_is_read_unless_it_is_damaged_or_was_not_asked_for() {

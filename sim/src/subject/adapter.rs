@@ -4,17 +4,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::response::IntoResponse;
-use axum::routing::{MethodRouter, post};
+use axum::routing::{MethodRouter, get, post};
 use bytes::Bytes;
 use hyper::StatusCode;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
-use yakt::http::cluster_router;
-use yakt::node::{Node, NodeOptions};
+use yakt::http::{Problem, cluster_router};
+use yakt::machine::Machine;
+use yakt::node::{Consistency, Node, NodeOptions, REQUEST_DEADLINE};
 use yakt::raft::NodeId;
 
 use super::judge::SubjectJudge;
-use super::{Call, Subject};
+use super::{Call, PLAY_PATH, Subject};
 use crate::check::judge::Judge;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Hosted, Pinned, Server, Service};
@@ -28,8 +29,8 @@ use crate::record::request::Request;
 use crate::world::env::SimEnv;
 use crate::world::rng::{SeededRng, spread};
 
-/// The route through which clients reach [`Subject::play`].
-pub(super) const PLAY_PATH: &str = "/yakt-sim/play";
+/// The route of a linearizable read that returns nothing, and so fits every machine.
+const READ_PATH: &str = "/yakt-sim/read";
 
 /// Largest number of answered calls that a client remembers.
 const MEMORY_MAX: usize = 64;
@@ -39,7 +40,8 @@ const STEADY_PAUSE: u64 = 30_000;
 
 /// `subject` as a system under test. `command` is the command that starts this program. The memory
 /// of the system is never freed.
-pub(crate) fn system(subject: impl Subject, command: String) -> Sut {
+#[must_use]
+pub fn system(subject: impl Subject, command: String) -> Sut {
     Box::leak(Box::new(Adapter { subject: Arc::new(subject), command }))
 }
 
@@ -101,9 +103,12 @@ impl<S: Subject> Service for Adapter<S> {
         let routes = move |node: Node<SimEnv, S::Machine>| {
             cluster_router(node.clone())
                 .route(PLAY_PATH, play_route(Arc::clone(&subject), node.clone()))
+                .route(READ_PATH, read_route(node.clone()))
                 .fallback_service(subject.routes(node))
         };
-        Arc::new(Hosted { node: Node::new(env, options), routes: Arc::new(routes) })
+        let node = Node::new(env, options);
+        self.subject.set_up(&node);
+        Arc::new(Hosted { node, routes: Arc::new(routes) })
     }
 
     fn recovery_limit(&self) -> Duration {
@@ -122,14 +127,14 @@ impl<S: Subject> Service for Adapter<S> {
         self.write_named(name)
     }
 
-    /// `Subject` defines no read probe, so this sends the write probe. Like a linearizable read, a
-    /// write succeeds only with a quorum.
+    /// `Subject` defines no read of an object, so this sends its probe, a write. The model judges
+    /// the answer, which shows whether the node has the earlier write.
     fn read(&self, name: &str) -> Request {
         self.write_named(name)
     }
 
     fn probe(&self) -> Request {
-        self.write_named("probe")
+        Request::get(READ_PATH)
     }
 }
 
@@ -191,6 +196,13 @@ fn play_route<S: Subject>(subject: Arc<S>, node: Node<SimEnv, S::Machine>) -> Me
             Ok(answer) => answer.to_string().into_response(),
             Err(problem) => problem.into_response(),
         }
+    })
+}
+
+fn read_route<M: Machine>(node: Node<SimEnv, M>) -> MethodRouter {
+    get(async move || {
+        let read = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await;
+        read.map(drop).map_err(Problem::from)
     })
 }
 

@@ -23,62 +23,8 @@
 //! on ([`Machine::object_count`]), they are checked only after every second log entry. Larger
 //! states are checked even less often.
 //!
-//! A service without HTTP needs neither routes nor requests. This is the complete simulation of a
-//! replicated counter:
-//!
-//! ```no_run
-//! # use rand::RngExt;
-//! # use serde::{Deserialize, Serialize};
-//! # use serde_json::{Value, json};
-//! # use yakt::http::Problem;
-//! # use yakt::machine::{Machine, Timestamp};
-//! # use yakt::node::{Node, REQUEST_DEADLINE};
-//! # use yakt_sim::{Call, SeededRng, SimEnv, Subject};
-//! #[derive(Clone, Default, Serialize, Deserialize)]
-//! struct Counter(u64);
-//!
-//! impl Machine for Counter {
-//!     type Command = u64;
-//!     type Output = u64;
-//!
-//!     fn apply(&mut self, _now: Timestamp, number: &u64) -> u64 {
-//!         self.0 += number;
-//!         self.0
-//!     }
-//! }
-//!
-//! struct Counting;
-//!
-//! impl Subject for Counting {
-//!     type Machine = Counter;
-//!     type Operation = u64;
-//!     type Model = u64;
-//!
-//!     fn draw(&self, rng: &mut SeededRng) -> u64 {
-//!         rng.random_range(1..9)
-//!     }
-//!
-//!     fn probe(&self, _name: &str) -> u64 {
-//!         1
-//!     }
-//!
-//!     async fn play(&self, node: Node<SimEnv, Counter>, number: u64) -> Result<Value, Problem> {
-//!         Ok(json!(node.propose(&number, None, REQUEST_DEADLINE).await?))
-//!     }
-//!
-//!     fn step(count: &u64, call: &Call<u64>) -> Option<u64> {
-//!         let count = count + call.operation;
-//!         call.body().is_none_or(|answer: u64| answer == count).then_some(count)
-//!     }
-//! }
-//!
-//! fn main() -> std::process::ExitCode {
-//!     yakt_sim::main(Counting)
-//! }
-//!
-//! // The same scenarios under `cargo test`.
-//! yakt_sim::tests!(Counting);
-//! ```
+//! A service without HTTP needs neither routes nor requests: it implements [`Subject::play`].
+//! YAKt's README has the complete simulation of such a service, a replicated counter.
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -92,7 +38,6 @@ use yakt::machine::Machine;
 use yakt::node::Node;
 use yakt::raft::NodeId;
 
-use self::adapter::PLAY_PATH;
 use crate::check::liveness::RECOVERY_LIMIT;
 use crate::record::exchanges::Effect;
 use crate::record::hosts::NODES;
@@ -103,7 +48,10 @@ use crate::world::rng::SeededRng;
 mod adapter;
 mod judge;
 
-pub(crate) use self::adapter::system;
+pub use self::adapter::system;
+
+/// The route through which clients reach [`Subject::play`].
+const PLAY_PATH: &str = "/yakt-sim/play";
 
 /// Your own service: a replicated state machine, its HTTP routes and its clients.
 pub trait Subject: Send + Sync + 'static {
@@ -123,6 +71,10 @@ pub trait Subject: Send + Sync + 'static {
         NODES
     }
 
+    /// Prepares `node` before it runs, at each start of its process. Do here what your program does
+    /// between [`Node::new`] and [`Node::run`], such as [`Node::serve_as_leader`].
+    fn set_up(&self, _node: &Node<SimEnv, Self::Machine>) {}
+
     /// The routes of a node. They must not include [`cluster_router`](yakt::http::cluster_router),
     /// because the simulator adds it.
     fn routes(&self, _node: Node<SimEnv, Self::Machine>) -> Router {
@@ -135,7 +87,8 @@ pub trait Subject: Send + Sync + 'static {
     /// A write that succeeds at every healthy node, even if it is repeated. If the service has
     /// named objects, the operation writes the object `name`.
     ///
-    /// The simulator sends this operation to check that a node serves clients.
+    /// The simulator sends this operation to check that a node serves clients. The model judges it
+    /// like every other call.
     fn probe(&self, name: &str) -> Self::Operation;
 
     /// The HTTP request that performs `operation`, or `None` to skip the operation. By default, the
@@ -195,7 +148,7 @@ pub trait Subject: Send + Sync + 'static {
     ///
     /// Implement this and [`progress_before`](Self::progress_before) if the model has such a
     /// number. The search for an order of the calls then abandons a wrong order early. Otherwise,
-    /// it may report `undecided` for a run with many unanswered calls.
+    /// it may give up on a run with many unanswered calls, which is then reported as undecided.
     fn progress(_model: &Self::Model) -> u64 {
         0
     }
@@ -289,6 +242,3 @@ impl<O> Call<O> {
         serde_json::from_value(answer.body.clone()).ok()
     }
 }
-
-#[cfg(test)]
-mod tests;
