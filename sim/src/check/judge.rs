@@ -45,7 +45,8 @@ pub trait Judge: Any + Debug + Send {
     ///
     /// # Errors
     ///
-    /// The first contradiction.
+    /// The first contradiction. If there is none, a check that
+    /// [gave up](Violation::is_undecided).
     fn finish(&self, _exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
         Ok(0)
     }

@@ -366,7 +366,13 @@ impl Watch {
         let seen = self.lock();
         let blaming = |promise| move |blame| Violation::blaming(promise, blame);
         errors::check(exchanges).map_err(blaming("errors"))?;
-        let unknown_effects = seen.judge.finish(exchanges, &seen.facts)?;
+        let unknown_effects = match seen.judge.finish(exchanges, &seen.facts) {
+            Err(gave_up) if gave_up.is_undecided() => {
+                self.coverage.leave_undecided(gave_up.what);
+                0
+            }
+            judged => judged?,
+        };
         state.map_or(Ok(()), |state| seen.judge.rest(exchanges, state))?;
         operators::check(exchanges, &seen.facts).map_err(blaming("answers to operators"))?;
         reports::check(exchanges, &seen.facts).map_err(blaming("reports of nodes"))?;

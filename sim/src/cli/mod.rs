@@ -68,7 +68,7 @@ Exit codes. If several apply, the first one in this list counts:
   14  non-determinism: the same seed gave another run
   13  hang: a run did not end within its limit of real time
   11  liveness: something did not happen in time
-  15  coverage: a rare event did not happen (sweep --coverage)
+  15  coverage: a rare event did not happen, or a run is undecided (sweep --coverage)
    0  no failure
    2  invalid arguments
    1  the command failed";

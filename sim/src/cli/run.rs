@@ -20,7 +20,7 @@ use super::{
     DEFAULT_DIR, DEFAULT_SCENARIO, Done, Limits, exit_code, file_stem, piece, read_schedule,
 };
 use crate::play::scenario::{Sut, run_command};
-use crate::record::{Outcome, Verdict};
+use crate::record::{Outcome, UNDECIDED_ADVICE, Verdict};
 use crate::runner::{self, Build, End, Failure, Kind, Runner, Wants, Work};
 
 /// `cargo sim run`.
@@ -172,7 +172,7 @@ struct Result<'a> {
 struct Json<'a> {
     scenario: &'a str,
     seed: u64,
-    /// `clean`, `unrecoverable`, or the kind of failure.
+    /// `clean`, `unrecoverable`, `undecided`, or the kind of failure.
     result: String,
     exit_code: u8,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -196,9 +196,14 @@ impl Result<'_> {
     fn word(&self) -> String {
         match (&self.failure, self.outcome.map(|outcome| &outcome.verdict)) {
             (Some(failure), _) => failure.kind.to_string(),
+            (None, _) if self.undecided().is_some() => "undecided".to_owned(),
             (None, Some(Verdict::Unrecoverable)) => "unrecoverable".to_owned(),
             (None, _) => "clean".to_owned(),
         }
+    }
+
+    fn undecided(&self) -> Option<String> {
+        self.outcome?.undecided()
     }
 
     fn json(&self) -> Json<'_> {
@@ -229,6 +234,9 @@ impl fmt::Display for Result<'_> {
                 Some(place) => writeln!(f, "    at {place}")?,
                 None => f.write_str(&indented(&failure.output, "    "))?,
             }
+        }
+        if let Some(what) = self.undecided() {
+            f.write_str(&indented(&format!("{what}\n{UNDECIDED_ADVICE}"), "    "))?;
         }
         if let Some(outcome) = self.outcome {
             let summary = &outcome.summary;

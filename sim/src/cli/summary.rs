@@ -68,6 +68,7 @@ pub(super) struct Json<'a> {
     runs_twice: u64,
     clean: u64,
     unrecoverable: u64,
+    undecided: u64,
     failed: u64,
     operations: u64,
     leaders: u64,
@@ -121,6 +122,7 @@ impl Summary<'_> {
             runs_twice: sweep.twice,
             clean: self.clean(),
             unrecoverable: sweep.unrecoverable,
+            undecided: sweep.undecided,
             failed: sweep.failed,
             operations: sweep.operations,
             leaders: sweep.leaders,
@@ -146,8 +148,8 @@ impl Summary<'_> {
     }
 
     fn clean(&self) -> u64 {
-        let Sweep { runs, failed, unrecoverable, .. } = *self.sweep;
-        runs.saturating_sub(failed + unrecoverable)
+        let Sweep { runs, failed, unrecoverable, undecided, .. } = *self.sweep;
+        runs.saturating_sub(failed + unrecoverable + undecided)
     }
 
     fn coverage(&self) -> Table {
@@ -180,6 +182,7 @@ impl fmt::Display for Summary<'_> {
         for (signature, group) in sweep.groups.iter() {
             write_group(f, *system, signature, group)?;
         }
+        f.write_str(&sweep.undecided_text(*system))?;
         if sweep.groups.others() > 0 {
             writeln!(f, "and {} failures with other signatures\n", grouped(sweep.groups.others()))?;
         }
@@ -209,9 +212,13 @@ impl fmt::Display for Summary<'_> {
             plan.seeds.base,
             grouped(sweep.twice),
         )?;
+        let undecided = match sweep.undecided {
+            0 => String::new(),
+            runs => format!(" {} undecided,", grouped(runs)),
+        };
         writeln!(
             f,
-            "  {} clean, {} unrecoverable, {} failed with {} signatures",
+            "  {} clean, {} unrecoverable,{undecided} {} failed with {} signatures",
             grouped(self.clean()),
             grouped(sweep.unrecoverable),
             grouped(sweep.failed),

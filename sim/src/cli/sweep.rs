@@ -49,7 +49,8 @@ pub(super) struct Sweep {
     /// Starts no new run after N runs have failed
     #[arg(long, value_name = "N")]
     stop_after_failures: Option<u64>,
-    /// Fails if a rare event never happened, although the sweep had enough seeds for it
+    /// Fails if a rare event never happened, although the sweep had enough seeds for it, or if a
+    /// run is undecided
     #[arg(long)]
     coverage: bool,
     /// Prints the result as JSON
@@ -106,6 +107,7 @@ impl Sweep {
             if self.coverage { Missing::of(system, &sweep, &plan) } else { Missing::default() };
         let exit = match sweep.groups.gravest() {
             Some(kind) => kind.exit_code(),
+            None if self.coverage && sweep.undecided > 0 => EXIT_COVERAGE,
             None if missing.is_empty() => 0,
             None => EXIT_COVERAGE,
         };

@@ -36,8 +36,6 @@ mod partitions;
 pub mod run;
 pub mod scenario;
 mod snapshot_catch_up;
-#[cfg(test)]
-mod tests;
 mod total_crash;
 
 macro_rules! scripted {
@@ -198,7 +196,11 @@ pub fn play_recorded(system: Sut, script: Script, trace_lines: bool, recorder: R
         let _lines = lines::count(world.clone(), cluster.watch().clone());
         let outcome = play_script(Run::new(system, cluster.clone()), script).await;
         let recording = recorder.is_on().then(|| {
+            let undecided = outcome.undecided();
             let (kind, what, exchanges) = match &outcome.verdict {
+                _ if let Some(what) = &undecided => {
+                    ("undecided".to_owned(), what.as_str(), &[][..])
+                }
                 Verdict::Clean => ("clean".to_owned(), "", &[][..]),
                 Verdict::Unrecoverable => ("unrecoverable".to_owned(), "", &[][..]),
                 Verdict::Violated(violation) => (

@@ -210,6 +210,8 @@ struct Counts {
     points: BTreeMap<String, u64>,
     /// Sites that the code under test declares ([`yakt::probe`]), by name.
     declared: BTreeMap<String, Count>,
+    /// The description of a check that gave up. It is not merged into the counters of a sweep.
+    undecided: Option<String>,
 }
 
 /// The key prefix of API points in serialized coverage.
@@ -232,7 +234,8 @@ impl From<Coverage> for BTreeMap<String, Count> {
             .map(|(point, runs)| (format!("{POINT}{point}"), Count { reached: runs, fired: runs }));
         let declared = coverage.declared().into_iter();
         let declared = declared.map(|(name, count)| (format!("{DECLARED}{name}"), count));
-        sites.chain(points).chain(declared).collect()
+        let undecided = coverage.undecided().map(|what| (what, Count { reached: 1, fired: 1 }));
+        sites.chain(points).chain(declared).chain(undecided).collect()
     }
 }
 
@@ -248,6 +251,8 @@ impl From<BTreeMap<String, Count>> for Coverage {
                 coverage.lock().points.insert(point.to_owned(), count.fired);
             } else if let Some(site) = name.strip_prefix(DECLARED) {
                 coverage.lock().declared.insert(site.to_owned(), *count);
+            } else if name.starts_with(super::UNDECIDED) {
+                coverage.leave_undecided(name.clone());
             }
         }
         coverage
@@ -284,6 +289,16 @@ impl Coverage {
         for point in points {
             *counts.points.entry(point).or_default() += 1;
         }
+    }
+
+    /// Records that the check `what` gave up.
+    pub(crate) fn leave_undecided(&self, what: String) {
+        self.lock().undecided = Some(what);
+    }
+
+    /// The check that gave up, if any.
+    pub(super) fn undecided(&self) -> Option<String> {
+        self.lock().undecided.clone()
     }
 
     /// Counts one visit to a site declared in the code under test.

@@ -29,6 +29,15 @@ pub mod recording;
 pub mod request;
 pub mod steps;
 
+/// The beginning of the description of a check that gave up.
+pub(crate) const UNDECIDED: &str = "undecided: ";
+
+/// The remedy for undecided runs.
+pub(crate) const UNDECIDED_ADVICE: &str = "\
+An undecided run broke no rule, but the search for an order of its calls gave up. To shorten the
+search, spread the operations over more objects (`Subject::object`), or give the model a number that
+never decreases (`Subject::progress` and `Subject::progress_before`).";
+
 /// The result of a run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Outcome {
@@ -38,6 +47,15 @@ pub struct Outcome {
     pub summary: Summary,
     /// The coverage sites that the run reached.
     pub coverage: Coverage,
+}
+
+impl Outcome {
+    /// The check that gave up, if the run broke no rule. Its verdict then is not
+    /// [`Verdict::Violated`].
+    #[must_use]
+    pub fn undecided(&self) -> Option<String> {
+        self.coverage.undecided().filter(|_| !matches!(self.verdict, Verdict::Violated(_)))
+    }
 }
 
 /// The verdict on a run.
@@ -99,6 +117,13 @@ impl Violation {
     /// Something that must happen did not happen in time.
     pub fn liveness(what: impl Into<String>) -> Self {
         Self { broken: Broken::Liveness, what: what.into(), exchanges: Vec::new() }
+    }
+
+    /// Whether this only says that a check gave up. The run continues with the other checks, and
+    /// its [`Outcome`] is [undecided](Outcome::undecided).
+    #[must_use]
+    pub fn is_undecided(&self) -> bool {
+        self.what.starts_with(UNDECIDED)
     }
 }
 

@@ -550,6 +550,12 @@ mod tests {
     #[test]
     fn a_panic_while_recording_does_not_deadlock() {
         let recorder = Recorder::new(true);
-        recorder.with(|_| recorder.crash("it broke"));
+        let (sender, returned) = std::sync::mpsc::channel();
+        #[expect(clippy::disallowed_methods, reason = "a deadlock must not block the test")]
+        std::thread::spawn(move || {
+            recorder.with(|_| recorder.crash("it broke"));
+            sender.send(())
+        });
+        assert_eq!(returned.recv_timeout(std::time::Duration::from_mins(1)), Ok(()));
     }
 }

@@ -14,6 +14,14 @@ pub struct Answer {
     pub body: Value,
 }
 
+impl Answer {
+    /// An answer, for a test of a checker.
+    #[must_use]
+    pub const fn new(status: StatusCode, body: Value) -> Self {
+        Self { status, body }
+    }
+}
+
 /// The reason why there is no answer. The server may have processed a request that was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoAnswer {

@@ -257,7 +257,8 @@ fn panic_of(info: &panic::PanicHookInfo<'_>) -> Panic {
     }
     let place = info.location().map_or_else(|| "an unknown place".to_owned(), ToString::to_string);
     // Strip the path of cargo's registry, which differs between machines.
-    let place = place.split_once("/registry/src/").map_or(&*place, |(_, file)| file).to_owned();
+    let in_registry = place.split_once("/registry/src/").and_then(|(_, file)| file.split_once('/'));
+    let place = in_registry.map_or(&*place, |(_, file)| file).to_owned();
     Panic { message, place }
 }
 

@@ -18,9 +18,9 @@ use serde::Serialize;
 
 use super::groups::{Case, Groups};
 use super::{End, Failure, FinishedRun, Kind, Piece, Runner, Seeds, Wants, Work, diverge, process};
-use crate::play::scenario::Sut;
-use crate::record::Verdict;
+use crate::play::scenario::{Sut, run_command};
 use crate::record::coverage::{Coverage, Site};
+use crate::record::{Outcome, UNDECIDED_ADVICE, Verdict};
 
 /// Maximum number of non-deterministic runs that a sweep investigates. Each investigation needs two
 /// more runs, and disk space for their traces.
@@ -74,6 +74,11 @@ pub struct Sweep {
     pub failed: u64,
     /// The number of runs that were unrecoverable and did not fail.
     pub unrecoverable: u64,
+    /// The number of runs that did not fail, but are
+    /// [undecided](crate::record::Outcome::undecided). They do not count as unrecoverable.
+    pub undecided: u64,
+    /// The first of these runs to end, and its check that gave up.
+    pub first_undecided: Option<(Case, String)>,
     /// The number of client operations that were answered.
     pub operations: u64,
     /// The number of terms that had a leader.
@@ -159,12 +164,30 @@ impl Sweep {
         }
         let failures: Vec<_> = first.end.failure().into_iter().chain(difference).collect();
         self.failed += u64::from(!failures.is_empty());
-        self.unrecoverable += u64::from(failures.is_empty() && is_unrecoverable);
+        match first.end.outcome().and_then(Outcome::undecided) {
+            _ if !failures.is_empty() => {}
+            Some(what) => {
+                self.undecided += 1;
+                self.first_undecided.get_or_insert((case, what));
+            }
+            None => self.unrecoverable += u64::from(is_unrecoverable),
+        }
         for failure in failures {
             if self.groups.add(case, failure.clone()) {
                 watch(self, Event::Failed(case, &failure));
             }
         }
+    }
+
+    /// The undecided runs of `system` and their remedy, as lines of text. Empty if there are none.
+    pub(crate) fn undecided_text(&self, system: Sut) -> String {
+        let Some((case, what)) = &self.first_undecided else { return String::new() };
+        let command = run_command(system, case.scenario, case.seed);
+        let runs = self.undecided;
+        format!(
+            "{what}\n  {runs} of {} runs; one of them: {command}\n{UNDECIDED_ADVICE}\n\n",
+            self.runs
+        )
     }
 
     /// The coverage sites of `system` that should have fired in a sweep of this size, but did not.
@@ -350,7 +373,7 @@ impl Shared<'_> {
 mod tests {
     use super::super::selftest::Selftest;
     use super::*;
-    use crate::record::{Outcome, Summary, Violation};
+    use crate::record::{Summary, Violation};
 
     fn plan(twice_every: u64) -> Plan {
         Plan {
@@ -381,6 +404,23 @@ mod tests {
         let twice = (0..).map_while(|place| plan.pick(place)).filter(|(_, _, twice)| *twice);
         let seeds: Vec<_> = twice.map(|(_, seed, _)| seed).collect();
         assert_eq!(seeds, [10, 10, 12, 12, 14, 14]);
+    }
+
+    #[test]
+    fn an_undecided_run_is_no_failure_and_comes_with_advice() {
+        let coverage = Coverage::default();
+        coverage.leave_undecided("undecided: it gave up".to_owned());
+        let outcome = Outcome { verdict: Verdict::Clean, summary: Summary::default(), coverage };
+        let first = FinishedRun { end: End::Played(Box::new(outcome)), took: TICK, report: false };
+        let case = Case { place: 0, scenario: "swarm", seed: 7 };
+        let mut sweep = Sweep::default();
+        sweep.count(Attempt { case, first, second: None, difference: None }, &mut |_, _| {});
+        assert_eq!((sweep.runs, sweep.undecided, sweep.failed), (1, 1, 0));
+        let text = sweep.undecided_text(crate::metadata::SYSTEM);
+        assert!(
+            ["it gave up", "--seed 7", "Subject::progress"].iter().all(|part| text.contains(part)),
+            "{text}"
+        );
     }
 
     #[test]

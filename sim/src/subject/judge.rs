@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use yakt::machine::Inspect;
 
-use super::{Call, Subject};
+use super::{Call, PLAY_PATH, Subject};
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
-use crate::check::linear::{self, Model, Timed};
+use crate::check::linear::{Model, Searches, Timed, brief};
 use crate::record::Violation;
 use crate::record::exchanges::{Effect, Exchange};
 
@@ -40,6 +40,25 @@ impl<S: Subject> Model for Steps<S> {
 
     fn height_before(Judged(call): &Self::Operation) -> Option<u64> {
         S::progress_before(call)
+    }
+
+    fn describe(Judged(call): &Self::Operation) -> String {
+        let Call { operation, request, answer, sent, answered } = call;
+        let mut lines = vec![format!("operation: {operation:?}")];
+        if request.path != PLAY_PATH || request.body != request.operation {
+            let body = request.body.as_ref().map(ToString::to_string).unwrap_or_default();
+            lines.push(format!("request:   {} {} {body}", request.method, request.path));
+        }
+        if let Some((answer, answered)) = answer.as_ref().zip(*answered) {
+            lines.push(format!(
+                "answer:    {} (status {})",
+                brief(&answer.body),
+                answer.status.as_u16()
+            ));
+            let (sent, answered) = (sent.as_secs_f64(), answered.as_secs_f64());
+            lines.push(format!("time:      sent at {sent:.3} s, answered at {answered:.3} s"));
+        }
+        lines.into_iter().map(brief).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -108,9 +127,11 @@ impl<S: Subject> Judge for SubjectJudge<S> {
             let timed = Timed { id: number, operation: Judged(call), begun, ended };
             histories.entry(object).or_default().push(timed);
         }
+        let mut searches = Searches::default();
         for (object, history) in &histories {
-            linear::explain::<Steps<S>>(object, history)?;
+            searches.explain::<Steps<S>>(object, history)?;
         }
+        searches.finish()?;
         Ok(0)
     }
 

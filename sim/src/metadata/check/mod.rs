@@ -76,9 +76,9 @@ impl Judge for MetadataJudge {
 
     fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
-        let judged = clients::check(exchanges)?;
         metrics::check(exchanges, facts, &self.amounts)
             .map_err(|blame| Violation::blaming("reports of nodes", blame))?;
-        Ok(judged.unknown_effects)
+        // This check comes last, because it may end undecided.
+        Ok(clients::check(exchanges)?.unknown_effects)
     }
 }

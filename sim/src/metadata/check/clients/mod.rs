@@ -1,8 +1,8 @@
 //! Checks that the answers to clients do not contradict each other.
 //!
 //! - Every broker, topic name and partition is linearizable, including operations with an unknown
-//!   outcome. [`linear`] searches for an order of the operations that agrees with the models in
-//!   [`objects`](super::objects).
+//!   outcome. [`linear`](crate::check::linear) searches for an order of the operations that agrees
+//!   with the models in [`objects`](super::objects).
 //! - A request with an idempotency key takes effect only once, and all attempts get the same
 //!   answer. The search treats these requests as one operation, which lasts from the first request
 //!   to the first answer.
@@ -21,7 +21,7 @@ use serde_json::Value;
 
 use super::objects::{Broker, Histories, Partition, Topic};
 use super::{introspection, keys, mgmt, placement, producers, sessions};
-use crate::check::linear::{self, Contradiction};
+use crate::check::linear::{Contradiction, Searches};
 use crate::record::exchanges::{Effect, Exchange, is_without_effect};
 use crate::record::request::{Answer, Refusal, Refuser};
 
@@ -113,20 +113,22 @@ pub fn check(exchanges: &[Exchange]) -> Result<Judged, Contradiction> {
     }
     histories.forget_unseen_details();
     let mut judged = Judged { unknown_effects: histories.unknown_effects(), ..Judged::default() };
+    let mut searches = Searches::default();
     for (id, history) in &histories.brokers {
-        linear::explain::<Broker>(&format!("broker {id}"), history)?;
+        searches.explain::<Broker>(&format!("broker {id}"), history)?;
         judged.operations += history.len();
     }
     for (name, history) in &histories.topics {
-        linear::explain::<Topic>(&format!("topic {name}"), history)?;
+        searches.explain::<Topic>(&format!("topic {name}"), history)?;
         judged.operations += history.len();
     }
     for ((topic, number), history) in &histories.partitions {
         let name = format!("partition {number} of topic {topic}");
-        linear::explain::<Partition>(&name, history)?;
+        searches.explain::<Partition>(&name, history)?;
         judged.operations += history.len();
     }
     placement::check(exchanges, &histories).map_err(blame("placement"))?;
+    searches.finish()?;
     Ok(judged)
 }
 

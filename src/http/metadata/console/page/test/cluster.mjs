@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 
 const root = new URL("../../../../../../", import.meta.url).pathname;
-const binary = process.env.YAKT ?? join(process.env.CARGO_TARGET_DIR ?? join(root, "target"), "debug/yakt");
+const binary = process.env.YAKT_PROGRAM ?? process.env.YAKT ?? join(process.env.CARGO_TARGET_DIR ?? join(root, "target"), "debug/yakt");
 
 export class Cluster {
   /** Starts `nodes` nodes, and waits until all are ready. Another program may use one of the ports. */

@@ -23,7 +23,7 @@ import "./report.css";
 
 const verdicts: Record<string, [words: string, tone: string]> = {
   clean: ["No rule was broken", "good"], unrecoverable: ["Unrecoverable", "warn"], safety: ["Safety violated", "bad"],
-  liveness: ["Liveness violated", "bad"], crash: ["Crashed", "bad"], hang: ["Did not end", "bad"],
+  liveness: ["Liveness violated", "bad"], crash: ["Crashed", "bad"], hang: ["Did not end", "bad"], undecided: ["Undecided", "warn"],
 };
 const [verdict, tone] = verdicts[run.verdict.kind] ?? [run.verdict.kind, "bad"];
 
