@@ -35,6 +35,8 @@ mod peer;
 mod peers;
 mod pipeline;
 mod receiving;
+#[cfg(test)]
+mod released;
 pub mod server;
 mod slots;
 
