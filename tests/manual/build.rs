@@ -1,0 +1,51 @@
+//! Writes the crates of the manual, `counter` and `locks`, into `OUT_DIR`.
+
+#[allow(dead_code, reason = "the tests use the rest")]
+#[path = "blocks.rs"]
+mod blocks;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::{env, fs, io};
+
+/// The documents, and the crate to which their files belong.
+const DOCUMENTS: [(&str, &str); 3] =
+    [("README.md", "counter"), ("sim/README.md", "counter"), ("docs/embedding.md", "locks")];
+
+/// The line of the counter that the manual's bug replaces.
+const ADDITION: &str = "self.0 += number;";
+
+fn main() -> io::Result<()> {
+    let (mut files, mut bug) = (BTreeMap::<String, String>::new(), String::new());
+    for (document, package) in DOCUMENTS {
+        println!("cargo::rerun-if-changed=../../{document}");
+        for block in blocks::of(&fs::read_to_string(format!("../../{document}"))?) {
+            if let Some(file) = block.mark.strip_prefix("file: ") {
+                let text = files.entry(format!("{package}/{file}")).or_default();
+                text.extend([if text.is_empty() { "" } else { "\n" }, &block.text]);
+            } else if block.mark == "test: bug" {
+                bug = block.text;
+            }
+        }
+    }
+    // A switch for the bug spares a second build of the counter.
+    let counter = &files["counter/src/main.rs"];
+    assert!(
+        counter.contains(ADDITION) && !bug.is_empty(),
+        "the manual's bug does not fit its counter"
+    );
+    let switch = format!(
+        "match std::env::var_os(\"BUG\") {{ Some(_) => {{ {bug} }} None => {{ {ADDITION} }} }}"
+    );
+    // `.ci/run` checks the generated tests with the bug, too.
+    let switched = counter.replace(ADDITION, &switch) + "yakt_sim::tests!(Counting);";
+    files.insert("counter/src/switched.rs".to_owned(), switched);
+
+    let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
+    for (file, text) in files {
+        let path = out.join(file);
+        fs::create_dir_all(path.parent().expect("a folder"))?;
+        fs::write(path, text)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,30 @@
+//! All programs of the manual in one, so that they compile Raft's code together. The environment
+//! variable `PROGRAM` selects one. A simulator's child processes inherit it.
+
+use std::process::{ExitCode, Termination};
+
+macro_rules! programs {
+    ($($name:ident = $file:literal,)*) => {
+        $(mod $name {
+            include!(concat!(env!("OUT_DIR"), $file));
+
+            pub(crate) fn start() -> std::process::ExitCode {
+                crate::Termination::report(main())
+            }
+        })*
+
+        fn main() -> ExitCode {
+            match std::env::var("PROGRAM").as_deref() {
+                $(Ok(stringify!($name)) => $name::start(),)*
+                _ => Err::<(), _>(concat!("set PROGRAM to one of:", $(" ", stringify!($name)),*)).report(),
+            }
+        }
+    };
+}
+
+programs! {
+    counter = "/counter/src/switched.rs",
+    server = "/locks/src/main.rs",
+    alone = "/locks/examples/alone.rs",
+    simulate = "/locks/examples/simulate.rs",
+}
