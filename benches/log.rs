@@ -1,10 +1,10 @@
 //! Measures appends of log entries through the real storage to a real disk, and the encoding of an
 //! entry.
 //!
-//! Run it with `cargo bench --bench log`. It creates a directory in `YAKT_BENCH_DIR`, or in the
-//! system's temporary directory. Choose a real disk, because a file system in memory has no real
-//! syncs. For comparison, the benchmark also measures the disk alone: one write of the same size to
-//! a preallocated file, and one `fdatasync`.
+//! Run it with `cargo bench -p yakt-benches --bench log`. It creates a directory in
+//! `YAKT_BENCH_DIR`, or in the system's temporary directory. Choose a real disk, because a file
+//! system in memory has no real syncs. For comparison, the benchmark also measures the disk alone:
+//! one write of the same size to a preallocated file, and one `fdatasync`.
 
 #![expect(clippy::disallowed_methods, reason = "it measures a real disk")]
 

@@ -1,9 +1,9 @@
 //! Measures commands, snapshots and the answers of the management endpoints, for metadata of
 //! several sizes.
 //!
-//! Run it with `cargo bench --bench metadata`. A filter, such as `-- apply`, selects some of the
-//! benchmarks. `YAKT_BENCH_RECORDS=1000000` adds a state of a million records, which takes a
-//! gigabyte of memory and some minutes.
+//! Run it with `cargo bench -p yakt-benches --bench metadata`. A filter, such as `-- apply`,
+//! selects some of the benchmarks. `YAKT_BENCH_RECORDS=1000000` adds a state of a million records,
+//! which takes a gigabyte of memory and some minutes.
 
 use std::hint::black_box;
 

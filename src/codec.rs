@@ -28,7 +28,7 @@ use serde::de::DeserializeOwned;
 ///
 /// Increase it when a stored or sent type changes. Also increase it when a rule of a state machine
 /// changes, because all nodes must apply a command in the same way. [`decode_versioned`] must read
-/// every version from 4 on. It refuses versions 1 to 3, which YAKt 0.2.0 and earlier builds wrote.
+/// every version from 4 on. It refuses versions 1 to 3, of which YAKt 0.1.0 wrote the first.
 pub const FORMAT_VERSION: u8 = 4;
 
 /// Why bytes could not be decoded.

@@ -12,6 +12,7 @@ mod scratch;
 
 use std::time::Duration;
 
+use futures_util::StreamExt;
 use locks::{Command, Locks, Output};
 use scratch::{Directory, Ports};
 use tokio::task::JoinHandle;
@@ -20,6 +21,22 @@ use yakt::machine::IdempotencyKey;
 use yakt::node::{Consistency, Node, NodeOptions, REQUEST_DEADLINE, RunError};
 
 type Member = (Node<TokioEnv, Locks>, JoinHandle<Result<(), RunError>>);
+
+/// Longest time that a test may take. It only ends a hang, so it leaves room for a busy machine.
+const DEADLINE: Duration = Duration::from_mins(3);
+
+/// Runs `test` on several threads, and fails if it does not end.
+fn run(threads: usize, test: impl Future<Output = ()> + Send + 'static) {
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    let runtime = builder.worker_threads(threads).enable_all().build().unwrap();
+    let (sender, ended) = std::sync::mpsc::channel();
+    let running = runtime.spawn(test);
+    runtime.spawn(async move { sender.send(running.await) });
+    let ended = ended.recv_timeout(DEADLINE);
+    // Dropping the runtime would wait for a thread that hangs.
+    runtime.shutdown_background();
+    ended.expect("the test hangs").unwrap();
+}
 
 fn start(id: u64, ports: &Ports, directory: &Directory) -> Member {
     let (raft, http) = (ports.raft(id).to_string(), ports.http(id).to_string());
@@ -65,65 +82,81 @@ async fn acquire(node: &Node<TokioEnv, Locks>, owner: u32, key: Option<&str>) ->
     node.propose(&command, key, REQUEST_DEADLINE).await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_custom_machine_is_replicated_and_survives_restarts() {
-    let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
-    let mut members: Vec<_> = (1..=3).map(|id| start(id, &ports, &directory)).collect();
-    until_all_vote(&mut members).await;
+#[test]
+fn a_custom_machine_is_replicated_and_survives_restarts() {
+    run(2, async {
+        let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
+        let mut members: Vec<_> = (1..=3).map(|id| start(id, &ports, &directory)).collect();
+        until_all_vote(&mut members).await;
 
-    // Each node takes commands, and one lock has one holder.
-    assert_eq!(acquire(&members[2].0, 7, Some("first")).await, Output::Granted { token: 1 });
-    assert_eq!(acquire(&members[1].0, 8, None).await, Output::HeldBy { owner: 7 });
-    // A retry gets the first answer again, even from another node.
-    assert_eq!(acquire(&members[0].0, 7, Some("first")).await, Output::Granted { token: 1 });
-    let release = Command::Release { name: "printer".to_owned(), token: 1 };
-    let released = members[1].0.propose(&release, None, REQUEST_DEADLINE).await.unwrap();
-    assert_eq!(released, Output::Released);
-    members[0].0.take_snapshot().await.unwrap();
+        // Each node takes commands, and one lock has one holder.
+        assert_eq!(acquire(&members[2].0, 7, Some("first")).await, Output::Granted { token: 1 });
+        assert_eq!(acquire(&members[1].0, 8, None).await, Output::HeldBy { owner: 7 });
+        // A retry gets the first answer again, even from another node.
+        assert_eq!(acquire(&members[0].0, 7, Some("first")).await, Output::Granted { token: 1 });
+        let release = Command::Release { name: "printer".to_owned(), token: 1 };
+        let released = members[1].0.propose(&release, None, REQUEST_DEADLINE).await.unwrap();
+        assert_eq!(released, Output::Released);
+        members[0].0.take_snapshot().await.unwrap();
 
-    // All stop, and start again from their directories.
-    for (node, running) in members.drain(..) {
-        node.stop();
-        running.await.unwrap().unwrap();
-    }
-    members = (1..=3).map(|id| start(id, &ports, &directory)).collect();
-    until_all_vote(&mut members).await;
-    assert_eq!(acquire(&members[1].0, 9, None).await, Output::Granted { token: 2 });
-    for (node, _) in &members {
-        let locks = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await.unwrap();
-        assert!(format!("{:?}", **locks).contains("last_token: 2"));
-    }
-    for (node, _) in &members {
-        node.stop();
-    }
+        // All stop, and start again from their directories.
+        for (node, running) in members.drain(..) {
+            node.stop();
+            running.await.unwrap().unwrap();
+        }
+        members = (1..=3).map(|id| start(id, &ports, &directory)).collect();
+        until_all_vote(&mut members).await;
+        assert_eq!(acquire(&members[1].0, 9, None).await, Output::Granted { token: 2 });
+        for (node, _) in &members {
+            let locks = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await.unwrap();
+            assert!(format!("{:?}", **locks).contains("last_token: 2"));
+        }
+        for (node, _) in &members {
+            node.stop();
+        }
+    });
 }
 
 /// The parts of a node see a request to stop at different times, because they run on different
 /// threads. In a simulation and in the `yakt` program, all parts run on one thread.
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn a_node_stops_cleanly_on_several_threads() {
-    let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
-    for round in 0..100 {
-        let (node, running) = start_alone(&ports, &directory).await;
-        node.stop();
-        assert!(!node.is_ready(), "a node that stops is not ready");
-        assert!(matches!(running.await, Ok(Ok(()))), "round {round}");
-    }
+#[test]
+fn a_node_stops_cleanly_on_several_threads() {
+    run(4, async {
+        let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
+        for round in 0..100 {
+            let (node, running) = start_alone(&ports, &directory).await;
+            node.stop();
+            assert!(!node.is_ready(), "a node that stops is not ready");
+            assert!(matches!(running.await, Ok(Ok(()))), "round {round}");
+        }
+    });
 }
 
-/// The bug was: after a node had stopped, its in-flight requests kept its files open. The next node
-/// on the directory had to wait for these requests.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_stopped_node_leaves_its_directory_to_the_next_one() {
-    let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
-    let mut stopped = Vec::new();
-    for round in 0..10 {
-        let (node, running) = start_alone(&ports, &directory).await;
-        let (asked, command) = (node.clone(), Command::Release { name: String::new(), token: 0 });
-        let request =
-            tokio::spawn(async move { asked.propose(&command, None, REQUEST_DEADLINE).await });
-        node.stop();
-        assert!(matches!(running.await, Ok(Ok(()))), "round {round}");
-        stopped.push((node, request));
-    }
+/// Requests that are still in flight must not keep the files of a stopped node open.
+#[test]
+fn a_stopped_node_leaves_its_directory_to_the_next_one() {
+    run(2, async {
+        let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
+        let mut stopped = Vec::new();
+        for round in 0..10 {
+            let (node, running) = start_alone(&ports, &directory).await;
+            let (asked, command) =
+                (node.clone(), Command::Release { name: String::new(), token: 0 });
+            let request =
+                tokio::spawn(async move { asked.propose(&command, None, REQUEST_DEADLINE).await });
+            node.stop();
+            assert!(matches!(running.await, Ok(Ok(()))), "round {round}");
+            stopped.push((node, request));
+        }
+    });
+}
+
+#[test]
+fn the_updates_of_a_node_that_could_not_start_end() {
+    run(1, async {
+        let options = NodeOptions::new(1, "127.0.0.1:0", "127.0.0.1:0", "/dev/null/data");
+        let node = Node::<_, Locks>::new(TokioEnv, options);
+        node.run().await.unwrap_err();
+        assert_eq!(node.status_updates().count().await, 1);
+    });
 }

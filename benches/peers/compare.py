@@ -208,7 +208,7 @@ def main():
     if "yakt" in peers:
         (WORK / "yakt.json").parent.mkdir(parents=True, exist_ok=True)
         (WORK / "yakt.json").write_text(json.dumps(spec()))
-        subprocess.run(["cargo", "build", "--release", "--quiet", "--bin", "yakt"], cwd=ROOT, check=True)
+        subprocess.run(["cargo", "build", "--release", "--quiet", "--package", "yakt"], cwd=ROOT, check=True)
     for peer in peers:
         measure(peer, args, args.results / f"{peer}.jsonl")
     if {"etcd", "yakt"} <= set(peers):

@@ -119,11 +119,20 @@ impl Suite {
     ///
     /// A description of the failures, with the commands that repeat them.
     pub fn play(&self, piece: Piece) -> Result<(), String> {
-        let many = if LONG.contains(&piece.name()) { SEEDS_LONG } else { SEEDS };
+        self.play_seeds(piece, Seeds::from_env(if is_long(piece) { SEEDS_LONG } else { SEEDS }))
+    }
+
+    /// Like [`play`](Self::play), with `seeds`.
+    ///
+    /// # Errors
+    ///
+    /// A description of the failures, with the commands that repeat them.
+    pub fn play_seeds(&self, piece: Piece, seeds: Seeds) -> Result<(), String> {
         let plan = Plan {
             pieces: vec![piece],
-            seeds: Seeds::from_env(many),
-            twice_every: TWICE_EVERY,
+            seeds,
+            // The first seed runs twice, which would double the time of a single long run.
+            twice_every: if seeds.count == 1 && is_long(piece) { 0 } else { TWICE_EVERY },
             time: None,
             failures_max: None,
             traces: traces(),
@@ -137,6 +146,7 @@ impl Suite {
             virtual_time.as_secs_f64(),
             elapsed.as_secs_f64(),
         );
+        print!("{}", sweep.undecided_text(self.system.0));
         let failures = sweep.groups.iter().map(|(signature, group)| {
             let seeds: Vec<_> = group.cases.iter().map(|case| case.seed.to_string()).collect();
             let case = group.cases.first();
@@ -168,6 +178,12 @@ impl Suite {
         let (kind, what, path) = (failure.kind, failure.what, path.display());
         Err(format!("{kind}: {what}\n  again: {} replay {path}", self.system.0.command()))
     }
+}
+
+/// Whether a run of `piece` takes seconds of real time.
+#[must_use]
+pub fn is_long(piece: Piece) -> bool {
+    LONG.contains(&piece.name())
 }
 
 /// The paths of the schedules in `directory`. There are none if the directory does not exist.
@@ -210,7 +226,7 @@ fn run_command(program: &Path, name: &str) -> String {
 /// yakt_sim::tests!(Counting);
 /// ```
 ///
-/// The [`subject`](crate::subject) module shows the whole program, with the subject `Counting`.
+/// YAKt's README shows the whole program, with the subject `Counting`.
 #[macro_export]
 macro_rules! tests {
     (@scenarios $then:ident $($input:tt)*) => {

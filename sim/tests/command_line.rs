@@ -51,6 +51,17 @@ fn scratch(name: &str) -> PathBuf {
 }
 
 #[test]
+fn the_command_of_the_readme_simulates_a_cluster_and_writes_a_report() {
+    let command = crate::blocks::test(include_str!("../../README.md"), "sim");
+    let dir = scratch("readme");
+    let output = sim_in(&dir, command.strip_prefix("cargo sim ").unwrap());
+    let said = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success() && said.starts_with("swarm, seed 7: clean"), "{said}");
+    let report = std::fs::read_to_string(dir.join("run.html")).unwrap();
+    assert!(report.contains(r#""scenario":"swarm""#));
+}
+
+#[test]
 fn exit_codes_tell_failures_apart() {
     for (selftest, expected) in [
         ("clean", 0),

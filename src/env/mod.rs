@@ -91,7 +91,7 @@ pub trait Listener: Send + Sync + 'static {
 
 /// The environment of one node. See the [module documentation](self).
 ///
-/// Every implementation keeps the following contract, which `tests/env_contract.rs` checks:
+/// Every implementation keeps the following contract, which `sim/tests/env_contract.rs` checks:
 ///
 /// - Bytes of a stream arrive unaltered and in order, until the stream ends or fails.
 /// - `connect` fails or hangs if no process listens at the address.

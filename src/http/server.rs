@@ -176,10 +176,14 @@ mod tests {
     use super::*;
     use crate::env::TokioEnv;
 
-    /// The bug was: the port stayed open while the last answers were finished, for up to 4 s. A
-    /// client that connected during that time waited in vain.
+    /// A client that could still connect would wait in vain, for up to 4 s.
     #[tokio::test]
     async fn a_stopped_server_refuses_connections_while_it_finishes_its_answers() {
+        let ended = rt::timeout::<TokioEnv, _>(Duration::from_mins(1), stop_during_an_answer());
+        ended.await.expect("the test hangs");
+    }
+
+    async fn stop_during_an_answer() {
         let listener = TokioEnv.listen("127.0.0.1:0").await.unwrap();
         let addr = Listener::local_addr(&listener).unwrap();
         let (asked, answer) = (Arc::new(Notify::new()), Arc::new(Notify::new()));

@@ -75,31 +75,3 @@ fn differ(one: &NodeStatus, other: &NodeStatus) -> bool {
         || one.cluster.nodes.len() != other.cluster.nodes.len()
         || !one.cluster.nodes.iter().zip(&other.cluster.nodes).all(same)
 }
-
-#[cfg(test)]
-mod tests {
-    use futures_util::StreamExt;
-
-    use super::*;
-    use crate::env::TokioEnv;
-    use crate::machine::Timestamp;
-    use crate::node::NodeOptions;
-
-    #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
-    struct Nothing;
-
-    impl Machine for Nothing {
-        type Command = ();
-        type Output = ();
-
-        fn apply(&mut self, _now: Timestamp, (): &()) {}
-    }
-
-    #[tokio::test]
-    async fn the_updates_of_a_node_that_could_not_start_end() {
-        let options = NodeOptions::new(1, "127.0.0.1:0", "127.0.0.1:0", "/dev/null/data");
-        let node = Node::<_, Nothing>::new(TokioEnv, options);
-        node.run().await.unwrap_err();
-        assert_eq!(node.status_updates().count().await, 1);
-    }
-}

@@ -20,7 +20,8 @@ use crate::draw::steps;
 use crate::pair::plan::Step;
 use crate::pair::{Metadata, Pair};
 
-const CASES: u32 = 10_000;
+/// The number of cases in the README's `cargo test`. CI runs more.
+const CASES: u32 = 300;
 
 fn config(cases: u32) -> ProptestConfig {
     let wanted = std::env::var("PROPTEST_CASES").ok().and_then(|cases| cases.parse().ok());

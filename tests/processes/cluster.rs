@@ -120,13 +120,13 @@ impl Node {
     }
 
     /// Sends a signal to the node.
-    #[allow(dead_code, reason = "the examples do not send signals")]
+    #[allow(dead_code, reason = "the benchmarks do not send signals")]
     pub(crate) fn signal(&self, name: &str) {
         self.process.as_ref().expect("a node that runs").signal(name);
     }
 
     /// The node's process id, if it is running.
-    #[allow(dead_code, reason = "only examples/scale.rs needs it")]
+    #[allow(dead_code, reason = "only benchmarks need it")]
     pub(crate) fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::pid)
     }
@@ -172,7 +172,7 @@ impl Cluster {
 
     /// Like [`plan`](Self::plan), but `places` has the Raft address and the HTTP address of each
     /// node.
-    #[allow(dead_code, reason = "the examples use local addresses")]
+    #[allow(dead_code, reason = "the benchmarks use local addresses")]
     pub(crate) fn plan_at(
         binary: &Path,
         scratch: &Path,
@@ -254,11 +254,16 @@ impl Cluster {
 
     /// Runs `command` as node `id`.
     pub(crate) fn run(&mut self, id: u64, mut command: Command) {
-        let node = self.node_mut(id);
-        assert!(!node.is_up(), "node {id} runs already");
         // When the test process exits, the node's standard input is closed, and the node stops. So
         // even a killed test leaves no node behind.
-        node.process = Some(Process::start(command.arg("--stop-with-stdin"), &node.log));
+        self.run_as_is(id, command.arg("--stop-with-stdin"));
+    }
+
+    /// Like [`run`](Self::run), for a program that does not have the flags of `yakt node`.
+    pub(crate) fn run_as_is(&mut self, id: u64, command: &mut Command) {
+        let node = self.node_mut(id);
+        assert!(!node.is_up(), "node {id} runs already");
+        node.process = Some(Process::start(command, &node.log));
     }
 
     /// Kills node `id` (`kill -9`).

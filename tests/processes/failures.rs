@@ -130,24 +130,22 @@ fn a_node_without_a_leader_is_not_ready() {
     cluster.wait_until_whole();
 }
 
-/// Two bugs filled the log of a leader while a follower was down:
-///
-/// 1. The leader called the follower thousands of times a second. openraft's backoff takes effect
-///    only when the network layer polls the stream of requests. That layer connected first, and did
-///    not poll the stream if the connection failed.
-/// 2. After this was fixed, each attempt still wrote a line, 27 a second.
+/// The leader calls an unreachable follower many times a second, but reports it only once.
 #[test]
-fn a_leader_does_not_flood_its_log_while_a_follower_is_down() {
+fn a_leader_reports_a_dead_follower_and_does_not_flood_its_log() {
     const WATCHED: Duration = Duration::from_secs(2);
-    // The leader reports the unreachable follower once.
     const LINES_MAX: usize = 10;
     let mut cluster = crate::five();
     let (leader, follower) = (cluster.leader(), cluster.follower().id);
     let before = cluster.node(leader).log_lines();
     cluster.kill(follower);
+    let (leader, addr) = (cluster.node(leader), cluster.node(follower).raft.to_string());
+    wait_for("the leader reports the follower", || {
+        leader.log().lines().skip(before).any(|line| line.contains(&addr)).then_some(())
+    });
     std::thread::sleep(WATCHED);
-    let lines = cluster.node(leader).log_lines() - before;
-    assert!(lines < LINES_MAX, "{lines} lines in {WATCHED:?}");
+    let lines = leader.log_lines() - before;
+    assert!((1..LINES_MAX).contains(&lines), "{lines} lines in {WATCHED:?}");
 }
 
 #[test]

@@ -7,6 +7,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `contract` | the answers of the endpoints |
+//! | `templates` | requests with placeholders in the server's fields |
 //! | `bad_input` | refused requests, and bytes that must not harm a node |
 //! | `large` | answers that a node renders and sends in several pieces |
 //! | `connections` | connections that use up descriptors, slots or memory |
@@ -17,10 +18,12 @@
 //! | `growth` | clusters that grow node by node |
 //! | `operation` | signals, removed nodes under `yakt up`, advertised addresses |
 //! | `directories` | directories that a node refuses |
+//! | `releases` | directories that earlier releases wrote |
 //! | `histories` | directories restored from older copies, and offsets of another history |
 //! | `identity` | copied directories, moved addresses, a first node that lost its directory |
 //! | `fleet` | brokers with sessions, their partitions, and watchers |
 //! | `machines` | networks that drop packets, and wrong clocks; needs root |
+//! | `readme` | the commands of the README |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
 //!
 //! Tests run at the same time, and so may several runs of this binary: see [`scratch`]. No process
@@ -29,7 +32,9 @@
 #![expect(clippy::disallowed_methods, reason = "it tests real processes")]
 
 mod bad_input;
-#[allow(dead_code, reason = "examples/failover.rs uses the rest")]
+#[path = "../manual/blocks.rs"]
+mod blocks;
+#[allow(dead_code, reason = "benches/failover.rs uses the rest")]
 mod client;
 mod cluster;
 mod command_line;
@@ -48,17 +53,28 @@ mod members;
 mod name_server;
 mod operation;
 mod peers;
+mod readme;
+mod releases;
 mod scratch;
 mod shared;
+#[path = "../manual/shell.rs"]
+mod shell;
+mod templates;
 mod writers;
 
+use std::ffi::OsString;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use cluster::Cluster;
 
-/// The binary under test.
+/// The binary under test. `YAKT_PROGRAM` selects another one by its absolute path, such as the one
+/// that `cargo install` builds.
 fn yakt() -> &'static Path {
-    Path::new(env!("CARGO_BIN_EXE_yakt"))
+    static PROGRAM: LazyLock<OsString> = LazyLock::new(|| {
+        std::env::var_os("YAKT_PROGRAM").unwrap_or_else(|| env!("CARGO_BIN_EXE_yakt").into())
+    });
+    Path::new(&*PROGRAM)
 }
 
 /// The parent of scratch directories. It is on the disk of cargo's target directory, not in memory.

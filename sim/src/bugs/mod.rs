@@ -46,7 +46,7 @@ use scratch::Scratch;
 const DIRECTORY: &str = "target/bugs";
 
 /// The file with the table of an earlier measurement.
-const TABLE: &str = "sim/README.md";
+const TABLE: &str = "sim/bugs/README.md";
 
 /// The distance between two bases. It is greater than the largest `--limit`.
 const BASE_STEP: u64 = 1_000_000;
@@ -82,8 +82,8 @@ pub(crate) struct Args {
     /// Prints the results as JSON
     #[arg(long)]
     json: bool,
-    /// Also updates the table between the markers of this file (such as sim/README.md); rows of
-    /// bugs without a new result stay
+    /// Also updates the table between the markers of this file (such as sim/bugs/README.md); rows
+    /// of bugs without a new result stay
     #[arg(long, value_name = "FILE")]
     markdown: Option<PathBuf>,
     /// Lists the bugs and exits

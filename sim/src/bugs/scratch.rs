@@ -123,7 +123,8 @@ impl Scratch {
             if let Some(parent) = to.parent() {
                 fs::create_dir_all(parent).map_err(|error| at(parent, &error))?;
             }
-            fs::write(&to, wanted).map_err(|error| at(&to, &error))?;
+            // A copy keeps the permissions, which scripts need.
+            fs::copy(&from, &to).map_err(|error| at(&to, &error))?;
         }
         let wanted: BTreeSet<_> = self.files.iter().map(|file| target.join(file)).collect();
         for folder in ["src", "sim"] {
@@ -132,7 +133,7 @@ impl Scratch {
         Ok(())
     }
 
-    /// Builds the simulator in the copy, as `cargo sim` does.
+    /// Builds the simulator in the copy, as `cargo sim-fast` does.
     pub(super) fn build(&self) -> Result<(), Failure> {
         let cargo = env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
         let mut build = Command::new(cargo);

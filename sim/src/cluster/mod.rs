@@ -34,8 +34,6 @@ pub(crate) mod lines;
 mod look;
 mod process;
 pub mod service;
-#[cfg(test)]
-mod tests;
 
 pub use identity::{Copy, copy_host};
 

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use yakt::codec::decode_versioned;
 use yakt::machine::{Inspect, Replicated, Timestamp};
 use yakt::metadata::{Change, State};
-use yakt::node::{Node, NodeOptions};
+use yakt::node::NodeOptions;
 use yakt::raft::{LogEntry, NodeId, Payload, Reply};
 
 use self::workload::Session;
 use crate::check::judge::{Judge, machine};
 use crate::cluster::Cluster;
-use crate::cluster::service::{self, Hosted, Server, Service};
+use crate::cluster::service::{self, Server, Service};
 use crate::load::client::Client;
 use crate::load::operation::Operation;
 use crate::load::{self, Clients, Demand};
@@ -54,10 +54,30 @@ impl MetadataService {
     }
 }
 
+/// A node of the metadata with `routes`.
+fn hosted(env: SimEnv, options: NodeOptions, routes: Routes) -> Arc<dyn Server> {
+    // Without this, the unit tests would compile a node's code a second time, which takes minutes.
+    #[cfg(test)]
+    {
+        drop((env, options, routes));
+        panic!("a test that starts a node belongs in sim/tests")
+    }
+    #[cfg(not(test))]
+    Arc::new(service::Hosted { node: yakt::node::Node::new(env, options), routes })
+}
+
+/// The routes of the metadata's API. The unit tests do not compile them either.
+fn router(node: yakt::http::Node<SimEnv>) -> axum::Router {
+    cfg_select! {
+        test => axum::Router::new().with_state(node),
+        _ => yakt::http::router(node),
+    }
+}
+
 impl Service for MetadataService {
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        let routes = self.routes.clone().unwrap_or_else(|| Arc::new(yakt::http::router));
-        Arc::new(Hosted { node: Node::new(env, options), routes })
+        let routes = self.routes.clone().unwrap_or_else(|| Arc::new(router));
+        hosted(env, options, routes)
     }
 
     fn judge(&self) -> Box<dyn Judge> {

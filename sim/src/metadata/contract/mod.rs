@@ -353,19 +353,9 @@ fn due(is_chosen: impl Fn(&str) -> bool) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
-    use crate::faults::{Fault, Planned, Schedule, Target};
     use crate::metadata::SYSTEM;
-    use crate::metadata::workload::plan::Shape;
-    use crate::play::scenario::Script;
-    use crate::play::{Wants, find, play};
-    use crate::record::Verdict;
-    use crate::record::coverage::Coverage;
-    use crate::record::hosts::NODES;
     use crate::record::request::Request;
-    use crate::world::rng::SeededRng;
 
     #[test]
     fn the_document_has_points_of_every_sort() {
@@ -441,53 +431,5 @@ mod tests {
     fn a_sweep_of_few_seeds_needs_no_point() {
         assert_eq!(SYSTEM.points_due(SEEDS - 1), Vec::<String>::new());
         assert!(!SYSTEM.points_due(SEEDS).is_empty());
-    }
-
-    /// A schedule with a steady mix of operations. There are no faults, only actions of an
-    /// operator.
-    fn calm(seed: u64) -> Schedule {
-        let swarm = find(SYSTEM, "swarm");
-        let drawn =
-            swarm.and_then(|swarm| swarm.draw(seed)).expect("the swarm is a drawn scenario");
-        let duration = Duration::from_secs(40);
-        let micros = u64::try_from(duration.as_micros()).expect("40 s fit into 64 bits");
-        let shape = Shape::steady(5, micros, NODES);
-        let clients = shape.draw(&mut SeededRng::new(seed));
-        let clients =
-            clients.iter().map(|client| client.iter().map(Into::into).collect()).collect();
-        let faults = [
-            Fault::Snapshot { target: Target::Leader },
-            Fault::Transfer { to: Target::Node(3) },
-            Fault::Remove { target: Target::Node(5), away: 100, wiped: true },
-        ];
-        let faults = (1..).zip(faults).map(|(at, fault)| Planned { at: 5_000 * at, fault });
-        let mut settings = drawn.settings;
-        settings.duration_millis = micros / 1_000;
-        settings.clock_millis.clear();
-        settings.drift_ppm.clear();
-        settings.latency_micros = (50, 200);
-        settings.disk_micros = (50, 200);
-        settings.heartbeat_millis = 100;
-        Schedule { settings, faults: faults.collect(), clients, ..drawn }
-    }
-
-    #[test]
-    fn clients_send_every_operation_and_field_of_the_document() {
-        let coverage = Coverage::default();
-        for seed in 1..=3 {
-            let script = Script::Schedule(Box::new(calm(seed)));
-            let played = play(SYSTEM, script, Wants::default());
-            assert_eq!(played.outcome.verdict, Verdict::Clean);
-            coverage.merge(&played.outcome.coverage);
-        }
-        let is_sent = |point: &String| {
-            point.contains(" with ")
-                || point.contains(" by ")
-                || point.ends_with(" is asked")
-                || point.ends_with(" in an envelope")
-        };
-        let missing: Vec<_> = coverage.missing_points(SYSTEM.points_due(SEEDS));
-        let unsent: Vec<_> = missing.into_iter().filter(is_sent).collect();
-        assert!(unsent.is_empty(), "clients never send: {unsent:#?}");
     }
 }

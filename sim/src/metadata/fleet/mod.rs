@@ -25,7 +25,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 use yakt::machine::Inspect;
 use yakt::metadata::Uuid;
-use yakt::node::{Node, NodeOptions};
+use yakt::node::NodeOptions;
 use yakt::raft::{LogEntry, NodeId, Reply};
 use yakt::sync::Mutex;
 
@@ -36,7 +36,7 @@ use self::wire::Key;
 use super::{SYSTEM, contract};
 use crate::check::judge::Judge;
 use crate::cluster::Cluster;
-use crate::cluster::service::{Hosted, Pinned, Server, Service};
+use crate::cluster::service::{Pinned, Server, Service};
 use crate::faults::draw::{Family, Theme};
 use crate::load::client::Client;
 use crate::load::operation::Operation;
@@ -225,8 +225,7 @@ impl Service for FleetService {
     }
 
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        let routes = |node: Node<SimEnv, _>| tap::counted(yakt::http::router(node));
-        Arc::new(Hosted { node: Node::new(env, options), routes: Arc::new(routes) })
+        super::hosted(env, options, Arc::new(|node| tap::counted(super::router(node))))
     }
 
     fn judge(&self) -> Box<dyn Judge> {

@@ -183,7 +183,8 @@ impl Run {
         Err(Violation::liveness(format!("stability: {promise}{}", self.cluster.beliefs())))
     }
 
-    async fn check_idle(&mut self) -> Result<(), Violation> {
+    /// Checks that an idle cluster keeps its leader and its time, and then answers every request.
+    pub async fn check_idle(&mut self) -> Result<(), Violation> {
         let leaders = self.cluster.watch().leaders();
         let earlier = self.cluster_time().await?;
         rt::sleep::<SimEnv>(QUIET).await;
@@ -203,7 +204,8 @@ impl Run {
         self.check_same_leader(leaders, "a healthy cluster elected a new leader")
     }
 
-    async fn check_returning_follower(&mut self) -> Result<(), Violation> {
+    /// Checks that a follower that was cut off catches up, and deposes no leader.
+    pub async fn check_returning_follower(&mut self) -> Result<(), Violation> {
         let leaders = self.cluster.watch().leaders();
         let leader = self.cluster.wait_for_leader().await?;
         let follower =
@@ -232,7 +234,8 @@ impl Run {
         self.cluster.settle(self.cluster.size()).await
     }
 
-    async fn check_black_hole(&mut self) -> Result<(), Violation> {
+    /// Checks that the cluster accepts writes again if the leader's large packets are lost.
+    pub async fn check_black_hole(&mut self) -> Result<(), Violation> {
         let leader = self.cluster.wait_for_leader().await?;
         let others: Vec<_> = (1..=self.cluster.size()).filter(|other| *other != leader).collect();
         let net = self.cluster.world().net().clone();
@@ -267,7 +270,8 @@ impl Run {
         self.cluster.settle(self.cluster.size()).await
     }
 
-    async fn check_lost_majority(&mut self) -> Result<(), Violation> {
+    /// Checks that a minority refuses writes and linearizable reads, and answers stale reads.
+    pub async fn check_lost_majority(&mut self) -> Result<(), Violation> {
         let leader = self.cluster.wait_for_leader().await?;
         let size = self.cluster.size();
         let first = self.rng.random_range(1..size);
@@ -325,122 +329,8 @@ fn check_time_advance(first: &Asked, second: &Asked, gained: Duration) -> Result
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use axum::extract::Request as HttpRequest;
-    use axum::middleware::{self, Next};
-    use axum::response::{IntoResponse, Response};
-    use hyper::Method;
-    use yakt::http::Node;
-
     use super::*;
-    use crate::cluster::Cluster;
-    use crate::metadata::{MetadataService, Routes};
-    use crate::record::recorder::Recorder;
     use crate::world::runtime::simulate;
-    use crate::world::{World, WorldConfig};
-
-    /// The check that a test calls.
-    #[derive(Clone, Copy)]
-    enum Part {
-        Quiet,
-        Follower,
-        BlackHole,
-        LostMajority,
-        /// Changes the leader, and then checks that the leader has not changed.
-        Leader,
-    }
-
-    /// Runs the check `part` on five nodes that serve the routes `service`. Returns the violation,
-    /// or an empty string.
-    fn found(part: Part, service: Routes) -> String {
-        let judged = simulate(1, move || async move {
-            let world = World::new(WorldConfig::default());
-            let system = MetadataService::with_routes(service);
-            let cluster = Cluster::new(system, world, Recorder::new(false));
-            let mut run = Run::new(system, cluster);
-            run.cluster.form(run.cluster.size()).await?;
-            match part {
-                Part::Quiet => run.check_idle().await,
-                Part::Follower => run.check_returning_follower().await,
-                Part::BlackHole => run.check_black_hole().await,
-                Part::LostMajority => run.check_lost_majority().await,
-                Part::Leader => {
-                    let leaders = run.cluster.watch().leaders();
-                    let leader = run.cluster.wait_for_leader().await?;
-                    let next = serde_json::json!({ "node": leader % run.cluster.size() + 1 });
-                    run.ask(vec![(leader, Request::post("/cluster/leader", next))]).await;
-                    run.check_same_leader(leaders, "a healthy cluster elected a new leader")
-                }
-            }
-        });
-        judged.err().map(|violation| violation.what).unwrap_or_default()
-    }
-
-    /// The routes of YAKt, with answers that `change` alters.
-    fn changed<C, F>(change: C) -> Routes
-    where
-        C: Fn(Node<SimEnv>, Method, Response) -> F + Clone + Send + Sync + 'static,
-        F: Future<Output = Response> + Send + 'static,
-    {
-        Arc::new(move |node: Node<SimEnv>| {
-            let (known, change) = (node.clone(), change.clone());
-            let layer = move |request: HttpRequest, next: Next| {
-                let (node, change) = (known.clone(), change.clone());
-                async move {
-                    let method = request.method().clone();
-                    change(node, method, next.run(request).await).await
-                }
-            };
-            yakt::http::router(node).layer(middleware::from_fn(layer))
-        })
-    }
-
-    fn sound() -> Routes {
-        Arc::new(yakt::http::router::<SimEnv>)
-    }
-
-    #[test]
-    fn a_healthy_cluster_passes() {
-        for part in [Part::Quiet, Part::Follower, Part::BlackHole, Part::LostMajority] {
-            assert_eq!(found(part, sound()), "");
-        }
-    }
-
-    #[test]
-    fn a_late_and_a_refused_answer_of_a_healthy_node_are_caught() {
-        let late = changed(|_, method, answer| async move {
-            if method == Method::POST {
-                rt::sleep::<SimEnv>(REQUEST_DEADLINE + 2 * ANSWER_SLACK).await;
-            }
-            answer
-        });
-        assert!(found(Part::Quiet, late).starts_with("deadline: node 1 answers POST"));
-        let refused = changed(|node, _, answer| async move {
-            match node.id() {
-                4 => StatusCode::SERVICE_UNAVAILABLE.into_response(),
-                _ => answer,
-            }
-        });
-        assert!(found(Part::Quiet, refused).starts_with("availability: node 4 answers"));
-    }
-
-    #[test]
-    fn a_cluster_that_accepts_no_write_in_a_black_hole_is_caught() {
-        let refusing = changed(|_, method, answer| async move {
-            if method == Method::POST {
-                StatusCode::SERVICE_UNAVAILABLE.into_response()
-            } else {
-                answer
-            }
-        });
-        assert!(found(Part::BlackHole, refusing).starts_with("availability: large packets"));
-    }
-
-    #[test]
-    fn a_new_leader_of_a_healthy_cluster_is_caught() {
-        assert!(found(Part::Leader, sound()).starts_with("stability"));
-    }
 
     #[test]
     fn cluster_time_that_is_too_slow_or_too_fast_is_caught() {
@@ -457,15 +347,5 @@ mod tests {
         };
         assert_eq!(gained(10), Ok(()));
         assert!(gained(0).is_err() && gained(8).is_err() && gained(12).is_err());
-    }
-
-    #[test]
-    fn an_unknown_outcome_of_a_write_that_was_never_sent_is_caught() {
-        let unsure = changed(|_, method, answer| async move {
-            let refused = answer.status() == StatusCode::SERVICE_UNAVAILABLE;
-            let status = StatusCode::GATEWAY_TIMEOUT;
-            if refused && method == Method::POST { status.into_response() } else { answer }
-        });
-        assert!(found(Part::LostMajority, unsure).starts_with("without a majority: node"));
     }
 }

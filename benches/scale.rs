@@ -2,7 +2,8 @@
 //! the effect of snapshots, restarts and a new node on concurrent writes.
 //!
 //! ```text
-//! cargo build --release && cargo run --release --example scale
+//! cargo build --release -p yakt
+//! cargo run --release -p yakt-benches --bin scale
 //! ```
 //!
 //! It creates 1,000 brokers, 10,000 topics and a million partitions (`--partitions`) of three

@@ -1,21 +1,23 @@
 //! Tests of the violations that a cluster reports. Each test causes one in a cluster of three
 //! nodes.
 
+use std::time::Duration;
+
 use hyper::StatusCode;
 use yakt::env::rt;
 
-use super::*;
-use crate::check::liveness::RECOVERY_LIMIT;
-use crate::load::client::Client;
-use crate::metadata::SYSTEM;
-use crate::record::hosts::{host, http};
-use crate::record::recorder::Recorder;
-use crate::record::request::Request;
-use crate::record::{Broken, Violation};
-use crate::world::WorldConfig;
-use crate::world::disk::{CrashMode, FaultKind};
-use crate::world::env::SimEnv;
-use crate::world::runtime::simulate;
+use yakt_sim::check::liveness::RECOVERY_LIMIT;
+use yakt_sim::cluster::Cluster;
+use yakt_sim::load::client::Client;
+use yakt_sim::metadata::SYSTEM;
+use yakt_sim::record::hosts::{host, http};
+use yakt_sim::record::recorder::Recorder;
+use yakt_sim::record::request::Request;
+use yakt_sim::record::{Broken, Violation};
+use yakt_sim::world::disk::{CrashMode, FaultKind};
+use yakt_sim::world::env::SimEnv;
+use yakt_sim::world::runtime::simulate;
+use yakt_sim::world::{World, WorldConfig};
 
 /// A node detects a fault of its disk in less than this time.
 const NOTICED: Duration = Duration::from_mins(1);
@@ -79,8 +81,7 @@ fn a_node_that_stops_without_a_command_is_caught() {
 fn a_node_that_stops_as_removed_is_caught_unless_its_removal_is_expected() {
     let remove = |cluster: Cluster| async move {
         let asked = cluster.world().start("operator", |env| async move {
-            let removal =
-                Request { method: hyper::Method::DELETE, ..Request::get("/cluster/nodes/3") };
+            let removal = Request::delete("/cluster/nodes/3");
             Client::new(env).send(&http(1), &removal).await.map(|answer| answer.status)
         });
         assert!(asked.await.expect("it ends").is_ok_and(|status: StatusCode| status.is_success()));

@@ -1,31 +1,56 @@
 //! Simulates a counter, with and without bugs.
 
+#![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
+use std::sync::Arc;
+use std::time::Duration;
+
 use rand::RngExt;
-use serde::Deserialize;
-use serde_json::json;
-use yakt::machine::Timestamp;
-use yakt::node::REQUEST_DEADLINE;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use yakt::machine::{Machine, Timestamp};
+use yakt::node::{LeaderService, Node, REQUEST_DEADLINE, ServiceFuture};
 
-use super::*;
-use crate::play::scenario::Script;
-use crate::play::{Wants, find, play};
-use crate::record::Verdict;
-use crate::record::coverage::Site;
+use yakt::http::Problem;
+use yakt::raft::NodeId;
+use yakt_sim::check::liveness::RECOVERY_LIMIT;
+use yakt_sim::play::scenario::Script;
+use yakt_sim::play::{Wants, find, play};
+use yakt_sim::record::coverage::Site;
+use yakt_sim::record::hosts::NODES;
+use yakt_sim::record::{Outcome, Verdict};
+use yakt_sim::subject::system;
+use yakt_sim::{Answer, Call, Effect, SeededRng, SimEnv, Subject};
 
-/// The sum of all increments, and their count. With `LOSES`, every tenth increment is lost.
+/// The sum of all increments, and their count. All subjects share this machine, because each
+/// machine compiles a node's code again.
 #[derive(Clone, Default, Serialize, Deserialize)]
-struct Counter<const LOSES: bool>(u64, u64);
+struct Counter(u64, u64);
 
-impl<const LOSES: bool> Machine for Counter<LOSES> {
-    type Command = u64;
+impl Machine for Counter {
+    /// An increment, and whether it is lost if it is the tenth one.
+    type Command = (u64, bool);
     type Output = u64;
 
-    fn apply(&mut self, _now: Timestamp, number: &u64) -> u64 {
+    fn apply(&mut self, _now: Timestamp, (number, loses): &(u64, bool)) -> u64 {
         self.1 += 1;
-        if !(LOSES && self.1.is_multiple_of(10)) {
+        if !(*loses && self.1.is_multiple_of(10)) {
             self.0 += number;
         }
         self.0
+    }
+}
+
+/// Adds a number that no client sends.
+struct Meddling;
+
+const MEDDLED: u64 = 1 << 40;
+
+impl LeaderService<SimEnv, Counter> for Meddling {
+    fn lead<'a>(&'a self, node: &'a Node<SimEnv, Counter>, term: u64) -> ServiceFuture<'a, ()> {
+        Box::pin(
+            async move { _ = node.propose_in(term, &(MEDDLED, false), REQUEST_DEADLINE).await },
+        )
     }
 }
 
@@ -33,6 +58,10 @@ impl<const LOSES: bool> Machine for Counter<LOSES> {
 #[derive(Clone, Copy, PartialEq)]
 enum Broken {
     None,
+    /// The counter loses every tenth increment.
+    Sum,
+    /// The leader changes the state by itself.
+    Leader,
     State,
     Call,
     /// The subject claims that no call had an effect.
@@ -42,12 +71,18 @@ enum Broken {
 }
 
 /// A service without HTTP routes.
-struct Counting<const LOSES: bool>(Broken);
+struct Counting(Broken);
 
-impl<const LOSES: bool> Subject for Counting<LOSES> {
-    type Machine = Counter<LOSES>;
+impl Subject for Counting {
+    type Machine = Counter;
     type Operation = u64;
     type Model = u64;
+
+    fn set_up(&self, node: &Node<SimEnv, Counter>) {
+        if self.0 == Broken::Leader {
+            node.serve_as_leader(Arc::new(Meddling));
+        }
+    }
 
     fn draw(&self, rng: &mut SeededRng) -> u64 {
         rng.random_range(1..9)
@@ -58,7 +93,7 @@ impl<const LOSES: bool> Subject for Counting<LOSES> {
     }
 
     async fn play(&self, node: Node<SimEnv, Self::Machine>, step: u64) -> Result<Value, Problem> {
-        Ok(json!(node.propose(&step, None, REQUEST_DEADLINE).await?))
+        Ok(json!(node.propose(&(step, self.0 == Broken::Sum), None, REQUEST_DEADLINE).await?))
     }
 
     fn step(count: &u64, call: &Call<u64>) -> Option<u64> {
@@ -79,6 +114,9 @@ impl<const LOSES: bool> Subject for Counting<LOSES> {
     }
 
     fn check_state(&self, state: &Self::Machine) -> Result<(), String> {
+        if state.0 >= MEDDLED {
+            return Err("the leader has meddled".to_owned());
+        }
         let is_broken = self.0 == Broken::State && state.1 == 3;
         if is_broken { Err("the third increment".to_owned()) } else { Ok(()) }
     }
@@ -107,7 +145,7 @@ impl<const LOSES: bool> Subject for Counting<LOSES> {
 struct Unjudged(NodeId);
 
 impl Subject for Unjudged {
-    type Machine = Counter<true>;
+    type Machine = Counter;
     type Operation = u64;
     type Model = ();
 
@@ -124,7 +162,7 @@ impl Subject for Unjudged {
     }
 
     async fn play(&self, node: Node<SimEnv, Self::Machine>, step: u64) -> Result<Value, Problem> {
-        Counting(Broken::None).play(node, step).await
+        Counting(Broken::Sum).play(node, step).await
     }
 }
 
@@ -152,33 +190,96 @@ fn a_sweep_requires_only_sites_that_the_subject_can_reach() {
 }
 
 fn verdict(scenario: &str, subject: impl Subject) -> Verdict {
+    outcome(scenario, subject).verdict
+}
+
+fn outcome(scenario: &str, subject: impl Subject) -> Outcome {
     let system = system(subject, "sim".to_owned());
     let script = Script::Seed(find(system, scenario).unwrap(), 1);
-    play(system, script, Wants::default()).outcome.verdict
+    play(system, script, Wants::default()).outcome
 }
 
 #[test]
 fn a_service_without_http_is_simulated_and_its_bug_is_found() {
-    assert_eq!(verdict("leader_kills", Counting::<false>(Broken::None)), Verdict::Clean);
-    let Verdict::Violated(found) = verdict("leader_kills", Counting::<true>(Broken::None)) else {
+    assert_eq!(verdict("leader_kills", Counting(Broken::None)), Verdict::Clean);
+    let Verdict::Violated(found) = verdict("leader_kills", Counting(Broken::Sum)) else {
         panic!("no violation was found")
     };
-    assert!(found.what.starts_with("linearizability of"), "{found}");
+    let lines: Vec<_> = found.what.lines().map(str::trim).collect();
+    let starts =
+        ["linearizability of", "The longest", "This call", "operation:", "answer:", "time:"];
+    assert_eq!(lines.len(), starts.len(), "{found}");
+    assert!(lines.iter().zip(starts).all(|(line, start)| line.starts_with(start)), "{found}");
 }
 
 #[test]
 fn the_rules_of_a_subject_are_checked() {
-    let found = |rule| match verdict("elect_write_read", Counting::<false>(rule)) {
+    let found = |rule| match verdict("elect_write_read", Counting(rule)) {
         Verdict::Violated(found) => found.to_string(),
         other => panic!("expected a violation, but the verdict is {other:?}"),
     };
     assert_eq!(found(Broken::Call), "safety: answers: no call is allowed");
     let state = found(Broken::State);
     assert!(state.ends_with("the third increment"), "{state}");
+    let meddled = found(Broken::Leader);
+    assert!(meddled.ends_with("the leader has meddled"), "{meddled}");
     let denied = found(Broken::Effect);
     assert!(denied.ends_with("the answered calls added 0"), "{denied}");
     let end = found(Broken::End);
     assert!(end.starts_with("safety: last state: the count is "), "{end}");
     let late = found(Broken::Recovery);
     assert!(late.starts_with("liveness: convergence: after 0ns"), "{late}");
+}
+
+/// A subject whose first calls have unknown outcomes, and leave another state in each order. No
+/// later answer fits. With `true`, the last state also breaks a rule.
+struct Guessing(bool);
+
+impl Subject for Guessing {
+    type Machine = Counter;
+    type Operation = u64;
+    type Model = u64;
+
+    fn draw(&self, rng: &mut SeededRng) -> u64 {
+        rng.random_range(1..9)
+    }
+
+    fn probe(&self, _name: &str) -> u64 {
+        1
+    }
+
+    async fn play(&self, node: Node<SimEnv, Counter>, step: u64) -> Result<Value, Problem> {
+        Counting(Broken::None).play(node, step).await
+    }
+
+    fn effect<'a>(&self, answer: &'a Answer) -> Effect<'a> {
+        if answer.body.as_u64().is_some_and(|sum| sum < 200) {
+            Effect::Unknown
+        } else {
+            Effect::of(answer)
+        }
+    }
+
+    fn step(order: &u64, call: &Call<u64>) -> Option<u64> {
+        call.answer.is_none().then(|| order.wrapping_mul(31).wrapping_add(call.operation))
+    }
+
+    fn check_end(&self, _state: &Counter, _calls: &[Call<u64>]) -> Result<(), String> {
+        if self.0 { Err("it is wrong".to_owned()) } else { Ok(()) }
+    }
+}
+
+#[test]
+fn a_search_that_gives_up_leaves_the_run_undecided_and_the_other_checks_in_force() {
+    let sent = serde_json::to_string(&outcome("leader_kills", Guessing(false))).unwrap();
+    let received: Outcome = serde_json::from_str(&sent).unwrap();
+    assert_eq!(received.verdict, Verdict::Clean);
+    let what = received.undecided().expect("the search gave up");
+    assert!(what.contains("calls of the state gave up"), "{what}");
+
+    let broken = outcome("leader_kills", Guessing(true));
+    assert_eq!(broken.undecided(), None);
+    assert!(
+        matches!(broken.verdict, Verdict::Violated(found) if found.what.ends_with("it is wrong"))
+    );
 }

@@ -1,6 +1,9 @@
 //! Tests the end-of-run checks with short runs that are designed to fail them.
 
+#![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::extract::Request as HttpRequest;
@@ -11,20 +14,29 @@ use serde_json::json;
 use yakt::http::Node;
 use yakt::raft::NodeId;
 
-use super::*;
-use crate::faults::{Fault, Planned, Target};
-use crate::load::workload::Workload;
-use crate::metadata::{MetadataService, SYSTEM};
-use crate::record::Broken;
-use crate::record::hosts::http;
-use crate::record::request::{Answer, Request};
-use crate::record::steps::StepKind;
+use yakt::env::rt;
+use yakt_sim::cluster::Cluster;
+use yakt_sim::faults::{Fault, Planned, Target};
+use yakt_sim::faults::{Schedule, stage};
+use yakt_sim::load::workload::Workload;
+use yakt_sim::metadata::{MetadataService, SYSTEM};
+use yakt_sim::play::run::Run;
+use yakt_sim::play::scenario::{Scenario, Script, Scripted, Sut};
+use yakt_sim::play::{Wants, find, play};
+use yakt_sim::record::Broken;
+use yakt_sim::record::hosts::http;
+use yakt_sim::record::hosts::{NODES, host};
+use yakt_sim::record::recorder::Recorder;
+use yakt_sim::record::request::{Answer, Request};
+use yakt_sim::record::steps::StepKind;
+use yakt_sim::record::{Verdict, Violation};
+use yakt_sim::{SimEnv, World, WorldConfig, simulate};
 
 /// A run of one second without clients, with `faults` at its start.
 fn short(faults: Vec<Fault>) -> Schedule {
-    let drawn = STANDARD.draw(SYSTEM, 1);
+    let drawn = find(SYSTEM, "standard").unwrap().draw(1).unwrap();
     Schedule {
-        settings: crate::faults::Settings {
+        settings: yakt_sim::faults::Settings {
             duration_millis: 1_000,
             clock_millis: vec![],
             drift_ppm: vec![],
@@ -101,7 +113,7 @@ fn played_while(act: impl FnOnce(Cluster) + Send + 'static) -> Result<(), Violat
             formed.expect("five healthy nodes");
             act(acting);
         }));
-        play_schedule(Run::new(SYSTEM, cluster), schedule).await.map(drop)
+        stage::play(SYSTEM, &cluster, schedule).await.map(drop)
     })
 }
 
@@ -122,29 +134,35 @@ fn a_fault_that_does_not_end_although_a_majority_has_its_disks_is_caught() {
     assert!(what.contains("last task: replaces node 2"), "{what}");
 }
 
-/// The result of the checks at the end of a run with five healthy nodes. Calls `act` just before
-/// the checks.
-fn finished_after(act: impl FnOnce(&Cluster) + Send + 'static) -> Result<(), Violation> {
-    simulate(1, || async move {
-        let world = World::new(WorldConfig::default());
-        let cluster = Cluster::new(SYSTEM, world, Recorder::new(false));
-        cluster.form(NODES).await.expect("five healthy nodes");
-        act(&cluster);
-        let workload = Workload::play(SYSTEM, &cluster, Vec::new());
-        Run::new(SYSTEM, cluster).finish(workload).await.map(drop)
+/// Forms a cluster of five healthy nodes, calls `act`, and runs the checks at the end of a run.
+fn finish_after(run: Run, act: fn(&Cluster)) -> Scripted {
+    Box::pin(async move {
+        run.cluster.form(NODES).await.expect("five healthy nodes");
+        act(&run.cluster);
+        let workload = Workload::play(SYSTEM, &run.cluster, Vec::new());
+        run.finish(workload).await
     })
+}
+
+/// The result of a run of [`finish_after`].
+macro_rules! finished_after {
+    ($act:expr) => {{
+        let scenario = Scenario::scripted(SYSTEM, "test", "", |run| finish_after(run, $act));
+        match play(SYSTEM, Script::Seed(scenario, 1), Wants::default()).outcome.verdict {
+            Verdict::Clean => Ok(()),
+            other => Err(violation(other)),
+        }
+    }};
 }
 
 #[test]
 fn answers_to_clients_are_checked_at_the_end() {
-    assert_eq!(finished_after(|_| ()), Ok(()));
-    let false_answer = finished_after(|cluster| {
+    assert_eq!(finished_after!(|_| ()), Ok(()));
+    let false_answer = finished_after!(|cluster| {
         let read = Request::get("/get_topic_by_name/ghost");
-        let answer = Answer {
-            status: StatusCode::OK,
-            body: json!({ "type": "metadata", "name": "TopicRecord",
-                "fields": { "topicUUID": uuid::Uuid::nil(), "name": "ghost" }, "timestamp": 1.0 }),
-        };
+        let body = json!({ "type": "metadata", "name": "TopicRecord",
+            "fields": { "topicUUID": uuid::Uuid::nil(), "name": "ghost" }, "timestamp": 1.0 });
+        let answer = Answer::new(StatusCode::OK, body);
         let number = cluster.exchanges().begin("c1", &http(1), &read, 0);
         cluster.exchanges().end(number, Some(0), &Ok(answer), 0);
     });
@@ -156,7 +174,7 @@ fn answers_to_clients_are_checked_at_the_end() {
 
 #[test]
 fn a_last_client_that_does_not_end_is_caught() {
-    let killed = finished_after(|cluster| {
+    let killed = finished_after!(|cluster| {
         let world = cluster.world().clone();
         drop(madsim::task::spawn(async move {
             while !world.is_running("checker") {
@@ -222,7 +240,7 @@ fn an_election_in_a_healthy_cluster_is_caught() {
 fn a_healed_cluster_that_does_not_recover_is_caught() {
     // The run has no faults. So the violation comes from the wait for recovery, not from a fault
     // that does not end.
-    let held = finished_after(|cluster| {
+    let held = finished_after!(|cluster| {
         cluster.hold(5);
         cluster.kill(5);
         assert!(!cluster.world().is_running(&host(5)));

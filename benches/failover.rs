@@ -2,17 +2,18 @@
 //! loses writes.
 //!
 //! ```text
-//! cargo build --release && cargo run --release --example failover
+//! cargo build --release -p yakt
+//! cargo run --release -p yakt-benches --bin failover
 //! ```
 //!
 //! In every round, one client at each follower creates topics, one after the other, each with a new
 //! name. An attempt fails after 100 ms, and the client waits 5 ms before the next one. Meanwhile
-//! the leader is killed. The example reports the time from the kill to the end of the longest gap
+//! the leader is killed. The program reports the time from the kill to the end of the longest gap
 //! between two successful writes. This is the outage that a client notices, with a resolution of
 //! 100 ms. It includes the detection of the failure and the election.
 //!
 //! At the end, a linearizable read through every node must find every acknowledged topic exactly
-//! once. Otherwise the example exits with 1.
+//! once. Otherwise the program exits with 1.
 
 #![expect(clippy::disallowed_methods, reason = "it measures real processes")]
 

@@ -2,17 +2,18 @@
 //! processes and twenty brokers.
 //!
 //! ```text
-//! cargo build --release && cargo run --release --example broker_failover
+//! cargo build --release -p yakt
+//! cargo run --release -p yakt-benches --bin broker_failover
 //! ```
 //!
-//! The example kills three brokers, pauses two, and restarts one of the killed brokers. Then it
+//! The program kills three brokers, pauses two, and restarts one of the killed brokers. Then it
 //! kills the leader of the metadata cluster twice. It prints the time from each broker's death
 //! until the broker leads no partition.
 //!
 //! At the end, every partition must have an active leader, and its in-sync replica set (ISR) must
 //! equal its active replicas. The exception is a partition whose last in-sync replica died. That
 //! partition has no leader, because only in-sync replicas are elected. If a partition breaks these
-//! rules, the example exits with 1.
+//! rules, the program exits with 1.
 //!
 //! The brokers store no records. Each treats the active replicas of its partitions as in sync.
 

@@ -4,7 +4,7 @@
 //! - `cargo test --test simulations NAME` selects scenarios.
 //! - `YAKT_SEED=N` runs exactly one seed.
 //! - `YAKT_SEEDS=N` sets the number of seeds for each scenario, and `YAKT_SEED_BASE=N` sets the
-//!   first seed.
+//!   first seed. Scenarios with long runs take a fifth of them.
 //!
 //! See also `yakt_sim::suite`.
 //!
@@ -20,11 +20,18 @@ use std::sync::Arc;
 use libtest_mimic::{Arguments, Trial};
 use yakt_sim::metadata::SYSTEM;
 use yakt_sim::play;
-use yakt_sim::runner::{Piece, child};
-use yakt_sim::suite::{Suite, schedules};
+use yakt_sim::runner::{Piece, Seeds, child};
+use yakt_sim::suite::{Suite, is_long, schedules};
 
 /// The directory of the schedules.
-const SCHEDULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/schedules");
+const SCHEDULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/schedules");
+
+/// The number of seeds for each scenario. It is small, so that a newcomer's first `cargo test` is
+/// short.
+const SEEDS: u64 = 2;
+
+/// A long run takes about as much time as this many others.
+const LONG_RUN: u64 = 5;
 
 fn main() -> ExitCode {
     if let Some(exit) = child(SYSTEM) {
@@ -50,7 +57,9 @@ fn trials() -> io::Result<Vec<Trial>> {
     }
     for piece in play::of(SYSTEM).into_iter().map(Piece::Scenario) {
         let suite = suite.clone();
-        trials.push(Trial::test(piece.name(), move || Ok(suite.play(piece)?)));
+        let all = Seeds::from_env(SEEDS);
+        let seeds = if is_long(piece) { all.at_most(all.count.div_ceil(LONG_RUN)) } else { all };
+        trials.push(Trial::test(piece.name(), move || Ok(suite.play_seeds(piece, seeds)?)));
     }
     Ok(trials)
 }

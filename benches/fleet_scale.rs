@@ -2,7 +2,9 @@
 //! of hundreds of thousands of partitions.
 //!
 //! ```text
-//! cargo build --release && (ulimit -n 16000 && cargo run --release --example fleet_scale)
+//! cargo build --release -p yakt
+//! ulimit -n 16000
+//! cargo run --release -p yakt-benches --bin fleet_scale
 //! ```
 //!
 //! 1. **Heartbeats.** 1,000 brokers each send a heartbeat every two seconds. For comparison, one

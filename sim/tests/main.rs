@@ -1,0 +1,19 @@
+//! Tests of the simulator that start nodes or processes, and tests of the library that need
+//! simulated time.
+
+#[allow(dead_code, reason = "other tests use the rest")]
+#[path = "../../tests/manual/blocks.rs"]
+mod blocks;
+mod bugs;
+mod cluster;
+mod command_line;
+mod env_contract;
+mod layers;
+mod names;
+mod play;
+mod quiet;
+mod report;
+mod runner;
+mod subject;
+mod time_limits;
+mod workload;
