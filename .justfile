@@ -3,9 +3,8 @@
 # Runs the checks before a commit
 check:
     cargo fmt --all --check
-    .ci/prose
     cargo lint
-    RUSTDOCFLAGS='--cfg madsim -D warnings' cargo doc --workspace --no-deps
+    RUSTDOCFLAGS='--cfg madsim -D warnings' cargo doc --no-deps
     cargo sim sweep --seeds 100
 
 # Runs the library's unit tests with `name` in their names
@@ -21,11 +20,14 @@ api-coverage:
     cargo sim sweep --scenario swarm --seeds 400 --coverage
     cargo sim sweep --scenario fleet --seeds 200 --coverage
 
-# Runs one fuzz target until Ctrl-C
+# Runs one fuzz target for an hour
 fuzz target:
-    mkdir -p target/fuzz-corpus/{{ target }}
-    cargo fuzz run -s none {{ target }} target/fuzz-corpus/{{ target }} fuzz/corpus/{{ target }}
+    YAKT_FUZZ_SECONDS=3600 fuzz/run {{ target }}
 
 # Runs everything that must pass before a merge
 ci:
     .ci/run
+
+# Runs the slow checks for a release
+release:
+    .ci/release

@@ -8,18 +8,11 @@
 //! | [`recovery`] | writes, crashes and damage | no acknowledged write is lost silently |
 //! | [`router`] | an HTTP request | `/openapi.json` describes the answer |
 //!
-//! ```text
-//! cargo install cargo-fuzz --locked
-//! cargo fuzz run -s none codec                  # until it finds something
-//! cargo fuzz run -s none codec PATH-TO-A-FIND   # once, with that input
-//! ```
-//!
-//! Stable Rust suffices. `-s none` turns AddressSanitizer off: it needs a nightly compiler, and
-//! this project forbids `unsafe`.
+//! `fuzz/run` builds and runs them, on stable Rust. It uses no address sanitizer, because that
+//! needs a nightly compiler, and this project forbids `unsafe`.
 //!
 //! `corpus/` contains the seeds. After a change of a format, `cargo run --example seeds` in this
-//! directory writes them again. `cargo fuzz run` adds interesting inputs to the same directory:
-//! commit or delete them.
+//! directory writes them again.
 
 pub mod codec;
 pub mod commands;

@@ -1,0 +1,80 @@
+# shellcheck shell=bash
+# The frame of `.ci/run` and `.ci/release`. A step is a shell function.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+exec </dev/null
+# The code does not change between the steps, so incremental builds would only cost time.
+export CARGO_INCREMENTAL=0
+target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
+
+# The first of the fresh seeds. It is new in every run, and printed. YAKT_SEED_BASE=N repeats a run.
+seed_base=${YAKT_SEED_BASE:-$(date +%s)}
+unset YAKT_SEED_BASE
+
+step() {
+    local begin=$SECONDS
+    printf '\n== %s\n' "$1"
+    # This must not be a part of a condition, because `set -e` would have no effect in it.
+    "$1"
+    printf '== %s: %d s\n' "$1" $((SECONDS - begin))
+}
+
+# Many steps use only one core. `begin STEP` runs a step in the background. `finish STEP` waits for
+# it, prints its output, and fails if the step failed.
+scratch=$(mktemp -d)
+declare -A running=()
+
+# Stops the steps that still run, and prints their output.
+clean_up() {
+    local name
+    for name in "${!running[@]}"; do
+        kill -- "-${running[$name]}" 2>/dev/null || :
+        cat "$scratch/$name.log"
+    done
+    rm -rf "$scratch"
+}
+trap clean_up EXIT
+
+begin() {
+    # Job control gives the step its own process group, so that the trap stops all of it.
+    set -m
+    (step "$1") >"$scratch/$1.log" 2>&1 &
+    running[$1]=$!
+    set +m
+}
+
+finish() {
+    local status=0
+    wait "${running[$1]}" || status=$?
+    unset 'running[$1]'
+    cat "$scratch/$1.log"
+    return "$status"
+}
+
+# Runs the steps in the arguments, or the function `all` if there are none.
+main() {
+    local name
+    for name in "$@"; do step "$name"; done
+    (($#)) || all
+    printf '\nall passed in %d s\n' "$SECONDS"
+}
+
+# Runs the command in the README's code block after the comment $1, with the further arguments.
+readme() {
+    local command
+    command=$(sed -n "/^<!-- $1 -->$/,/^\`\`\`$/{/^cargo /p}" README.md)
+    if [[ $(wc -l <<<"$command") -ne 1 || -z $command ]]; then
+        echo "README.md has no single cargo command after <!-- $1 -->" >&2
+        return 1
+    fi
+    echo "$ $command ${*:2}"
+    bash -euo pipefail -c "$command \"\$@\"" readme "${@:2}"
+}
+
+# Lints the library with each set of features in the arguments (see `src/lib.rs`).
+lint_features() {
+    local features
+    for features in "$@"; do
+        cargo clippy --package yakt --no-default-features --features "$features" -- -D warnings
+    done
+}
