@@ -23,6 +23,7 @@ use yakt::machine::{Proposal, Timestamp};
 use yakt::metadata::{Change, CreateTopic, State, Uuid};
 use yakt::raft::config::LOG_SEGMENT_BYTES;
 use yakt::raft::storage::{LogStore, OpenFiles, Store};
+use yakt::raft::wire::{self, Wired};
 use yakt::raft::{EntryId, Leader, LogEntry, Payload, SharedProposal, TypeConfig};
 
 /// Size of a record with one entry, in bytes. This is the smallest write.
@@ -103,11 +104,11 @@ fn append(c: &mut Criterion) {
 fn record(c: &mut Criterion) {
     let mut group = c.benchmark_group("entry");
     let entry = entry(7);
-    let encoded = codec::encode_versioned(&entry);
+    let encoded = wire::encode(&entry);
     group.throughput(Throughput::Bytes(encoded.len() as u64));
-    group.bench_function("encode", |b| b.iter(|| codec::encode_versioned(&entry)));
+    group.bench_function("encode", |b| b.iter(|| wire::encode(&entry)));
     group.bench_function("decode", |b| {
-        b.iter(|| codec::decode_versioned::<LogEntry>(&encoded).expect("it was encoded"));
+        b.iter(|| codec::decode_versioned::<Wired<LogEntry>>(&encoded).expect("it was encoded"));
     });
     group.finish();
 }

@@ -21,6 +21,7 @@
 use std::any::type_name;
 use std::fmt::Display;
 
+use postcard::ser_flavors::Size;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -72,7 +73,7 @@ pub fn encode_versioned<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// The number of bytes that [`encode_versioned`] returns for `value`. 0 if encoding would fail.
 pub(crate) fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
-    postcard::experimental::serialized_size(&(FORMAT_VERSION, value)).unwrap_or(0)
+    postcard::serialize_with_flavor(&(FORMAT_VERSION, value), Size::default()).unwrap_or(0)
 }
 
 /// Like [`encode_versioned`], but appends to `bytes`.

@@ -16,6 +16,7 @@ use yakt::metadata::{
 use yakt::raft::network::frame;
 use yakt::raft::network::message::{Call, Hello, Request, Response, Return};
 use yakt::raft::storage::Identity;
+use yakt::raft::wire::Wired;
 use yakt::raft::{Ballot, EntryId, LogEntry, Payload, Peer, SharedProposal};
 use yakt_fuzz::codec::{Kind, input};
 use yakt_fuzz::frames::{self, Way};
@@ -65,10 +66,10 @@ fn codec() {
     value("command", Kind::Command, &register);
     value("applied", Kind::Applied, &applied);
     value("proposal", Kind::Proposal, &proposal);
-    value("ballot", Kind::Ballot, &Ballot::new_committed(3, 2));
+    value("ballot", Kind::Ballot, &Wired(Ballot::new_committed(3, 2)));
     let id = EntryId::new_term_index(3, 9);
     let payload = Payload::Normal(SharedProposal(Arc::new(proposal.clone())));
-    value("log-entry", Kind::LogEntry, &LogEntry { log_id: id, payload });
+    value("log-entry", Kind::LogEntry, &Wired(LogEntry { log_id: id, payload }));
     let directory = Uuid::from_u128(3);
     let identity = Identity { cluster: Uuid::from_u128(4), node: 1, directory, founder: true };
     value("identity", Kind::Identity, &identity);

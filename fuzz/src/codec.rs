@@ -11,6 +11,7 @@ use yakt::machine::{Applied, Proposal, Replicated};
 use yakt::metadata::{Change, State};
 use yakt::raft::network::message::{Call, Hello, Return};
 use yakt::raft::storage::Identity;
+use yakt::raft::wire::Wired;
 use yakt::raft::{Ballot, LogEntry, SnapshotMeta};
 
 /// The type of the encoded value.
@@ -69,9 +70,9 @@ pub fn run(data: &[u8]) {
     let Some((&kind, bytes)) = data.split_first() else { return };
     match KINDS[usize::from(kind) % KINDS.len()] {
         Kind::State => state(bytes),
-        Kind::LogEntry => value::<LogEntry>(bytes),
-        Kind::SnapshotMeta => value::<SnapshotMeta>(bytes),
-        Kind::Ballot => value::<Ballot>(bytes),
+        Kind::LogEntry => value::<Wired<LogEntry>>(bytes),
+        Kind::SnapshotMeta => value::<Wired<SnapshotMeta>>(bytes),
+        Kind::Ballot => value::<Wired<Ballot>>(bytes),
         Kind::Identity => value::<Identity>(bytes),
         Kind::Command => value::<Change>(bytes),
         Kind::Proposal => value::<Proposal>(bytes),

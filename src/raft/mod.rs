@@ -21,6 +21,7 @@
 //! |---|---|
 //! | [`storage`] | the data directory: the log, and a database for identity and snapshots |
 //! | [`network`] | connections between nodes |
+//! | [`wire`] | the bytes of openraft's types |
 //! | [`state_machine`] | applies entries, takes and installs snapshots |
 //! | [`guard`] | refuses messages that contradict the data of this node |
 //! | [`candidacy`] | decides whether this node may stand for election |
@@ -72,6 +73,10 @@ pub mod storage;
 #[cfg(not(feature = "inspect"))]
 pub(crate) mod storage;
 mod types;
+#[cfg(feature = "inspect")]
+pub mod wire;
+#[cfg(not(feature = "inspect"))]
+pub(crate) mod wire;
 
 pub use breach::Breach;
 pub use cluster_clock::ClusterClock;

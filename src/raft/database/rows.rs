@@ -21,6 +21,7 @@ use super::meta::{self, KEY_SNAPSHOT, META, get, put};
 use crate::codec;
 use crate::raft::open_error::OpenError;
 use crate::raft::types::{EntryId, SnapshotMeta};
+use crate::raft::wire;
 
 pub(super) const SNAPSHOT: TableDefinition<'_, u32, &[u8]> = TableDefinition::new("snapshot");
 
@@ -38,6 +39,7 @@ const HALF: u32 = 1 << 31;
 /// The description of a saved snapshot, in the table `meta`.
 #[derive(Serialize, Deserialize)]
 struct Described {
+    #[serde(with = "wire")]
     meta: SnapshotMeta,
     /// The number of the first row: 0 or `HALF`.
     first_row: u32,

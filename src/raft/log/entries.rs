@@ -6,6 +6,7 @@ use std::ops::{Bound, RangeBounds};
 
 use crate::codec;
 use crate::raft::types::{EntryId, LogEntry};
+use crate::raft::wire::Wired;
 
 /// A read preallocates space for at most this many entries.
 const USUAL_ENTRIES: usize = 64;
@@ -178,6 +179,7 @@ impl Entries {
 
 fn decode(bytes: &[u8]) -> io::Result<LogEntry> {
     codec::decode_versioned(bytes)
+        .map(|Wired(entry)| entry)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
@@ -196,7 +198,7 @@ mod tests {
     }
 
     fn encoded(entry: &LogEntry) -> Box<[u8]> {
-        codec::encode_versioned(entry).into()
+        crate::raft::wire::encode(entry).into()
     }
 
     #[derive(Clone, Debug)]

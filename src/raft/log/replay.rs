@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::entries::Entries;
 use crate::raft::open_error::{OpenError, decode};
 use crate::raft::types::{Ballot, EntryId, LogEntry};
+use crate::raft::wire::{self, Wired};
 
 /// One change in the journal.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,16 +19,19 @@ pub(super) enum Op {
     /// Removes all entries from this index on.
     TruncateFrom(u64),
     /// Removes all entries up to this one.
-    Purge(EntryId),
-    Vote(Ballot),
-    Committed(EntryId),
+    Purge(#[serde(with = "wire")] EntryId),
+    Vote(#[serde(with = "wire")] Ballot),
+    Committed(#[serde(with = "wire")] EntryId),
 }
 
 /// The state of the log without its entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Head {
+    #[serde(with = "wire")]
     pub(super) vote: Option<Ballot>,
+    #[serde(with = "wire")]
     pub(super) committed: Option<EntryId>,
+    #[serde(with = "wire")]
     pub(super) purged: Option<EntryId>,
     /// The index of the next entry.
     pub(super) next: u64,
@@ -83,7 +87,7 @@ impl Replay {
                 }
             }
             Op::Append(bytes) => {
-                let entry: LogEntry = decode(bytes, "log entry")?;
+                let Wired::<LogEntry>(entry) = decode(bytes, "log entry")?;
                 let (index, next) = (entry.log_id.index(), self.head.next);
                 if index != next {
                     return Err(OpenError::Corrupt(format!(

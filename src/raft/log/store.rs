@@ -13,13 +13,13 @@ use openraft::{OptionalSend, RaftLogReader};
 use super::entries::Entries;
 use super::replay::{Head, Replay};
 use super::writer::Writer;
-use crate::codec;
 use crate::env::Env;
 use crate::raft::breach::{Breach, Breaches};
 use crate::raft::config::APPEND_BYTES_MAX;
 use crate::raft::counter::Counter;
 use crate::raft::observe::{Observer, Step};
 use crate::raft::types::{Ballot, EntryId, LogEntry, TermIndex, TypeConfig};
+use crate::raft::wire;
 use crate::sync::Mutex;
 
 /// The log after the purge point, and the vote.
@@ -192,7 +192,7 @@ impl<E: Env> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
     {
         let entries: Vec<_> = entries.into_iter().collect();
         self.observe(Step::Appended(&entries));
-        let encoded: Vec<_> = entries.iter().map(codec::encode_versioned).collect();
+        let encoded: Vec<_> = entries.iter().map(wire::encode).collect();
         // The journal's thread gets its own copy, in one allocation for all entries.
         let mut copy = Bytes::from(encoded.concat());
         let mut written = Vec::with_capacity(entries.len());

@@ -14,6 +14,7 @@ use uuid::Uuid;
 use crate::env::Env;
 use crate::machine::{Applied, IdempotencyKey, Position, Timestamp};
 use crate::raft::types::{Ballot, EntryId, NodeId, Peer, SnapshotMeta, TypeConfig};
+use crate::raft::wire;
 
 /// The first frame of a connection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,23 +63,27 @@ pub enum Request<E: Env> {
     /// Appends entries to the log, or confirms the leadership (Raft §5.3).
     Append {
         /// openraft's request.
+        #[serde(with = "wire")]
         request: AppendEntriesRequest<TypeConfig<E>>,
         /// The last entry that the receiving node has acknowledged to this leader in this term. If
         /// the node's log lacks this entry, the node has lost data: see
         /// [`guard`](crate::raft::guard).
+        #[serde(with = "wire")]
         acknowledged: Option<EntryId>,
     },
     /// Asks for a vote (Raft §5.2).
-    Vote(VoteRequest<TypeConfig<E>>),
+    Vote(#[serde(with = "wire")] VoteRequest<TypeConfig<E>>),
     /// Asks whether the node would vote for the caller (Raft dissertation §9.6).
-    PreVote(VoteRequest<TypeConfig<E>>),
+    PreVote(#[serde(with = "wire")] VoteRequest<TypeConfig<E>>),
     /// Asks the node to stand for election immediately (Raft dissertation §3.10).
-    TransferLeader(TransferLeaderRequest<TypeConfig<E>>),
+    TransferLeader(#[serde(with = "wire")] TransferLeaderRequest<TypeConfig<E>>),
     /// Starts a snapshot of `bytes` bytes; [`SnapshotChunk`](Self::SnapshotChunk)s follow.
     SnapshotBegin {
         /// The ballot of the leader that sends the snapshot.
+        #[serde(with = "wire")]
         vote: Ballot,
         /// The description of the snapshot.
+        #[serde(with = "wire")]
         meta: Box<SnapshotMeta>,
         /// The size of the snapshot.
         bytes: u64,
@@ -129,7 +134,7 @@ pub enum Request<E: Env> {
         to: NodeId,
     },
     /// Asks a voter whether this ballot is still its latest vote (Raft dissertation §6.4).
-    ConfirmLeader(Ballot),
+    ConfirmLeader(#[serde(with = "wire")] Ballot),
     /// Asks for the id of the process. Only this id distinguishes two processes on copies of one
     /// data directory.
     Instance,
@@ -156,15 +161,15 @@ pub enum Request<E: Env> {
 #[serde(bound = "")]
 pub enum Response<E: Env> {
     /// Answers `Append`.
-    Append(StreamAppendResult<TypeConfig<E>>),
+    Append(#[serde(with = "wire")] StreamAppendResult<TypeConfig<E>>),
     /// Answers `Vote` and `PreVote`.
-    Vote(VoteResponse<TypeConfig<E>>),
+    Vote(#[serde(with = "wire")] VoteResponse<TypeConfig<E>>),
     /// Answers `TransferLeader`.
-    TransferLeader(TransferLeaderResponse<TypeConfig<E>>),
+    TransferLeader(#[serde(with = "wire")] TransferLeaderResponse<TypeConfig<E>>),
     /// Answers `SnapshotBegin`, and each chunk except the last.
     SnapshotReceived,
     /// Answers the last chunk of a snapshot.
-    SnapshotInstalled(SnapshotResponse<TypeConfig<E>>),
+    SnapshotInstalled(#[serde(with = "wire")] SnapshotResponse<TypeConfig<E>>),
     /// Answers `Propose`: the command was applied, with this result.
     Applied(Arc<Applied>),
     /// Answers `ReadIndex`: the reader must first apply the log up to this index.

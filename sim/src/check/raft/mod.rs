@@ -27,7 +27,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use openraft::EntryPayload;
-use yakt::codec;
+use yakt::raft::wire;
 use yakt::raft::{Ballot, EntryId, LogEntry, NodeId, Peer, Term};
 
 use self::log::Log;
@@ -201,7 +201,7 @@ impl RaftCheck {
 
     fn note_entry(&mut self, node: NodeId, entry: &LogEntry, before: Option<EntryId>) -> Checked {
         let id = entry.log_id;
-        let digest = fnv1a(&codec::encode_versioned(&entry.payload));
+        let digest = fnv1a(&wire::encode(&entry.payload));
         let (known, previous) = self.entries.entry(id).or_insert((digest, before));
         ensure(*known == digest, || {
             format!("log matching: node {node} and another node have different entries {id}")

@@ -79,7 +79,7 @@ fn entry(index: u64) -> LogEntry {
 }
 
 fn append(index: u64) -> Op {
-    Op::Append(Bytes::from(codec::encode_versioned(&entry(index))))
+    Op::Append(Bytes::from(crate::raft::wire::encode(&entry(index))))
 }
 
 fn seen(replay: &Replay) -> (Head, Vec<u64>) {
@@ -168,7 +168,7 @@ fn entries_in_several_files_are_read_back_and_a_missing_file_is_refused() {
         let proposal =
             Proposal { command: Some(command.clone()), ..Proposal::tick(Timestamp::ZERO) };
         entry.payload = Payload::Normal(SharedProposal(Arc::new(proposal)));
-        Op::Append(Bytes::from(codec::encode_versioned(&entry)))
+        Op::Append(Bytes::from(crate::raft::wire::encode(&entry)))
     };
     let batch = 10_000;
     for round in 0..20 {
