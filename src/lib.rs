@@ -24,6 +24,7 @@
 //! | [`controller`] | broker sessions and preferred leaders, which only the leader manages |
 //! | [`api`] | the requests of the metadata's HTTP API |
 //! | [`metadata`] | the metadata's state machine |
+//! | [`recovery`] | backups, and the directories of stopped nodes |
 //! | [`node`] | one member of a cluster: start, membership, writes, reads, leadership |
 //! | [`raft`] | openraft with storage (a journal and a redb file) and a network (framed postcard) |
 //! | [`machine`] | state machines, with cluster time, idempotency and history |
@@ -80,6 +81,7 @@ pub mod api;
 #[cfg(feature = "metadata")]
 pub mod client;
 pub mod codec;
+mod compat;
 #[cfg(feature = "metadata")]
 pub mod controller;
 pub mod env;
@@ -94,6 +96,7 @@ pub mod quiet;
 #[cfg(feature = "http")]
 pub mod quote;
 pub mod raft;
+pub mod recovery;
 #[cfg(feature = "http")]
 pub mod server;
 pub mod sync;

@@ -5,6 +5,12 @@
 
 pub use yakt::*;
 
+/// The names of release 0.1.0 are not a part of the service.
+mod compat {
+    pub mod metadata {}
+    pub mod metadata_limits {}
+}
+
 #[path = "../../src/api/mod.rs"]
 pub mod api;
 #[path = "../../src/client/mod.rs"]

@@ -372,6 +372,8 @@ fn router() {
         ("remove-node", "DELETE /cluster/nodes/1".to_owned()),
         ("leader", post("/cluster/leader", r#"{"node":1}"#)),
         ("snapshot", "POST /cluster/snapshot".to_owned()),
+        ("upgrade", "POST /cluster/upgrade".to_owned()),
+        ("backup", "GET /cluster/backup".to_owned()),
         ("metrics", "GET /metrics".to_owned()),
         ("ready", "GET /readyz".to_owned()),
     ];

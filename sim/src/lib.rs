@@ -64,6 +64,8 @@ pub mod cli;
 #[cfg(madsim)]
 pub mod cluster;
 #[cfg(madsim)]
+mod compat;
+#[cfg(madsim)]
 pub mod faults;
 #[cfg(madsim)]
 pub mod load;
@@ -88,7 +90,7 @@ pub mod world;
 pub use self::{
     record::exchanges::Effect,
     record::request::{Answer, Request},
-    subject::{Call, Subject},
+    subject::{Call, Previous, Subject},
     world::clock::HostClock,
     world::disk::{CrashMode, CrashReport, FaultKind, SimDisk, SimFile},
     world::env::SimEnv,
@@ -98,6 +100,10 @@ pub use self::{
     world::trace::Trace,
     world::{World, WorldConfig},
 };
+
+#[cfg(madsim)]
+#[doc(hidden)]
+pub use self::compat::released::*;
 
 /// The complete `main` function of a program that simulates `subject`. See [`cli`] for its
 /// commands.

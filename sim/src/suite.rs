@@ -90,8 +90,8 @@ impl Suite {
     /// When a run fails.
     pub fn test(&self, name: &str) {
         let system = self.system.0;
-        // `find` returns `None` if the scenario needs more nodes than this system has. Then the
-        // test passes.
+        // `find` returns `None` if the scenario needs more nodes than this system has, or a
+        // previous program. Then the test passes.
         let scenario = crate::play::find(system, name);
         let played = scenario.map_or(Ok(()), |scenario| self.play(Piece::Scenario(scenario)));
         played.unwrap_or_else(|failures| panic!("{failures}"));
@@ -231,8 +231,8 @@ fn run_command(program: &Path, name: &str) -> String {
 macro_rules! tests {
     (@scenarios $then:ident $($input:tt)*) => {
         $crate::tests! { @$then [
-            swarm sizes hours standard elect_write_read leader_kills partitions total_crash
-            snapshot_catch_up elections growth nameless far_apart
+            swarm sizes hours standard upgrade elect_write_read leader_kills partitions
+            total_crash snapshot_catch_up elections growth nameless far_apart
         ] $($input)* }
     };
     (@names [$($scenario:ident)*]) => {

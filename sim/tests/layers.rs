@@ -6,6 +6,8 @@
 //!
 //! Within a folder, imports between modules must not form a cycle. A module and its submodules
 //! count as one unit, so they may import each other. Tests may import everything.
+//!
+//! The module `compat` is outside the map. It brings released names back at their old paths.
 
 #![expect(clippy::disallowed_methods, reason = "it reads the source code")]
 
@@ -15,6 +17,8 @@ use std::path::{Path, PathBuf};
 
 /// The heading of the map in a `lib.rs`.
 const MAP: &str = "//! # A map of the code";
+
+const COMPAT: &str = "compat";
 
 /// A module, identified by its path from the crate's root.
 type Module = Vec<String>;
@@ -32,7 +36,8 @@ impl Code {
         let root = package.parent().expect("the package is in the workspace").join(source);
         let lib = fs::read_to_string(root.join("lib.rs")).expect("lib.rs can be read");
         let mut code = Self { lib, modules: BTreeMap::new() };
-        for name in declared_in(&without_tests(&code.lib)) {
+        for name in declared_in(&without_tests(&code.lib)).into_iter().filter(|name| name != COMPAT)
+        {
             code.add(&root, &[name]);
         }
         assert!(code.modules.len() > 20, "{source} has modules");
@@ -50,7 +55,8 @@ impl Code {
         for name in declared_in(&text) {
             self.add(root, &[module, &[name]].concat());
         }
-        let paths = paths_in(&text);
+        let mut paths = paths_in(&text);
+        paths.retain(|path| !path.starts_with(&["crate".to_owned(), COMPAT.to_owned()]));
         let layers = declared_in(&without_tests(&self.lib));
         for path in paths.iter().filter(|path| path[0] == "crate") {
             // An item that `lib.rs` re-exports could come from any layer.

@@ -12,6 +12,7 @@ mod layers;
 mod names;
 mod play;
 mod quiet;
+mod recovery;
 mod report;
 mod runner;
 mod subject;

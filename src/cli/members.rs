@@ -1,8 +1,8 @@
-//! `yakt remove` and `yakt transfer`: changes of a running cluster.
+//! `yakt remove`, `yakt transfer` and `yakt upgrade`: changes of a running cluster.
 
 use yakt::raft::NodeId;
 
-use super::{Failure, addr, ask_node, print, status};
+use super::{Failure, addr, ask_node, needs_newer_node, print, status};
 
 /// Remove a node from its cluster, whether or not it is running.
 ///
@@ -20,6 +20,17 @@ pub(crate) struct RemoveArgs {
 pub(crate) struct TransferArgs {
     #[command(flatten)]
     change: MemberArgs,
+}
+
+/// Activate the newest version, after every node runs the new program.
+///
+/// Until then, a new program stores and sends what the old one would, and any node can return to the
+/// old program. Afterwards, none can. Every member must answer. `yakt status` shows their versions.
+#[derive(clap::Args)]
+pub(crate) struct UpgradeArgs {
+    /// The HTTP address of any node
+    #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:5011", value_parser = addr::http)]
+    addr: String,
 }
 
 /// The node to ask, and the node to change.
@@ -44,5 +55,15 @@ pub(crate) async fn transfer(TransferArgs { change }: TransferArgs) -> Result<()
     let MemberArgs { addr, node } = change;
     let cluster = ask_node(addr).transfer_leader(node).await?;
     print::result(format_args!("node {node} leads"))?;
+    status::print(&cluster)
+}
+
+pub(crate) async fn upgrade(UpgradeArgs { addr }: UpgradeArgs) -> Result<(), Failure> {
+    let node = ask_node(addr.clone());
+    let before = node.cluster().await?.active_version;
+    let cluster = node.upgrade().await.map_err(|error| needs_newer_node(error, &addr))?;
+    let active = cluster.active_version.ok_or("the node reports no active version")?;
+    let how = if before == Some(active) { "already has" } else { "now has" };
+    print::result(format_args!("the cluster {how} {active}"))?;
     status::print(&cluster)
 }

@@ -7,14 +7,17 @@
 //! | `yakt status` | shows what a node knows about its cluster |
 //! | `yakt remove` | removes a node from its cluster |
 //! | `yakt transfer` | makes a node the leader |
+//! | `yakt upgrade` | activates the newest version |
+//! | `yakt backup`, `restore` | copies the state of a cluster, and founds a cluster from the copy |
+//! | `yakt inspect`, `recover` | verifies a stopped node, and makes it the only voter |
 //! | `yakt bench` | puts load on a cluster and measures it |
 //! | `yakt brokers`, `topics`, `partitions` | shows and changes brokers and topics |
 //! | `yakt configs`, `features` | shows and changes settings |
 //! | `yakt watch` | prints every change of the metadata |
 //! | `yakt completions` | prints a script that completes commands in a shell |
 //!
-//! `node` runs a node in the current process, and `up` starts one `yakt node` process per node. The
-//! other commands, except `completions`, are HTTP clients.
+//! `node` runs a node in the current process, and `up` starts one `yakt node` process per node. `restore`,
+//! `inspect` and `recover` work on files. The other commands, except `completions`, are HTTP clients.
 
 #![expect(clippy::disallowed_methods, reason = "the command line is never simulated")]
 
@@ -24,8 +27,9 @@ use std::sync::LazyLock;
 use clap::{CommandFactory, Parser, Subcommand};
 use tokio::runtime::Builder;
 use yakt::client::{Client, ClientError};
-use yakt::codec::FORMAT_VERSION;
 use yakt::env::TokioEnv;
+use yakt::machine::Versions;
+use yakt::metadata::State;
 use yakt::node::RunError;
 use yakt::raft::OpenError;
 
@@ -37,14 +41,14 @@ mod members;
 mod metadata;
 mod node;
 mod print;
+mod recovery;
 mod status;
 mod table;
 mod up;
 
-/// The release version, and the format version of files and messages. Operators compare format
-/// versions before an upgrade.
+/// The release, and the versions of the data that it supports.
 static VERSION: LazyLock<String> =
-    LazyLock::new(|| format!("{}, format {FORMAT_VERSION}", env!("CARGO_PKG_VERSION")));
+    LazyLock::new(|| format!("{}, {}", env!("CARGO_PKG_VERSION"), Versions::of::<State>()));
 
 /// The metadata quorum of a Kafka-like cluster.
 #[derive(Parser)]
@@ -66,6 +70,16 @@ enum Command {
     Remove(members::RemoveArgs),
     /// Make a node the leader of its cluster
     Transfer(members::TransferArgs),
+    /// Activate the newest version, after every node runs the new program
+    Upgrade(members::UpgradeArgs),
+    /// Copy the state of a running cluster to a file
+    Backup(recovery::backup::Args),
+    /// Write the first node of a new cluster from a backup
+    Restore(recovery::restore::Args),
+    /// Make a surviving node the only voter, after a majority is lost for good
+    Recover(recovery::recover::Args),
+    /// Verify and describe a backup, or the directory of a stopped node
+    Inspect(recovery::inspect::Args),
     /// Put load on a cluster and measure it
     Bench(bench::Args),
     /// Show and remove brokers
@@ -100,6 +114,10 @@ const REMOVED_STATUS: u8 = 3;
 /// must not start the node again, because it would stop again.
 const CONDEMNED_STATUS: u8 = 4;
 
+/// Exit status of a node whose program does not support the version of the data. A supervisor must
+/// not start the same program again.
+const INCOMPATIBLE_STATUS: u8 = 5;
+
 /// An error that is printed for the user.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
@@ -123,6 +141,11 @@ pub(crate) fn main() -> ExitCode {
         Command::Status(args) => runtime.block_on(status::run(args)),
         Command::Remove(args) => runtime.block_on(members::remove(args)),
         Command::Transfer(args) => runtime.block_on(members::transfer(args)),
+        Command::Upgrade(args) => runtime.block_on(members::upgrade(args)),
+        Command::Backup(args) => runtime.block_on(recovery::backup::run(args)),
+        Command::Restore(args) => runtime.block_on(recovery::restore::run(args)),
+        Command::Recover(args) => runtime.block_on(recovery::recover::run(args)),
+        Command::Inspect(args) => runtime.block_on(recovery::inspect::run(args)),
         Command::Bench(args) => runtime.block_on(bench::run(args)),
         Command::Brokers(args) => runtime.block_on(metadata::brokers::run(args)),
         Command::Topics(args) => runtime.block_on(metadata::topics::run(args)),
@@ -170,6 +193,9 @@ fn failed(error: &Failure) -> ExitCode {
         Some(RunError::Breach(_) | RunError::Open(OpenError::Condemned)) => {
             ExitCode::from(CONDEMNED_STATUS)
         }
+        Some(RunError::Incompatible(_) | RunError::Open(OpenError::Newer(_))) => {
+            ExitCode::from(INCOMPATIBLE_STATUS)
+        }
         _ => ExitCode::FAILURE,
     }
 }
@@ -178,6 +204,14 @@ fn failed(error: &Failure) -> ExitCode {
 /// after a temporary refusal.
 fn ask_node(addr: String) -> Client<TokioEnv> {
     Client::new(TokioEnv, [addr]).without_retries()
+}
+
+/// Explains `error` if the node runs a release without the requested route.
+fn needs_newer_node(error: ClientError, addr: &str) -> Failure {
+    if error.code() == Some("unknown_endpoint") {
+        return format!("the node at {addr} runs an older release; start the new program there, or ask another node").into();
+    }
+    error.into()
 }
 
 /// Completes when the process is asked to stop, by Ctrl-C, SIGTERM or SIGHUP.

@@ -35,8 +35,8 @@ const LOG_FILTER: &str = "warn,openraft=error,openraft::raft::raft_inner=off,\
 ///
 /// SIGTERM, SIGINT (Ctrl-C) and SIGHUP stop the node cleanly. A leader first hands over its
 /// leadership. The exit code is 0 after a clean stop, 2 after wrong flags, 3 after removal from the
-/// cluster, 4 if the directory lacks data that the cluster relies on, and 1 after any other
-/// failure.
+/// cluster, 4 if the directory lacks data that the cluster relies on, 5 if this program does not
+/// support the version of the data, and 1 after any other failure.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// This node's id, 1 or more, unique in the cluster

@@ -1,5 +1,6 @@
 //! `yakt status`: a table of a cluster.
 
+use yakt::machine::{Version, Versions};
 use yakt::node::ClusterStatus;
 use yakt::raft::Unreachable;
 
@@ -38,6 +39,8 @@ pub(super) fn print(cluster: &ClusterStatus) -> Result<(), Failure> {
         cluster.term,
         cluster.committed
     );
+    let active =
+        cluster.active_version.map(|active| format!("\nactive: {active}")).unwrap_or_default();
     let mut rows = Vec::new();
     for node in &cluster.nodes {
         let role = serde_json::to_value(node.role)?;
@@ -48,10 +51,15 @@ pub(super) fn print(cluster: &ClusterStatus) -> Result<(), Failure> {
             or_dash(node.matched),
             node.raft.clone(),
             node.http.clone(),
+            range(node.versions, |version| version.format.into()),
+            range(node.versions, |version| version.machine),
         ]);
     }
-    let table = table::table(["node", "role", "voter", "matched", "raft", "http"], rows);
-    print::result(format_args!("{title}\n{summary}\n{table}"))?;
+    let columns = ["node", "role", "voter", "matched", "raft", "http", "format", "machine"];
+    print::result(format_args!("{title}\n{summary}{active}\n{}", table::table(columns, rows)))?;
+    if let Some(newest) = available(cluster) {
+        print::result(format_args!("every node supports {newest}; `yakt upgrade` activates them"))?;
+    }
     for node in &cluster.nodes {
         if let Some(Unreachable { seconds, failures, reason, .. }) = &node.unreachable {
             print::result(format_args!(
@@ -61,4 +69,20 @@ pub(super) fn print(cluster: &ClusterStatus) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// One number of each end of `versions`, such as `4-5`.
+fn range(versions: Option<Versions>, number: fn(Version) -> u32) -> String {
+    match versions.map(|versions| (number(versions.oldest), number(versions.newest))) {
+        None => "-".to_owned(),
+        Some((oldest, newest)) if oldest == newest => newest.to_string(),
+        Some((oldest, newest)) => format!("{oldest}-{newest}"),
+    }
+}
+
+/// The version that an upgrade would activate, if every member has reported it.
+fn available(cluster: &ClusterStatus) -> Option<Version> {
+    let mut reported = cluster.nodes.iter().map(|node| node.versions.map(|it| it.newest));
+    let (newest, active) = (reported.next()??, cluster.active_version?);
+    (reported.all(|other| other == Some(newest)) && !active.includes(newest)).then_some(newest)
 }

@@ -21,7 +21,7 @@ use yakt::http::INSTANCE_HEADER;
 use yakt::node::ClusterStatus;
 use yakt::raft::CLAIMED_NAME;
 
-use super::{CONDEMNED_STATUS, Failure, REMOVED_STATUS, print};
+use super::{CONDEMNED_STATUS, Failure, INCOMPATIBLE_STATUS, REMOVED_STATUS, print};
 
 /// Pause between two checks of the nodes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
@@ -167,6 +167,7 @@ impl Process {
         self.died = Some(Instant::now());
         let why = match status.code().and_then(|code| u8::try_from(code).ok()) {
             Some(REMOVED_STATUS) => Some("it was removed from the cluster"),
+            Some(INCOMPATIBLE_STATUS) => Some("its data has another version; see its log"),
             Some(CONDEMNED_STATUS) => Some("its directory contradicts the cluster; see its log"),
             _ => None,
         };

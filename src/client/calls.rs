@@ -302,4 +302,13 @@ impl<E: Env> Client<E> {
     pub async fn transfer_leader(&self, to: NodeId) -> Result<ClusterStatus, ClientError> {
         self.post("/cluster/leader", &json!({ "node": to }), None).await
     }
+
+    /// Activates the newest version: see [`Node::upgrade`](crate::node::Node::upgrade).
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn upgrade(&self) -> Result<ClusterStatus, ClientError> {
+        self.ask(Request::post("/cluster/upgrade"), Bytes::new()).await
+    }
 }

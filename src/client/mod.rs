@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use crate::node::REQUEST_DEADLINE;
 
+mod backup;
 mod broker_session;
 mod calls;
 mod connection;

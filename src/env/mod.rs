@@ -60,6 +60,9 @@ pub use caught::{catch_panic, panic_message, panics_are_caught};
 pub use named_file::NamedFile;
 pub use tokio_env::TokioEnv;
 
+#[doc(hidden)]
+pub use crate::compat::env::*;
+
 /// A connected, ordered, reliable byte stream: a TCP connection or its simulation.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static {}
 
@@ -141,6 +144,17 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
     /// of the file system.
     fn open_disk(&self, dir: &Path, name: &str) -> io::Result<Self::Disk>;
 
+    /// Like [`open_disk`](Self::open_disk), for a caller that only reads. `None` if the file is
+    /// missing. An environment with real files should not create it, and should not need the right to
+    /// write.
+    ///
+    /// # Errors
+    ///
+    /// As [`open_disk`](Self::open_disk).
+    fn open_existing_disk(&self, dir: &Path, name: &str) -> io::Result<Option<Self::Disk>> {
+        self.open_disk(dir, name).map(Some)
+    }
+
     /// Runs `work`, which may block on the disk, without delaying other tasks.
     ///
     /// # Errors
@@ -158,6 +172,12 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
     ///
     /// When the system cannot start another thread.
     fn worker(&self, name: &str) -> io::Result<Self::Worker>;
+
+    #[doc(hidden)]
+    #[deprecated(note = "use `worker`")]
+    fn lane(&self, name: &str) -> io::Result<Self::Worker> {
+        self.worker(name)
+    }
 }
 
 /// Runs blocking work of one kind. If the environment has threads, the work has its own thread.

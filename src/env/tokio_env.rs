@@ -114,6 +114,14 @@ fn sync_dir(dir: &Path) -> io::Result<()> {
     fs::File::open(dir).and_then(|dir| dir.sync_all()).map_err(|error| name(dir, error))
 }
 
+/// Locks `file` until it is closed.
+fn lock(file: &fs::File, path: &Path) -> io::Result<()> {
+    file.try_lock().map_err(|error| match error {
+        fs::TryLockError::WouldBlock => name(path, io::ErrorKind::WouldBlock.into()),
+        fs::TryLockError::Error(error) => name(path, error),
+    })
+}
+
 impl Env for TokioEnv {
     type Runtime = TokioRuntime;
     type Listener = TcpListener;
@@ -162,16 +170,20 @@ impl Env for TokioEnv {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let file = options.open(&path).map_err(|error| name(&path, error))?;
-        match file.try_lock() {
-            Ok(()) => {}
-            Err(fs::TryLockError::WouldBlock) => {
-                return Err(name(&path, io::ErrorKind::WouldBlock.into()));
-            }
-            Err(fs::TryLockError::Error(error)) => return Err(name(&path, error)),
-        }
+        lock(&file, &path)?;
         // The new file's name must also survive a crash.
         sync_dir(dir)?;
         NamedFile::new(path, file)
+    }
+
+    fn open_existing_disk(&self, dir: &Path, file_name: &str) -> io::Result<Option<NamedFile>> {
+        let path = dir.join(file_name);
+        let file = match fs::File::open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            opened => opened.map_err(|error| name(&path, error))?,
+        };
+        lock(&file, &path)?;
+        NamedFile::new(path, file).map(Some)
     }
 
     fn blocking<T: Send + 'static>(

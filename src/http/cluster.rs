@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::http::{StatusCode, header};
+use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, delete, get, post};
 use serde::Deserialize;
 use utoipa::{OpenApi, ToSchema};
@@ -27,7 +28,7 @@ use crate::node::{ClusterStatus, Node};
 /// The description of these endpoints.
 #[derive(OpenApi)]
 #[openapi(
-    paths(status, cluster_watch::watch, remove, transfer, snapshot, healthy, ready),
+    paths(status, cluster_watch::watch, remove, transfer, snapshot, upgrade, backup, healthy, ready),
     components(schemas(Problem)),
     tags((name = "node", description = "The asked node and its cluster.")),
     servers((url = "/", description = "The asked node."))
@@ -45,6 +46,8 @@ refusals! {
     RemoveRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER, Code::LAST_VOTER], CHANGE;
     TransferRefusals: BODY, [Code::UNKNOWN_MEMBER, Code::NOT_A_VOTER], CHANGE;
     SnapshotRefusals: [Code::STARTING, Code::OUTCOME_UNKNOWN];
+    UpgradeRefusals: [Code::OUTDATED_MEMBER], CHANGE;
+    BackupRefusals: [Code::NO_LEADER, Code::OVERLOADED, Code::STARTING];
     ReadyRefusals: [Code::NOT_READY];
 }
 
@@ -60,6 +63,8 @@ pub fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<N
         ("/cluster/nodes/{id}", delete(remove::<E, M>)),
         ("/cluster/leader", post(transfer::<E, M>)),
         ("/cluster/snapshot", post(snapshot::<E, M>)),
+        ("/cluster/upgrade", post(upgrade::<E, M>)),
+        ("/cluster/backup", get(backup::<E, M>)),
         ("/healthz", get(healthy)),
         ("/readyz", get(ready::<E, M>)),
     ]
@@ -175,6 +180,52 @@ async fn snapshot<E: Env, M: Machine>(
 ) -> Result<StatusCode, Problem> {
     node.take_snapshot().await?;
     Ok(StatusCode::NO_CONTENT)
+}
+
+/// Activate the newest version
+///
+/// First start the new program on every node. Afterwards, no node can return to a program that
+/// lacks this version. If the newest version is already active, nothing changes. The answer is 503
+/// `not_now` while a member does not answer. A body is ignored.
+#[utoipa::path(
+    post,
+    path = "/cluster/upgrade",
+    operation_id = "upgrade",
+    tag = "node",
+    responses(
+        (status = 200, description = "The status with the active version.", body = ClusterStatus),
+        UpgradeRefusals,
+    )
+)]
+async fn upgrade<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+) -> Result<Json<ClusterStatus>, Problem> {
+    node.upgrade().await?;
+    Ok(Json(node.status()))
+}
+
+/// Download a backup
+///
+/// The backup contains every change that was acknowledged before the request, and a checksum.
+/// `yakt restore` founds a cluster from it. A node sends at most two backups at the same time.
+#[utoipa::path(
+    get,
+    path = "/cluster/backup",
+    operation_id = "backup",
+    tag = "node",
+    responses(
+        (status = 200, description = "The backup.", content_type = "application/octet-stream"),
+        BackupRefusals,
+    )
+)]
+async fn backup<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+) -> Result<impl IntoResponse, Problem> {
+    let headers = [
+        (header::CONTENT_DISPOSITION, "attachment; filename=\"yakt.backup\""),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    Ok((headers, node.backup().await?))
 }
 
 /// Check that the process answers

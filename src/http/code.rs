@@ -87,6 +87,10 @@ codes! {
     LAST_VOTER = "last_voter", CONFLICT;
     /// The node does not vote yet.
     NOT_A_VOTER = "not_a_voter", CONFLICT;
+    /// A member does not support the newest version; the detail names it. Nothing was changed.
+    OUTDATED_MEMBER = "outdated_member", CONFLICT;
+    /// The change needs a version that the cluster has not activated yet. Nothing was changed.
+    UPGRADE_NEEDED = "upgrade_needed", CONFLICT;
     /// The body has more than 65536 bytes.
     BODY_TOO_LARGE = "body_too_large", PAYLOAD_TOO_LARGE;
     /// The Content-Type is not application/json, or the Content-Encoding is not identity.

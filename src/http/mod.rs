@@ -76,6 +76,9 @@ pub use instance::INSTANCE_HEADER;
 pub use metadata::{Node, openapi, router};
 pub use problem::Problem;
 
+#[doc(hidden)]
+pub use crate::compat::http::*;
+
 /// Largest length of a request's body in bytes. The largest legal request has about 13,000: a
 /// partition whose lists name 64 replicas by UUID.
 pub const BODY_BYTES_MAX: usize = 64 << 10;

@@ -50,10 +50,10 @@ const FAREWELL_BYTES_MAX: u64 = (HEAD_BYTES_MAX + BODY_BYTES_MAX) as u64;
 const HEAD_END: &[u8] = b"\r\n\r\n";
 
 /// Whether a reserved slot serves requests to `path`. Monitoring and cluster administration are
-/// allowed. `/cluster/watch` is excluded, because its stream would hold on to the slot.
+/// allowed. A stream or a backup is not, because it would hold on to the slot.
 fn is_privileged(path: &str) -> bool {
     matches!(path, "/healthz" | "/readyz" | "/metrics" | "/cluster")
-        || (path.starts_with("/cluster/") && path != "/cluster/watch")
+        || (path.starts_with("/cluster/") && !matches!(path, "/cluster/watch" | "/cluster/backup"))
 }
 
 fn overloaded() -> Problem {

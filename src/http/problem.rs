@@ -6,7 +6,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::code::Code;
-use crate::node::{MemberError, ProposeError, ReadError, SnapshotError};
+use crate::node::{BackupError, MemberError, ProposeError, ReadError, SnapshotError, UpgradeError};
 
 /// Seconds after which a client should try again. An election has usually ended by then.
 pub(super) const RETRY_AFTER_SECONDS: &str = "1";
@@ -100,6 +100,7 @@ impl From<ProposeError> for Problem {
                 tracing::error!(reason, "a command was not proposed");
                 Self::internal()
             }
+            ProposeError::TooNew { .. } => Self::new(Code::UPGRADE_NEEDED, error.to_string()),
             ProposeError::Unknown => Self::new(
                 Code::OUTCOME_UNKNOWN,
                 "the change may have been made, or may still be made; if the request had an \
@@ -153,6 +154,31 @@ impl From<SnapshotError> for Problem {
         match error {
             SnapshotError::Unknown => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),
             SnapshotError::Starting => Self::starting(),
+        }
+    }
+}
+
+impl From<UpgradeError> for Problem {
+    fn from(error: UpgradeError) -> Self {
+        match error {
+            UpgradeError::Outdated(reason) => Self::new(Code::OUTDATED_MEMBER, reason),
+            UpgradeError::NotNow(reason) => MemberError::NotNow(reason).into(),
+            UpgradeError::NoLeader => Self::no_leader(),
+            UpgradeError::Unknown => MemberError::Unknown.into(),
+            UpgradeError::Starting => Self::starting(),
+        }
+    }
+}
+
+impl From<BackupError> for Problem {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::Read(error) => error.into(),
+            BackupError::Busy => Self::new(Code::OVERLOADED, error.to_string()),
+            BackupError::Failed(reason) => {
+                tracing::error!(reason, "a backup cannot be encoded");
+                Self::internal()
+            }
         }
     }
 }

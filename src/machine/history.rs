@@ -133,6 +133,13 @@ impl From<Written> for History {
 }
 
 impl History {
+    /// The history of a state of format 1, which recorded none. One epoch contains all its
+    /// commands, so that earlier states are prefixes, and its offsets stay valid.
+    pub(super) fn of_predecessor(last: Timestamp) -> Self {
+        let all = Current { id: HistoryId(1), term: 0, first: Timestamp::ZERO.next() };
+        Self { current: (last > Timestamp::ZERO).then_some(all), ..Self::default() }
+    }
+
     /// Records a command with the stamp `stamp`. The stamp of the command before it is `last`.
     pub(super) fn note(&mut self, last: Timestamp, stamp: Timestamp) {
         if self.current.is_some_and(|current| current.term == self.term) {

@@ -12,7 +12,9 @@
 //! - **The history.** The commands that one leader appended in one term are a *history epoch*.
 //!   Nodes and clients use the ids of these epochs to detect that a cluster was restored from a
 //!   backup ([`Position`], [`HistoryId`]).
-//! - **Snapshots and digests.** They cover the machine's state and the three parts above.
+//! - **The active version.** A program supports a range of [`Versions`], and a log entry raises the
+//!   active one. See [`Machine::VERSION`].
+//! - **Snapshots and digests.** They cover the machine's state and the four parts above.
 //!
 //! Applying a command does no I/O, reads no clock, generates no random number and uses no floats.
 //! So all nodes that apply the same log have equal states.
@@ -54,13 +56,22 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::{DecodeError, Parts};
 
+mod active;
+pub(crate) mod command;
 mod history;
 mod idempotency;
+#[doc(hidden)]
+pub mod predecessor;
 mod proposal;
 mod replicated;
+mod since;
 mod terms;
+#[cfg(test)]
+mod tests;
 mod time;
 
+pub use crate::codec::{UnsupportedVersion, Version, Versions};
+pub(crate) use active::Active;
 pub use history::{HistoryId, InvalidHistoryId, Position};
 pub use idempotency::{
     IDEMPOTENCY_ENTRIES_MAX, IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION, IdempotencyKey,
@@ -72,6 +83,7 @@ pub use replicated::Inspect;
 #[cfg(not(feature = "inspect"))]
 pub(crate) use replicated::Inspect;
 pub use replicated::{Applying, Replicated, Unfinished};
+pub use since::Since;
 pub use time::{CLOCK_MAX_MICROS, STAMP_MAX_MICROS, Timestamp};
 
 /// A deterministic state machine.
@@ -86,9 +98,59 @@ pub use time::{CLOCK_MAX_MICROS, STAMP_MAX_MICROS, Timestamp};
 /// state must not contain a `HashMap` or `HashSet`. Their order is random, so a node would reject
 /// its own snapshot.
 ///
-/// Limit: a new version of a machine must use the same encodings as the old one. Conversion is not
-/// supported yet.
+/// # Versions
+///
+/// To change a machine that is in use, raise [`VERSION`](Self::VERSION), and mark what is new:
+///
+/// | change | mark |
+/// |---|---|
+/// | a field of the state, a command or an output | the attribute [`Since`] |
+/// | a command | append the variant, and name it in [`version_of`](Self::version_of) |
+/// | a rule | a new field of the state, which [`upgrade_to`](Self::upgrade_to) sets |
+///
+/// The new program behaves like the old one until [`Node::upgrade`](crate::node::Node::upgrade)
+/// activates its version.
+///
+/// ```
+/// use serde::{Deserialize, Serialize};
+/// use yakt::machine::{Machine, Replicated, Since, Timestamp};
+///
+/// #[derive(Clone, Default, Serialize, Deserialize)]
+/// struct Sum {
+///     total: u64,
+///     #[serde(with = "Since::<2>")]
+///     largest: Option<u64>,
+/// }
+///
+/// impl Machine for Sum {
+///     const VERSION: u32 = 2;
+///     type Command = u64;
+///     type Output = ();
+///
+///     fn apply(&mut self, _now: Timestamp, number: &u64) {
+///         self.total += number;
+///         self.largest = self.largest.map(|largest| largest.max(*number));
+///     }
+///
+///     fn upgrade_to(&mut self, _now: Timestamp, _version: u32) {
+///         self.largest = Some(0);
+///     }
+/// }
+///
+/// let mut sum = Replicated::<Sum>::at_version(1);
+/// sum.run(Timestamp::ZERO, &9);
+/// sum.upgrade(Timestamp::ZERO, 2);
+/// sum.run(Timestamp::ZERO, &5);
+/// assert_eq!((sum.total, sum.largest), (14, Some(5)));
+/// ```
 pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
+    /// The newest version of this machine. A new cluster starts with it.
+    const VERSION: u32 = 1;
+
+    /// The oldest version whose rules this machine still has. Raise it only when no cluster and no
+    /// backup needs the earlier ones.
+    const OLDEST_VERSION: u32 = 1;
+
     /// A change. The proposer chooses all values that could differ between nodes, such as new ids
     /// and random numbers, and stores them in the command.
     type Command: Serialize + DeserializeOwned + Send + Sync + 'static;
@@ -110,6 +172,44 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// readers see the state before the command, and no other command is applied.
     fn begin(&mut self, now: Timestamp, command: &Self::Command) -> Progress<Self> {
         Progress::Done(self.apply(now, command))
+    }
+
+    /// Whether [`apply`](Self::apply) takes less than about a millisecond for `command`.
+    ///
+    /// A node then calls `apply` on the state that its readers see, and makes them wait meanwhile.
+    /// It clones the state only if a reader still holds it. So return true if a clone is expensive.
+    fn is_brief(&self, command: &Self::Command) -> bool {
+        let _ = command;
+        false
+    }
+
+    /// The version that introduced `command`. It is refused until that version is active.
+    fn version_of(command: &Self::Command) -> u32 {
+        let _ = command;
+        1
+    }
+
+    /// Converts the state from the previous version to `version`, at the log entry that activates
+    /// it. A new cluster passes through all versions with its empty state. The rules of
+    /// [`apply`](Self::apply) hold here, too.
+    fn upgrade_to(&mut self, now: Timestamp, version: u32) {
+        let _ = (now, version);
+    }
+
+    /// Called at one log entry after a [restore or a recovery](crate::recovery). Clients may have
+    /// received outputs of commands that are now lost. So skip ahead in counters whose values must
+    /// never be used twice. This is a rule of the machine, so changing it needs a new version.
+    fn resume_after_loss(&mut self, now: Timestamp) {
+        let _ = now;
+    }
+
+    /// Reads a snapshot of format 1, or returns the empty state for `None`.
+    #[doc(hidden)]
+    fn predecessor(
+        snapshot: Option<&[u8]>,
+    ) -> Result<Box<dyn predecessor::Predecessor>, DecodeError> {
+        let _ = snapshot;
+        Err(predecessor::unsupported::<Self>().into())
     }
 
     /// The number of objects in the state. A node takes a snapshot after max([`snapshot_entries`],

@@ -5,8 +5,8 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{IdempotencyKey, Machine, Timestamp};
-use crate::codec::{self, DecodeError};
+use super::{IdempotencyKey, Machine, Timestamp, command};
+use crate::codec::DecodeError;
 
 /// Largest size of an encoded command, in bytes.
 pub const COMMAND_BYTES_MAX: usize = 120 << 10;
@@ -34,7 +34,21 @@ impl Proposal {
         key: Option<IdempotencyKey>,
         command: &M::Command,
     ) -> Self {
-        Self { clock, key, command: Some(codec::encode_versioned(command).into()) }
+        let (command, _) = command::encode(command, M::VERSION, M::version_of(command));
+        Self { clock, key, command: Some(command) }
+    }
+
+    /// The command for the machine `M`. `None` for a tick, and for an entry of the library itself,
+    /// such as an upgrade.
+    ///
+    /// # Errors
+    ///
+    /// When the bytes do not encode a command of `M`.
+    pub fn decode<M: Machine>(&self) -> Result<Option<M::Command>, DecodeError> {
+        Ok(match command::Instruction::<M>::of(self)? {
+            command::Instruction::Command(command) => Some(command),
+            command::Instruction::Tick | command::Instruction::Library(_) => None,
+        })
     }
 
     /// Proposes to move cluster time forward.
@@ -57,7 +71,7 @@ pub struct Applied {
 /// The result of a [`Proposal`].
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {
-    /// The proposal was a tick.
+    /// The proposal was a tick, or an entry of the library itself.
     Ticked,
     /// The machine's encoded output. For a retry, the output of the first attempt.
     Output(Bytes),
@@ -85,7 +99,7 @@ impl Applied {
     /// them.
     pub fn output<M: Machine>(&self) -> Result<Option<M::Output>, DecodeError> {
         match &self.outcome {
-            Outcome::Output(bytes) => codec::decode_versioned(bytes).map(Some),
+            Outcome::Output(bytes) => command::decode::<M, _>(bytes).map(Some),
             Outcome::Ticked | Outcome::KeyReused => Ok(None),
         }
     }

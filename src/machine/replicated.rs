@@ -3,16 +3,18 @@
 use std::any::Any;
 use std::ops::Deref;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::command::{self, Instruction};
 use super::history::History;
 use super::idempotency::{IdempotencyTable, Recall, Remembered};
+use super::predecessor::{Converted, Predecessor};
+use super::since::in_form;
 use super::terms::Terms;
 use super::{
-    Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IdempotencyKey, Machine, Outcome, Progress,
-    Proposal, STAMP_MAX_MICROS, Timestamp,
+    Active, Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IdempotencyKey, Machine, Outcome,
+    Progress, Proposal, STAMP_MAX_MICROS, Timestamp, Version,
 };
 use crate::codec::{self, DecodeError, Parts};
 
@@ -24,23 +26,40 @@ use crate::codec::{self, DecodeError, Parts};
 /// command's.
 #[derive(Clone, Debug, Default)]
 pub struct Replicated<M> {
-    last_stamp: Timestamp,
+    pub(super) last_stamp: Timestamp,
     /// The history epochs that produced this state.
     pub(super) history: History,
-    answered: IdempotencyTable,
-    machine: M,
-    terms: Terms,
+    pub(super) answered: IdempotencyTable,
+    pub(super) machine: M,
+    pub(super) terms: Terms,
+    /// `None` in a default state: see [`active_version`](Self::active_version).
+    pub(super) active: Option<Active>,
+    /// The index of the entry that is being applied. Not part of snapshots.
+    pub(super) index: u64,
 }
 
 /// The start of a snapshot. The machine follows.
 #[derive(Serialize)]
 struct Head<'a> {
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
+    active: Option<(u32, uuid::Uuid, u64)>,
     last_stamp: Timestamp,
     history: &'a History,
     answered: Vec<&'a Remembered>,
 }
 
-/// [`Head`] as it is decoded: the same fields in the same order.
+#[expect(clippy::ref_option, reason = "serde's signature")]
+fn without_tag<S: serde::Serializer>(
+    value: &Option<impl Serialize>,
+    to: S,
+) -> Result<S::Ok, S::Error> {
+    match value {
+        Some(value) => value.serialize(to),
+        None => to.serialize_unit(),
+    }
+}
+
+/// [`Head`] as it is decoded: the same fields in the same order, after the active version.
 #[derive(Deserialize)]
 struct ReadHead {
     last_stamp: Timestamp,
@@ -81,6 +100,7 @@ impl<M> Replicated<M> {
     pub(crate) fn note_entry(&mut self, term: u64, index: u64) {
         self.enter_term(term);
         self.terms.note(term, index);
+        self.index = index;
     }
 
     /// Whether the applied entry at `index` has the term `term`. Also true if this entry is older
@@ -114,22 +134,41 @@ impl<M: Machine> Replicated<M> {
     ///
     /// See [`apply`](Self::apply).
     pub fn begin(&mut self, proposal: &Proposal) -> Result<Applying<M>, DecodeError> {
-        let command = proposal.command.as_deref().map(codec::decode_versioned).transpose()?;
+        let instruction = Instruction::of(proposal)?;
+        self.check_version(&instruction, super::Versions::of::<M>())?;
+        Ok(self.start(proposal, instruction, M::begin))
+    }
+
+    /// Applies `instruction`, which is the decoded `proposal`. `begin` applies a command.
+    pub(crate) fn start(
+        &mut self,
+        proposal: &Proposal,
+        instruction: Instruction<M>,
+        begin: impl FnOnce(&mut M, Timestamp, &M::Command) -> Progress<M>,
+    ) -> Applying<M> {
+        let is_first = self.last_stamp == Timestamp::ZERO;
         let stamp = self.advance(proposal.clock);
         self.answered.prune(stamp);
-        let done = |outcome| Ok(Applying::Done(Applied { stamp, outcome }));
-        let Some(command) = command else { return done(Outcome::Ticked) };
+        let done = |outcome| Applying::Done(Applied { stamp, outcome });
+        let command = match instruction {
+            Instruction::Command(command) => command,
+            Instruction::Tick => return done(Outcome::Ticked),
+            Instruction::Library(label) => {
+                self.obey(label, stamp, is_first);
+                return done(Outcome::Ticked);
+            }
+        };
         match proposal.key.as_ref().map(|key| self.answered.recall(stamp, key)) {
             Some(Recall::Known(output)) => done(Outcome::Output(output)),
             Some(Recall::Reused) => done(Outcome::KeyReused),
-            Some(Recall::Unknown) | None => Ok(match self.machine.begin(stamp, &command) {
+            Some(Recall::Unknown) | None => match begin(&mut self.machine, stamp, &command) {
                 Progress::Done(output) => {
                     Applying::Done(self.answer(stamp, proposal.key.as_ref(), &output))
                 }
                 Progress::More(work) => {
                     Applying::More(Unfinished { stamp, key: proposal.key.clone(), work })
                 }
-            }),
+            },
         }
     }
 
@@ -151,7 +190,7 @@ impl<M: Machine> Replicated<M> {
         key: Option<&IdempotencyKey>,
         output: &M::Output,
     ) -> Applied {
-        let output = Bytes::from(codec::encode_versioned(output));
+        let (output, _) = command::encode(output, self.active_version().machine, 1);
         if let Some(key) = key {
             self.answered.remember(stamp, key, &output, IDEMPOTENCY_ENTRIES_MAX);
         }
@@ -192,6 +231,7 @@ impl<M: Machine> Replicated<M> {
 
     fn written(&self) -> impl Serialize + '_ {
         let head = Head {
+            active: self.active().written(),
             last_stamp: self.last_stamp,
             history: &self.history,
             answered: self.answered.iter().collect(),
@@ -201,7 +241,8 @@ impl<M: Machine> Replicated<M> {
 
     /// The whole state as bytes. Equal states have equal bytes on every node.
     pub fn encode(&self) -> Vec<u8> {
-        codec::encode_versioned(&self.written())
+        let Version { format, machine, .. } = self.active_version();
+        in_form(machine, || codec::encode_as(format, &self.written())).0
     }
 
     /// Passes the bytes of [`encode`](Self::encode) to `take`, in pieces of `piece_bytes` bytes.
@@ -214,30 +255,54 @@ impl<M: Machine> Replicated<M> {
         piece_bytes: usize,
         take: impl FnMut(&[u8]) -> Result<(), E>,
     ) -> Result<(), E> {
-        codec::encode_versioned_in_pieces(&self.written(), piece_bytes, take)
+        let Version { format, machine, .. } = self.active_version();
+        in_form(machine, || codec::encode_in_pieces_as(format, &self.written(), piece_bytes, take))
+            .0
     }
 
     /// The state that [`encode`](Self::encode) wrote.
     ///
     /// # Errors
     ///
-    /// [`DecodeError::NewerVersion`] when a newer release wrote the bytes. [`DecodeError::Corrupt`]
-    /// when the bytes do not encode a state, or differ from the state's own encoding.
+    /// [`DecodeError::Unsupported`] when the state has a version outside the range of `M`.
+    /// [`DecodeError::Corrupt`] when the bytes do not encode a state, or differ from the state's own
+    /// encoding.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        let mut parts = Parts::of(bytes)?;
+        let (active, mut parts) = Self::read_active(bytes)?;
+        let Version { format, machine: version, .. } = active.version;
         let ReadHead { last_stamp, history, answered } = parts.take()?;
-        let machine = M::read(&mut parts, last_stamp)?;
+        let machine = in_form(version, || M::read(&mut parts, last_stamp)).0?;
         let terms = if parts.is_empty() { Terms::default() } else { parts.take()? };
         parts.end()?;
         let answered = IdempotencyTable::from_entries(answered);
-        let state = Self { last_stamp, history, answered, machine, terms };
+        let active = Some(active);
+        let state = Self { last_stamp, history, answered, machine, terms, active, index: 0 };
         state.check_envelope().map_err(DecodeError::corrupt)?;
         // Decoding accepts entries in the wrong order, repeated entries and padded integers. A
         // comparison with the state's own encoding rejects them, so that each state has one valid
         // encoding.
-        if !codec::encodes_to(&state.written(), bytes) {
+        if !in_form(version, || codec::encodes_as(format, &state.written(), bytes)).0 {
             return Err(DecodeError::corrupt("the bytes differ from the state's own encoding"));
         }
+        Ok(state)
+    }
+
+    /// The state of `predecessor`, at version 1 of this machine.
+    pub(crate) fn succeeding(predecessor: &dyn Predecessor) -> Result<Self, DecodeError> {
+        super::Versions::of::<M>().check(Version::FIRST)?;
+        let Converted { last_stamp, outputs, machine } = predecessor.convert();
+        let machine = in_form(1, || M::read(&mut Parts::of(&machine)?, last_stamp)).0?;
+        let outputs =
+            outputs.into_iter().map(|(stamp, key, output)| Remembered { stamp, key, output });
+        let state = Self {
+            last_stamp,
+            history: History::of_predecessor(last_stamp),
+            answered: IdempotencyTable::from_entries(outputs.collect()),
+            machine,
+            active: Some(Active::FIRST),
+            ..Self::default()
+        };
+        state.check_envelope().map_err(DecodeError::corrupt)?;
         Ok(state)
     }
 
@@ -265,6 +330,15 @@ impl<M: Machine> Replicated<M> {
     /// A description of the first broken invariant.
     pub fn check_invariants(&self) -> Result<(), String> {
         self.check_envelope()?;
+        let active = self.active_version().machine;
+        if active < M::VERSION
+            && let Some(later) = in_form(active, || codec::encoded_len(&self.written())).1.lost
+        {
+            return Err(format!(
+                "a field of version {later} was changed while version {active} is active; a \
+                 snapshot would lose the value"
+            ));
+        }
         self.machine.check_invariants(self.last_stamp)
     }
 }
@@ -299,6 +373,11 @@ pub trait Inspect: Any + Send + Sync {
     /// See [`Replicated::digest`].
     fn digest(&self) -> u64;
 
+    /// See [`Replicated::active_version`].
+    fn active_version(&self) -> Version {
+        Version::FIRST
+    }
+
     /// See [`Machine::object_count`].
     fn object_count(&self) -> usize;
 
@@ -323,136 +402,15 @@ impl<M: Machine> Inspect for Replicated<M> {
         self.digest()
     }
 
+    fn active_version(&self) -> Version {
+        self.active_version()
+    }
+
     fn object_count(&self) -> usize {
         self.machine.object_count()
     }
 
     fn check_invariants(&self) -> Result<(), String> {
         self.check_invariants()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::machine::IdempotencyKey;
-
-    /// A list of numbers.
-    type List = Vec<u64>;
-
-    impl Machine for List {
-        type Command = u64;
-        type Output = u64;
-
-        fn apply(&mut self, now: Timestamp, command: &u64) -> u64 {
-            self.push(*command);
-            now.micros()
-        }
-    }
-
-    fn tick(state: &mut Replicated<List>, clock: u64) -> u64 {
-        let applied = state.apply(&Proposal::tick(Timestamp::from_micros(clock))).unwrap();
-        assert_eq!(applied.outcome, Outcome::Ticked);
-        applied.stamp.micros()
-    }
-
-    #[test]
-    fn stamps_follow_the_clock_unless_it_goes_back_or_is_invalid() {
-        let mut state = Replicated::default();
-        assert_eq!(tick(&mut state, 1_000), 1_000);
-        assert_eq!(tick(&mut state, 1_000), 1_001);
-        assert_eq!(tick(&mut state, 3), 1_002);
-        assert_eq!(tick(&mut state, 5_000), 5_000);
-        assert_eq!(tick(&mut state, u64::MAX), 5_001);
-        assert_eq!(tick(&mut state, CLOCK_MAX_MICROS + 1), 5_002);
-        assert_eq!(tick(&mut state, 6_000), 6_000);
-        assert_eq!(tick(&mut state, CLOCK_MAX_MICROS), CLOCK_MAX_MICROS);
-        assert_eq!(tick(&mut state, 7_000), CLOCK_MAX_MICROS + 1);
-    }
-
-    #[test]
-    fn a_key_takes_effect_once_and_with_one_request() {
-        let mut state = Replicated::<List>::default();
-        let mut push = |fingerprint, number| {
-            let key = IdempotencyKey::new("k", fingerprint).unwrap();
-            let proposal = Proposal::new::<List>(Timestamp::from_micros(1_000), Some(key), &number);
-            state.apply(&proposal).unwrap()
-        };
-        assert_eq!(push(1, 7).output::<List>(), Ok(Some(1_000)));
-        let again = push(1, 7);
-        assert_eq!((again.stamp.micros(), again.output::<List>()), (1_001, Ok(Some(1_000))));
-        assert_eq!(push(2, 8).outcome, Outcome::KeyReused);
-        assert_eq!(*state, [7]);
-        let restored = Replicated::<List>::decode(&state.encode()).unwrap();
-        assert_eq!(
-            (restored.digest(), restored.last_stamp()),
-            (state.digest(), state.last_stamp())
-        );
-    }
-
-    /// A list of numbers. The command `n` appends the numbers below `n`, one in each part.
-    #[derive(Clone, Default, Serialize, Deserialize)]
-    struct Slow(Vec<u64>);
-
-    impl Machine for Slow {
-        type Command = u64;
-        type Output = usize;
-
-        fn apply(&mut self, _now: Timestamp, count: &u64) -> usize {
-            self.0.extend(0..*count);
-            self.0.len()
-        }
-
-        fn begin(&mut self, _now: Timestamp, count: &u64) -> Progress<Self> {
-            let mut numbers = 0..*count;
-            Progress::More(Box::new(move |slow| match numbers.next() {
-                Some(number) => {
-                    slow.0.push(number);
-                    None
-                }
-                None => Some(slow.0.len()),
-            }))
-        }
-    }
-
-    #[test]
-    fn a_command_applied_in_parts_is_answered_once() {
-        let mut state = Replicated::<Slow>::default();
-        let key = IdempotencyKey::new("k", 1).unwrap();
-        let proposal = Proposal::new::<Slow>(Timestamp::from_micros(7), Some(key), &3);
-        let Ok(Applying::More(mut unfinished)) = state.begin(&proposal) else {
-            panic!("the first call finished a command with four parts")
-        };
-        let mut parts = 1;
-        let applied = loop {
-            match state.resume(unfinished) {
-                Applying::Done(applied) => break applied,
-                Applying::More(more) => unfinished = more,
-            }
-            parts += 1;
-        };
-        assert_eq!((parts, applied.output::<Slow>()), (4, Ok(Some(3))));
-        assert_eq!(state.apply(&proposal).unwrap().output::<Slow>(), Ok(Some(3)));
-        assert_eq!(state.0.len(), 3);
-    }
-
-    #[test]
-    fn a_command_of_a_newer_release_changes_nothing() {
-        let mut state = Replicated::<List>::default();
-        let mut command = codec::encode_versioned(&7_u64);
-        command[0] = codec::FORMAT_VERSION + 1;
-        let proposal =
-            Proposal { command: Some(command.into()), ..Proposal::tick(Timestamp::ZERO) };
-        assert!(matches!(state.apply(&proposal), Err(DecodeError::NewerVersion { .. })));
-        assert!(state == Replicated::default());
-    }
-
-    #[test]
-    fn a_padded_integer_is_refused() {
-        let mut bytes = Replicated::<List>::default().encode();
-        assert_eq!(bytes[1], 0);
-        bytes.splice(1..2, [0x80, 0x00]);
-        let padded = Replicated::<List>::decode(&bytes);
-        assert!(matches!(padded, Err(DecodeError::Corrupt { .. })));
     }
 }

@@ -3,8 +3,7 @@
 //! A level tells all brokers which formats and protocols they may use. All voters support the same
 //! levels, because nodes of different releases do not work together.
 //!
-//! A change of [`FEATURES`] also changes the log's format: see
-//! [`FORMAT_VERSION`](crate::codec::FORMAT_VERSION).
+//! A change of [`FEATURES`] needs a new [version](crate::machine::Machine::VERSION).
 
 use super::state::State;
 

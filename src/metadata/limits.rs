@@ -5,6 +5,9 @@
 
 use std::time::Duration;
 
+#[doc(hidden)]
+pub use crate::compat::metadata_limits::*;
+
 /// Largest broker or partition id, and largest epoch of a partition: `i32::MAX`, because clients of
 /// the Kafka protocol read them as signed 32-bit integers.
 pub const ID_MAX: u32 = i32::MAX as u32;

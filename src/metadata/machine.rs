@@ -2,7 +2,9 @@
 
 use super::decide::{Decision, PART_PARTITIONS, decide};
 use super::state::State;
-use super::{Change, Record, Rejection, Timestamp};
+use super::{Change, Layout, Record, Rejection, Timestamp};
+use crate::codec::DecodeError;
+use crate::machine::predecessor::Predecessor;
 use crate::machine::{Machine, Progress};
 use crate::probe::buggify;
 
@@ -10,6 +12,9 @@ use crate::probe::buggify;
 ///
 /// A command whose change was already made also succeeds. Its answer is the existing record.
 pub type Outcome = Result<Record, Rejection>;
+
+/// A command that creates at most this many partitions takes less than a millisecond.
+const BRIEF_PARTITIONS: u32 = 100;
 
 impl State {
     /// The answer that `change` would get at the cluster time `now`. Changes nothing.
@@ -50,6 +55,27 @@ impl Machine for State {
                 Progress::More(Box::new(move |state| decision.take_part(state, now, part).map(Ok)))
             }
         }
+    }
+
+    fn is_brief(&self, change: &Change) -> bool {
+        let is_small = |layout: &Layout| match layout {
+            Layout::Counts { partitions, .. } => partitions.is_some_and(|n| n <= BRIEF_PARTITIONS),
+            Layout::Assignments(all) => all.len() <= BRIEF_PARTITIONS as usize,
+        };
+        let is_brief = match change {
+            Change::CreateTopic(topic) => topic.layout.as_ref().is_none_or(is_small),
+            Change::CreatePartition(_)
+            | Change::AlterPartition(_)
+            | Change::ReassignPartition(_)
+            | Change::RegisterProducer(_)
+            | Change::AllocateProducerIds(_) => true,
+            _ => false,
+        };
+        is_brief && !buggify!("a brief command is applied to a clone")
+    }
+
+    fn predecessor(snapshot: Option<&[u8]>) -> Result<Box<dyn Predecessor>, DecodeError> {
+        Ok(Box::new(super::format_1::State::decode(snapshot)?))
     }
 
     fn object_count(&self) -> usize {

@@ -40,6 +40,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `machine` | the implementation of `Machine` |
+//! | `format_1` | the state and the rules of release 0.1.0, to read its directories |
 //! | `view` | snapshots, diffs, lists, and batches for watchers |
 //! | `decide` | the rules by which a command is accepted or refused |
 //! | `config`, `feature` | the tables of Kafka's configs and features, and the values in force |
@@ -57,6 +58,7 @@ mod command;
 mod config;
 mod decide;
 mod feature;
+mod format_1;
 pub mod limits;
 mod machine;
 mod record;
@@ -98,4 +100,6 @@ pub use self::view::{
     Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
     Diff, Image, ListedPartition, PartitionHealth, Records,
 };
+#[doc(hidden)]
+pub use crate::compat::metadata::*;
 pub use crate::machine::Timestamp;

@@ -5,9 +5,9 @@ use std::io;
 use uuid::Uuid;
 
 use super::timing::SHUTDOWN_LIMIT;
-use crate::raft::NodeId;
 use crate::raft::guard::Breach;
 use crate::raft::storage::OpenError;
+use crate::raft::{Incompatible, NodeId};
 
 /// The reason why a node stopped, or never started.
 #[derive(Debug, thiserror::Error)]
@@ -74,6 +74,10 @@ pub enum RunError {
     /// [`guard`](crate::raft::guard).
     #[error(transparent)]
     Breach(#[from] Breach),
+    /// The directory or the cluster has intact data that this program cannot read. The directory
+    /// stays usable for a program that can.
+    #[error(transparent)]
+    Incompatible(#[from] Incompatible),
     /// A task that the node needs has panicked. This is a bug.
     #[error("{0} panicked, which is a bug; its message is on standard error")]
     Task(&'static str),
@@ -116,6 +120,18 @@ pub enum ProposeError {
     /// [`Machine`](crate::machine::Machine). It was not applied.
     #[error("invalid command: {0}")]
     Invalid(String),
+    /// The command belongs to a version of the machine that is not active yet. It was not applied.
+    #[error(
+        "the command needs version {needed} of the machine, but version {active} is active; start \
+         the new program on every node, and run `yakt upgrade`"
+    )]
+    #[non_exhaustive]
+    TooNew {
+        /// The version that introduced the command, or one of its fields.
+        needed: u32,
+        /// The active version of the machine.
+        active: u32,
+    },
     /// The command may have been applied, or may be applied later. A caller with an idempotency key
     /// can safely repeat it.
     #[error("the outcome is unknown")]
@@ -171,4 +187,40 @@ pub enum SnapshotError {
     /// This node has not opened its directory yet.
     #[error("this node is starting")]
     Starting,
+}
+
+/// The reason why the cluster was not upgraded.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum UpgradeError {
+    /// The text names the members that do not support the newest version. Nothing was changed.
+    #[error("{0}")]
+    Outdated(String),
+    /// A member does not answer, or the members are being changed. Nothing was changed.
+    #[error("{0}")]
+    NotNow(String),
+    /// No leader was reached before the deadline. Nothing was changed.
+    #[error("no leader could be reached")]
+    NoLeader,
+    /// The version may have been activated, or may be activated later.
+    #[error("the outcome is unknown")]
+    Unknown,
+    /// This node has not opened its directory yet.
+    #[error("this node is starting")]
+    Starting,
+}
+
+/// The reason why a node made no backup.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// The latest state could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    /// This node already holds [`BACKUPS_MAX`](super::BACKUPS_MAX) backups in memory.
+    #[error("this node is already making backups; try again later, or ask another node")]
+    Busy,
+    /// Encoding the state panicked, which is a bug in the machine.
+    #[error("the state cannot be encoded: {0}")]
+    Failed(String),
 }

@@ -1,20 +1,21 @@
 //! A started node. Its data directory is open, and its cluster is known.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::{Mutex, Semaphore, watch};
 use uuid::Uuid;
 
 use super::clock::Clocks;
 use super::coalesce::Coalesce;
 use super::service::ServiceSlot;
-use super::setup::Setup;
+use super::setup::{BACKUPS_MAX, Setup};
 use crate::env::{Env, rt};
-use crate::machine::{Machine, Timestamp};
+use crate::machine::{Machine, Timestamp, Versions};
 use crate::quiet::Quiet;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::guard::Breaches;
@@ -23,7 +24,7 @@ use crate::raft::network::message::ReadIndex;
 use crate::raft::network::server::LeaderHeard;
 use crate::raft::state_machine::{AppliedState, AppliedStateWatch, SnapshotDue};
 use crate::raft::storage::{Identity, LogStore};
-use crate::raft::{Ballot, Membership, NodeId, Peer, Raft, Term, TypeConfig};
+use crate::raft::{Ballot, Incompatible, Membership, NodeId, Peer, Raft, Term, TypeConfig};
 
 /// The state of a node at one log index. It never changes.
 pub(super) type AppliedStateRef<E, M> = Arc<AppliedState<rt::Instant<E>, M>>;
@@ -52,6 +53,8 @@ pub(super) struct MemberParts<E: Env, M: Machine> {
     pub(super) snapshot_due: SnapshotDue,
     pub(super) heard: LeaderHeard<E>,
     pub(super) breaches: Breaches,
+    /// Set when the state machine meets data that this program cannot read.
+    pub(super) incompatible: Arc<OnceLock<Incompatible>>,
     pub(super) candidacy: Candidacy<E>,
     pub(super) shared: TaskState<E>,
     pub(super) service: ServiceSlot<E, M>,
@@ -79,6 +82,11 @@ pub(super) struct TaskState<E: Env> {
     /// When this leader was first asked to commit a member's new address: the term and the time.
     /// The first such request of a later term replaces the value.
     pub(super) first_move: crate::sync::Mutex<Option<(Term, rt::Instant<E>)>>,
+    /// The versions that each member reported last, by its data directory. They are only shown to
+    /// operators. Decisions need a new report, because a member may have returned to its old program.
+    pub(super) reports: crate::sync::Mutex<BTreeMap<Uuid, Versions>>,
+    /// One permit for each backup that may be in memory.
+    pub(super) backups: Arc<Semaphore>,
     /// Another cluster whose members call this node: see `membership::founding`.
     pub(super) expected_by: watch::Sender<Option<Uuid>>,
 }
@@ -108,6 +116,8 @@ impl<E: Env> Default for TaskState<E> {
             changing_members: Mutex::default(),
             copy_lines: crate::sync::Mutex::default(),
             first_move: crate::sync::Mutex::default(),
+            reports: crate::sync::Mutex::default(),
+            backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             expected_by: watch::Sender::new(None),
         }
     }

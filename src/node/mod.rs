@@ -8,7 +8,7 @@
 //!   on any node: a node that does not lead asks the leader.
 //! - [`Node::status`] describes the cluster, as far as the node knows it.
 //! - Nodes join automatically when they start. Operators use [`Node::remove_member`],
-//!   [`Node::transfer_leader`] and [`Node::take_snapshot`].
+//!   [`Node::transfer_leader`], [`Node::upgrade`], [`Node::backup`] and [`Node::take_snapshot`].
 //!
 //! Every method may be called before, during and after the run. Before the node has opened its
 //! directory, most methods return an error that says so.
@@ -28,7 +28,8 @@
 //! | `membership/` | founding, joining, moving and removal of nodes |
 //! | `clock` | cluster time, and leaders with wrong clocks |
 //! | `peers` | reachability and names of the other members |
-//! | `snapshot` | taking snapshots |
+//! | `versions/` | the versions of the members, and upgrades |
+//! | `snapshot`, `backup` | copies of the state |
 //! | `status`, `status_updates` | the condition of the node and its cluster |
 //! | `timing` | durations that depend on each other |
 
@@ -38,9 +39,10 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::env::{Env, rt};
-use crate::machine::{IdempotencyKey, Machine, Timestamp};
+use crate::machine::{IdempotencyKey, Machine, Timestamp, Version};
 use crate::raft::NodeId;
 
+mod backup;
 mod clock;
 mod coalesce;
 mod error;
@@ -60,15 +62,18 @@ mod start;
 mod status;
 mod status_updates;
 mod timing;
+mod versions;
 
-pub use error::{MemberError, ProposeError, ReadError, RunError, SnapshotError};
+pub use error::{
+    BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
+};
 use member::{AppliedStateRef, Member};
 pub use options::{ConnectionLimits, HTTP_CONNECTIONS_MAX, NodeOptions, RAFT_CONNECTIONS_MAX};
 pub use read::Consistency;
 use service::ServiceSlot;
 pub use service::{LeaderService, ServiceFuture};
-pub use setup::PROPOSALS_MAX;
 use setup::Setup;
+pub use setup::{BACKUPS_MAX, PROPOSALS_MAX};
 pub use status::{ClusterStatus, LogStatus, MemberStatus, NodeStatus, Role};
 pub use timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE, TIME_RESOLUTION};
 use timing::{RETRY_PAUSE, SHUTDOWN_LIMIT};
@@ -95,7 +100,7 @@ use timing::{RETRY_PAUSE, SHUTDOWN_LIMIT};
 /// }
 /// ```
 #[derive(Clone)]
-pub struct Node<E: Env, M: Machine> {
+pub struct Node<E: Env, M: Machine = crate::compat::DefaultMachine> {
     /// One pointer, because axum clones a router's state five times for each request.
     parts: Arc<NodeParts<E, M>>,
 }
@@ -225,10 +230,10 @@ impl<E: Env, M: Machine> Node<E, M> {
         key: Option<IdempotencyKey>,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
-        let command = propose::encode::<M>(command)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let deadline = rt::now::<E>() + limit;
         let member = self.started(deadline).await.ok_or(ProposeError::NoLeader)?;
+        let command = member.encode(command, deadline).await?;
         let applied = member.submit(Some(command), key, deadline).await?;
         propose::output::<M>(&applied)
     }
@@ -332,6 +337,27 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`].
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
         self.member().ok_or(MemberError::Starting)?.transfer_leader(to).await
+    }
+
+    /// Activates the newest version that the members' programs support, and returns the active
+    /// version. Works on every node. Every member must answer, and must run the new program.
+    /// Afterwards, no node can return to a program that lacks this version.
+    ///
+    /// # Errors
+    ///
+    /// See [`UpgradeError`]. The call ends within [`REQUEST_DEADLINE`].
+    pub async fn upgrade(&self) -> Result<Version, UpgradeError> {
+        Box::pin(self.member().ok_or(UpgradeError::Starting)?.upgrade()).await
+    }
+
+    /// A backup with every change that was acknowledged before the call. Works on every node, and
+    /// writes continue meanwhile. [`recovery`](crate::recovery) reads and restores the bytes.
+    ///
+    /// # Errors
+    ///
+    /// See [`BackupError`].
+    pub async fn backup(&self) -> Result<bytes::Bytes, BackupError> {
+        self.member().ok_or(ReadError::Starting)?.backup().await
     }
 
     /// Takes a snapshot of everything that this node has applied at the time of the call. Raft then

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use uuid::Uuid;
 
+use crate::machine::Version;
 use crate::raft::NodeId;
 use crate::raft::config::RaftOptions;
 use crate::raft::observe::Observer;
@@ -45,6 +46,12 @@ pub struct NodeOptions {
     /// With it, a program that starts a node can distinguish its own process from another process
     /// at the same address. `None` generates a random id.
     pub instance: Option<Uuid>,
+    /// Makes the node act like a program that supports no later version. A new cluster then starts
+    /// at this version, so that older programs can join it.
+    pub newest_version: Option<Version>,
+    /// The [permanent id](super::ClusterStatus::permanent_id), if this node founds a cluster. By
+    /// default, it is the id of that cluster.
+    pub permanent_id: Option<Uuid>,
     /// Receives every step of the node. `None` in production.
     pub(crate) observer: Option<Observer>,
 }
@@ -70,6 +77,8 @@ impl NodeOptions {
             raft: RaftOptions::DEFAULT,
             connections: ConnectionLimits::default(),
             instance: None,
+            newest_version: None,
+            permanent_id: None,
             observer: None,
         }
     }

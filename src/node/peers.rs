@@ -1,21 +1,19 @@
-//! Watches the other members: resolves their host names, and checks whether silent ones answer
-//! again.
+//! Watches the other members: resolves their host names, and asks for their versions.
 
 use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
+use uuid::Uuid;
 
 use super::member::Member;
 use super::timing::PROBE_LIMIT;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
-use crate::raft::network::message::Request;
 use crate::raft::{NodeId, Peer};
 
-/// Pause between two rounds. Each round sends one small request to every peer that is recorded as
-/// unreachable.
+/// Pause between two rounds. Each round sends one small request to every peer.
 const ROUND_PAUSE: Duration = Duration::from_secs(5);
 
 /// A member's name is looked up again after this time, even if no connection needs it. So the
@@ -23,11 +21,10 @@ const ROUND_PAUSE: Duration = Duration::from_secs(5);
 const NAME_AGE_MAX: Duration = Duration::from_secs(30);
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Looks up members' names before they are needed, and sends requests to unreachable members
-    /// until they answer again. Without these requests, a node that never calls a member would
-    /// report it as unreachable forever. A membership change starts the next round immediately, so
-    /// that new members' addresses are cached early. An election can then succeed even if the name
-    /// service fails.
+    /// Looks up members' names before they are needed, and probes each member for its versions. The
+    /// probes also show which members answer, because followers do not call each other otherwise. A
+    /// membership change starts the next round immediately, so that new members' addresses are
+    /// cached early. An election can then succeed even if the name service fails.
     pub(super) async fn watch_peers(&self) -> Infallible {
         let network = &self.network;
         loop {
@@ -36,12 +33,12 @@ impl<E: Env, M: Machine> Member<E, M> {
             for (_, peer) in &members {
                 self.setup.names.prepare(&peer.raft, NAME_AGE_MAX);
             }
-            let is_silent = |id: &NodeId| network.health().unreachable(*id).is_some();
-            let silent = members.iter().filter(|(id, _)| is_silent(id));
-            let probes = silent.map(|(id, peer)| {
+            let is_member = |known: Uuid| members.iter().any(|(_, peer)| peer.directory == known);
+            self.shared.reports.lock().retain(|known, _| is_member(*known));
+            let probes = members.iter().map(|(id, peer)| {
                 let channel = network.control(*id, peer);
                 // The channel notes whether the peer answered.
-                async move { drop(channel.call(Request::Identify, PROBE_LIMIT).await) }
+                async move { drop(self.probe(peer, &channel, PROBE_LIMIT).await) }
             });
             join_all(probes).await;
             rt::timeout::<E, _>(ROUND_PAUSE, self.members_change(&members)).await;
@@ -59,7 +56,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    fn other_members(&self) -> Vec<(NodeId, Peer)> {
+    pub(super) fn other_members(&self) -> Vec<(NodeId, Peer)> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let nodes = metrics.membership_config.membership().nodes();

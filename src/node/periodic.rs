@@ -55,6 +55,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         loop {
             rt::sleep::<E>(PERIODIC_PAUSE).await;
             self.check_progress(&mut pending).await;
+            self.forget_earlier_versions().await;
             let leadership = self.leader().map(|leader| (self.term(), leader));
             if leadership.is_some() && leadership != compared {
                 let read = rt::timeout::<E, _>(PERIODIC_PAUSE, self.barrier()).await;

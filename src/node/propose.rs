@@ -9,9 +9,10 @@ use openraft::errors::{ClientWriteError, RaftError};
 
 use super::error::ProposeError;
 use super::member::Member;
+use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
-use crate::codec;
 use crate::env::{Env, rt};
+use crate::machine::command::{decode, encode_command};
 use crate::machine::{
     Applied, COMMAND_BYTES_MAX, IdempotencyKey, Machine, Outcome, Proposal, Timestamp,
 };
@@ -27,9 +28,10 @@ pub(super) enum AttemptResult {
     Unknown,
 }
 
-/// Encodes `command` for the log.
-pub(super) fn encode<M: Machine>(command: &M::Command) -> Result<Bytes, ProposeError> {
-    let command = Bytes::from(codec::encode_versioned(command));
+/// Encodes `command` for the log of a cluster whose machine has the version `active`.
+fn encode<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, ProposeError> {
+    let command = encode_command::<M>(command, active);
+    let command = command.map_err(|needed| ProposeError::TooNew { needed, active })?;
     check::<M>(&command).map_err(ProposeError::Invalid)?;
     Ok(command)
 }
@@ -43,7 +45,7 @@ fn check<M: Machine>(command: &Bytes) -> Result<(), String> {
             command.len()
         ));
     }
-    codec::decode_versioned::<M::Command>(command).map(drop).map_err(|error| error.to_string())
+    decode::<M, M::Command>(command).map(drop).map_err(|error| error.to_string())
 }
 
 /// The machine's output for a command that it has `applied`.
@@ -62,6 +64,26 @@ pub(super) fn output<M: Machine>(applied: &Applied) -> Result<M::Output, Propose
 }
 
 impl<E: Env, M: Machine> Member<E, M> {
+    /// Encodes `command` in the form of the active version. Before it refuses a command as too new,
+    /// it learns the version from the leader, because this node may lag behind.
+    pub(super) async fn encode(
+        &self,
+        command: &M::Command,
+        deadline: rt::Instant<E>,
+    ) -> Result<Bytes, ProposeError> {
+        let active = self.images.borrow().state.active_version().machine;
+        match encode::<M>(command, active) {
+            Err(ProposeError::TooNew { .. }) => {}
+            encoded => return encoded,
+        }
+        let left = deadline - rt::now::<E>().min(deadline);
+        // A state with a recent time contains the first command of a new cluster.
+        let read =
+            Box::pin(self.read_at(Consistency::Linearizable, left, Timestamp::ZERO, |_, _| true));
+        let image = read.await.map_err(|_| ProposeError::NoLeader)?;
+        encode::<M>(command, image.state.active_version().machine)
+    }
+
     /// Replicates an encoded command, or a tick (an entry that only advances cluster time) if
     /// `command` is `None`. Repeats attempts until `deadline`, as long as that is safe.
     pub(super) async fn submit(
@@ -173,6 +195,24 @@ impl<E: Env, M: Machine> Member<E, M> {
         term: Option<Term>,
         limit: Duration,
     ) -> AttemptResult {
+        let began = rt::now::<E>();
+        if self.has_no_command() {
+            let begun = rt::timeout::<E, _>(limit, Box::pin(self.begin_at_newest())).await;
+            if begun != Some(true) {
+                return AttemptResult::NotTaken;
+            }
+        }
+        self.append(command, key, term, limit.saturating_sub(rt::now::<E>() - began)).await
+    }
+
+    /// Like [`write`](Self::write), but also as the first command of a new cluster.
+    pub(super) async fn append(
+        &self,
+        command: Option<Bytes>,
+        key: Option<IdempotencyKey>,
+        term: Option<Term>,
+        limit: Duration,
+    ) -> AttemptResult {
         // After completing its own removal and restarting, a former leader still reports itself as
         // the leader. But its Raft never answers writes. (Found by simulation: swarm, seed
         // 8400001188.)
@@ -238,15 +278,15 @@ mod tests {
 
     #[test]
     fn a_command_that_would_stop_the_nodes_is_refused() {
-        encode::<Vec<String>>(&"name".to_owned()).unwrap();
+        encode::<Vec<String>>(&"name".to_owned(), 1).unwrap();
         for name in [Name::Number(1), Name::Text("name".into())] {
-            encode::<Names>(&name).unwrap_err();
+            encode::<Names>(&name, 1).unwrap_err();
         }
     }
 
     #[test]
     fn a_command_that_fits_into_no_message_is_refused() {
-        encode::<Vec<String>>(&"n".repeat(COMMAND_BYTES_MAX - 4)).unwrap();
-        encode::<Vec<String>>(&"n".repeat(COMMAND_BYTES_MAX)).unwrap_err();
+        encode::<Vec<String>>(&"n".repeat(COMMAND_BYTES_MAX - 4), 1).unwrap();
+        encode::<Vec<String>>(&"n".repeat(COMMAND_BYTES_MAX), 1).unwrap_err();
     }
 }

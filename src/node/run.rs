@@ -57,6 +57,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             // shutdown timed out, mark the directory anyway.
             self.condemn_directory().await;
         }
+        let result = self.incompatible.get().map_or(result, |reason| Err(reason.clone().into()));
         let result = breach.map_or(result, |breach| Err(RunError::Breach(breach)));
         serving.await;
         let closing = self.log.writer().close();
@@ -109,9 +110,10 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Answers the requests of other nodes, except Raft's own messages.
     async fn answer(&self, request: Request<E>) -> Response<E> {
         match request {
-            Request::Propose { command, key } => {
-                self.propose_here(command, key, REQUEST_DEADLINE).await
-            }
+            Request::Propose { command, key } => match self.answer_probe(command.as_ref()) {
+                Some(answer) => answer,
+                None => self.propose_here(command, key, REQUEST_DEADLINE).await,
+            },
             Request::ReadIndex(reader) => self.read_index_for_peer(reader).await,
             Request::ConfirmLeader(leadership) => self.confirm_leader(leadership).await,
             Request::Identify => Response::Cluster(self.identity.cluster),
@@ -124,7 +126,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 Response::Done
             }
             Request::Reach { node, peer } => self.reach(node, &peer).await,
-            change @ (Request::Remove { .. } | Request::HandOver { .. }) => {
+            change @ (Request::Remove { .. } | Request::HandOver { .. } | Request::Upgrade(_)) => {
                 self.change_here(change).await
             }
             _ => Response::Refused("unexpected request".to_owned()),
@@ -182,7 +184,10 @@ impl<E: Env, M: Machine> Member<E, M> {
             let members = BTreeMap::from([(self.id(), self.own_peer())]);
             self.raft.initialize(members).await.map_err(|error| fatal(&error))?;
         }
-        self.join_as_original().await
+        self.join_as_original().await?;
+        // The first write or request to join repeats this, if it fails.
+        self.begin_at_newest().await;
+        Ok(())
     }
 
     /// Waits until Raft has ended, and returns the reason.

@@ -9,6 +9,7 @@ use super::error::{ProposeError, RunError};
 use super::options::NodeOptions;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
+use crate::machine::{Machine, Versions};
 use crate::raft::NodeId;
 use crate::raft::network::Names;
 use crate::raft::storage::OpenFiles;
@@ -16,6 +17,10 @@ use crate::raft::storage::OpenFiles;
 /// Largest number of proposals that a node processes at the same time. It refuses further
 /// proposals, because they would only wait.
 pub const PROPOSALS_MAX: usize = 8_192;
+
+/// Largest number of backups that a node holds in memory at the same time. Each is as large as a
+/// snapshot. With two, one stalled download does not block the next.
+pub const BACKUPS_MAX: usize = 2;
 
 /// A node's environment and settings. They exist before the node starts.
 pub(super) struct Setup<E: Env> {
@@ -46,6 +51,12 @@ impl<E: Env> Setup<E> {
 
     pub(super) fn id(&self) -> NodeId {
         self.options.id
+    }
+
+    /// The versions that a node with the machine `M` supports.
+    pub(super) fn supported<M: Machine>(&self) -> Versions {
+        let all = Versions::of::<M>();
+        self.options.newest_version.map_or(all, |newest| all.up_to(newest))
     }
 
     /// Binds the Raft address.

@@ -23,6 +23,12 @@ impl<E: Env> Setup<E> {
         service: &ServiceSlot<E, M>,
     ) -> Result<(Member<E, M>, E::Listener), RunError> {
         let (env, options) = (self.env.clone(), &self.options);
+        let supported = self.supported::<M>();
+        if !supported.contains(supported.newest) {
+            let (oldest, newest) = (supported.oldest, supported.newest);
+            let reason = format!("newest_version is {newest}, but this program needs {oldest}");
+            return Err(RunError::Options(reason));
+        }
         let segment_bytes = options.raft.log_segment_bytes;
         let opening = Store::open(env, &options.data, options.id, segment_bytes, &self.files);
         let mut store = opening.await?;
@@ -61,11 +67,13 @@ impl<E: Env> Setup<E> {
         let breaches = log.breaches().clone();
         let (state_machine, images, snapshot_due) = StateMachine::new(
             snapshots,
+            self.supported::<M>(),
             options.raft.snapshot_entries,
             log.appended().clone(),
             observer(),
             breaches.clone(),
         );
+        let incompatible = state_machine.incompatible();
         let network = Network::new(
             self.names.clone(),
             options.id,
@@ -83,7 +91,10 @@ impl<E: Env> Setup<E> {
             AnyStateMachine::new(state_machine),
         )
         .await
-        .map_err(|error| RunError::Fatal(error.to_string()))?;
+        .map_err(|error| match incompatible.get() {
+            Some(incompatible) => incompatible.clone().into(),
+            None => RunError::Fatal(error.to_string()),
+        })?;
         let parts = MemberParts {
             setup: Arc::clone(self),
             candidacy: Candidacy::new(raft.clone(), options.id, identity.directory),
@@ -96,6 +107,7 @@ impl<E: Env> Setup<E> {
             snapshot_due,
             heard: LeaderHeard::default(),
             breaches,
+            incompatible,
             shared: TaskState::default(),
             service: Arc::clone(service),
         };

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::member::Member;
 use crate::env::Env;
-use crate::machine::{Machine, Timestamp};
+use crate::machine::{Machine, Timestamp, Version, Versions};
 use crate::raft::network::health::Unreachable;
 use crate::raft::{Counter, NodeId, Peer, Term, TypeConfig};
 
@@ -51,13 +51,32 @@ pub struct ClusterStatus {
     pub committed: u64,
     /// The members, by id.
     pub nodes: Vec<MemberStatus>,
+    /// The version in which the cluster stores and sends its data, as far as the node has applied
+    /// the log. Absent before its first command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "http", schema(nullable = false))]
+    pub active_version: Option<Version>,
+    /// The id that survives a restore and a recovery, unlike `clusterId`. Absent before the node has
+    /// applied its first command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "http", schema(nullable = false))]
+    pub permanent_id: Option<Uuid>,
 }
 
 impl ClusterStatus {
     /// The status of `node` before it has opened its directory. It knows no cluster.
     #[must_use]
     pub fn starting(node: NodeId) -> Self {
-        Self { cluster_id: None, node, leader: None, term: 0, committed: 0, nodes: Vec::new() }
+        Self {
+            cluster_id: None,
+            node,
+            leader: None,
+            term: 0,
+            committed: 0,
+            nodes: Vec::new(),
+            active_version: None,
+            permanent_id: None,
+        }
     }
 }
 
@@ -132,6 +151,11 @@ pub struct MemberStatus {
     /// succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unreachable: Option<Unreachable>,
+    /// The versions that the member's program supports. A running member reports them every five
+    /// seconds. Absent before its first report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "http", schema(nullable = false))]
+    pub versions: Option<Versions>,
 }
 
 /// The roles of Raft (§5.1), and learners, which do not vote.
@@ -215,11 +239,16 @@ impl<E: Env, M: Machine> Member<E, M> {
                 voter,
                 matched,
                 unreachable: self.network.health().unreachable(id),
+                versions: self.reported(peer),
             }
         });
         // openraft publishes its metrics at the end of a round, in which it may apply entries and
         // then wait for the disk. So the applied state can be newer than the metrics.
-        let committed = metrics.local_committed.max(self.images.borrow().applied);
+        let (applied, active) = {
+            let image = self.images.borrow();
+            (image.applied, image.state.position().map(|_| image.state.active()))
+        };
+        let committed = metrics.local_committed.max(applied);
         ClusterStatus {
             cluster_id: Some(self.identity.cluster),
             node: self.id(),
@@ -227,6 +256,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             term: metrics.current_term,
             committed: committed.index().unwrap_or(0),
             nodes: nodes.collect(),
+            active_version: active.map(|active| active.version),
+            permanent_id: active
+                .map(|active| active.permanent_id().unwrap_or(self.identity.cluster)),
         }
     }
 

@@ -1,4 +1,4 @@
-//! A file in memory, for tests of the log and of the database.
+//! A file in memory, for tests, and to read a directory without changing it.
 
 use std::io;
 use std::sync::{Arc, MutexGuard};
@@ -29,15 +29,16 @@ impl StorageBackend for MemoryFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let start = usize::try_from(offset).expect("small");
+        let start = usize::try_from(offset).map_err(io::Error::other)?;
         let bytes = self.bytes();
-        let bytes = bytes.get(start..start + out.len()).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes = bytes.get(start..).and_then(|rest| rest.get(..out.len()));
+        let bytes = bytes.ok_or(io::ErrorKind::UnexpectedEof)?;
         out.copy_from_slice(bytes);
         Ok(())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.bytes().resize(usize::try_from(len).expect("small"), 0);
+        self.bytes().resize(usize::try_from(len).map_err(io::Error::other)?, 0);
         Ok(())
     }
 
@@ -46,11 +47,12 @@ impl StorageBackend for MemoryFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let start = usize::try_from(offset).expect("small");
+        let start = usize::try_from(offset).map_err(io::Error::other)?;
         let mut bytes = self.bytes();
-        let end = start + data.len();
-        assert!(end <= bytes.len(), "a write to byte {end} of a file of {} bytes", bytes.len());
-        bytes[start..end].copy_from_slice(data);
+        let place = bytes.get_mut(start..).and_then(|rest| rest.get_mut(..data.len()));
+        place
+            .ok_or_else(|| io::Error::other("a write beyond the end of a file"))?
+            .copy_from_slice(data);
         Ok(())
     }
 }

@@ -37,6 +37,7 @@
 )]
 
 mod any_machine;
+pub(crate) mod backup;
 mod breach;
 #[cfg(feature = "inspect")]
 pub mod candidacy;
@@ -51,8 +52,8 @@ mod database;
 pub mod guard;
 #[cfg(not(feature = "inspect"))]
 pub(crate) mod guard;
+mod incompatible;
 mod log;
-#[cfg(test)]
 mod memory_file;
 #[cfg(feature = "inspect")]
 pub mod network;
@@ -62,6 +63,7 @@ pub(crate) mod network;
 pub mod observe;
 #[cfg(not(feature = "inspect"))]
 pub(crate) mod observe;
+pub(crate) mod offline;
 mod open_error;
 mod open_files;
 #[cfg(feature = "inspect")]
@@ -81,10 +83,14 @@ pub(crate) mod wire;
 pub use breach::Breach;
 pub use cluster_clock::ClusterClock;
 pub use counter::Counter;
+pub use incompatible::Incompatible;
 pub use network::health::{PeerHealth, Unreachable};
 pub use state_machine::AppliedState;
 pub use storage::{CLAIMED_NAME, OpenError};
 pub use types::{NodeId, Peer, Term, TermIndex};
+
+#[doc(hidden)]
+pub use crate::compat::raft::*;
 
 #[cfg(feature = "inspect")]
 pub use openraft_types::*;

@@ -6,7 +6,8 @@ use serde::de::DeserializeOwned;
 
 use super::breach::REMEDY;
 use super::types::NodeId;
-use crate::codec::{self, DecodeError};
+use crate::codec::{self, DecodeError, Version};
+use crate::machine::predecessor;
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -37,6 +38,9 @@ pub enum OpenError {
          To use the directory nevertheless, delete its file yakt.claimed"
     )]
     Condemned,
+    /// A restore into the directory was interrupted.
+    #[error("the restore of a backup into this directory did not finish; run it again")]
+    Unfinished,
     /// The file system failed.
     #[error("cannot use the data directory: {0}")]
     Io(#[source] io::Error),
@@ -53,9 +57,29 @@ impl From<io::Error> for OpenError {
 }
 
 /// Decodes a value that was read from the disk. `name` identifies the value in error messages.
+/// Except for log entries, the values of format 1 have the same layout as those of format 4.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8], name: &str) -> Result<T, OpenError> {
-    codec::decode_versioned(bytes).map_err(|error| match error {
-        DecodeError::NewerVersion { .. } => OpenError::Newer(format!("{name}: {error}")),
-        DecodeError::Corrupt { .. } => OpenError::Corrupt(format!("{name}: {error}")),
-    })
+    let decoded = if predecessor::owns(bytes) {
+        predecessor::decode(bytes)
+    } else {
+        codec::decode_versioned(bytes)
+    };
+    decoded.map_err(|error| OpenError::of(name, &error))
+}
+
+impl OpenError {
+    pub(super) fn missing_log() -> Self {
+        Self::Corrupt("the log is missing, although the directory belongs to a node".to_owned())
+    }
+
+    /// The error for the value `name`, which cannot be decoded.
+    pub(super) fn of(name: &str, error: &DecodeError) -> Self {
+        match error {
+            DecodeError::Corrupt { .. } => Self::Corrupt(format!("{name}: {error}")),
+            DecodeError::NewerVersion { .. } | DecodeError::Unsupported(_) => {
+                let newest = Version::FORMAT_NEWEST;
+                Self::Newer(format!("{name}: {error}; its newest format is {newest}"))
+            }
+        }
+    }
 }

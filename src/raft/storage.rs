@@ -64,11 +64,7 @@ impl<E: Env> Store<E> {
                 database::catch_panic(|| open_database(disk, &*mark, fresh)).flatten()?;
             let mut log = OpenLog::<E>::open(open, secret, log_segment_bytes)?;
             match (log.is_new(), identity) {
-                (true, Some(_)) => {
-                    return Err(OpenError::Corrupt(
-                        "the log is missing, although the directory belongs to a node".to_owned(),
-                    ));
-                }
+                (true, Some(_)) => return Err(OpenError::missing_log()),
                 // The log is created before the directory is assigned to a node. A directory with
                 // an identity but without a log is therefore damaged.
                 (true, None) => log.create()?,
@@ -150,7 +146,10 @@ pub(crate) async fn condemn<E: Env>(env: &E, dir: &Path, files: &OpenFiles) -> i
 /// a saved snapshot contains. If the snapshot ends before the purge point, the latest snapshot was
 /// lost. This happens if the last commit of redb is damaged: redb mistakes it for a torn write, and
 /// returns to the previous commit.
-fn check_no_gap(snapshot: Option<EntryId>, purged: Option<EntryId>) -> Result<(), OpenError> {
+pub(super) fn check_no_gap(
+    snapshot: Option<EntryId>,
+    purged: Option<EntryId>,
+) -> Result<(), OpenError> {
     let index = |id: Option<EntryId>| id.map(|id| id.index());
     if index(snapshot) >= index(purged) {
         return Ok(());

@@ -15,6 +15,20 @@ const DOCUMENTS: [(&str, &str); 3] =
 /// The line of the counter that the manual's bug replaces.
 const ADDITION: &str = "self.0 += number;";
 
+/// A program of release 0.1.0.
+const RELEASED: &str = "../released/0.1.0/own_service.rs";
+
+/// Applies one hunk of a diff to `text`.
+fn change(text: &mut String, hunk: &str) {
+    let without = |sign: char| {
+        let kept = hunk.split_inclusive('\n').filter(|line| !line.starts_with(sign));
+        kept.map(|line| &line[1..]).collect::<String>()
+    };
+    let (before, after) = (without('+'), without('-'));
+    assert_eq!(text.matches(&before).count(), 1, "this change does not fit:\n{hunk}");
+    *text = text.replace(&before, &after);
+}
+
 fn main() -> io::Result<()> {
     let (mut files, mut bug) = (BTreeMap::<String, String>::new(), String::new());
     for (document, package) in DOCUMENTS {
@@ -23,6 +37,13 @@ fn main() -> io::Result<()> {
             if let Some(file) = block.mark.strip_prefix("file: ") {
                 let text = files.entry(format!("{package}/{file}")).or_default();
                 text.extend([if text.is_empty() { "" } else { "\n" }, &block.text]);
+            } else if let Some(file) = block.mark.strip_prefix("change: ") {
+                let text = files.get_mut(&format!("{package}/{file}")).expect("an earlier block");
+                let before = text.clone();
+                block.text.split("@@\n").for_each(|hunk| change(text, hunk));
+                if file == "src/lib.rs" {
+                    files.insert(format!("{package}/examples/previous/mod.rs"), before);
+                }
             } else if block.mark == "test: bug" {
                 bug = block.text;
             }
@@ -40,6 +61,10 @@ fn main() -> io::Result<()> {
     // `.ci/run` checks the generated tests with the bug, too.
     let switched = counter.replace(ADDITION, &switch) + "yakt_sim::tests!(Counting);";
     files.insert("counter/src/switched.rs".to_owned(), switched);
+
+    // An included file cannot begin with an inner comment.
+    println!("cargo::rerun-if-changed={RELEASED}");
+    files.insert("own_service.rs".to_owned(), fs::read_to_string(RELEASED)?.replace("//!", "//"));
 
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
     for (file, text) in files {

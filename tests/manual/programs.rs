@@ -4,8 +4,9 @@
 use std::process::{ExitCode, Termination};
 
 macro_rules! programs {
-    ($($name:ident = $file:literal,)*) => {
-        $(mod $name {
+    ($($(#[$lint:meta])* $name:ident = $file:literal $(with $item:item)?,)*) => {
+        $($(#[$lint])* mod $name {
+            $($item)?
             include!(concat!(env!("OUT_DIR"), $file));
 
             pub(crate) fn start() -> std::process::ExitCode {
@@ -25,6 +26,11 @@ macro_rules! programs {
 programs! {
     counter = "/counter/src/switched.rs",
     server = "/locks/src/main.rs",
+    previous_server = "/locks/src/main.rs" with mod locks {
+        include!(concat!(env!("OUT_DIR"), "/locks/examples/previous/mod.rs"));
+    },
+    #[allow(deprecated, reason = "a program of release 0.1.0")]
+    own_service = "/own_service.rs",
     alone = "/locks/examples/alone.rs",
     simulate = "/locks/examples/simulate.rs",
 }

@@ -15,9 +15,10 @@ mod shell;
 use std::path::Path;
 use std::process::Command;
 
+use client::Request;
 use cluster::Cluster;
 use scratch::{Directory, Ports};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const EMBEDDING: &str = include_str!("../../docs/embedding.md");
 
@@ -46,11 +47,13 @@ fn run(command: &mut Command, args: &str) -> (i32, String) {
     (output.status.code().expect("an exit code"), text.into_owned())
 }
 
-/// Sweeps `swarm` with the simulator `name`, and checks that its model has judged every run.
-fn assert_passes(name: &str) {
+/// Sweeps `scenario` with the simulator `name`, and checks that its model has judged every run.
+fn assert_passes(name: &str, scenario: &str) {
     let (directory, seeds) = (Directory::new(scratch()), yakt_sim::runner::Seeds::from_env(2));
-    let args =
-        format!("sweep --from {} --seeds {} --twice-every 0 --json", seeds.base, seeds.count);
+    let args = format!(
+        "sweep --scenario {scenario} --from {} --seeds {} --twice-every 0 --json",
+        seeds.base, seeds.count
+    );
     let output = program(name, &directory).args(args.split(' ')).output().expect("the program");
     let sweep: Value = serde_json::from_slice(&output.stdout).expect("a summary");
     assert!(output.status.success(), "{}", sweep["failures"]);
@@ -60,7 +63,7 @@ fn assert_passes(name: &str) {
 
 #[test]
 fn the_counter_passes_its_simulation() {
-    assert_passes("counter");
+    assert_passes("counter", "swarm");
 }
 
 #[test]
@@ -86,7 +89,15 @@ fn the_bug_of_the_counter_is_found_shrunk_and_replayed() {
 
 #[test]
 fn every_block_of_the_page_on_embedding_has_a_test() {
-    let tested = ["test: servers", "test: requests", "test: alone", "test: simulate"];
+    let tested = [
+        "test: servers",
+        "test: requests",
+        "test: alone",
+        "test: simulate",
+        "change: src/lib.rs",
+        "change: examples/simulate.rs",
+        "test: upgrade",
+    ];
     assert_eq!(blocks::marks(EMBEDDING), tested);
 }
 
@@ -119,5 +130,63 @@ fn a_node_without_http_grants_a_lock() {
 fn the_lock_service_passes_its_simulation() {
     let command = blocks::test(EMBEDDING, "simulate");
     assert!(command.starts_with("cargo run --example simulate -- sweep --seeds "), "{command}");
-    assert_passes("simulate");
+    assert_passes("simulate", "swarm");
+}
+
+#[test]
+fn the_lock_service_passes_its_simulated_upgrade() {
+    let command = blocks::test(EMBEDDING, "upgrade");
+    assert!(command.contains("-- sweep --scenario upgrade --seeds "), "{command}");
+    assert_passes("simulate", "upgrade");
+}
+
+#[test]
+fn real_lock_servers_change_to_version_2() {
+    let mut cluster = Cluster::plan(PROGRAMS.as_ref(), scratch(), 3);
+    let lines = shell::lines(&blocks::test(EMBEDDING, "servers"), FIRST_PORT, &cluster.ports);
+    let start = |cluster: &mut Cluster, id: u64, name: &str| {
+        let mut server = program(name, &cluster.directory);
+        let line = &lines[usize::try_from(id - 1).expect("small")];
+        cluster.run_as_is(id, server.args(line.after("target/debug/locks")));
+    };
+    let change = |cluster: &mut Cluster, id: u64, name: &str| {
+        assert!(cluster.terminate(id).success());
+        start(cluster, id, name);
+        cluster.wait_until_whole();
+    };
+    (1..=3).for_each(|id| start(&mut cluster, id, "previous_server"));
+    cluster.wait_until_whole();
+    let node = cluster.node(1).http;
+    let acquire = Request::post("/locks", &json!({ "Acquire": { "name": "a", "owner": 1 } }));
+    let renew = Request::post("/locks", &json!({ "Renew": { "name": "a", "token": 1 } }));
+    let upgrade = Request::post("/cluster/upgrade", &json!({}));
+
+    change(&mut cluster, 1, "server");
+    change(&mut cluster, 2, "server");
+    assert_eq!(acquire.ask(node).expect(200)["Granted"]["token"], 1);
+    assert_eq!(renew.ask(node).expect(409)["code"], "upgrade_needed");
+    let refused = upgrade.ask(node).expect(409);
+    assert!(refused["detail"].to_string().contains("node 3 supports only"), "{refused}");
+    change(&mut cluster, 2, "previous_server");
+    change(&mut cluster, 2, "server");
+    change(&mut cluster, 3, "server");
+    assert_eq!(upgrade.ask(node).expect(200)["activeVersion"]["machine"], 2);
+    renew.ask(cluster.node(3).http).expect(200);
+
+    assert!(cluster.terminate(3).success());
+    let args = lines[2].after("target/debug/locks").join(" ");
+    let (code, said) = run(&mut program("previous_server", &cluster.directory), &args);
+    assert!(code != 0 && said.contains("Incompatible") && said.contains("machine: 2"), "{said}");
+    start(&mut cluster, 3, "server");
+    cluster.wait_until_whole();
+}
+
+#[test]
+fn the_simulator_of_release_0_1_0_runs() {
+    let directory = Directory::new(scratch());
+    for args in ["kills 7", "swarm 1"] {
+        let (code, said) = run(&mut program("own_service", &directory), args);
+        assert_eq!((code, said.trim_end()), (0, &*format!("{args}: clean")));
+    }
+    assert!(directory.path().join("kills-7.html").is_file());
 }

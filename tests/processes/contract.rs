@@ -478,6 +478,8 @@ fn the_cluster_is_described_by_every_node() {
             ("term", Integer),
             ("committed", Integer),
             ("nodes", Array),
+            ("activeVersion", Object),
+            ("permanentId", Kind::Uuid),
         ];
         assert_members(&view, &members);
         assert_eq!(view["node"], node.id);
@@ -487,7 +489,7 @@ fn the_cluster_is_described_by_every_node() {
                 member["voter"] == true
                     && (member["matched"].is_u64() || member["matched"].is_null())
             );
-            for extra in ["voter", "matched"] {
+            for extra in ["voter", "matched", "versions"] {
                 member.as_object_mut().expect("an object").remove(extra);
             }
             assert_members(

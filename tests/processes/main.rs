@@ -18,7 +18,8 @@
 //! | `growth` | clusters that grow node by node |
 //! | `operation` | signals, removed nodes under `yakt up`, advertised addresses |
 //! | `directories` | directories that a node refuses |
-//! | `releases` | directories that earlier releases wrote |
+//! | `releases` | directories and programs of earlier releases |
+//! | `recovery` | backups, restores and recoveries |
 //! | `histories` | directories restored from older copies, and offsets of another history |
 //! | `identity` | copied directories, moved addresses, a first node that lost its directory |
 //! | `fleet` | brokers with sessions, their partitions, and watchers |
@@ -53,7 +54,9 @@ mod members;
 mod name_server;
 mod operation;
 mod peers;
+mod procedure;
 mod readme;
+mod recovery;
 mod releases;
 mod scratch;
 mod shared;

@@ -1,33 +1,150 @@
-//! Data directories that earlier releases wrote. `tests/formats/capture.py` captures one.
+//! The directories and programs of earlier releases. The scripts in `tests/formats` capture the
+//! directories. `.ci/release upgrades` builds the programs, and runs the ignored tests.
 
 use std::fs::{self, File};
 use std::io;
-use std::path::Path;
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use flate2::read::GzDecoder;
 use serde_json::{Map, Value, json};
 
 use crate::client::Request;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait_for};
+use crate::procedure::{follow, inspect, refuses, succeeds};
+use crate::writers::{self, Writers};
 
-/// Unpacks the directory of `format` into `data`. Returns the release's answers, by path.
-fn unpack(format: u8, data: &Path) -> io::Result<Map<String, Value>> {
-    let folder = format!("{}/tests/formats/{format}/directory", env!("CARGO_MANIFEST_DIR"));
+const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
+
+/// Unpacks the directory `folder` of `tests/formats` into `data`.
+fn unpack(folder: &str, data: &Path) -> io::Result<()> {
     fs::create_dir_all(data)?;
-    for entry in fs::read_dir(&folder)? {
+    for entry in fs::read_dir(format!("{FORMATS}/{folder}"))? {
         let entry = entry?;
         if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".gz") {
             let mut packed = GzDecoder::new(File::open(entry.path())?);
             io::copy(&mut packed, &mut File::create(data.join(name))?)?;
         }
     }
-    Ok(serde_json::from_slice(&fs::read(format!("{folder}/answers.json"))?)?)
+    Ok(())
+}
+
+/// The answers of a release, from `folder` of `tests/formats`.
+fn answers(folder: &str) -> Map<String, Value> {
+    let bytes = fs::read(format!("{FORMATS}/{folder}/answers.json")).expect("the answers");
+    serde_json::from_slice(&bytes).expect("JSON")
+}
+
+fn active_format(cluster: &Cluster) -> Value {
+    cluster.node(1).cluster().expect("a status")["activeVersion"]["format"].clone()
+}
+
+/// Whether `new` has every field of `old`, a record of release 0.1.0. An empty ISR may have gained
+/// its last member.
+fn keeps(new: &Value, old: &Value) -> bool {
+    let is_kept = |(name, value): (&String, &Value)| {
+        let gained = name == "ISR" && *value == json!([]) && new["fields"]["leader"] == "";
+        new["fields"][name] == *value || (gained && new["fields"][name][1].is_null())
+    };
+    let fields = old["fields"].as_object().expect("a record");
+    new["timestamp"] == old["timestamp"] && fields.iter().all(is_kept)
+}
+
+/// Checks that every node has exactly the `records` of release 0.1.0.
+fn assert_same_records(cluster: &Cluster, records: &Value) {
+    for node in cluster.up() {
+        let found = Request::get("/broker_mgmt/0").ask(node.http).expect(200);
+        for (name, old) in records.as_object().expect("lists") {
+            let [old, new] =
+                [old, &found["records"][name]].map(|list| list.as_array().expect("a list"));
+            assert_eq!(new.len(), old.len(), "{name}");
+            for old in old {
+                assert!(new.iter().any(|new| keeps(new, old)), "node {} lacks {old}", node.id);
+            }
+        }
+    }
+}
+
+#[test]
+fn three_directories_of_format_1_open_whole_and_reach_the_same_state() {
+    let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 4);
+    let answers = answers("1");
+    let all: Vec<_> = (1..=3).map(|id| format!("{id}/{}", cluster.node(id).raft)).collect();
+    for id in 1..=3 {
+        unpack(&format!("1/node-{id}"), &cluster.node(id).data).expect("the directory");
+    }
+    let dir = |id| cluster.node(id).data.to_string_lossy().into_owned();
+    let (early, none) = (inspect(&cluster, &dir(1)), inspect(&cluster, &dir(2)));
+    assert_eq!((&early["version"]["format"], &none["snapshot"]), (&json!(1), &Value::Null));
+    assert!(early["digest"].is_string() && early["digest"] == none["digest"], "{early} {none}");
+
+    // The first start is interrupted. All nodes have moved, so each needs every address.
+    for round in 0..2 {
+        for id in 1..=3 {
+            let mut command = cluster.command(id);
+            command.args(["-e", &all.join(",")]);
+            cluster.run(id, command);
+            if round == 0 {
+                wait_for("the open directory", || {
+                    cluster.node(id).cluster()?["clusterId"].as_str().map(drop)
+                });
+                cluster.kill(id);
+            }
+        }
+    }
+    cluster.restart(4);
+    cluster.wait_until_whole();
+    assert_same_records(&cluster, &answers["records"]);
+    follow(&mut cluster, "upgrade");
+    assert_eq!(active_format(&cluster), 5);
+
+    // Broker 33 was fenced as the last in-sync replica of a partition.
+    let node = cluster.node(4).http;
+    let leaderless = || {
+        Request::get("/get_partitions?health=leaderless").ask(node).text().matches("[33]").count()
+    };
+    assert_ne!(leaderless(), 0);
+    let back = json!({ "brokerId": 33, "brokerStatus": "ALIVE" });
+    Request::post("/update_broker", &back).ask(node).expect(200);
+    assert_eq!(leaderless(), 0);
+}
+
+#[test]
+fn a_directory_of_format_1_keeps_its_idempotency_keys() {
+    use yakt::machine::{IdempotencyKey, Proposal};
+    use yakt::metadata::{Change, CreateTopic, State};
+
+    let directory = crate::scratch::Directory::new(crate::scratch_dir());
+    unpack("1/node-1", directory.path()).expect("the directory");
+    let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
+    let read = yakt::recovery::Survivor::read(&yakt::env::TokioEnv, directory.path());
+    let mut state = runtime.block_on(read).expect("intact").state::<State>().expect("the metadata");
+    let other = Change::CreateTopic(CreateTopic::empty(
+        uuid::Uuid::max(),
+        "other".parse().expect("a name"),
+    ));
+    for asked in answers("1")["keyed"].as_array().expect("a list") {
+        let request = format!("{}\n{}", asked["path"].as_str().expect("a path"), asked["body"]);
+        let fingerprint = xxhash_rust::xxh3::xxh3_64(request.as_bytes());
+        let key = IdempotencyKey::new(asked["key"].as_str().expect("a key"), fingerprint).ok();
+        let applied = state.apply(&Proposal::new::<State>(state.last_stamp(), key, &other));
+        match applied.and_then(|applied| applied.output::<State>()).expect("an output") {
+            Some(Ok(record)) => assert!(keeps(&json!(record), &asked["answer"]), "{asked}"),
+            Some(Err(refusal)) => {
+                assert_eq!(refusal.code.as_str(), asked["answer"]["code"]);
+                assert_eq!(refusal.message, asked["answer"]["detail"]);
+            }
+            None => assert_eq!(asked["answer"]["code"], "idempotency_key_reused"),
+        }
+    }
 }
 
 #[test]
 fn a_directory_of_format_4_opens_whole_and_passes_its_data_to_a_new_member() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
-    let answers = unpack(4, &cluster.node(1).data).expect("the directory");
+    unpack("4/directory", &cluster.node(1).data).expect("the directory");
+    let answers = answers("4/directory");
     cluster.restart_all();
     cluster.wait_until_whole();
     assert!(!answers.is_empty());
@@ -43,4 +160,122 @@ fn a_directory_of_format_4_opens_whole_and_passes_its_data_to_a_new_member() {
     let taken = Request::post("/create_topic", &json!({"name": "placed-20"}));
     taken.ask(cluster.node(2).http).expect(409);
     Request::post("/create_topic", &json!({"name": "new"})).ask(cluster.node(2).http).expect(201);
+
+    assert_eq!(active_format(&cluster), 4, "only an operator may end the way back");
+    cluster.kill(2);
+    cluster.restart(2);
+    cluster.wait_until_whole();
+    let outputs = follow(&mut cluster, "upgrade");
+    assert!(
+        outputs[0].contains("active: format 4") && outputs[1].contains("now has format 5"),
+        "{outputs:?}"
+    );
+    assert!(follow(&mut cluster, "upgrade")[1].contains("already has format 5"));
+}
+
+/// The program of `release`.
+fn program(release: &str) -> PathBuf {
+    Path::new(&std::env::var_os("YAKT_RELEASES").expect("see .ci/release"))
+        .join(release)
+        .join("yakt")
+}
+
+/// Starts node `id` with `program`.
+fn start(cluster: &mut Cluster, id: u64, program: &Path) {
+    let mut command = Command::new(program);
+    command.args(cluster.command(id).get_args());
+    cluster.run(id, command);
+}
+
+/// Restarts node `id` with `program`, and waits for the cluster.
+fn change(cluster: &mut Cluster, id: u64, program: &Path) {
+    assert!(cluster.terminate(id).success());
+    start(cluster, id, program);
+    cluster.wait_until_whole();
+}
+
+fn take_snapshot(node: SocketAddr) {
+    assert_eq!(Request::new("POST", "/cluster/snapshot").ask(node).status, 204);
+}
+
+fn transfer(cluster: &Cluster, to: u64) {
+    let request = Request::post("/cluster/leader", &json!({ "node": to }));
+    request.ask(cluster.node(to).http).expect(200);
+}
+
+/// Makes `leader` send its snapshot to a new node `id` with `program`.
+fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: &Path) {
+    transfer(cluster, leader);
+    let node = cluster.node(leader).http;
+    take_snapshot(node);
+    cluster.kill(id);
+    Request::new("DELETE", &format!("/cluster/nodes/{id}")).ask(node).expect(200);
+    fs::remove_dir_all(&cluster.node(id).data).expect("the directory");
+    start(cluster, id, program);
+    cluster.wait_until_whole();
+    let metrics = Request::get("/metrics").ask(cluster.node(id).http).text();
+    assert!(
+        !metrics.contains("\nyakt_raft_snapshot_index 0\n")
+            && metrics.contains("\nyakt_raft_snapshot_index "),
+        "{metrics}"
+    );
+}
+
+#[test]
+#[ignore = "needs the program of release 0.2.0"]
+fn a_cluster_of_release_0_2_0_upgrades_node_by_node_under_load() {
+    let (old, new) = (program("0.2.0"), crate::yakt());
+    let mut cluster = Cluster::start(&old, crate::scratch_dir(), 5);
+    let writers = Writers::start("topic", &cluster.addrs());
+    // A leader keeps the last 2,000 entries, so only a longer log needs a snapshot.
+    writers.wait_for_progress(2_500);
+    let [first, second] = [1, 2].map(|id| cluster.node(id).http.to_string());
+    change(&mut cluster, 2, new);
+    change(&mut cluster, 3, new);
+    replace(&mut cluster, 1, 4, new);
+    replace(&mut cluster, 2, 5, &old);
+    transfer(&cluster, 5);
+    refuses(&cluster, &["upgrade", &first], "runs an older release");
+    refuses(
+        &cluster,
+        &["upgrade", &second],
+        "node 1 supports only format 4 and machine version 1, node 5",
+    );
+    succeeds(&cluster, &["backup", "mixed.backup", "--addr", &second]);
+    transfer(&cluster, 3);
+    take_snapshot(cluster.node(3).http);
+    change(&mut cluster, 3, &old);
+    for id in [3, 5, 1] {
+        change(&mut cluster, id, new);
+        writers.wait_for_progress(50);
+    }
+    follow(&mut cluster, "upgrade");
+    assert_eq!(active_format(&cluster), 5);
+    writers.wait_for_progress(50);
+
+    assert!(cluster.terminate(4).success());
+    start(&mut cluster, 4, &old);
+    assert!(!cluster.wait(4).success());
+    assert!(cluster.node(4).log().contains("format version 5 is newer than 4"));
+    start(&mut cluster, 4, new);
+    cluster.wait_until_whole();
+    writers::assert_kept(&cluster, &writers.finish());
+}
+
+#[test]
+#[ignore = "needs the program of release 0.1.0"]
+fn a_cluster_of_release_0_1_0_that_is_killed_under_load_continues() {
+    let mut cluster = Cluster::start(&program("0.1.0"), crate::scratch_dir(), 5);
+    let writers = Writers::start("topic", &cluster.addrs());
+    for id in [1, 3] {
+        writers.wait_for_progress(100);
+        take_snapshot(cluster.node(id).http);
+    }
+    writers.wait_for_progress(100);
+    (1..=5).for_each(|id| cluster.kill(id));
+    (1..=5).for_each(|id| start(&mut cluster, id, crate::yakt()));
+    cluster.wait_until_whole();
+    writers.wait_for_progress(100);
+    follow(&mut cluster, "upgrade");
+    writers::assert_kept(&cluster, &writers.finish());
 }

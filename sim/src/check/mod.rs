@@ -9,6 +9,7 @@
 //! | 3 | the service's [`Judge`], with [`linear`] | answers to clients are consistent |
 //! | 3 | [`errors`], [`unsent`] | a server error is 503, or 504 if the outcome is unknown |
 //! | 3 | [`operators`], [`reports`] | answers to operators, and `/cluster`, match the [`facts`] |
+//! | 3 | `upgrades`, `backups` | a version is activated only when it may; backups are whole |
 //! | 4 | [`liveness`], [`spin`] | the cluster recovers in time; no loop retries without a pause |
 //!
 //! Layers 1 and 2 see every step of every node through its observer ([`Watch`]). Layer 3 checks all
@@ -33,6 +34,7 @@ use self::judge::Judge;
 use self::raft::RaftCheck;
 use self::spin::{Act, SpinCheck};
 use self::state::StateCheck;
+use self::upgrades::UpgradeCheck;
 use crate::record::Violation;
 use crate::record::coverage::{Coverage, Site};
 use crate::record::exchanges::Exchange;
@@ -42,6 +44,7 @@ use crate::record::steps::{StepKind, Steps};
 use crate::world::trace::Trace;
 
 pub mod addresses;
+pub(crate) mod backups;
 pub mod errors;
 pub mod facts;
 pub mod judge;
@@ -53,6 +56,7 @@ pub mod reports;
 pub mod spin;
 pub mod state;
 pub mod unsent;
+pub(crate) mod upgrades;
 
 /// The checkers of a run, for all nodes. Clones share their state.
 #[derive(Clone, Debug)]
@@ -72,6 +76,7 @@ struct Seen {
     addresses: AddressCheck,
     facts: Facts,
     spin: SpinCheck,
+    upgrades: UpgradeCheck,
     /// The snapshot work of each node.
     busy: BTreeMap<NodeId, Busy>,
     installs: u64,
@@ -99,6 +104,7 @@ impl Watch {
             addresses: AddressCheck::default(),
             facts: Facts::default(),
             spin: SpinCheck::default(),
+            upgrades: UpgradeCheck::default(),
             busy: BTreeMap::new(),
             installs: 0,
             violation: None,
@@ -204,6 +210,9 @@ impl Watch {
                 let restored = !std::mem::replace(&mut busy.begun, true);
                 seen.installs += u64::from(!restored);
                 self.coverage.reach(Site::SnapshotInstall, !restored);
+                if !restored {
+                    seen.note_programs(node);
+                }
                 self.trace.record(format_args!(
                     "n{node} installed {:?}, restored={restored}",
                     meta.last_log_id
@@ -297,6 +306,16 @@ impl Watch {
         self.lock().facts.starts(nanos(), node);
     }
 
+    /// The new process of `node` runs the earlier program of the service, or the present one.
+    pub(crate) fn runs(&self, node: NodeId, is_previous: bool) {
+        self.lock().upgrades.runs(nanos(), node, is_previous);
+    }
+
+    /// The earlier program on `node` has stopped, because it does not support the active version.
+    pub(crate) fn stops_outdated(&self, node: NodeId) {
+        self.lock().upgrades.stops_outdated(nanos(), node);
+    }
+
     /// `node` leads `term`. Returns `true` if the term had no known leader before.
     pub fn leads(&self, node: NodeId, term: Term) -> bool {
         let mut seen = self.lock();
@@ -377,6 +396,10 @@ impl Watch {
         operators::check(exchanges, &seen.facts).map_err(blaming("answers to operators"))?;
         reports::check(exchanges, &seen.facts).map_err(blaming("reports of nodes"))?;
         unsent::check(exchanges, &seen.facts).map_err(blaming("unknown outcomes"))?;
+        backups::check(exchanges, &seen.facts, |index| seen.state.digest_at(index))
+            .map_err(blaming("backups"))?;
+        let upgrades = seen.upgrades.finish(exchanges, &seen.facts);
+        upgrades.map_err(|what| Violation::safety(format!("upgrades: {what}")))?;
         Ok(unknown_effects)
     }
 
@@ -440,6 +463,7 @@ impl Seen {
         state: &dyn Inspect,
     ) -> Result<(), String> {
         self.raft.applied(node, entry.log_id)?;
+        self.upgrades.applied(nanos(), entry.log_id.index, state);
         // A judge assumes a single history, so it may panic on entries that are applied after a
         // fork.
         if !self.raft.has_forked() {
@@ -448,6 +472,16 @@ impl Seen {
         match &entry.payload {
             EntryPayload::Membership(members) => self.addresses.applied(node, members),
             _ => Ok(()),
+        }
+    }
+
+    /// Counts the direction of a snapshot that `node` has received during an upgrade.
+    fn note_programs(&self, node: NodeId) {
+        let leader = self.facts.leaders.values().next_back().map(|(_, leader)| *leader);
+        let from = leader.and_then(|leader| self.upgrades.is_previous(leader));
+        if let Some((from, to)) = from.zip(self.upgrades.is_previous(node)) {
+            yakt::sometimes!("a snapshot passes from the old program to the new one", from && !to);
+            yakt::sometimes!("a snapshot passes from the new program to the old one", !from && to);
         }
     }
 

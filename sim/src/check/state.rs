@@ -43,6 +43,11 @@ impl StateCheck {
         self.compared
     }
 
+    /// The digest of the nodes' state at `index`, if one was computed.
+    pub(super) fn digest_at(&self, index: u64) -> Option<u64> {
+        self.digests.get(&index).map(|(_, digest)| *digest)
+    }
+
     /// `node` applied the entry `id`, answered `reply`, and is in `state`.
     ///
     /// # Errors

@@ -33,6 +33,7 @@ mod identity;
 pub(crate) mod lines;
 mod look;
 mod process;
+mod programs;
 pub mod service;
 
 pub use identity::{Copy, copy_host};
@@ -102,6 +103,8 @@ struct Inner {
     misplaced: BTreeMap<NodeId, String>,
     /// Nodes with a running copy of their directory.
     copies: BTreeSet<NodeId>,
+    /// Nodes that start with the earlier program of the service.
+    previous: BTreeSet<NodeId>,
     /// The last leader.
     leader: Option<NodeId>,
 }
@@ -127,10 +130,13 @@ impl Counts {
 }
 
 /// A server process.
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Process {
     node: Arc<dyn Server>,
     /// The processes of a node are numbered from 1.
     life: u64,
+    /// Whether the process runs the earlier program of the service.
+    is_previous: bool,
     /// Whether the process was told to stop.
     told_to_stop: bool,
     /// Whether the process may end with an error.

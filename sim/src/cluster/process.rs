@@ -51,8 +51,13 @@ impl Cluster {
         let cluster = self.clone();
         self.watch.recorder().note(Some(host(id)), "start", || "starts".to_owned());
         drop(self.world.start(&host(id), move |env| {
-            let node = cluster.service.node(env.clone(), options);
-            let life = cluster.process_started(id, Arc::clone(&node));
+            let (service, is_previous) = (cluster.service, cluster.lock().previous.contains(&id));
+            let node = if is_previous {
+                service.previous_node(env.clone(), options)
+            } else {
+                service.node(env.clone(), options)
+            };
+            let life = cluster.process_started(id, Arc::clone(&node), is_previous);
             async move {
                 rt::detach::<SimEnv>(watch_leadership(Arc::clone(&node), cluster.clone()));
                 let result = serve(&env, node.as_ref()).await;
@@ -83,8 +88,9 @@ impl Cluster {
         options.observed(self.watch.observer(id))
     }
 
-    fn process_started(&self, id: NodeId, node: Arc<dyn Server>) -> u64 {
+    fn process_started(&self, id: NodeId, node: Arc<dyn Server>, is_previous: bool) -> u64 {
         self.watch.started(id);
+        self.watch.runs(id, is_previous);
         let mut inner = self.lock();
         let life = inner.lives.entry(id).or_default();
         *life += 1;
@@ -94,7 +100,8 @@ impl Cluster {
         let may_fail =
             inner.failing.any(id) || inner.exhausted.any(id) || inner.rotten.contains(&id);
         let may_stop_late = inner.slow.any(id);
-        let process = Process { node, life, told_to_stop: false, may_fail, may_stop_late };
+        let process =
+            Process { node, life, is_previous, told_to_stop: false, may_fail, may_stop_late };
         inner.processes.insert(id, process);
         life
     }
@@ -115,7 +122,10 @@ impl Cluster {
                 && matches!(result, Err(RunError::Refused(why)) if why.contains(OTHER_DIRECTORY));
             let is_breach =
                 matches!(result, Err(RunError::Breach(_) | RunError::Open(OpenError::Condemned)));
+            let is_outdated = process.is_previous && super::programs::is_outdated(result);
             let expected = match &result {
+                // The checker of upgrades decides whether the version was active by then.
+                _ if is_outdated => true,
                 Ok(()) => process.told_to_stop,
                 Err(RunError::StoppedLate) if process.told_to_stop && process.may_stop_late => true,
                 Err(RunError::Removed(_)) => inner.leaving.contains(&id),
@@ -126,7 +136,12 @@ impl Cluster {
                 Err(_) => process.may_fail,
             };
             inner.processes.remove(&id);
-            if matches!(result, Err(RunError::Open(OpenError::Corrupt(_))))
+            if is_outdated {
+                // The operator installs the present program.
+                self.watch.stops_outdated(id);
+                inner.previous.remove(&id);
+                inner.ended.insert(id);
+            } else if matches!(result, Err(RunError::Open(OpenError::Corrupt(_))))
                 && inner.rotten.contains(&id)
             {
                 inner.refused.insert(id);

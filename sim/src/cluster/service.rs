@@ -40,6 +40,16 @@ pub trait Service: Sync {
     /// A node that has not started.
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server>;
 
+    /// Whether the service has an earlier program, from which the scenario `upgrade` starts.
+    fn has_previous(&self) -> bool {
+        false
+    }
+
+    /// Like [`node`](Self::node), for the earlier program.
+    fn previous_node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
+        self.node(env, options)
+    }
+
     /// The `sometimes!` sites that a sweep must reach.
     fn required_sites(&self) -> &[&str] {
         &[]

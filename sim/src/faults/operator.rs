@@ -10,6 +10,8 @@ use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::sync::Mutex;
 
+use super::upgrade::upgrade_request;
+use crate::check::backups::BACKUP_PATH;
 use crate::cluster::Cluster;
 use crate::load::client::Client;
 use crate::record::coverage::Site;
@@ -19,6 +21,9 @@ use crate::world::env::SimEnv;
 
 /// The host of the operator.
 const HOST: &str = "operator";
+
+/// The host of the job that makes backups.
+const BACKUP_HOST: &str = "backups";
 
 /// Pause before the operator sends a request again.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -169,6 +174,21 @@ impl Operator {
             Client::new(env).noting(exchanges).send(&http(id), &request).await.is_ok()
         });
         drop(asked.await);
+        self.back_up(id);
+    }
+
+    /// Downloads a backup from node `id` in the background, and then asks it for an upgrade.
+    fn back_up(&self, id: NodeId) {
+        let (world, exchanges) = (self.cluster.world(), self.cluster.exchanges().clone());
+        if world.is_running(BACKUP_HOST) {
+            return;
+        }
+        drop(world.start(BACKUP_HOST, move |env| async move {
+            let mut client = Client::new(env).noting(exchanges);
+            // The checkers judge the recorded answers.
+            drop(client.send(&http(id), &Request::get(BACKUP_PATH)).await);
+            drop(client.send(&http(id), &upgrade_request()).await);
+        }));
     }
 }
 

@@ -16,6 +16,7 @@ use yakt::raft::config::RaftOptions;
 use yakt::sync::Mutex;
 
 use super::operator::Operator;
+use super::upgrade::{self, Upgrader};
 use super::{Schedule, Settings, Target};
 use crate::cluster::Cluster;
 use crate::load::Clients;
@@ -26,6 +27,7 @@ use crate::record::steps::StepKind;
 use crate::world::World;
 use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
+use crate::world::rng::SeededRng;
 
 /// Pause between two checks for processes that ended without a command.
 const SUPERVISOR_INTERVAL: Duration = Duration::from_millis(500);
@@ -99,8 +101,10 @@ pub async fn play(
     cluster: &Cluster,
     schedule: Schedule,
 ) -> Result<(Workload, Attendants), Violation> {
-    let Schedule { settings, faults, clients, .. } = schedule;
+    let Schedule { settings, faults, clients, scenario, seed } = schedule;
+    let upgrades = scenario == upgrade::NAME;
     for id in 1..=cluster.size() {
+        cluster.install(id, upgrades);
         cluster.world().disk(&host(id)).set_latency(micros(settings.disk_micros));
     }
     cluster.form(cluster.size()).await?;
@@ -130,10 +134,14 @@ pub async fn play(
         madsim::task::spawn(stage.clone().watch_time()),
     ];
     let workload = Workload::play(service, cluster, clients);
-    let playing: Vec<_> = faults
+    let mut playing: Vec<_> = faults
         .into_iter()
         .map(|planned| (planned.at, madsim::task::spawn(stage.clone().act(begun, planned))))
         .collect();
+    if upgrades {
+        let upgrader = Upgrader { stage: stage.clone(), rng: SeededRng::new(seed) };
+        playing.push((0, madsim::task::spawn(upgrader.run())));
+    }
     stage.sleep_until_over().await?;
     stage.mend();
     let awaited = Mutex::new(0);
@@ -149,6 +157,7 @@ pub async fn play(
             "faults: the fault at {at} ms did not end; the operator's last task: {task}{beliefs}"
         )));
     }
+    upgrade::install_everywhere(cluster);
     stage.operator.replace_rotten().await;
     Ok((workload, Attendants(attendants)))
 }

@@ -14,6 +14,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use yakt::env::rt;
 
+use crate::check::backups::{BACKUP_PATH, summarize};
 use crate::record::exchanges::Exchanges;
 use crate::record::request::{Answer, NoAnswer, Request};
 use crate::world::env::SimEnv;
@@ -175,6 +176,7 @@ async fn exchange(
     let encoding = encoding.and_then(|encoding| encoding.to_str().ok().map(str::to_owned));
     let bytes = response.into_body().collect().await.ok()?.to_bytes();
     let body = match decode(&bytes, encoding.as_deref(), request.accept_encoding) {
+        Ok(bytes) if status.is_success() && request.path == BACKUP_PATH => summarize(&bytes),
         Ok(bytes) => parse(&bytes),
         // This text is not a valid answer, so a checker will report it.
         Err(why) => Value::String(format!("the body cannot be decoded: {why}")),

@@ -4,9 +4,8 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
-use yakt::codec::decode_versioned;
-use yakt::machine::{Inspect, Replicated, Timestamp};
-use yakt::metadata::{Change, State};
+use yakt::machine::{Inspect, Replicated, Timestamp, Version};
+use yakt::metadata::State;
 use yakt::node::NodeOptions;
 use yakt::raft::{LogEntry, NodeId, Payload, Reply};
 
@@ -67,7 +66,7 @@ fn hosted(env: SimEnv, options: NodeOptions, routes: Routes) -> Arc<dyn Server> 
 }
 
 /// The routes of the metadata's API. The unit tests do not compile them either.
-fn router(node: yakt::http::Node<SimEnv>) -> axum::Router {
+pub(crate) fn router(node: yakt::http::Node<SimEnv>) -> axum::Router {
     cfg_select! {
         test => axum::Router::new().with_state(node),
         _ => yakt::http::router(node),
@@ -80,16 +79,25 @@ impl Service for MetadataService {
         hosted(env, options, routes)
     }
 
+    fn has_previous(&self) -> bool {
+        true
+    }
+
+    /// This program, limited to the versions of release 0.2.0.
+    fn previous_node(&self, env: SimEnv, mut options: NodeOptions) -> Arc<dyn Server> {
+        options.newest_version = Some(Version::FIRST);
+        self.node(env, options)
+    }
+
     fn judge(&self) -> Box<dyn Judge> {
         Box::new(check::MetadataJudge::default())
     }
 
     fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
         let change = match &entry.payload {
-            Payload::Normal(proposal) => proposal.0.command.as_ref(),
+            Payload::Normal(proposal) => proposal.0.decode::<State>().ok().flatten(),
             _ => None,
         };
-        let change = change.and_then(|bytes| decode_versioned::<Change>(bytes).ok());
         let change =
             change.map_or_else(|| entry.payload.to_string(), |change| format!("{change:?}"));
         let output = reply.0.as_ref().and_then(|applied| applied.output::<State>().ok().flatten());

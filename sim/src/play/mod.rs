@@ -15,7 +15,7 @@ use self::run::Run;
 use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
 use crate::faults::draw::{Family, Theme};
-use crate::faults::{Schedule, stage};
+use crate::faults::{Schedule, stage, upgrade};
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
 use crate::record::recorder::{Recorder, frame, verdict};
@@ -64,6 +64,14 @@ const SWARM: Theme = Theme {
 /// as granting a vote.
 const SIZES: Theme = Theme { name: "sizes", is_varied: true, duration_long: None, ..SWARM };
 
+/// Like `SWARM`, while an operator upgrades the cluster: see `faults::upgrade`.
+const UPGRADE: Theme = Theme {
+    name: upgrade::NAME,
+    duration: (Duration::from_secs(20), Duration::from_secs(80)),
+    duration_long: None,
+    ..SWARM
+};
+
 /// Like `SWARM`, but lasting hours. Clients pause for long periods, so their poll offsets often
 /// become more than ten minutes old.
 const HOURS: Theme = Theme {
@@ -95,6 +103,7 @@ const ALL: &[(&str, &str, Source)] = &[
     drawn(SIZES, "like swarm, on one to nine nodes; events in nodes trigger some faults"),
     drawn(HOURS, "the same for hours, so that offsets become older than ten minutes"),
     drawn(STANDARD, "ten minutes with every kind of fault, to measure the simulator's speed"),
+    drawn(UPGRADE, "like swarm, while the nodes change from the previous program to this one"),
     scripted!(elect_write_read, "no faults: the nodes elect a leader, and each takes writes"),
     scripted!(leader_kills, "the leader is killed or loses power repeatedly"),
     scripted!(partitions, "the network splits in different ways, and heals"),
@@ -122,6 +131,7 @@ pub fn of(system: Sut) -> Vec<Scenario> {
     let fits = |name: &str| {
         let mut needed = NODES_NEEDED.iter().filter(|(script, _)| *script == name);
         needed.all(|(_, nodes)| *nodes <= system.nodes())
+            && (name != upgrade::NAME || system.has_previous())
     };
     let all = ALL.iter().filter(|(name, ..)| fits(name)).map(|&(name, about, source)| Scenario {
         name,
@@ -135,7 +145,7 @@ pub fn of(system: Sut) -> Vec<Scenario> {
 /// The scenario of `system` with this name.
 #[must_use]
 pub fn find(system: Sut, name: &str) -> Option<Scenario> {
-    of(system).into_iter().find(|scenario| scenario.name == name)
+    of(system).into_iter().rfind(|scenario| scenario.name == name)
 }
 
 /// The optional outputs of a run.
@@ -265,6 +275,7 @@ async fn play_script(run: Run, script: Script) -> Outcome {
 
 /// Runs `schedule`, and then the checks at the end of a run.
 async fn play_schedule(run: Run, schedule: Schedule) -> Result<Run, Violation> {
+    let run = Run { upgrades: schedule.scenario == upgrade::NAME, ..run };
     let (workload, attendants) = stage::play(run.service, &run.cluster, schedule).await?;
     let finished = run.finish(workload).await;
     attendants.dismiss();

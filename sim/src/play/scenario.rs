@@ -10,8 +10,8 @@ use std::pin::Pin;
 
 use super::run::Run;
 use crate::cluster::service::Service;
-use crate::faults::Schedule;
 use crate::faults::draw::Theme;
+use crate::faults::{Schedule, upgrade};
 use crate::load::Clients;
 use crate::record::Violation;
 
@@ -54,6 +54,8 @@ pub struct Scenario {
 pub(super) enum Source {
     Scripted(fn(Run) -> Scripted),
     Drawn(Theme),
+    /// A function draws the schedule of a seed.
+    Custom(fn(u64) -> Schedule),
 }
 
 impl std::fmt::Debug for Scenario {
@@ -81,6 +83,16 @@ impl Scenario {
         Self { name, about, source: Source::Scripted(play), system }
     }
 
+    /// A scenario of `system` whose schedules `draw` generates.
+    pub(crate) const fn custom(
+        system: Sut,
+        name: &'static str,
+        about: &'static str,
+        draw: fn(u64) -> Schedule,
+    ) -> Self {
+        Self { name, about, source: Source::Custom(draw), system }
+    }
+
     /// The system that it simulates.
     #[must_use]
     pub fn system(self) -> Sut {
@@ -94,7 +106,14 @@ impl Scenario {
             Source::Scripted(_) => None,
             Source::Drawn(theme) => {
                 let theme = Theme { nodes: self.system.nodes(), ..theme };
-                Some(theme.draw(self.system, seed))
+                let mut schedule = theme.draw(self.system, seed);
+                if theme.name == upgrade::NAME {
+                    upgrade::shorten_logs(&mut schedule);
+                }
+                Some(schedule)
+            }
+            Source::Custom(draw) => {
+                Some(Schedule { scenario: self.name.to_owned(), seed, ..draw(seed) })
             }
         }
     }

@@ -57,6 +57,8 @@ impl<'a> Effect<'a> {
         match answer.status {
             StatusCode::GATEWAY_TIMEOUT => Self::Unknown,
             status if status.is_server_error() || is_without_effect(status) => Self::None,
+            // The command was refused before it reached the log.
+            StatusCode::CONFLICT if answer.body["code"] == "upgrade_needed" => Self::None,
             _ => Self::Decided(answer),
         }
     }

@@ -3,19 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::Router;
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, get, post};
 use bytes::Bytes;
-use hyper::StatusCode;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
-use yakt::http::{Problem, cluster_router};
+use yakt::http::{Code, Problem, cluster_router};
 use yakt::machine::Machine;
 use yakt::node::{Consistency, Node, NodeOptions, REQUEST_DEADLINE};
 use yakt::raft::NodeId;
 
 use super::judge::SubjectJudge;
-use super::{Call, PLAY_PATH, Subject};
+use super::{Call, PLAY_PATH, Previous, Subject};
 use crate::check::judge::Judge;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Hosted, Pinned, Server, Service};
@@ -42,11 +42,16 @@ const STEADY_PAUSE: u64 = 30_000;
 /// of the system is never freed.
 #[must_use]
 pub fn system(subject: impl Subject, command: String) -> Sut {
-    Box::leak(Box::new(Adapter { subject: Arc::new(subject), command }))
+    Box::leak(Box::new(Adapter {
+        previous: subject.previous(),
+        subject: Arc::new(subject),
+        command,
+    }))
 }
 
 struct Adapter<S> {
     subject: Arc<S>,
+    previous: Option<Previous>,
     command: String,
 }
 
@@ -99,16 +104,18 @@ impl<S: Subject> Service for Adapter<S> {
     }
 
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        let subject = Arc::clone(&self.subject);
-        let routes = move |node: Node<SimEnv, S::Machine>| {
-            cluster_router(node.clone())
-                .route(PLAY_PATH, play_route(Arc::clone(&subject), node.clone()))
-                .route(READ_PATH, read_route(node.clone()))
-                .fallback_service(subject.routes(node))
-        };
-        let node = Node::new(env, options);
-        self.subject.set_up(&node);
-        Arc::new(Hosted { node, routes: Arc::new(routes) })
+        node(&self.subject, env, options)
+    }
+
+    fn has_previous(&self) -> bool {
+        self.previous.is_some()
+    }
+
+    fn previous_node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
+        match &self.previous {
+            Some(Previous(program)) => program(env, options),
+            None => self.node(env, options),
+        }
     }
 
     fn recovery_limit(&self) -> Duration {
@@ -186,11 +193,38 @@ impl<S: Subject> System for Adapter<S> {
     }
 }
 
+/// A node of `subject`.
+pub(super) fn node<S: Subject>(
+    subject: &Arc<S>,
+    env: SimEnv,
+    options: NodeOptions,
+) -> Arc<dyn Server> {
+    let node = Node::new(env, options);
+    subject.set_up(&node);
+    let subject = Arc::clone(subject);
+    let routes = move |node: Node<SimEnv, S::Machine>| {
+        let play = play_route(Arc::clone(&subject), node.clone());
+        with_own_routes(node.clone(), subject.routes(node)).route(PLAY_PATH, play)
+    };
+    Arc::new(Hosted { node, routes: Arc::new(routes) })
+}
+
+/// `node` with `routes`.
+pub(super) fn hosted<M: Machine>(node: Node<SimEnv, M>, routes: Router) -> Arc<dyn Server> {
+    Arc::new(Hosted { node, routes: Arc::new(move |node| with_own_routes(node, routes.clone())) })
+}
+
+/// The routes that the simulator needs on every node. Other requests go to `routes`.
+fn with_own_routes<M: Machine>(node: Node<SimEnv, M>, routes: Router) -> Router {
+    cluster_router(node.clone()).route(READ_PATH, read_route(node)).fallback_service(routes)
+}
+
 /// The route that executes operations at `node`. A request's body is the operation as JSON.
 fn play_route<S: Subject>(subject: Arc<S>, node: Node<SimEnv, S::Machine>) -> MethodRouter {
     post(async move |body: Bytes| {
         let Ok(operation) = serde_json::from_slice(&body) else {
-            return StatusCode::BAD_REQUEST.into_response();
+            // The judge reports an operation that the present subject cannot read.
+            return Problem::new(Code::UPGRADE_NEEDED, "an unknown operation").into_response();
         };
         match subject.play(node, operation).await {
             Ok(answer) => answer.to_string().into_response(),

@@ -1,12 +1,13 @@
 //! Judges the answers to the clients of a subject.
 
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use yakt::machine::Inspect;
+use yakt::machine::{Inspect, Replicated};
 
 use super::{Call, PLAY_PATH, Subject};
 use crate::check::facts::Facts;
@@ -112,7 +113,9 @@ fn calls<S: Subject>(
 
 impl<S: Subject> Judge for SubjectJudge<S> {
     fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
-        let checked = self.0.check_state(machine::<S::Machine>(state));
+        // A node of the previous program has another machine.
+        let state = (state as &dyn Any).downcast_ref::<Replicated<S::Machine>>();
+        let checked = state.map_or(Ok(()), |state| self.0.check_state(state));
         checked.map_err(|broken| format!("at index {index}: {broken}"))
     }
 

@@ -47,8 +47,10 @@ use crate::world::rng::SeededRng;
 
 mod adapter;
 mod judge;
+mod previous;
 
 pub use self::adapter::system;
+pub use self::previous::Previous;
 
 /// The route through which clients reach [`Subject::play`].
 const PLAY_PATH: &str = "/yakt-sim/play";
@@ -74,6 +76,11 @@ pub trait Subject: Send + Sync + 'static {
     /// Prepares `node` before it runs, at each start of its process. Do here what your program does
     /// between [`Node::new`] and [`Node::run`], such as [`Node::serve_as_leader`].
     fn set_up(&self, _node: &Node<SimEnv, Self::Machine>) {}
+
+    /// The program of the previous release. With it, the subject has the scenario `upgrade`.
+    fn previous(&self) -> Option<Previous> {
+        None
+    }
 
     /// The routes of a node. They must not include [`cluster_router`](yakt::http::cluster_router),
     /// because the simulator adds it.

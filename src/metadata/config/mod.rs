@@ -5,7 +5,7 @@
 //! `default.replication.factor`. It stores all others for the brokers.
 //!
 //! Commands are validated against the tables, and every node must reach the same decision. So
-//! changing a table changes the log's format: see [`FORMAT_VERSION`](crate::codec::FORMAT_VERSION).
+//! changing a table needs a new [version](crate::machine::Machine::VERSION).
 
 mod broker;
 mod definition;

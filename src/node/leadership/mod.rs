@@ -96,7 +96,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// The last membership in the log. The applied membership would not do, because a new cluster's
     /// first command can arrive before any membership is applied.
-    fn last_membership(&self) -> Arc<Membership> {
+    pub(super) fn last_membership(&self) -> Arc<Membership> {
         Arc::clone(&self.roles.borrow_watched().membership_config)
     }
 

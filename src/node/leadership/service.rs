@@ -12,7 +12,7 @@ use crate::env::rt::{self, Select2};
 use crate::machine::Machine;
 use crate::node::error::{ProposeError, ReadError};
 use crate::node::member::Member;
-use crate::node::propose::{AttemptResult, encode, output};
+use crate::node::propose::{AttemptResult, output};
 use crate::node::service::LeaderService;
 use crate::node::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::node::{Node, NodeParts, REQUEST_DEADLINE};
@@ -59,9 +59,9 @@ impl<E: Env, M: Machine> Node<E, M> {
         command: &M::Command,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
-        let command = encode::<M>(command)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
+        let command = member.encode(command, rt::now::<E>() + limit).await?;
         if member.leading_term() != Some(term) {
             return Err(ProposeError::NoLeader);
         }

@@ -99,7 +99,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             self.note_move(node, &peer).await;
             return Response::NotLeader(self.leader());
         }
-        if !self.may_change_members().await {
+        if !self.begin_at_newest().await || !self.may_change_members().await {
             return Response::NotLeader(self.leader());
         }
         let image = self.image();
@@ -122,6 +122,11 @@ impl<E: Env, M: Machine> Member<E, M> {
             && membership.voter_ids().count() == 1
             && let Some(own) = membership.get_node(&self.id())
             && let Some(objection) = self.objection_to_own_address(node, &peer, own).await
+        {
+            return objection;
+        }
+        if known.is_none()
+            && let Some(objection) = self.objection_to_versions(node, &peer).await
         {
             return objection;
         }

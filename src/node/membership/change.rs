@@ -126,7 +126,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         Err(error)
     }
 
-    async fn ask_for_change(&self, request: Request<E>, limit: Duration) -> Response<E> {
+    pub(crate) async fn ask_for_change(&self, request: Request<E>, limit: Duration) -> Response<E> {
         match self.leader() {
             None => Response::NotLeader(None),
             Some(leader) if leader == self.id() => {
@@ -152,6 +152,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             match request {
                 Request::Remove { node, directory } => self.remove_here(node, directory).await,
                 Request::HandOver { to } => self.hand_over_here(to).await,
+                Request::Upgrade(version) => self.activate_here(version).await,
                 _ => Response::Refused("the request does not change members".to_owned()),
             }
         });

@@ -55,12 +55,14 @@ impl<E: Env> Setup<E> {
 
 impl<E: Env, M: Machine> Member<E, M> {
     /// Returns when a member of another cluster calls this node while this node is the only voter
-    /// of its own cluster.
+    /// of the cluster that it created. A restored or recovered node is no founder: the members of
+    /// its former cluster may still call it.
     pub(crate) async fn expected_elsewhere(&self) -> RunError {
         let mut callers = self.shared.expected_by.subscribe();
         loop {
             let caller = *callers.borrow_and_update();
             if let Some(cluster) = caller
+                && self.identity.founder
                 && self.is_alone()
             {
                 return self.setup.expected(cluster);

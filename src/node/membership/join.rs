@@ -14,13 +14,13 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::answers::{Answers, describe};
 use crate::env::{Env, rt};
-use crate::machine::Machine;
+use crate::machine::{Machine, UnsupportedVersion};
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::timing::{CALL_LIMIT, JOIN_LIMIT, RETRY_PAUSE};
-use crate::raft::Peer;
 use crate::raft::network::client::Channel;
 use crate::raft::network::message::{Request, Response};
+use crate::raft::{Incompatible, Peer};
 
 /// Pause between two attempts to join.
 pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(100);
@@ -81,6 +81,10 @@ impl<E: Env, M: Machine> Member<E, M> {
                 match channel.call(request, JOIN_LIMIT).await {
                     Ok(Response::Joined) => return Ok(()),
                     Ok(Response::Refused(reason)) => return Err(RunError::Refused(reason)),
+                    Ok(Response::Unsupported(found)) => {
+                        let refusal = UnsupportedVersion { found, supported: self.supported() };
+                        return Err(Incompatible::from(refusal).into());
+                    }
                     // Another process answers at the address of a member. A node that has applied a
                     // membership tries the next address instead of failing, because the real member
                     // may return.

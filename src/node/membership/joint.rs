@@ -27,7 +27,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// seed 1000138.) openraft could also complete the unfinished removal as a part of the next
     /// change. That would fail: the first step of that change would remove the leader, which must
     /// still perform the second step.
-    pub(super) async fn may_change_members(&self) -> bool {
+    pub(crate) async fn may_change_members(&self) -> bool {
         let completed = self.complete_change().await;
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -102,7 +102,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             let mut former: Vec<Peer> = Vec::new();
             for peer in members.iter().filter_map(|members| members.membership().get_node(&id)) {
                 let known = former.iter().any(|other| other.raft == peer.raft);
-                if peer.directory == own.directory && peer.raft != own.raft && !known {
+                // A restored or recovered directory has no address before its first start.
+                let is_other = peer.raft != own.raft && !peer.raft.is_empty();
+                if peer.directory == own.directory && is_other && !known {
                     former.push(peer.clone());
                 }
             }

@@ -40,7 +40,7 @@ pub(super) async fn ping<E: Env>(channel: &Channel<E>) -> Ping {
 
 impl<E: Env, M: Machine> Member<E, M> {
     /// A new channel to member `node` at `peer`.
-    pub(super) fn channel_to(&self, node: NodeId, peer: &Peer) -> Channel<E> {
+    pub(crate) fn channel_to(&self, node: NodeId, peer: &Peer) -> Channel<E> {
         self.channel(peer.raft.clone(), Some((node, peer.directory)))
     }
 

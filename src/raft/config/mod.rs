@@ -15,6 +15,9 @@ mod timing;
 pub use limits::*;
 pub use timing::*;
 
+#[doc(hidden)]
+pub use crate::compat::raft_config::*;
+
 /// The settings that an operator may change. Simulations change them to make rare events frequent.
 ///
 /// ```

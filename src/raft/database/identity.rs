@@ -11,8 +11,8 @@ use super::meta::{KEY_IDENTITY, META, put};
 use crate::codec;
 use crate::raft::types::NodeId;
 
-/// The node that a data directory belongs to. The identity is written once, before the node first
-/// takes part in a cluster.
+/// The node that a data directory belongs to. The identity is written before the node first takes
+/// part in a cluster. Only a recovery replaces it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     /// The cluster that the node belongs to.
@@ -27,7 +27,7 @@ pub struct Identity {
     pub founder: bool,
 }
 
-/// Writes `identity` to a database that has none, and then marks the database as claimed.
+/// Writes `identity` to the database, and then marks the database as claimed.
 pub(crate) fn claim(
     database: &Database,
     claimed: &impl StorageBackend,
@@ -43,6 +43,20 @@ pub(crate) fn claim(
 /// The marker file `yakt.claimed` has this length if the directory lacks acknowledged entries.
 const CONDEMNED_BYTES: u64 = 2;
 
+/// The marker file has this length until a restore is complete.
+const RESTORING_BYTES: u64 = 3;
+
+/// Records that a restore has begun. [`claim`] ends it.
+pub(crate) fn mark_restoring(claimed: &impl StorageBackend) -> io::Result<()> {
+    claimed.set_len(RESTORING_BYTES)?;
+    claimed.sync_data()
+}
+
+/// Whether a restore has begun, but not ended.
+pub(crate) fn is_restoring(claimed: &impl StorageBackend) -> io::Result<bool> {
+    Ok(claimed.len()? == RESTORING_BYTES)
+}
+
 /// Records that the database belongs to a node. This mark is never removed.
 pub(super) fn mark_claimed(claimed: &impl StorageBackend) -> io::Result<()> {
     claimed.set_len(1)?;
@@ -56,6 +70,6 @@ pub(crate) fn condemn(claimed: &impl StorageBackend) -> io::Result<()> {
 }
 
 /// Whether [`condemn`] was called.
-pub(super) fn is_condemned(claimed: &impl StorageBackend) -> io::Result<bool> {
+pub(crate) fn is_condemned(claimed: &impl StorageBackend) -> io::Result<bool> {
     Ok(claimed.len()? >= CONDEMNED_BYTES)
 }

@@ -26,10 +26,10 @@ mod tests;
 
 pub(super) use errors::catch_panic;
 pub use identity::Identity;
-pub(super) use identity::{claim, condemn};
+pub(super) use identity::{claim, condemn, is_condemned, is_restoring, mark_restoring};
 pub(super) use open::open_database;
 pub use open::{CLAIMED_NAME, FILE_NAME};
 pub use rows::Rows;
-pub(super) use rows::check_and_find_snapshot_end;
+pub(super) use rows::{check_and_find_snapshot_end, read_snapshot, write_snapshot};
 pub use snapshot_data::SnapshotData;
 pub use snapshot_store::SnapshotStore;

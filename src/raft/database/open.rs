@@ -7,7 +7,7 @@ use redb::{
 };
 
 use super::errors::open_error;
-use super::identity::{Identity, is_condemned, mark_claimed};
+use super::identity::{Identity, is_condemned, is_restoring, mark_claimed};
 use super::meta::{KEY_IDENTITY, KEY_SECRET, META, get, put};
 use super::rows::SNAPSHOT;
 use crate::codec;
@@ -24,6 +24,7 @@ pub const FILE_NAME: &str = "yakt.redb";
 /// | 0 | the directory is new |
 /// | 1 | it belongs to a node, so a database that is missing or empty is refused as damaged |
 /// | 2 | it lacks acknowledged entries, so it is refused: see [`OpenError::Condemned`] |
+/// | 3 | a restore was interrupted, so it is refused: see [`OpenError::Unfinished`] |
 pub const CLAIMED_NAME: &str = "yakt.claimed";
 
 /// The table that held the log before the journal existed.
@@ -46,6 +47,9 @@ pub(crate) fn open_database(
     claimed: &impl StorageBackend,
     fresh: u64,
 ) -> Result<(Database, Option<Identity>, u64), OpenError> {
+    if is_restoring(claimed)? {
+        return Err(OpenError::Unfinished);
+    }
     if is_condemned(claimed)? {
         return Err(OpenError::Condemned);
     }

@@ -19,6 +19,7 @@ use xxhash_rust::xxh3::Xxh3Default;
 use super::errors::{io_error, open_error};
 use super::meta::{self, KEY_SNAPSHOT, META, get, put};
 use crate::codec;
+use crate::raft::config::RaftOptions;
 use crate::raft::open_error::OpenError;
 use crate::raft::types::{EntryId, SnapshotMeta};
 use crate::raft::wire;
@@ -219,6 +220,26 @@ pub(super) fn load_snapshot(
         saved.check()?;
     }
     Ok(found)
+}
+
+/// Checks the table `meta` and the saved snapshot, and returns the snapshot.
+pub(crate) fn read_snapshot(
+    database: &Database,
+) -> Result<Option<(SnapshotMeta, Bytes)>, OpenError> {
+    check_and_find_snapshot_end(database)?;
+    let Some((meta, saved)) = load_snapshot(database)? else { return Ok(None) };
+    let rows = saved.rows().map(|row| saved.read(row)).collect::<Result<Vec<_>, _>>()?;
+    Ok(Some((meta, rows.concat().into())))
+}
+
+/// Saves the snapshot `bytes` in a database that no node has opened.
+pub(crate) fn write_snapshot(
+    database: &Database,
+    meta: SnapshotMeta,
+    bytes: &[u8],
+) -> io::Result<()> {
+    let row_bytes = RaftOptions::DEFAULT.snapshot_page_bytes() - PAGE_OVERHEAD;
+    save_snapshot(database, meta, row_bytes, |rows| rows.push_all(bytes)).map(drop)
 }
 
 /// Finds the saved snapshot.

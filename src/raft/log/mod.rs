@@ -12,8 +12,10 @@ mod entries;
 mod journal;
 mod opened;
 mod replay;
+mod stopped;
 mod store;
 mod writer;
 
 pub(super) use opened::OpenLog;
+pub(super) use stopped::StoppedLog;
 pub use store::LogStore;

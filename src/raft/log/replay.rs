@@ -4,8 +4,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::entries::Entries;
+use crate::codec::{DecodeError, Parts};
+use crate::machine::{Proposal, predecessor};
 use crate::raft::open_error::{OpenError, decode};
-use crate::raft::types::{Ballot, EntryId, LogEntry};
+use crate::raft::types::{Ballot, EntryId, LogEntry, Payload, SharedProposal};
 use crate::raft::wire::{self, Wired};
 
 /// One change in the journal.
@@ -87,14 +89,14 @@ impl Replay {
                 }
             }
             Op::Append(bytes) => {
-                let Wired::<LogEntry>(entry) = decode(bytes, "log entry")?;
+                let (entry, bytes) = decode_entry(bytes)?;
                 let (index, next) = (entry.log_id.index(), self.head.next);
                 if index != next {
                     return Err(OpenError::Corrupt(format!(
                         "the log contains entry {index} where entry {next} must be"
                     )));
                 }
-                self.entries.push(entry, bytes[..].into());
+                self.entries.push(entry, bytes);
             }
             Op::TruncateFrom(index) => self.entries.truncate_from(*index)?,
             Op::Purge(_) | Op::Vote(_) | Op::Committed(_) => {}
@@ -116,4 +118,28 @@ impl Replay {
             "the log must contain all entries from {first} up to the one before {next}, but some are missing: it contains {found} entries"
         )))
     }
+}
+
+/// Decodes an entry, and returns it with its bytes in format 4.
+fn decode_entry(bytes: &[u8]) -> Result<(LogEntry, Box<[u8]>), OpenError> {
+    let former = Parts::of_format(predecessor::FORMAT, bytes).map(former_proposal);
+    match former.transpose().map_err(|error| OpenError::of("log entry", &error))?.flatten() {
+        Some(entry) => Ok((entry.clone(), wire::encode(&entry).into())),
+        None if predecessor::owns(bytes) => {
+            let Wired::<LogEntry>(entry) = decode(bytes, "log entry")?;
+            Ok((entry.clone(), wire::encode(&entry).into()))
+        }
+        None => Ok((decode::<Wired<LogEntry>>(bytes, "log entry")?.0, bytes.into())),
+    }
+}
+
+/// Decodes an entry of format 1, if it contains a command. The command follows its clock and its
+/// key without a length. It stays in format 1, for the machine's [`predecessor`].
+fn former_proposal(mut parts: Parts<'_>) -> Result<Option<LogEntry>, DecodeError> {
+    const NORMAL: u32 = 1;
+    let (Wired(log_id), NORMAL) = parts.take()? else { return Ok(None) };
+    let (clock, key) = parts.take()?;
+    let command = Some([&[predecessor::FORMAT], parts.rest()].concat().into());
+    let payload = Payload::Normal(SharedProposal(Proposal { clock, key, command }.into()));
+    Ok(Some(LogEntry { log_id, payload }))
 }

@@ -1,4 +1,7 @@
 //! The requests and answers between nodes.
+//!
+//! Variants are only appended. A node closes the connection at an unknown one. So a variant of a
+//! later format is sent only to a node that has reported support for it, or after its activation.
 
 use std::fmt;
 use std::sync::Arc;
@@ -12,7 +15,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::env::Env;
-use crate::machine::{Applied, IdempotencyKey, Position, Timestamp};
+use crate::machine::command::Label;
+use crate::machine::{Applied, IdempotencyKey, Position, Timestamp, Version, Versions};
 use crate::raft::types::{Ballot, EntryId, NodeId, Peer, SnapshotMeta, TypeConfig};
 use crate::raft::wire;
 
@@ -90,7 +94,8 @@ pub enum Request<E: Env> {
     },
     /// The next bytes of the snapshot. The last chunk is answered after the snapshot is installed.
     SnapshotChunk(Vec<u8>),
-    /// A client's command, forwarded to the leader.
+    /// A client's command, forwarded to the leader. Or a probe for the versions of any member: see
+    /// `versions` in [`crate::node`].
     Propose {
         /// The encoded command; `None` for a tick.
         command: Option<Bytes>,
@@ -154,6 +159,8 @@ pub enum Request<E: Env> {
     },
     /// A request to the service that runs on the leader: see [`crate::node::LeaderService`].
     Service(Bytes),
+    /// Asks the leader to activate this version. Format 5.
+    Upgrade(Version),
 }
 
 /// An answer.
@@ -191,7 +198,7 @@ pub enum Response<E: Env> {
     Unavailable(String),
     /// Answers `Member`: the member's addresses. `None` if there is no such member.
     Member(Option<Peer>),
-    /// Answers `Remove`, `HandOver` and `Copied`: the request was carried out.
+    /// Answers `Remove`, `HandOver`, `Upgrade` and `Copied`: the request was carried out.
     Done,
     /// The receiving node is not the one that the caller expects (see [`Hello`]), and did nothing.
     /// The text contains the reason.
@@ -207,6 +214,10 @@ pub enum Response<E: Env> {
     Instance(Uuid),
     /// Answers `Service`.
     Service(Bytes),
+    /// Answers a probe: the versions that the node supports. Format 5.
+    Versions(Versions),
+    /// Answers `Join`: the node does not support this active version. Format 5.
+    Unsupported(Version),
 }
 
 /// The state of a node that wants to read.
@@ -242,7 +253,13 @@ impl<E: Env> Request<E> {
             Self::TransferLeader(_) => "transfer",
             Self::SnapshotBegin { .. } => "snapshot",
             Self::SnapshotChunk(_) => "chunk",
+            Self::Propose { command: Some(command), .. }
+                if matches!(Label::of(command), Some(Label::Probe { .. })) =>
+            {
+                "versions"
+            }
             Self::Propose { .. } => "propose",
+            Self::Upgrade(_) => "upgrade",
             Self::ReadIndex(_) => "read-index",
             Self::ConfirmLeader(_) => "confirm-leader",
             Self::Identify => "identify",

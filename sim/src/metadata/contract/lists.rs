@@ -24,6 +24,8 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("duplicate_uuid", "servers draw UUIDs at random, 122 bits each"),
     ("producer_ids_exhausted", "takes two billion registrations"),
     ("overloaded", "takes more requests at the same time than a run has clients"),
+    ("outdated_member", "only the scenario `upgrade` has old programs"),
+    ("upgrade_needed", "see above"),
     ("last_voter", "the operator of a run never removes the last voter"),
     ("POST /alter_configs answers 409 broker_closed", "the brokers of the fleet always return"),
     (

@@ -37,12 +37,14 @@ pub struct Run {
     pub(super) unrecoverable: bool,
     /// Whether the run ends with the checks of [`quiet`]. Scripted scenarios omit these checks.
     pub(super) ends_quietly: bool,
+    /// Whether the cluster must end with the newest version.
+    pub(super) upgrades: bool,
 }
 
 impl Run {
     pub(super) fn new(service: &'static dyn Clients, cluster: Cluster) -> Self {
         let rng = cluster.world().fork_rng();
-        Self { cluster, service, rng, unrecoverable: false, ends_quietly: false }
+        Self { cluster, service, rng, unrecoverable: false, ends_quietly: false, upgrades: false }
     }
 
     /// Starts `clients` clients that send a steady mix of all operations to nodes 1 to `nodes`.
@@ -94,6 +96,10 @@ impl Run {
             if !self.unrecoverable {
                 settled?;
             }
+        }
+        if self.upgrades && !self.unrecoverable {
+            crate::faults::upgrade::complete(&self.cluster).await?;
+            self.unrecoverable = self.cluster.is_unrecoverable();
         }
         workload.stop().await?;
         // An unrecoverable cluster cannot continue. All answers until now must still be correct.

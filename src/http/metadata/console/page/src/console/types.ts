@@ -3,6 +3,11 @@
 import type { Role } from "../shared/lanes";
 import type { Broker, Envelope, Partition, Producer, ProducerBlock, Topic } from "../shared/records";
 
+export interface Version {
+  format: number;
+  machine: number;
+}
+
 export interface Member {
   id: number;
   raft: string;
@@ -11,6 +16,7 @@ export interface Member {
   voter: boolean;
   matched: number | null;
   unreachable?: unknown;
+  versions?: { oldest: Version; newest: Version };
 }
 
 export interface Status {
@@ -24,6 +30,7 @@ export interface Status {
   applied: number;
   snapshot: number;
   version: string;
+  activeVersion?: Version;
   nodes: Member[];
 }
 

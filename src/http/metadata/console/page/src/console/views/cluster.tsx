@@ -86,6 +86,9 @@ function NodeRow({ node }: { node: Member }) {
   const copy = leading?.leader === leading?.node ? leading?.nodes.find((other) => other.id === node.id) : undefined;
   const lag = copy?.matched != null ? Math.max(0, leading!.committed - copy.matched) : null;
   const leads = state === "leader";
+  // A node knows its own versions best. Release 0.2.0 reports none, but other nodes know them.
+  const versions = status?.nodes.find((other) => other.id === node.id)?.versions ?? node.versions;
+  const range = (part: "format" | "machine") => [...new Set([versions?.oldest[part], versions?.newest[part]])].join("–");
   const cell = (value: number | undefined | null) => <td class="number">{value == null ? "–" : count(value)}</td>;
   return (
     <tr data-node={node.id} data-state={state}>
@@ -97,7 +100,7 @@ function NodeRow({ node }: { node: Member }) {
       <td class="number">{lag === null ? "–" : lag > 0 ? <strong>{count(lag)}</strong> : 0}</td>
       <td class="number">{status ? status.snapshot ? `up to ${count(status.snapshot)}` : "none" : "–"}</td>
       <td>{copy ? copy.unreachable ? <span class="bad">no</span> : "yes" : "–"}</td>
-      <td>{status?.version || "–"}</td>
+      <td>{status?.version || "–"}{versions && <small class="versions"> format {range("format")}, machine {range("machine")}</small>}</td>
       <td class="address"><a href={`http://${node.http}/`}>{node.http}</a></td>
       <td class="actions">
         <button class="quiet" disabled={leads || !node.voter || !status} aria-label={`Make leader: node ${node.id}`} onClick={() => transfer(node.id)}>Make leader</button>
@@ -168,6 +171,9 @@ export function Cluster() {
       <Timeline view={view} onView={setView} />
       <section>
         <h2>Nodes</h2>
+        {best.value?.activeVersion && (
+          <p class="active-version">Active: format {best.value.activeVersion.format}, machine version {best.value.activeVersion.machine}</p>
+        )}
         <div class="scroll" tabIndex={0} role="region" aria-label="Nodes">
           <table class="nodes">
             <thead>

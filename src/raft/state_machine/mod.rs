@@ -1,21 +1,22 @@
 //! Applies committed entries to the machine, publishes the result, and takes and installs
 //! snapshots.
 //!
-//! - The state is in memory, and a clone of it is cheap. After each batch of applied entries, a
-//!   clone is published as a new [`AppliedState`]. Readers may keep a published state for as long
-//!   as they like, because they block nothing.
+//! - The state is in memory, as an [`AppliedState`]. Readers may keep it for as long as they like,
+//!   because they block nothing: see `working`.
 //! - A snapshot is the encoded state. A blocking task encodes it from a clone. Raft purges log
 //!   entries only after a durable snapshot contains them.
 //! - At startup, openraft installs the latest snapshot. It then reapplies the entries after the
 //!   snapshot, up to the last commit point that this node has stored.
+//! - An entry or a snapshot that this program cannot read stops the node, and changes nothing: see
+//!   [`Incompatible`].
 
 use std::io;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
-use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 
 use super::any_machine::NodeSnapshot;
@@ -23,12 +24,22 @@ use super::breach::{Breach, Breaches};
 use super::cluster_clock::ClusterClock;
 use super::config::SNAPSHOT_LOG_BYTES;
 use super::counter::Counter;
-use super::database::{Rows, SnapshotData, SnapshotStore};
+use super::database::{SnapshotData, SnapshotStore};
+use super::incompatible::Incompatible;
 use super::observe::{Observer, Step};
-use super::types::{EntryId, Membership, Reply, SnapshotMeta, TermIndex, TypeConfig};
+use super::types::{EntryId, LogEntry, Membership, Reply, SnapshotMeta, TermIndex, TypeConfig};
 use crate::codec::DecodeError;
 use crate::env::{Env, rt};
-use crate::machine::{Applied, Applying, Machine, Proposal, Replicated, Timestamp};
+use crate::machine::{Machine, Replicated, Timestamp, Versions};
+
+mod builder;
+mod replay;
+mod working;
+
+pub use builder::SnapshotBuilder;
+use replay::Former;
+pub(crate) use replay::Replay;
+use working::Working;
 
 /// The replicated state at one log index. The value never changes. It dereferences to the
 /// [`Replicated`] state.
@@ -45,6 +56,11 @@ pub struct AppliedState<I, M> {
 }
 
 impl<I, M> AppliedState<I, M> {
+    fn note_entry(&mut self, id: EntryId) {
+        self.applied = Some(id);
+        self.state.note_entry(id.leader_id.term, id.index);
+    }
+
     /// The last entry that was applied to this state, or `None` before the first entry.
     pub fn last_applied(&self) -> Option<TermIndex> {
         self.applied.map(TermIndex::of)
@@ -88,8 +104,11 @@ pub struct StateMachine<E: Env, M: Machine> {
     observer: Option<Observer>,
     breaches: Breaches,
     snapshots: SnapshotStore<E>,
-    current: AppliedState<rt::Instant<E>, M>,
-    published: watch::Sender<Arc<AppliedState<rt::Instant<E>, M>>>,
+    supported: Versions,
+    /// The reason why this program cannot continue, once there is one.
+    incompatible: Arc<OnceLock<Incompatible>>,
+    current: Working<AppliedState<rt::Instant<E>, M>>,
+    former: Former,
     snapshot_entries: u64,
     /// The first log index that the latest snapshot does not cover. That snapshot may still be in
     /// progress.
@@ -103,9 +122,7 @@ pub struct StateMachine<E: Env, M: Machine> {
 
 impl<E: Env, M: Machine> std::fmt::Debug for StateMachine<E, M> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StateMachine")
-            .field("applied", &self.current.applied)
-            .finish_non_exhaustive()
+        f.debug_struct("StateMachine").field("next", &self.next()).finish_non_exhaustive()
     }
 }
 
@@ -115,6 +132,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     #[must_use]
     pub fn new(
         snapshots: SnapshotStore<E>,
+        supported: Versions,
         snapshot_entries: u64,
         appended: Counter,
         observer: Option<Observer>,
@@ -123,17 +141,19 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         let current = AppliedState::<_, M> {
             applied: None,
             membership: Arc::default(),
-            state: Replicated::default(),
+            state: Replicated::before_log(),
             clock: ClusterClock::new(Timestamp::ZERO, rt::now::<E>()),
         };
-        let (published, applied_states) = watch::channel(Arc::new(current.clone()));
+        let (current, applied_states) = Working::new(current);
         let (due, snapshot_due) = watch::channel(());
         let machine = Self {
             observer,
             breaches,
             snapshots,
+            supported,
+            incompatible: Arc::default(),
             current,
-            published,
+            former: Former::default(),
             snapshot_entries,
             snapshotted: 0,
             appended,
@@ -143,13 +163,19 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         (machine, applied_states, snapshot_due)
     }
 
+    /// Receives the reason if this program cannot read an entry or a snapshot.
+    #[must_use]
+    pub fn incompatible(&self) -> Arc<OnceLock<Incompatible>> {
+        Arc::clone(&self.incompatible)
+    }
+
     /// The index after the last applied entry.
     fn next(&self) -> u64 {
-        self.current.applied.map_or(0, |applied| applied.index() + 1)
+        self.current.read(|current| current.applied).map_or(0, |applied| applied.index() + 1)
     }
 
     fn is_snapshot_due(&self) -> bool {
-        let objects = self.current.state.object_count();
+        let objects = self.current.read(|current| current.state.object_count());
         self.appended.bytes() - self.snapshotted_bytes >= SNAPSHOT_LOG_BYTES
             || self.next() - self.snapshotted
                 >= entries_between_snapshots(self.snapshot_entries, objects)
@@ -166,37 +192,55 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         Observer::show(self.observer.as_ref(), step);
     }
 
-    /// Applies a command. A long command is applied in parts, and other tasks run between them. The
-    /// state is published only after the whole command is applied.
-    async fn apply_command(&mut self, proposal: &Proposal) -> Result<Applied, DecodeError> {
-        let mut applying = self.current.state.begin(proposal)?;
-        loop {
-            match applying {
-                Applying::Done(applied) => return Ok(applied),
-                Applying::More(unfinished) => {
-                    rt::yield_now().await;
-                    applying = self.current.state.resume(unfinished);
+    /// Reports data that this program cannot read. Raft stops after the returned error.
+    fn refuse(&self, what: String, error: DecodeError) -> io::Error {
+        let incompatible = self.incompatible.get_or_init(|| Incompatible::of(what, error));
+        io::Error::new(io::ErrorKind::InvalidData, incompatible.clone())
+    }
+
+    /// Applies one entry. A long command is applied in parts, and other tasks run between them.
+    async fn apply_entry(&mut self, entry: &LogEntry) -> Result<Reply, DecodeError> {
+        let id = entry.log_id;
+        let EntryPayload::Normal(proposal) = &entry.payload else {
+            self.current.change(|current| {
+                current.note_entry(id);
+                if let EntryPayload::Membership(members) = &entry.payload {
+                    current.membership = Arc::new(Membership::new(Some(id), members.clone()));
                 }
-            }
+            });
+            return Ok(Reply(None));
+        };
+        if let Some(applied) = self.former.apply::<M>(&proposal.0)? {
+            self.current.draft().applied = Some(id);
+            return Ok(Reply(Some(applied)));
         }
+        if let Some(state) = self.former.end()? {
+            self.current.draft().state = state;
+            // Only the first command of a later format comes here.
+            self.due.send_replace(());
+        }
+        let applied = self.current.apply(id, &proposal.0, self.supported).await?;
+        Ok(Reply(Some(applied)))
     }
 
     /// Compares a snapshot with the applied state. Returns a breach if the snapshot lacks the last
     /// applied command or the last applied entry.
     fn contradiction(&self, meta: &SnapshotMeta, state: &Replicated<M>) -> Option<Breach> {
-        let position = self.current.state.position();
+        let (position, applied) =
+            self.current.read(|current| (current.state.position(), current.applied));
         if position.is_some_and(|ours| !state.continues(ours)) {
             return Some(Breach::History { ours: position, theirs: state.position() });
         }
-        let (ours, theirs) = self.current.applied.zip(meta.last_log_id)?;
+        let (ours, theirs) = applied.zip(meta.last_log_id)?;
         let (ours, theirs) = (TermIndex::of(ours), TermIndex::of(theirs));
         let is_missing = !state.may_contain(ours.term, ours.index);
         is_missing.then_some(Breach::Snapshot { ours, theirs })
     }
 
     fn publish(&mut self) {
-        self.current.clock.observe(self.current.state.last_stamp(), rt::now::<E>());
-        self.published.send_replace(Arc::new(self.current.clone()));
+        let now = rt::now::<E>();
+        self.current.change(|current| current.clock.observe(current.state.last_stamp(), now));
+        self.current.publish();
     }
 }
 
@@ -205,7 +249,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     type SnapshotBuilder = SnapshotBuilder<E, M>;
 
     async fn applied_state(&mut self) -> io::Result<(Option<EntryId>, Membership)> {
-        Ok((self.current.applied, Membership::clone(&self.current.membership)))
+        Ok(self.current.read(|current| (current.applied, Membership::clone(&current.membership))))
     }
 
     async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
@@ -220,24 +264,20 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 self.next(),
                 "Raft must apply entries in log order, each exactly once"
             );
-            self.current.applied = Some(entry.log_id);
-            self.current.state.note_entry(entry.log_id.leader_id.term, entry.log_id.index);
-            let reply = match &entry.payload {
-                EntryPayload::Blank => Reply(None),
-                EntryPayload::Normal(proposal) => {
-                    let applied = self.apply_command(&proposal.0).await;
-                    Reply(Some(applied.map_err(|error| unreadable(entry.log_id, &error))?))
-                }
-                EntryPayload::Membership(membership) => {
-                    self.current.membership =
-                        Arc::new(Membership::new(Some(entry.log_id), membership.clone()));
-                    Reply(None)
-                }
-            };
-            self.observe(Step::Applied(&entry, &reply, &self.current.state));
+            let reply = self.apply_entry(&entry).await;
+            let what = || format!("log entry {}", TermIndex::of(entry.log_id));
+            let reply = reply.map_err(|error| self.refuse(what(), error))?;
+            if self.observer.is_some() {
+                self.current
+                    .read(|current| self.observe(Step::Applied(&entry, &reply, &current.state)));
+            }
             if let Some(responder) = responder {
                 answers.push((responder, reply));
             }
+        }
+        let view = self.former.view().map_err(|error| self.refuse("format 1".to_owned(), error))?;
+        if let Some(view) = view {
+            self.current.draft().state = view;
         }
         // Publish before answering, so that a client can read its acknowledged write on this node.
         self.publish();
@@ -251,9 +291,10 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<E, M> {
-        self.observe(Step::SnapshotBegun(self.current.applied));
+        let current = self.current.read(Clone::clone);
+        self.observe(Step::SnapshotBegun(current.applied));
         self.note_snapshot();
-        SnapshotBuilder { snapshots: self.snapshots.clone(), current: self.current.clone() }
+        SnapshotBuilder { snapshots: self.snapshots.clone(), current, former: self.former.encode() }
     }
 
     async fn install_snapshot(
@@ -263,26 +304,26 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     ) -> io::Result<()> {
         self.observe(Step::Installing(meta.last_log_id));
         let data = data.whole().await?;
-        let bytes = data.clone();
-        let decoded =
-            self.snapshots.env().blocking(move || Replicated::<M>::decode(&bytes)).await?;
-        let state = decoded.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        let (bytes, supported) = (data.clone(), self.supported);
+        let decoded = self.snapshots.env().blocking(move || Replay::<M>::of(&bytes, supported));
+        let Replay { state, former } =
+            decoded.await?.map_err(|error| self.refuse("the snapshot".to_owned(), error))?;
         if let Some(breach) = self.contradiction(meta, &state) {
             self.breaches.report(&breach);
             return Err(io::Error::other(breach));
         }
         self.snapshots.save(meta, move |rows| rows.push_all(&data)).await?;
-        let is_starting = self.current.applied.is_none();
-        self.current.applied = meta.last_log_id;
-        self.current.membership = Arc::new(meta.last_membership.clone());
-        self.current.state = state;
+        let (is_starting, clock) = self.current.read(|old| (old.applied.is_none(), old.clock));
+        let membership = Arc::new(meta.last_membership.clone());
+        self.current.replace(AppliedState { applied: meta.last_log_id, membership, state, clock });
+        self.former = former;
         self.note_snapshot();
         if is_starting {
             // At startup, `appended` already includes the entries that were read from the disk.
             // They count towards the next snapshot.
             self.snapshotted_bytes = 0;
         }
-        self.observe(Step::Installed(meta, &self.current.state));
+        self.current.read(|current| self.observe(Step::Installed(meta, &current.state)));
         self.publish();
         Ok(())
     }
@@ -290,44 +331,6 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<NodeSnapshot<E>>> {
         let loaded = self.snapshots.latest().await?;
         Ok(loaded.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
-    }
-}
-
-/// Reports a command that this release cannot decode. The node stops, because it cannot apply the
-/// log any further.
-fn unreadable(id: EntryId, error: &DecodeError) -> io::Error {
-    tracing::error!(%id, %error, "a command cannot be decoded; this node stops");
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!("cannot decode the command of entry {id}: {error}"),
-    )
-}
-
-/// Takes a snapshot of one applied state.
-pub struct SnapshotBuilder<E: Env, M> {
-    snapshots: SnapshotStore<E>,
-    current: AppliedState<rt::Instant<E>, M>,
-}
-
-impl<E: Env, M: Machine> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<E, M> {
-    type SnapshotData = SnapshotData<E>;
-
-    async fn build_snapshot(&mut self) -> io::Result<NodeSnapshot<E>> {
-        let meta = SnapshotMeta {
-            last_log_id: self.current.applied,
-            last_membership: Membership::clone(&self.current.membership),
-        };
-        let state = self.current.state.clone();
-        // Encode one row at a time. Buffering the whole encoding would take extra memory, half the
-        // size of the state.
-        let encode = move |rows: &mut Rows<'_>| {
-            state.encode_in_pieces(rows.row_bytes(), |piece| rows.push(piece))
-        };
-        self.snapshots.save(&meta, encode).await?;
-        let saved = self.snapshots.find().await?;
-        let (meta, snapshot) =
-            saved.ok_or_else(|| io::Error::other("the snapshot that was just saved is missing"))?;
-        Ok(Snapshot { meta, snapshot })
     }
 }
 

@@ -25,11 +25,14 @@ use postcard::ser_flavors::Size;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The format version that this release writes, and the newest one that it reads.
+mod version;
+
+pub use version::{UnsupportedVersion, Version, Versions};
+
+/// The byte that begins every value of [`encode_versioned`].
 ///
-/// Increase it when a stored or sent type changes. Also increase it when a rule of a state machine
-/// changes, because all nodes must apply a command in the same way. [`decode_versioned`] must read
-/// every version from 4 on. It refuses versions 1 to 3, of which YAKt 0.1.0 wrote the first.
+/// It is the oldest [format](Version::format) that this release writes. A cluster uses a later one
+/// only after an upgrade, and only for the values that need it.
 pub const FORMAT_VERSION: u8 = 4;
 
 /// Why bytes could not be decoded.
@@ -37,9 +40,7 @@ pub const FORMAT_VERSION: u8 = 4;
 #[non_exhaustive]
 pub enum DecodeError {
     /// A newer release wrote the bytes. They are not damaged; upgrade this node to read them.
-    #[error(
-        "format version {found} is newer than {FORMAT_VERSION}, the newest one that this release reads"
-    )]
+    #[error("a newer release wrote format version {found}, which this release cannot read")]
     NewerVersion {
         /// The version byte that was read.
         found: u8,
@@ -50,6 +51,9 @@ pub enum DecodeError {
         /// The defect.
         reason: String,
     },
+    /// The bytes belong to a version that this program does not support. They are not damaged.
+    #[error(transparent)]
+    Unsupported(#[from] UnsupportedVersion),
 }
 
 impl DecodeError {
@@ -66,9 +70,14 @@ impl DecodeError {
 /// When the `Serialize` implementation of `T` fails, or omits the length of a sequence. Both are
 /// bugs in `T`.
 pub fn encode_versioned<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
+    encode_as(FORMAT_VERSION, value)
+}
+
+/// Like [`encode_versioned`], with the first byte `format`.
+pub(crate) fn encode_as<T: Serialize + ?Sized>(format: u8, value: &T) -> Vec<u8> {
     // Counting the bytes first is cheaper than growing the buffer several times. Also, some encoded
     // values are kept for a long time, and must not keep unused memory.
-    encode_versioned_to(Vec::with_capacity(encoded_len(value)), value)
+    append(Vec::with_capacity(encoded_len(value)), format, value)
 }
 
 /// The number of bytes that [`encode_versioned`] returns for `value`. 0 if encoding would fail.
@@ -82,7 +91,11 @@ pub(crate) fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
 ///
 /// As [`encode_versioned`].
 pub fn encode_versioned_to<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> Vec<u8> {
-    match postcard::to_extend(&(FORMAT_VERSION, value), bytes) {
+    append(bytes, FORMAT_VERSION, value)
+}
+
+fn append<T: Serialize + ?Sized>(bytes: Vec<u8>, format: u8, value: &T) -> Vec<u8> {
+    match postcard::to_extend(&(format, value), bytes) {
         Ok(bytes) => bytes,
         Err(error) => panic!("cannot encode a {}: {error}", type_name::<T>()),
     }
@@ -103,10 +116,20 @@ pub fn encode_versioned_in_pieces<T: Serialize + ?Sized, E>(
     piece_bytes: usize,
     take: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
+    encode_in_pieces_as(FORMAT_VERSION, value, piece_bytes, take)
+}
+
+/// Like [`encode_versioned_in_pieces`], with the first byte `format`.
+pub(crate) fn encode_in_pieces_as<T: Serialize + ?Sized, E>(
+    format: u8,
+    value: &T,
+    piece_bytes: usize,
+    take: impl FnMut(&[u8]) -> Result<(), E>,
+) -> Result<(), E> {
     let mut failed = None;
     let pieces =
         Pieces { piece: vec![0; piece_bytes.max(1)], filled: 0, take, failed: &mut failed };
-    match (postcard::serialize_with_flavor(&(FORMAT_VERSION, value), pieces), failed) {
+    match (postcard::serialize_with_flavor(&(format, value), pieces), failed) {
         (_, Some(failed)) => Err(failed),
         (Ok(()), None) => Ok(()),
         (Err(error), None) => panic!("cannot encode a {}: {error}", type_name::<T>()),
@@ -184,7 +207,12 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> postcard::ser_flavors::Flavor for Piec
 ///
 /// As [`encode_versioned`].
 pub fn encodes_to<T: Serialize + ?Sized>(value: &T, expected: &[u8]) -> bool {
-    match postcard::to_extend(&(FORMAT_VERSION, value), Comparison { left: expected, same: true }) {
+    encodes_as(FORMAT_VERSION, value, expected)
+}
+
+/// Like [`encodes_to`], with the first byte `format`.
+pub(crate) fn encodes_as<T: Serialize + ?Sized>(format: u8, value: &T, expected: &[u8]) -> bool {
+    match postcard::to_extend(&(format, value), Comparison { left: expected, same: true }) {
         Ok(Comparison { left, same }) => same && left.is_empty(),
         Err(error) => panic!("cannot encode a {}: {error}", type_name::<T>()),
     }
@@ -242,6 +270,16 @@ impl<'a> Parts<'a> {
             ))),
             found => Err(DecodeError::NewerVersion { found }),
         }
+    }
+
+    /// The parts after the first byte, if that byte is `format`.
+    pub(crate) fn of_format(format: u8, bytes: &'a [u8]) -> Option<Self> {
+        bytes.strip_prefix(&[format]).map(|left| Self { left })
+    }
+
+    /// The bytes that were not decoded yet.
+    pub(crate) const fn rest(&self) -> &'a [u8] {
+        self.left
     }
 
     /// Decodes the next field, or several fields as a tuple or a struct. The length of a sequence

@@ -1,0 +1,104 @@
+//! The commands for backups and for the directories of stopped nodes. They work for any machine.
+
+use std::fmt::Display;
+use std::path::Path;
+
+use yakt::env::TokioEnv;
+use yakt::machine::Timestamp;
+use yakt::recovery::{Backup, RecoveryError, Summary, Survivor};
+
+use super::{Failure, table};
+
+pub(super) mod backup;
+pub(super) mod inspect;
+pub(super) mod recover;
+pub(super) mod restore;
+
+/// An error about the file or directory `path`.
+fn about(path: &Path, error: impl Display) -> Failure {
+    format!("{}: {error}", path.display()).into()
+}
+
+fn read_backup(file: &Path) -> Result<Backup, Failure> {
+    let bytes = std::fs::read(file).map_err(|error| about(file, error))?;
+    Backup::read(bytes).map_err(|error| about(file, error))
+}
+
+async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
+    if !std::fs::metadata(dir).map_err(|error| about(dir, error))?.is_dir() {
+        return Err(about(dir, "this is not a directory"));
+    }
+    Survivor::read(&TokioEnv, dir).await.map_err(|error| match error {
+        RecoveryError::Empty(_) if dir.join("node-1").is_dir() => format!(
+            "{error}; name the directory of one node, such as {}",
+            dir.join("node-1").display()
+        )
+        .into(),
+        error => explain(dir, error),
+    })
+}
+
+/// Adds `dir` to the errors that lack it.
+fn explain(dir: &Path, error: RecoveryError) -> Failure {
+    match error {
+        RecoveryError::Open(_) | RecoveryError::Incompatible(_) => about(dir, error),
+        _ => error.into(),
+    }
+}
+
+/// `time` as a date in UTC, such as `2026-12-26 20:15:09 UTC`.
+fn date(time: Timestamp) -> String {
+    const DAY: u64 = 86_400;
+    let seconds = time.micros() / 1_000_000;
+    let is_leap = |year: u64| {
+        year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
+    };
+    let (mut days, mut year, mut month) = (seconds / DAY, 1970, 0);
+    loop {
+        let february = 28 + u64::from(is_leap(year));
+        let length = [31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31][month];
+        if days < length {
+            break;
+        }
+        days -= length;
+        (year, month) = if month == 11 { (year + 1, 0) } else { (year, month + 1) };
+    }
+    let (hour, minute, second) = (seconds % DAY / 3_600, seconds % 3_600 / 60, seconds % 60);
+    format!("{year}-{:02}-{:02} {hour:02}:{minute:02}:{second:02} UTC", month + 1, days + 1)
+}
+
+/// The lines that describe `summary`, and a table of its members.
+fn describe(summary: &Summary) -> String {
+    let Summary { cluster_id, permanent_id, version, last, committed, time, .. } = summary;
+    let rows = summary.members.iter().map(|member| {
+        let voter = if member.voter { "yes" } else { "no" };
+        let text = |addr: &str| addr.escape_debug().to_string();
+        [member.id.to_string(), voter.to_owned(), text(&member.peer.raft), text(&member.peer.http)]
+    });
+    format!(
+        "cluster       {cluster_id}\n\
+         permanent id  {permanent_id}\n\
+         version       {version}\n\
+         last entry    index {}, term {}\n\
+         committed     index {committed}\n\
+         last command  {}\n{}",
+        last.index,
+        last.term,
+        date(*time),
+        table::table(["node", "voter", "raft", "http"], rows)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn dates_follow_leap_years() {
+        let of = |seconds: u64| date(Timestamp::from_micros(seconds * 1_000_000));
+        assert_eq!(of(0), "1970-01-01 00:00:00 UTC");
+        assert_eq!(of(951_868_799), "2000-02-29 23:59:59 UTC");
+        assert_eq!(of(4_107_542_400), "2100-03-01 00:00:00 UTC");
+        assert_eq!(of(1_798_761_599), "2026-12-31 23:59:59 UTC");
+    }
+}

@@ -1,0 +1,150 @@
+//! `yakt recover`: makes a surviving node the only voter.
+
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use yakt::env::TokioEnv;
+use yakt::node::ClusterStatus;
+use yakt::recovery::{SummaryMember, Survivor};
+
+use super::{date, describe, explain, read_survivor};
+use crate::cli::{Failure, ask_node, print, table};
+
+/// Longest time to wait for the answer of another member.
+const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+
+/// Make a surviving node the only voter, after a majority is lost for good.
+///
+/// Stop all survivors first. The command says what may be lost, and changes nothing until you confirm.
+/// With several directories, it chooses the newest. Otherwise, run it on each survivor, and confirm
+/// only where the last entry has the highest term, and then the highest index.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The data directories of the survivors
+    #[arg(value_name = "DIR", required = true)]
+    dirs: Vec<PathBuf>,
+    /// Confirm without a question
+    #[arg(short = 'y', long)]
+    yes: bool,
+    /// Only say what would be done
+    #[arg(long, conflicts_with = "yes")]
+    dry_run: bool,
+    /// Recover even if other members still run
+    #[arg(long)]
+    force: bool,
+}
+
+pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    let mut survivors = Vec::new();
+    for dir in &args.dirs {
+        survivors.push((dir, read_survivor(dir).await?));
+    }
+    let cluster = |survivor: &Survivor| survivor.summary().cluster_id;
+    if let Some([(a, _), (b, _)]) =
+        survivors.array_windows().find(|[a, b]| cluster(&a.1) != cluster(&b.1))
+    {
+        return Err(
+            format!("{} and {} belong to different clusters", a.display(), b.display()).into()
+        );
+    }
+    survivors.sort_by_key(|(_, survivor)| std::cmp::Reverse(survivor.summary().last));
+    let rows = survivors.iter().map(|(dir, survivor)| {
+        let (last, time) = (survivor.summary().last, date(survivor.summary().time));
+        let [node, term, index] = [survivor.node(), last.term, last.index].map(|n| n.to_string());
+        [dir.display().to_string(), node, term, index, time]
+    });
+    print::result(table::table(
+        ["directory", "node", "last term", "last index", "last command"],
+        rows,
+    ))?;
+    let seen: Vec<_> = survivors.iter().map(|(_, survivor)| survivor.node()).collect();
+    let (dir, survivor) = survivors.swap_remove(0);
+    print::result(describe(survivor.summary()))?;
+    let unseen: Vec<_> =
+        survivor.summary().members.iter().filter(|member| !seen.contains(&member.id)).collect();
+    print::result(losses(&survivor, &unseen))?;
+    let running = running(&survivor, &unseen).await;
+    if !running.is_empty() && !args.force {
+        return Err(still_running(&running).into());
+    }
+    let question = format!("make node {} in {} the only voter", survivor.node(), dir.display());
+    if args.dry_run {
+        return print::result(format_args!("Nothing was changed. --yes would {question}."));
+    }
+    if !args.yes && !is_confirmed(&question)? {
+        return Err(format!("nothing was changed; give --yes to {question}").into());
+    }
+    let node = survivor.node();
+    survivor.recover(&TokioEnv).await.map_err(|error| explain(dir, error))?;
+    print::result(format_args!(
+        "Node {node} is now the only voter of a new cluster. Start it as before.\n\
+         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`."
+    ))
+}
+
+/// Says which changes a recovery from `survivor` may lose. Nothing is known about `unseen`.
+fn losses(survivor: &Survivor, unseen: &[&SummaryMember]) -> String {
+    let summary = survivor.summary();
+    let voters = summary.members.iter().filter(|member| member.voter).count();
+    let missing = unseen.iter().filter(|member| member.voter).count();
+    let mut text = if missing * 2 > voters || survivor.is_condemned() {
+        let ids: Vec<_> = unseen.iter().map(|member| member.id.to_string()).collect();
+        format!(
+            "Changes after index {} ({}) may be lost, even if they were acknowledged. Only the other \
+             nodes can have them ({}). If one of those has survived, compare its directory first.",
+            summary.last.index,
+            date(summary.time),
+            ids.join(", ")
+        )
+    } else {
+        "Every majority of these voters includes a given directory, so no acknowledged change is lost.".to_owned()
+    };
+    if summary.last.index > summary.committed {
+        let count = summary.last.index - summary.committed;
+        text = format!(
+            "{text}\nThe last entries are not known to be committed ({count}). They will take effect."
+        );
+    }
+    text
+}
+
+/// The status of each of `members` that still answers for the same cluster.
+async fn running(survivor: &Survivor, members: &[&SummaryMember]) -> Vec<ClusterStatus> {
+    let asked = members.iter().filter(|member| !member.peer.http.is_empty()).map(|member| async {
+        ask_node(member.peer.http.clone()).with_limit(ANSWER_LIMIT).cluster().await.ok()
+    });
+    let answers = join_all(asked).await.into_iter().flatten();
+    answers.filter(|status| status.cluster_id == Some(survivor.summary().cluster_id)).collect()
+}
+
+fn still_running(running: &[ClusterStatus]) -> String {
+    if let Some(leader) = running.iter().find_map(|status| status.leader) {
+        return format!(
+            "nothing was changed: node {leader} still leads this cluster, so it needs no recovery. Start \
+             this node again, or replace it with `yakt remove`"
+        );
+    }
+    let nodes = running.iter().map(|status| {
+        let last =
+            status.nodes.iter().find(|node| node.id == status.node).and_then(|node| node.matched);
+        format!("node {} (last index {})", status.node, last.unwrap_or(status.committed))
+    });
+    format!(
+        "nothing was changed, because other members still run: {}. They may have newer entries. Stop them, \
+         and compare their directories with `yakt recover`; or give --force",
+        nodes.collect::<Vec<_>>().join(", ")
+    )
+}
+
+/// Asks on a terminal. Without one, the answer is no.
+fn is_confirmed(question: &str) -> io::Result<bool> {
+    if !io::stdin().is_terminal() {
+        return Ok(false);
+    }
+    print::notice(format_args!("Type yes to {question}: "));
+    let mut answer = String::new();
+    io::stdin().read_line(&mut answer)?;
+    Ok(answer.trim().eq_ignore_ascii_case("yes"))
+}

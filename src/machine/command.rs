@@ -1,0 +1,126 @@
+//! The bytes of commands and outputs.
+//!
+//! | first byte | content |
+//! |---|---|
+//! | 4 | a command or an output of the machine, in the form of its version 1 |
+//! | 5 | a [`Label`]; after [`Label::Machine`], a command or an output |
+//!
+//! A value is labelled with the latest version whose fields it contains, and not with the active
+//! version. So a value without new fields has the same bytes in every version.
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::since::in_form;
+use super::{Machine, Proposal, Version, Versions, predecessor};
+use crate::codec::{self, DecodeError, Parts};
+
+/// The first byte of a labelled value.
+const LABELLED: u8 = 5;
+
+/// The start of a value of format 5.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Label {
+    /// A command or an output follows, in the form of this version of the machine.
+    Machine(u32),
+    /// Raises the active version. A state without a permanent id takes this one.
+    Activate { version: Version, permanent_id: Uuid },
+    /// The cluster continues from a backup or from one survivor, in format 5 or later.
+    Resume { permanent_id: Uuid },
+    /// A member reports its versions to another one, and asks for theirs. This is never in the log.
+    Probe { directory: Uuid, versions: Versions },
+}
+
+impl Label {
+    /// A command that consists of this label.
+    pub(crate) fn encode(self) -> Bytes {
+        codec::encode_as(LABELLED, &self).into()
+    }
+
+    /// The label of `bytes`, if they have one that this release knows.
+    pub(crate) fn of(bytes: &[u8]) -> Option<Self> {
+        Parts::of_format(LABELLED, bytes)?.take().ok()
+    }
+
+    /// The active version after this command, if it was `active` before.
+    pub(crate) fn raise(self, active: Version) -> Version {
+        match self {
+            Self::Activate { version, .. } => active.raised_to(version),
+            Self::Resume { .. } => active.raised_to(Version::new(LABELLED, active.machine)),
+            Self::Machine(_) | Self::Probe { .. } => active,
+        }
+    }
+}
+
+/// A decoded [`Proposal`].
+pub(crate) enum Instruction<M: Machine> {
+    Tick,
+    Command(M::Command),
+    /// [`Label::Activate`] or [`Label::Resume`].
+    Library(Label),
+}
+
+impl<M: Machine> Instruction<M> {
+    pub(crate) fn of(proposal: &Proposal) -> Result<Self, DecodeError> {
+        let Some(bytes) = &proposal.command else { return Ok(Self::Tick) };
+        match Label::of(bytes) {
+            Some(label @ (Label::Activate { .. } | Label::Resume { .. })) => {
+                Ok(Self::Library(label))
+            }
+            _ => decode::<M, _>(bytes).map(Self::Command),
+        }
+    }
+
+    /// Whether it is applied in one short step.
+    pub(crate) fn is_brief(&self, machine: &M) -> bool {
+        match self {
+            Self::Tick => true,
+            Self::Command(command) => machine.is_brief(command),
+            Self::Library(_) => false,
+        }
+    }
+}
+
+/// Encodes `command` for a cluster whose machine has the version `active`.
+///
+/// # Errors
+///
+/// The later version that the command needs.
+pub(crate) fn encode_command<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, u32> {
+    let introduced = M::version_of(command);
+    let (bytes, lost) = encode(command, active, introduced);
+    let needed = lost.unwrap_or(1).max(introduced);
+    if needed > active { Err(needed) } else { Ok(bytes) }
+}
+
+/// Encodes `value` without the fields of versions after `active`. Its label is `oldest` or later.
+/// Also returns the latest version of a field whose value was lost.
+pub(super) fn encode(value: &impl Serialize, active: u32, oldest: u32) -> (Bytes, Option<u32>) {
+    let (plain, form) = in_form(active, || codec::encode_versioned(value));
+    let bytes = match form.written.max(oldest) {
+        ..=1 => plain,
+        version => [&Label::Machine(version).encode(), &plain[1..]].concat(),
+    };
+    (bytes.into(), form.lost)
+}
+
+/// Decodes a command or an output of the machine `M`.
+pub(crate) fn decode<M: Machine, T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    let (version, mut parts) = match Parts::of_format(LABELLED, bytes) {
+        None if predecessor::owns(bytes) => return Err(predecessor::unsupported::<M>().into()),
+        None => (1, Parts::of(bytes)?),
+        Some(mut parts) => match parts.take() {
+            Ok(Label::Machine(version)) => (version, parts),
+            Ok(label) => return Err(DecodeError::corrupt(format!("{label:?} is no command"))),
+            Err(_) => return Err(DecodeError::NewerVersion { found: LABELLED }),
+        },
+    };
+    if version > M::VERSION {
+        Versions::of::<M>().check(Version::new(LABELLED, version))?;
+    }
+    let value = in_form(version, || parts.take()).0?;
+    parts.end()?;
+    Ok(value)
+}

@@ -1,0 +1,184 @@
+//! Raises the active version.
+
+use futures_util::future::join_all;
+use openraft::LogIdOptionExt;
+use openraft::async_runtime::watch::WatchReceiver;
+
+use crate::env::{Env, rt};
+use crate::machine::command::Label;
+use crate::machine::{Machine, Version, Versions};
+use crate::node::error::UpgradeError;
+use crate::node::member::{AppliedStateRef, Member};
+use crate::node::propose::AttemptResult;
+use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE};
+use crate::raft::network::message::{Request, Response};
+use crate::raft::{NodeId, Term};
+
+/// The answer of each member to a probe.
+struct Survey(Vec<(NodeId, Result<Versions, String>)>);
+
+impl Survey {
+    /// The newest version that any member supports, or `active`.
+    fn newest(&self, active: Version) -> Version {
+        let answers = self.0.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+        answers.fold(active, |newest, versions| newest.raised_to(versions.newest))
+    }
+
+    /// Checks that every member supports `version`.
+    fn check(&self, version: Version) -> Result<(), UpgradeError> {
+        let (mut outdated, mut silent) = (Vec::new(), Vec::new());
+        for (node, answer) in &self.0 {
+            match answer {
+                Ok(versions) if versions.contains(version) => {}
+                Ok(versions) => outdated.push(format!("node {node} supports only {versions}")),
+                Err(reason) => silent.push(format!("node {node} does not answer ({reason})")),
+            }
+        }
+        let reason = |found: &[String], remedy: &str| {
+            format!("every member must support {version}, but {}; {remedy}", found.join(", "))
+        };
+        if !outdated.is_empty() {
+            return Err(UpgradeError::Outdated(reason(&outdated, "start the new program there")));
+        }
+        if !silent.is_empty() {
+            return Err(UpgradeError::NotNow(reason(&silent, "start it, or remove it")));
+        }
+        Ok(())
+    }
+}
+
+impl<E: Env, M: Machine> Member<E, M> {
+    /// See [`Node::upgrade`](crate::node::Node::upgrade). Like other changes of the cluster, it
+    /// reports only a success that it has observed.
+    pub(crate) async fn upgrade(&self) -> Result<Version, UpgradeError> {
+        let mut error = UpgradeError::NoLeader;
+        let upgraded = rt::timeout::<E, _>(REQUEST_DEADLINE, self.until_active(&mut error)).await;
+        upgraded.unwrap_or(Err(error))
+    }
+
+    /// Repeats the request. `error` is the result if the caller gives up.
+    async fn until_active(&self, error: &mut UpgradeError) -> Result<Version, UpgradeError> {
+        let mut wanted = None;
+        loop {
+            let Some(image) = self.barrier().await else {
+                rt::sleep::<E>(RETRY_PAUSE).await;
+                continue;
+            };
+            let active = image.state.active_version();
+            let version = match wanted {
+                Some(version) => version,
+                // This also shows that the leader understands the request.
+                None => {
+                    let survey = self.survey(&image).await;
+                    let newest = survey.newest(active);
+                    if newest != active {
+                        survey.check(newest)?;
+                    }
+                    *wanted.insert(newest)
+                }
+            };
+            if active.includes(version) {
+                return Ok(active);
+            }
+            let before = std::mem::replace(error, UpgradeError::Unknown);
+            let is_first = before != UpgradeError::Unknown;
+            match self.ask_for_change(Request::Upgrade(version), REQUEST_DEADLINE).await {
+                Response::Done => continue,
+                Response::Refused(why) if is_first => return Err(UpgradeError::Outdated(why)),
+                Response::Unavailable(why) if is_first => return Err(UpgradeError::NotNow(why)),
+                Response::NotLeader(_) => *error = before,
+                _ => {}
+            }
+            rt::sleep::<E>(RETRY_PAUSE).await;
+        }
+    }
+
+    /// Asks every member in `image` for its versions.
+    async fn survey(&self, image: &AppliedStateRef<E, M>) -> Survey {
+        let members = image.membership.membership().nodes();
+        let answers = members.map(async |(&node, peer)| {
+            if peer.directory == self.identity.directory {
+                return (node, Ok(self.supported()));
+            }
+            (node, self.probe(peer, &self.network.control(node, peer), FITNESS_LIMIT).await)
+        });
+        Survey(join_all(answers.collect::<Vec<_>>()).await)
+    }
+
+    /// Activates `version` as the leader. The caller holds `changing_members`.
+    pub(crate) async fn activate_here(&self, version: Version) -> Response<E> {
+        let term = self.term();
+        if self.barrier().await.is_none() || !self.leads() {
+            return Response::NotLeader(self.leader());
+        }
+        if self.images.borrow().state.active_version().includes(version) {
+            return Response::Done;
+        }
+        // The survey must include every member that the log contains.
+        let may_begin = self.may_change_members().await;
+        let image = self.image();
+        if !may_begin || image.membership.log_id() != self.last_membership().log_id() {
+            return Response::Unavailable("a change of members is under way".to_owned());
+        }
+        match self.survey(&image).await.check(version) {
+            Ok(()) => {}
+            Err(UpgradeError::Outdated(reason)) => return Response::Refused(reason),
+            Err(other) => return Response::Unavailable(other.to_string()),
+        }
+        match self.activate(version, term).await {
+            AttemptResult::Applied(_) => {
+                tracing::info!(%version, "activated");
+                Response::Done
+            }
+            AttemptResult::NotTaken => Response::NotLeader(self.leader()),
+            AttemptResult::Unknown => Response::Unknown,
+        }
+    }
+
+    /// Appends the entry that activates `version`, if this node leads in `term`. The leader of a
+    /// later term may have admitted other members.
+    async fn activate(&self, version: Version, term: Term) -> AttemptResult {
+        let founding = self.setup.options.permanent_id.filter(|_| self.has_no_command());
+        let label =
+            Label::Activate { version, permanent_id: founding.unwrap_or(self.identity.cluster) };
+        self.append(Some(label.encode()), None, Some(term), CHANGE_LIMIT).await
+    }
+
+    pub(crate) fn has_no_command(&self) -> bool {
+        self.images.borrow().state.position().is_none()
+    }
+
+    /// Makes the newest version the first command of a new cluster. Returns false if other entries
+    /// must still wait for that.
+    pub(crate) async fn begin_at_newest(&self) -> bool {
+        let newest = self.supported().newest;
+        if !self.has_no_command() || !self.identity.founder || newest == Version::FIRST {
+            return true;
+        }
+        let term = self.term();
+        let Some(image) = self.barrier().await else { return false };
+        // An older program may have founded the cluster.
+        let is_alone = image.membership.membership().nodes().count() == 1;
+        if !is_alone || image.state.position().is_some() {
+            return true;
+        }
+        matches!(self.activate(newest, term).await, AttemptResult::Applied(_))
+    }
+
+    /// Takes the next step to remove the entries up to the last upgrade of the machine from the
+    /// log: first a snapshot, and then a purge.
+    pub(crate) async fn forget_earlier_versions(&self) {
+        let since = self.images.borrow().state.active().since;
+        let (snapshot, purged) = {
+            let metrics = self.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (metrics.snapshot.index().unwrap_or(0), metrics.purged.index().unwrap_or(0))
+        };
+        // An error means that Raft has ended, and then the node stops.
+        if snapshot < since {
+            drop(self.raft.trigger().snapshot().await);
+        } else if purged < since {
+            drop(self.raft.trigger().purge_log(since).await);
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! The bytes of a backup.
+//!
+//! | bytes | |
+//! |---|---|
+//! | 8 | [`MAGIC`] |
+//! | 8 | the length of the whole file, little-endian |
+//! | … | the [`Header`], as a versioned value |
+//! | … | the state, as in a snapshot |
+//! | 8 | the [`checksum`] of everything before it |
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::types::{EntryId, NodeId, Peer};
+use super::{checksum, wire};
+use crate::codec::{self, DecodeError, Parts};
+use crate::machine::{Machine, Replicated};
+
+const MAGIC: &[u8; 8] = b"YAKtBack";
+
+/// Bytes before the header.
+const START_BYTES: usize = MAGIC.len() + size_of::<u64>();
+
+/// The state is encoded in pieces of this many bytes.
+const PIECE_BYTES: usize = 64 << 10;
+
+/// The origin of a backup.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Header {
+    pub(crate) cluster: Uuid,
+    /// The last entry in the state.
+    #[serde(with = "wire")]
+    pub(crate) last: EntryId,
+    #[serde(with = "wire")]
+    pub(crate) members: openraft::Membership<NodeId, Peer>,
+}
+
+/// The reason why bytes are no usable backup.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum InvalidBackup {
+    /// The bytes do not begin like a backup.
+    #[error("this is not a backup of YAKt")]
+    Foreign,
+    /// Bytes are missing at the end, or were added.
+    #[error(
+        "the backup is incomplete or damaged: it has {found} bytes, but should have {expected}"
+    )]
+    #[non_exhaustive]
+    Length {
+        /// The length of the bytes.
+        found: u64,
+        /// The length that the backup declares.
+        expected: u64,
+    },
+    /// Some bytes were changed.
+    #[error("the backup is damaged: its checksum does not match")]
+    Checksum,
+    /// The backup is intact, but this release cannot read it.
+    #[error(transparent)]
+    Incompatible(super::Incompatible),
+}
+
+impl From<DecodeError> for InvalidBackup {
+    fn from(error: DecodeError) -> Self {
+        Self::Incompatible(super::Incompatible::of("the backup".to_owned(), error))
+    }
+}
+
+pub(crate) fn encode<M: Machine>(header: &Header, state: &Replicated<M>) -> Vec<u8> {
+    let mut bytes = codec::encode_versioned_to([*MAGIC, [0; 8]].concat(), header);
+    let Ok(()) = state.encode_in_pieces(PIECE_BYTES, |piece| {
+        bytes.extend_from_slice(piece);
+        Ok::<_, std::convert::Infallible>(())
+    });
+    let length = (bytes.len() + checksum::CHECKSUM_BYTES) as u64;
+    bytes[MAGIC.len()..START_BYTES].copy_from_slice(&length.to_le_bytes());
+    checksum::append(MAGIC, bytes, 0)
+}
+
+/// Verifies a backup. Returns its header and its state.
+pub(crate) fn decode(bytes: &Bytes) -> Result<(Header, Bytes), InvalidBackup> {
+    if bytes.is_empty() || !bytes.iter().zip(MAGIC).all(|(found, expected)| found == expected) {
+        return Err(InvalidBackup::Foreign);
+    }
+    let declared = bytes.get(MAGIC.len()..).and_then(<[u8]>::first_chunk).copied();
+    let least = (START_BYTES + checksum::CHECKSUM_BYTES) as u64;
+    let (found, expected) = (bytes.len() as u64, declared.map_or(0, u64::from_le_bytes).max(least));
+    if found != expected {
+        return Err(InvalidBackup::Length { found, expected });
+    }
+    let whole = checksum::verify(MAGIC, bytes, "backup").map_err(|_| InvalidBackup::Checksum)?;
+    let mut parts = Parts::of(&whole[START_BYTES..])?;
+    Ok((parts.take()?, bytes.slice_ref(parts.rest())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::Timestamp;
+
+    #[test]
+    fn a_backup_is_accepted_only_whole() {
+        let mut state = Replicated::<Vec<u64>>::default();
+        state.run(Timestamp::ZERO, &7);
+        let (last, members) = (EntryId::new_term_index(2, 9), openraft::Membership::default());
+        let bytes = Bytes::from(encode(&Header { cluster: Uuid::max(), last, members }, &state));
+        let (header, found) = decode(&bytes).unwrap();
+        assert_eq!((header.last, found.to_vec()), (last, state.encode()));
+        for length in 1..bytes.len() {
+            let cut = decode(&bytes.slice(..length));
+            assert!(matches!(cut, Err(InvalidBackup::Length { .. })), "{length}: {cut:?}");
+        }
+        for bit in 0..bytes.len() * 8 {
+            let mut flipped = bytes.to_vec();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(decode(&flipped.into()).is_err(), "bit {bit}");
+        }
+    }
+}

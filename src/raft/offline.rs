@@ -1,0 +1,205 @@
+//! Reads and rewrites the directory of a stopped node. [`recovery`](crate::recovery) is the public
+//! interface.
+//!
+//! A restore and a recovery end in the same way. They append two entries in a new term, and commit
+//! them: a membership with this node alone, and [`Label::Resume`]. Then they give the directory a
+//! new cluster id and a new directory id. Neither decodes the machine's state.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use redb::{Database, StorageBackend};
+use uuid::Uuid;
+
+use super::database::{self, CLAIMED_NAME, FILE_NAME, Identity, catch_panic, open_database};
+use super::log::StoppedLog;
+use super::memory_file::MemoryFile;
+use super::observe::Recovered;
+use super::open_error::OpenError;
+use super::storage::check_no_gap;
+use super::types::{
+    Ballot, EntryId, LogEntry, Membership, Payload, Peer, SharedProposal, SnapshotMeta, Term,
+};
+use crate::env::Env;
+use crate::machine::command::Label;
+use crate::machine::{Proposal, Timestamp};
+
+/// The data of a stopped node.
+pub(crate) struct Contents {
+    pub(crate) identity: Identity,
+    pub(crate) is_condemned: bool,
+    pub(crate) snapshot: Option<(SnapshotMeta, Bytes)>,
+    pub(crate) log: Recovered,
+}
+
+impl Contents {
+    /// The entries that follow the snapshot. If the node stopped while it installed the snapshot, the
+    /// log may end earlier, or belong to a deposed leader. Raft then discards the log, too.
+    pub(crate) fn entries(&self) -> &[LogEntry] {
+        let Some(end) = self.log.snapshot.filter(|end| Some(*end) > self.log.purged) else {
+            return &self.log.entries;
+        };
+        let place = self.log.entries.iter().position(|entry| entry.log_id == end);
+        place.map_or(&[], |place| &self.log.entries[place + 1..])
+    }
+
+    /// The last entry of the log or of the snapshot.
+    pub(crate) fn last(&self) -> Option<EntryId> {
+        self.entries().last().map(|entry| entry.log_id).or(self.log.snapshot)
+    }
+}
+
+/// The values that a new cluster needs from its environment.
+#[derive(Clone, Copy)]
+pub(crate) struct Fresh {
+    pub(crate) identity: Identity,
+    pub(crate) secret: u64,
+    pub(crate) clock: Timestamp,
+}
+
+/// A data directory. Its methods block on the disk.
+#[derive(Clone)]
+pub(crate) struct Directory<E> {
+    env: E,
+    path: PathBuf,
+}
+
+impl<E: Env> Directory<E> {
+    pub(crate) fn new(env: &E, path: &Path) -> Self {
+        Self { env: env.clone(), path: path.to_owned() }
+    }
+
+    /// Verifies the directory, and returns its data. `None` if it belongs to no node. Works on a
+    /// copy in memory, because opening the files repairs what a crash has left.
+    pub(crate) fn read(&self) -> Result<Option<Contents>, OpenError> {
+        // This lock keeps a node from starting meanwhile.
+        let disk = self.env.open_existing_disk(&self.path, FILE_NAME)?;
+        let claimed = self.copy(CLAIMED_NAME)?;
+        let is_condemned = !database::is_restoring(&claimed)? && database::is_condemned(&claimed)?;
+        if is_condemned {
+            claimed.set_len(1)?;
+        }
+        let file = copy_of(disk.as_ref())?;
+        let (database, identity, secret) = catch_panic(|| open_database(file, &claimed, 0))??;
+        let Some(identity) = identity else { return Ok(None) };
+        let snapshot = catch_panic(|| database::read_snapshot(&database))??;
+        let this = self.clone();
+        let log = StoppedLog::open(move |name| this.copy(name), secret)?;
+        if log.is_new() {
+            return Err(OpenError::missing_log());
+        }
+        let log = log.recovered(snapshot.as_ref().and_then(|(meta, _)| meta.last_log_id))?;
+        check_no_gap(log.snapshot, log.purged)?;
+        Ok(Some(Contents { identity, is_condemned, snapshot, log }))
+    }
+
+    fn copy(&self, name: &str) -> io::Result<MemoryFile> {
+        copy_of(self.env.open_existing_disk(&self.path, name)?.as_ref())
+    }
+
+    /// Whether a restore may write here: the directory has no data, or only that of an interrupted
+    /// restore.
+    pub(crate) fn is_free(&self) -> Result<bool, OpenError> {
+        match self.read() {
+            Ok(contents) => Ok(contents.is_none()),
+            Err(OpenError::Unfinished) => Ok(true),
+            Err(error @ (OpenError::Io(_) | OpenError::InUse)) => Err(error),
+            Err(_) => Ok(false),
+        }
+    }
+
+    /// Writes a new cluster with the state `snapshot`, which ends at `last`, into a directory that
+    /// [is free](Self::is_free).
+    pub(crate) fn restore(
+        &self,
+        (last, snapshot): (EntryId, &[u8]),
+        permanent_id: Uuid,
+        fresh: Fresh,
+    ) -> Result<(), OpenError> {
+        let (disk, claimed) = (self.open(FILE_NAME)?, self.open(CLAIMED_NAME)?);
+        database::mark_restoring(&claimed)?;
+        // The new database has a new secret, so the log of an earlier attempt is ignored.
+        disk.set_len(0)?;
+        disk.sync_data()?;
+        let (database, _, secret) = open_database(disk, &MemoryFile::default(), fresh.secret)?;
+        // The former members are left out, so that no node ever calls them.
+        let meta = SnapshotMeta { last_log_id: Some(last), last_membership: alone(last, fresh)? };
+        database::write_snapshot(&database, meta, snapshot)?;
+        let end = End { last, term: last.leader_id.term, is_snapshot: true };
+        self.resume((&database, secret), &claimed, end, permanent_id, fresh)
+    }
+
+    /// Makes the node with `contents` the only member of a new cluster. After an interruption, the
+    /// node cannot win an election, and this can be repeated.
+    pub(crate) fn recover(
+        &self,
+        contents: &Contents,
+        last: EntryId,
+        fresh: Fresh,
+    ) -> Result<(), OpenError> {
+        let (disk, claimed) = (self.open(FILE_NAME)?, self.open(CLAIMED_NAME)?);
+        let mark = MemoryFile::from(vec![0]);
+        let (database, _, secret) = catch_panic(|| open_database(disk, &mark, fresh.secret))??;
+        let voted = contents.log.vote.map_or(0, |vote| vote.leader_id.term);
+        let is_snapshot = contents.log.snapshot == Some(last);
+        let end = End { last, term: voted.max(last.leader_id.term), is_snapshot };
+        self.resume((&database, secret), &claimed, end, contents.identity.cluster, fresh)
+    }
+
+    fn open(&self, name: &str) -> io::Result<E::Disk> {
+        self.env.open_disk(&self.path, name)
+    }
+
+    fn resume(
+        &self,
+        (database, secret): (&Database, u64),
+        claimed: &E::Disk,
+        end: End,
+        permanent_id: Uuid,
+        fresh: Fresh,
+    ) -> Result<(), OpenError> {
+        let (term, index) = (end.term + 1, end.last.index);
+        let command = Some(Label::Resume { permanent_id }.encode());
+        let resume = SharedProposal(Proposal { clock: fresh.clock, key: None, command }.into());
+        let members = alone(end.last, fresh)?.membership().clone();
+        let entries = [(1, Payload::Membership(members)), (2, Payload::Normal(resume))].map(
+            |(step, payload)| LogEntry {
+                log_id: EntryId::new_term_index(term, index + step),
+                payload,
+            },
+        );
+        let this = self.clone();
+        let log = StoppedLog::open(move |name| this.open(name), secret)?;
+        let vote = Ballot::new(term, fresh.identity.node);
+        log.commit(end.is_snapshot.then_some(end.last), vote, &entries)?;
+        // The identity comes last. Until then, a repeated recovery finds the former cluster's id.
+        Ok(database::claim(database, claimed, &fresh.identity)?)
+    }
+}
+
+/// The end of the data that a new cluster takes over.
+#[derive(Clone, Copy)]
+struct End {
+    last: EntryId,
+    /// The latest term that the former cluster is known to have had.
+    term: Term,
+    /// Whether `last` ends the snapshot, so that the log has no entries to keep.
+    is_snapshot: bool,
+}
+
+/// A membership with one voter. It has no address, so the node commits its own at its first start.
+fn alone(at: EntryId, fresh: Fresh) -> io::Result<Membership> {
+    let Identity { node, directory, .. } = fresh.identity;
+    let peer = Peer { raft: String::new(), http: String::new(), directory };
+    let members = openraft::Membership::new(vec![[node].into()], BTreeMap::from([(node, peer)]));
+    Ok(Membership::new(Some(at), members.map_err(io::Error::other)?))
+}
+
+fn copy_of(disk: Option<&impl StorageBackend>) -> io::Result<MemoryFile> {
+    let Some(disk) = disk else { return Ok(MemoryFile::default()) };
+    let mut bytes = vec![0; usize::try_from(disk.len()?).map_err(io::Error::other)?];
+    disk.read(0, &mut bytes)?;
+    Ok(bytes.into())
+}

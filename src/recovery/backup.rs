@@ -1,0 +1,85 @@
+//! A verified backup.
+
+use std::path::Path;
+
+use bytes::Bytes;
+
+use super::summary::{self, Summary};
+use super::{InvalidBackup, RecoveryError, blocking, fresh};
+use crate::env::Env;
+use crate::machine::{Machine, Replicated};
+use crate::raft::offline::Directory;
+use crate::raft::{EntryId, Incompatible, NodeId, TermIndex, backup};
+
+/// A backup whose checksum is correct.
+#[derive(Clone, Debug)]
+pub struct Backup {
+    summary: Summary,
+    last: EntryId,
+    state: Bytes,
+}
+
+impl Backup {
+    /// Verifies the bytes of a backup.
+    ///
+    /// # Errors
+    ///
+    /// See [`InvalidBackup`].
+    pub fn read(bytes: impl Into<Bytes>) -> Result<Self, InvalidBackup> {
+        let (header, state) = backup::decode(&bytes.into())?;
+        let (active, time) = summary::start_of(&state)?;
+        let summary = Summary {
+            cluster_id: header.cluster,
+            permanent_id: active.permanent_id().unwrap_or(header.cluster),
+            version: active.version,
+            last: TermIndex::of(header.last),
+            committed: header.last.index,
+            time,
+            members: summary::members(&header.members),
+        };
+        Ok(Self { summary, last: header.last, state })
+    }
+
+    /// The origin of the backup.
+    pub const fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// The [digest](Replicated::digest) of the state.
+    pub fn digest(&self) -> u64 {
+        xxhash_rust::xxh3::xxh3_64(&self.state)
+    }
+
+    /// Decodes the state.
+    ///
+    /// # Errors
+    ///
+    /// When the backup belongs to another machine than `M`, or to a version outside its range.
+    pub fn state<M: Machine>(&self) -> Result<Replicated<M>, Incompatible> {
+        Replicated::decode(&self.state)
+            .map_err(|error| Incompatible::of("the backup".to_owned(), error))
+    }
+
+    /// Writes the directory `dir` for `node`, as the only voter of a new cluster with this state.
+    /// After an interruption, nodes refuse the directory until the restore is repeated.
+    ///
+    /// # Errors
+    ///
+    /// [`RecoveryError::Occupied`] if `dir` contains data of a node, even damaged data.
+    pub async fn restore<E: Env>(
+        &self,
+        env: &E,
+        dir: &Path,
+        node: NodeId,
+    ) -> Result<(), RecoveryError> {
+        let (directory, fresh) = (Directory::new(env, dir), fresh(env, node));
+        let (this, dir) = (self.clone(), dir.to_owned());
+        blocking(env, move || {
+            if !directory.is_free()? {
+                return Err(RecoveryError::Occupied(dir));
+            }
+            Ok(directory.restore((this.last, &this.state), this.summary.permanent_id, fresh)?)
+        })
+        .await
+    }
+}

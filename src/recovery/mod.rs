@@ -1,0 +1,86 @@
+//! Backups, and the directories of stopped nodes, for any machine.
+//!
+//! | operation | call |
+//! |---|---|
+//! | make a backup | [`Node::backup`](crate::node::Node::backup), or `GET /cluster/backup` |
+//! | verify it | [`Backup::read`] |
+//! | found a cluster from it | [`Backup::restore`] |
+//! | verify the directory of a stopped node | [`Survivor::read`] |
+//! | continue after a majority is lost | [`Survivor::recover`] |
+//!
+//! A restore and a recovery each leave a directory whose node is the only voter of a *new* cluster.
+//! Start that node as usual, and let others join with empty directories. The cluster has a new id,
+//! so nodes of the former one are refused. It keeps the
+//! [permanent id](crate::node::ClusterStatus::permanent_id), and has at least format 5.
+//!
+//! ```no_run
+//! use yakt::env::TokioEnv;
+//! use yakt::machine::Machine;
+//! use yakt::node::Node;
+//! use yakt::recovery::Backup;
+//!
+//! async fn copy<M: Machine>(node: Node<TokioEnv, M>) -> Result<(), Box<dyn std::error::Error>> {
+//!     let backup = Backup::read(node.backup().await?)?;
+//!     println!("the backup ends at {:?}", backup.summary().last);
+//!     backup.restore(&TokioEnv, "data/node-1".as_ref(), 1).await?;
+//!     Ok(())
+//! }
+//! ```
+
+use std::path::PathBuf;
+
+use crate::env::{Env, rt};
+use crate::machine::Timestamp;
+use crate::raft::offline::Fresh;
+use crate::raft::storage::Identity;
+use crate::raft::{Incompatible, NodeId, OpenError};
+
+mod backup;
+mod summary;
+mod survivor;
+
+pub use backup::Backup;
+pub use summary::{Summary, SummaryMember};
+pub use survivor::Survivor;
+
+pub use crate::raft::backup::InvalidBackup;
+
+/// The reason why a directory was not read or written.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RecoveryError {
+    /// The directory is in use or damaged, or its disk failed.
+    #[error(transparent)]
+    Open(#[from] OpenError),
+    /// The data is intact, but this program cannot read it.
+    #[error(transparent)]
+    Incompatible(#[from] Incompatible),
+    /// The directory belongs to no node, or its node has never received an entry.
+    #[error("{} contains no data of a node", .0.display())]
+    Empty(PathBuf),
+    /// A restore would overwrite data. Nothing was changed.
+    #[error("{} already contains data; restore into a new directory", .0.display())]
+    Occupied(PathBuf),
+    /// The node has run since its directory was read. Nothing was changed.
+    #[error("{} has changed since it was read; stop its node, and begin again", .0.display())]
+    Changed(PathBuf),
+}
+
+/// The identity of `node` in a new cluster.
+fn fresh<E: Env>(env: &E, node: NodeId) -> Fresh {
+    let (cluster, directory) = (rt::random_uuid::<E>(), rt::random_uuid::<E>());
+    let micros = u64::try_from(env.wall_clock().as_micros()).unwrap_or(u64::MAX);
+    Fresh {
+        identity: Identity { cluster, node, directory, founder: false },
+        secret: rt::random::<E>(),
+        clock: Timestamp::from_micros(micros),
+    }
+}
+
+/// Runs `work`, which blocks on the disk.
+async fn blocking<E: Env, T: Send + 'static>(
+    env: &E,
+    work: impl FnOnce() -> Result<T, RecoveryError> + Send + 'static,
+) -> Result<T, RecoveryError> {
+    env.blocking(work).await.map_err(OpenError::Io)?
+}

@@ -1,0 +1,145 @@
+//! The verified directory of a stopped node.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use super::summary::{self, FORMAT_1, Summary};
+use super::{RecoveryError, blocking, fresh};
+use crate::env::Env;
+use crate::machine::command::Label;
+use crate::machine::{Active, Machine, Replicated, Timestamp, Version, Versions, predecessor};
+use crate::raft::offline::{Contents, Directory};
+use crate::raft::state_machine::Replay;
+use crate::raft::{EntryId, Incompatible, NodeId, Payload, TermIndex};
+
+/// The data in the directory of a stopped node, with correct checksums.
+pub struct Survivor {
+    dir: PathBuf,
+    contents: Contents,
+    last: EntryId,
+    summary: Summary,
+}
+
+impl fmt::Debug for Survivor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Survivor").field("summary", &self.summary).finish_non_exhaustive()
+    }
+}
+
+impl Survivor {
+    /// Verifies the directory `dir`, and reads it into memory. Changes no byte of it.
+    ///
+    /// # Errors
+    ///
+    /// See [`RecoveryError`].
+    pub async fn read<E: Env>(env: &E, dir: &Path) -> Result<Self, RecoveryError> {
+        let (directory, dir) = (Directory::new(env, dir), dir.to_owned());
+        blocking(env, move || {
+            let found = directory.read()?.and_then(|contents| Some((contents.last()?, contents)));
+            let Some((last, contents)) = found else { return Err(RecoveryError::Empty(dir)) };
+            Ok(Self { summary: summarize(&contents, last)?, dir, contents, last })
+        })
+        .await
+    }
+
+    /// The node that the directory belongs to.
+    pub const fn node(&self) -> NodeId {
+        self.contents.identity.node
+    }
+
+    /// The cluster, as the node last knew it.
+    pub const fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// The last entry in the node's snapshot.
+    pub fn snapshot(&self) -> Option<TermIndex> {
+        self.contents.log.snapshot.map(TermIndex::of)
+    }
+
+    /// Whether an earlier run found that the directory lacks acknowledged entries.
+    pub const fn is_condemned(&self) -> bool {
+        self.contents.is_condemned
+    }
+
+    /// The state after the last entry, including entries that are not known to be committed. A
+    /// recovery continues from this state.
+    ///
+    /// # Errors
+    ///
+    /// When the directory belongs to another machine than `M`, or to a version outside its range.
+    pub fn state<M: Machine>(&self) -> Result<Replicated<M>, Incompatible> {
+        let of_snapshot = |error| Incompatible::of("the snapshot".to_owned(), error);
+        let mut replay = match &self.contents.snapshot {
+            Some((_, bytes)) => Replay::of(bytes, Versions::of::<M>()).map_err(of_snapshot)?,
+            None => Replay::new(),
+        };
+        for entry in self.contents.entries() {
+            let id = TermIndex::of(entry.log_id);
+            let proposal = match &entry.payload {
+                Payload::Normal(proposal) => Some(&*proposal.0),
+                Payload::Blank | Payload::Membership(_) => None,
+            };
+            let applied = replay.apply((id.term, id.index), proposal);
+            applied.map_err(|error| Incompatible::of(format!("log entry {id}"), error))?;
+        }
+        replay.finish().map_err(of_snapshot)
+    }
+
+    /// Makes this node the only voter of a new cluster, with all entries of its log. Changes that
+    /// only other nodes had are lost. After an interruption, read and recover the directory again.
+    ///
+    /// Do this only if a majority is lost for good. Otherwise two clusters accept writes.
+    ///
+    /// # Errors
+    ///
+    /// See [`RecoveryError`].
+    pub async fn recover<E: Env>(self, env: &E) -> Result<(), RecoveryError> {
+        let (directory, fresh) = (Directory::new(env, &self.dir), fresh(env, self.node()));
+        blocking(env, move || {
+            // The caller may have waited for a confirmation.
+            let now = directory.read()?.filter(|now| now.last() == Some(self.last));
+            let Some(now) = now else { return Err(RecoveryError::Changed(self.dir)) };
+            Ok(directory.recover(&now, self.last, fresh)?)
+        })
+        .await
+    }
+}
+
+fn summarize(contents: &Contents, last: EntryId) -> Result<Summary, Incompatible> {
+    let (mut active, mut time, mut members) = (Active::FIRST, Timestamp::ZERO, Vec::new());
+    if let Some((meta, bytes)) = &contents.snapshot {
+        let start = summary::start_of(bytes);
+        (active, time) =
+            start.map_err(|error| Incompatible::of("the snapshot".to_owned(), error))?;
+        members = summary::members(meta.last_membership.membership());
+    }
+    for entry in contents.entries() {
+        match &entry.payload {
+            Payload::Blank => {}
+            Payload::Membership(changed) => members = summary::members(changed),
+            Payload::Normal(proposal) => {
+                time = time.max(proposal.0.clock);
+                let command = proposal.0.command.as_deref().unwrap_or_default();
+                if predecessor::owns(command) {
+                    active = FORMAT_1;
+                    continue;
+                }
+                active.version = active.version.raised_to(Version::FIRST);
+                if let Some(label) = Label::of(command) {
+                    active.note(label);
+                }
+            }
+        }
+    }
+    let committed = contents.log.committed.max(contents.log.snapshot).map_or(0, |id| id.index);
+    Ok(Summary {
+        cluster_id: contents.identity.cluster,
+        permanent_id: active.permanent_id().unwrap_or(contents.identity.cluster),
+        version: active.version,
+        last: TermIndex::of(last),
+        committed: committed.min(last.index),
+        time,
+        members,
+    })
+}

@@ -1,0 +1,74 @@
+//! Executes the procedures of `docs/operations.md`.
+
+use std::process::{Command, Output};
+
+use serde_json::Value;
+
+use crate::cluster::Cluster;
+use crate::{blocks, shell};
+
+const OPERATIONS: &str = include_str!("../../docs/operations.md");
+
+/// The first Raft port in the document.
+const FIRST_PORT: u64 = 5010;
+
+/// Executes the block `name` in the directory of `cluster`, whose nodes it may start. Returns the
+/// output of its other commands.
+pub(crate) fn follow(cluster: &mut Cluster, name: &str) -> Vec<String> {
+    let mut outputs = Vec::new();
+    for line in shell::lines(&blocks::test(OPERATIONS, name), FIRST_PORT, &cluster.ports) {
+        let words: Vec<_> = line.words.iter().map(String::as_str).collect();
+        match words[..] {
+            ["yakt", "node", "-i", id, ..] => {
+                cluster.run(id.parse().expect("an id"), yakt(cluster, &words[1..]));
+            }
+            ["yakt", ..] => outputs.push(succeeds(cluster, &words[1..])),
+            [program, ..] => {
+                let mut command = Command::new(program);
+                let status =
+                    command.args(&words[1..]).current_dir(cluster.directory.path()).status();
+                assert!(status.expect(program).success(), "{words:?}");
+            }
+            [] => {}
+        }
+    }
+    outputs
+}
+
+/// The command `yakt` with `args`, in the directory of `cluster`.
+pub(crate) fn yakt(cluster: &Cluster, args: &[&str]) -> Command {
+    let mut command = Command::new(crate::yakt());
+    command.args(args).current_dir(cluster.directory.path());
+    command
+}
+
+fn text(output: &Output) -> String {
+    (String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr)).into_owned()
+}
+
+/// The output of `yakt` with `args`, which must succeed.
+pub(crate) fn succeeds(cluster: &Cluster, args: &[&str]) -> String {
+    let output = yakt(cluster, args).output().expect("the binary");
+    assert!(output.status.success(), "{args:?}: {}", text(&output));
+    text(&output)
+}
+
+/// Checks that `yakt` with `args` fails, and says `expected`.
+pub(crate) fn refuses(cluster: &Cluster, args: &[&str], expected: &str) {
+    let output = yakt(cluster, args).output().expect("the binary");
+    let said = text(&output);
+    assert!(output.status.code() == Some(1) && said.contains(expected), "{args:?}: {said}");
+}
+
+/// The description of a backup or a directory.
+pub(crate) fn inspect(cluster: &Cluster, path: &str) -> Value {
+    serde_json::from_str(&succeeds(cluster, &["inspect", "--json", path])).expect("JSON")
+}
+
+#[test]
+fn every_marked_block_has_a_test() {
+    let mut marks = blocks::marks(OPERATIONS);
+    marks.retain(|mark| !mark.is_empty());
+    let tested = ["backup", "restore", "recover", "upgrade", "inspect"];
+    assert_eq!(marks, tested.map(|name| format!("test: {name}")));
+}

@@ -1,0 +1,145 @@
+//! Backups, restores and recoveries, as `docs/operations.md` describes them.
+
+use std::fs;
+use std::path::Path;
+
+use serde_json::{Value, json};
+
+use crate::client::Request;
+use crate::cluster::{Cluster, wait_for};
+use crate::procedure::{follow, inspect, refuses, succeeds, yakt};
+use crate::writers::{self, Writers};
+
+/// Three nodes with the default directories, `yakt-data/node-N`.
+fn three() -> Cluster {
+    let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 3);
+    (1..=3).for_each(|id| start(&mut cluster, id));
+    cluster.wait_until_whole();
+    cluster
+}
+
+fn start(cluster: &mut Cluster, id: u64) {
+    let (id_text, raft) = (id.to_string(), cluster.node(id).raft.to_string());
+    let mut command = yakt(cluster, &["node", "-i", &id_text, "-a", &raft]);
+    if id > 1 {
+        command.args(["-e", &format!("1/{}", cluster.node(1).raft)]);
+    }
+    cluster.run(id, command);
+}
+
+fn create(cluster: &Cluster, id: u64, name: &str) {
+    Request::post("/create_topic", &json!({ "name": name })).ask(cluster.node(id).http).expect(201);
+}
+
+fn status(cluster: &Cluster, id: u64) -> Value {
+    cluster.node(id).cluster().expect("a status")
+}
+
+fn files(dir: &Path) -> Vec<Vec<u8>> {
+    let mut paths: Vec<_> =
+        fs::read_dir(dir).expect("a directory").map(|it| it.expect("a file").path()).collect();
+    paths.sort();
+    paths.iter().map(|path| fs::read(path).expect("a file")).collect()
+}
+
+#[test]
+fn a_restore_has_every_write_before_the_backup_and_is_another_cluster() {
+    let mut cluster = three();
+    let before = Writers::start("before", &cluster.addrs());
+    let meanwhile = Writers::start("meanwhile", &cluster.addrs());
+    before.wait_for_progress(50);
+    let ledger = before.finish();
+    assert!(follow(&mut cluster, "backup")[1].contains("an intact backup"));
+    meanwhile.finish();
+    create(&cluster, 1, "lost");
+    let old = status(&cluster, 1);
+    let poll = Request::get("/client_mgmt/0").ask(cluster.node(1).http).expect(200);
+    (1..=3).for_each(|id| cluster.kill(id));
+
+    follow(&mut cluster, "restore");
+    cluster.wait_until_whole();
+    writers::assert_kept(&cluster, &ledger);
+    let (new, node) = (status(&cluster, 3), cluster.node(3).http);
+    assert_ne!(new["clusterId"], old["clusterId"]);
+    assert_eq!(new["permanentId"], old["clusterId"]);
+    Request::get("/get_topic_by_name/lost").ask(node).expect(404);
+    create(&cluster, 2, "later");
+    let diff = Request::get(&format!("/client_mgmt/{}?mode=diff", poll["offset"]));
+    assert_eq!(diff.ask(node).expect(200)["snapshot"], "complete");
+
+    // A node of the old cluster returns to its address. It neither joins nor stops the others.
+    cluster.kill(3);
+    start(&mut cluster, 3);
+    wait_for("the refusal", || cluster.node(3).log().contains("belongs to cluster").then_some(()));
+    create(&cluster, 1, "unharmed");
+    assert_eq!(status(&cluster, 3)["clusterId"], old["clusterId"]);
+}
+
+#[test]
+fn a_damaged_backup_is_refused_and_nothing_is_overwritten() {
+    let mut cluster = three();
+    create(&cluster, 1, "orders");
+    follow(&mut cluster, "backup");
+    let (folder, addr) = (cluster.directory.path().to_owned(), cluster.node(1).http.to_string());
+    let whole = fs::read(folder.join("monday.backup")).expect("the backup");
+    refuses(&cluster, &["backup", "monday.backup", "--addr", &addr], "the file exists");
+    refuses(&cluster, &["backup", "missing/file", "--addr", &addr], "missing/file");
+
+    let mut flipped = whole.clone();
+    flipped[whole.len() / 2] ^= 1;
+    let cases = [
+        (&whole[..whole.len() - 1], "incomplete"),
+        (&flipped, "checksum"),
+        (b"{}", "not a backup"),
+    ];
+    for (bytes, reason) in cases {
+        fs::write(folder.join("bad"), bytes).expect("a file");
+        refuses(&cluster, &["inspect", "bad"], reason);
+        refuses(&cluster, &["restore", "bad", "--data", "new"], reason);
+        assert!(!folder.join("new").exists());
+    }
+    refuses(&cluster, &["restore", "monday.backup"], "in use");
+    refuses(&cluster, &["inspect", "yakt-data/node-1"], "in use");
+    refuses(&cluster, &["inspect", "yakt-data"], "name the directory of one node");
+
+    cluster.kill(2);
+    let before = files(&folder.join("yakt-data/node-2"));
+    refuses(&cluster, &["restore", "monday.backup", "-i", "2"], "already contains data");
+    let outputs = follow(&mut cluster, "inspect");
+    assert!(outputs[0].contains("the intact directory of node 2"), "{}", outputs[0]);
+    let record: Value = serde_json::from_str(&outputs[1]).expect("one record");
+    assert_eq!(record["fields"]["name"], "orders");
+    assert!(files(&folder.join("yakt-data/node-2")) == before, "the directory was changed");
+    assert!(fs::read(folder.join("monday.backup")).expect("the backup") == whole);
+}
+
+#[test]
+fn the_newest_survivor_continues_after_the_loss_of_a_majority() {
+    let mut cluster = three();
+    let old = status(&cluster, 1);
+    cluster.kill(3);
+    let recover = ["recover", "yakt-data/node-3", "--yes"];
+    refuses(&cluster, &recover, "still leads this cluster");
+    let writers = Writers::start("topic", &[cluster.node(1).http, cluster.node(2).http]);
+    writers.wait_for_progress(50);
+    // Each of these writes needed both nodes.
+    cluster.kill(1);
+    let ledger = writers.finish();
+    wait_for("the leader's absence", || status(&cluster, 2)["leader"].is_null().then_some(()));
+    refuses(&cluster, &recover, "other members still run: node 2");
+    cluster.kill(2);
+
+    let both = ["recover", "yakt-data/node-3", "yakt-data/node-2"];
+    refuses(&cluster, &both, "give --yes to make node 2 in yakt-data/node-2 the only voter");
+    let plan = succeeds(&cluster, &[&both[..], &["--dry-run"]].concat());
+    assert!(plan.contains("no acknowledged change is lost"), "{plan}");
+    assert_eq!(inspect(&cluster, "yakt-data/node-2")["clusterId"], old["clusterId"]);
+
+    assert!(follow(&mut cluster, "recover")[0].contains("may be lost"));
+    cluster.wait_until_whole();
+    writers::assert_kept(&cluster, &ledger);
+    create(&cluster, 3, "later");
+    let new = status(&cluster, 3);
+    assert_ne!(new["clusterId"], old["clusterId"]);
+    assert_eq!(new["permanentId"], old["permanentId"]);
+}
