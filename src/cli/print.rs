@@ -25,6 +25,15 @@ pub(super) fn streamed(result: impl Display) -> Result<ControlFlow<()>, Failure>
     }
 }
 
+/// `text` as one word of a shell command that the user can copy.
+pub(super) fn word(text: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_./:,@+=".contains(c);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 /// Reports the command's progress on standard output. Ignores write errors.
 pub(super) fn news(line: impl Display) {
     let _ = writeln!(std::io::stdout(), "{line}");

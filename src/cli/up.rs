@@ -180,7 +180,7 @@ impl Process {
             "node {} ended ({status}); to start it again: {} {}",
             self.id,
             std::env::args().next().as_deref().unwrap_or("yakt"),
-            self.args().join(" ")
+            self.args().iter().map(|arg| print::word(arg)).collect::<Vec<_>>().join(" ")
         ));
         Ok(true)
     }
@@ -202,6 +202,14 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 }
 
 fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
+    if is_claimed(&args.data) && !is_claimed(&args.data.join("node-1")) {
+        return Err(format!(
+            "{} is the directory of one node. --data needs the directory that contains node-1, node-2 \
+             and so on: move it there, or start it with `yakt node`",
+            args.data.display()
+        )
+        .into());
+    }
     let port = |id: u16| u32::from(args.port) + 10 * u32::from(id - 1);
     let last = port(args.nodes) + 1;
     if last > u32::from(u16::MAX) {
@@ -238,6 +246,27 @@ fn is_claimed(data: &Path) -> bool {
     std::fs::metadata(data.join(CLAIMED_NAME)).is_ok_and(|file| file.len() > 0)
 }
 
+/// Fails if directories from before a restore or a recovery lie beside the new one.
+async fn check_one_cluster(nodes: &[Process]) -> Result<(), Failure> {
+    let mut first = None;
+    for node in nodes.iter().filter(|node| node.child.is_some()) {
+        let Some(cluster) = node.status().await.and_then(|status| status.cluster_id) else {
+            continue;
+        };
+        let (other, expected) = *first.get_or_insert((node, cluster));
+        if cluster != expected {
+            return Err(format!(
+                "{} and {} belong to different clusters. After a restore or a recovery, move the \
+                 other nodes' directories away",
+                other.data.display(),
+                node.data.display()
+            )
+            .into());
+        }
+    }
+    Ok(())
+}
+
 async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> {
     let is_new = !nodes.iter().any(|node| is_claimed(&node.data));
     for node in nodes.iter_mut() {
@@ -245,6 +274,7 @@ async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> 
     }
     let started = Instant::now();
     wait_until_ready(nodes, started, is_new).await?;
+    check_one_cluster(nodes).await?;
     let ready: Vec<_> = nodes.iter().filter(|node| node.child.is_some()).collect();
     print::news(format_args!(
         "{} nodes are ready after {:.1} s",

@@ -73,6 +73,12 @@ fn a_restore_has_every_write_before_the_backup_and_is_another_cluster() {
     wait_for("the refusal", || cluster.node(3).log().contains("belongs to cluster").then_some(()));
     create(&cluster, 1, "unharmed");
     assert_eq!(status(&cluster, 3)["clusterId"], old["clusterId"]);
+
+    // `yakt up` does not ignore a restored directory.
+    let restored = succeeds(&cluster, &["restore", "monday.backup", "--data", "my data/node-1"]);
+    assert!(restored.contains("--data 'my data/node-1'`"), "{restored}");
+    refuses(&cluster, &["up", "--data", "my data/node-1"], "the directory of one node");
+    refuses(&cluster, &["restore", "my data/node-1"], "yakt recover");
 }
 
 #[test]

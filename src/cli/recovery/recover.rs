@@ -98,6 +98,10 @@ fn losses(survivor: &Survivor, unseen: &[&SummaryMember]) -> String {
             date(summary.time),
             ids.join(", ")
         )
+    } else if voters == 1 && summary.members.iter().any(|it| it.voter && it.id == survivor.node()) {
+        "This node is already the only voter, so it can start without a recovery. A recovery loses \
+         nothing more, but gives the cluster another id."
+            .to_owned()
     } else {
         "Every majority of these voters includes a given directory, so no acknowledged change is lost.".to_owned()
     };

@@ -6,7 +6,7 @@ use yakt::env::TokioEnv;
 use yakt::metadata::State;
 use yakt::raft::NodeId;
 
-use super::{date, explain, read_backup};
+use super::{about, date, explain, read_backup};
 use crate::cli::{Failure, print};
 
 /// Write the first node of a new cluster from a backup.
@@ -26,6 +26,11 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(Args { file, id, data }: Args) -> Result<(), Failure> {
+    if file.is_dir() {
+        let hint =
+            "this is a directory, not a backup; `yakt recover` continues from a node's directory";
+        return Err(about(&file, hint));
+    }
     let backup = read_backup(&file)?;
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     backup.restore(&TokioEnv, &data, id).await.map_err(|error| explain(&data, error))?;
@@ -36,8 +41,9 @@ pub(crate) async fn run(Args { file, id, data }: Args) -> Result<(), Failure> {
     ))?;
     match backup.state::<State>() {
         Ok(_) => print::result(format_args!(
-            "Start it with `yakt node -i {id} -a HOST:PORT --data {data}`.\n\
-             Then start the other nodes with empty directories and `-e {id}/HOST:PORT`."
+            "Start it with `yakt node -i {id} -a HOST:PORT --data {}`.\n\
+             Then start the other nodes with empty directories and `-e {id}/HOST:PORT`.",
+            print::word(&data.to_string())
         )),
         Err(reason) => print::result(format_args!(
             "Start it with the program of its service. `yakt node` cannot run it: {reason}."
