@@ -8,9 +8,18 @@
 #[cfg(feature = "metadata")]
 pub(crate) type DefaultMachine = crate::metadata::State;
 
-/// Without the metadata, every node must name its machine.
+/// Without the metadata, every node must name its machine. This one only fills the default.
 #[cfg(not(feature = "metadata"))]
-pub(crate) type DefaultMachine = ();
+#[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+pub struct DefaultMachine;
+
+#[cfg(not(feature = "metadata"))]
+impl crate::machine::Machine for DefaultMachine {
+    type Command = ();
+    type Output = ();
+
+    fn apply(&mut self, _: crate::machine::Timestamp, (): &()) {}
+}
 
 pub(crate) mod env {
     pub use crate::env::{TaskWorker as TaskLane, Worker as Lane};
