@@ -16,7 +16,7 @@
 //! | `connections`, `cut`, `links`, `names` | faults of the network |
 //! | `identity`, `relapse` | changed addresses, copied or older directories, wrong clocks |
 //! | `operator` | removals, replacements and transfers of leadership over HTTP |
-//! | `upgrade` | the operator of the scenario `upgrade` |
+//! | `stage::upgrade` | the operator of the scenario `upgrade` |
 //! | `clients` | clients that write and read at the time of a fault |
 
 use serde::{Deserialize, Serialize};
@@ -42,7 +42,6 @@ mod relapse;
 mod sequence;
 pub mod shrink;
 pub mod stage;
-pub(crate) mod upgrade;
 
 pub(crate) use links::black_hole_limit;
 

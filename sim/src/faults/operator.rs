@@ -10,8 +10,8 @@ use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::sync::Mutex;
 
-use super::upgrade::upgrade_request;
 use crate::check::backups::BACKUP_PATH;
+use crate::check::upgrades::UPGRADE_PATH;
 use crate::cluster::Cluster;
 use crate::load::client::Client;
 use crate::record::coverage::Site;
@@ -190,6 +190,10 @@ impl Operator {
             drop(client.send(&http(id), &upgrade_request()).await);
         }));
     }
+}
+
+pub(super) fn upgrade_request() -> Request {
+    Request { method: Method::POST, ..Request::get(UPGRADE_PATH) }
 }
 
 /// Whether `answer` shows that the node is removed, now or earlier.

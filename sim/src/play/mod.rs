@@ -14,8 +14,9 @@ use yakt::raft::NodeId;
 use self::run::Run;
 use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
+use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
-use crate::faults::{Schedule, stage, upgrade};
+use crate::faults::stage::{self, upgrade};
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
 use crate::record::recorder::{Recorder, frame, verdict};
@@ -64,7 +65,7 @@ const SWARM: Theme = Theme {
 /// as granting a vote.
 const SIZES: Theme = Theme { name: "sizes", is_varied: true, duration_long: None, ..SWARM };
 
-/// Like `SWARM`, while an operator upgrades the cluster: see `faults::upgrade`.
+/// Like `SWARM`, while an operator upgrades the cluster: see `faults::stage::upgrade`.
 const UPGRADE: Theme = Theme {
     name: upgrade::NAME,
     duration: (Duration::from_secs(20), Duration::from_secs(80)),

@@ -10,8 +10,9 @@ use std::pin::Pin;
 
 use super::run::Run;
 use crate::cluster::service::Service;
+use crate::faults::Schedule;
 use crate::faults::draw::Theme;
-use crate::faults::{Schedule, upgrade};
+use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
 

@@ -15,8 +15,8 @@ use yakt::raft::NodeId;
 use yakt::raft::config::RaftOptions;
 use yakt::sync::Mutex;
 
+use self::upgrade::Upgrader;
 use super::operator::Operator;
-use super::upgrade::{self, Upgrader};
 use super::{Schedule, Settings, Target};
 use crate::cluster::Cluster;
 use crate::load::Clients;
@@ -28,6 +28,8 @@ use crate::world::World;
 use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
 use crate::world::rng::SeededRng;
+
+pub(crate) mod upgrade;
 
 /// Pause between two checks for processes that ended without a command.
 const SUPERVISOR_INTERVAL: Duration = Duration::from_millis(500);

@@ -12,20 +12,18 @@
 
 use std::time::Duration;
 
-use hyper::Method;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use yakt::env::rt;
 use yakt::raft::NodeId;
 
-use super::stage::Stage;
-use super::{Fault, Loss, Schedule, Target};
-use crate::check::upgrades::UPGRADE_PATH;
+use super::Stage;
 use crate::cluster::Cluster;
+use crate::faults::operator::upgrade_request;
+use crate::faults::{Fault, Loss, Schedule, Target};
 use crate::load::client::Client;
 use crate::record::Violation;
 use crate::record::hosts::http;
-use crate::record::request::Request;
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
@@ -40,10 +38,6 @@ const RETRY_MILLIS: u64 = 300;
 
 /// The number of writes that a node misses, if it is to need a snapshot.
 const MISSED_WRITES: u64 = 12;
-
-pub(super) fn upgrade_request() -> Request {
-    Request { method: Method::POST, ..Request::get(UPGRADE_PATH) }
-}
 
 /// Makes the logs of `schedule` short, so that snapshots pass between the programs.
 pub(crate) fn shorten_logs(schedule: &mut Schedule) {

@@ -98,7 +98,7 @@ impl Run {
             }
         }
         if self.upgrades && !self.unrecoverable {
-            crate::faults::upgrade::complete(&self.cluster).await?;
+            crate::faults::stage::upgrade::complete(&self.cluster).await?;
             self.unrecoverable = self.cluster.is_unrecoverable();
         }
         workload.stop().await?;
