@@ -2,7 +2,8 @@
 //!
 //! 1. All nodes start with the earlier program.
 //! 2. They restart with the present one, in random order. Some return to the earlier program for a
-//!    while. Some stay down until they need a snapshot. The operator also asks too early.
+//!    while, also after all have reported the new one. Some stay down until they need a snapshot.
+//!    The operator also asks too early.
 //! 3. The operator activates the new version. At the same time, a node may be replaced, and its
 //!    successor may have the earlier program.
 //! 4. A node may start the earlier program again. It must stop, and keep its data.
@@ -35,6 +36,12 @@ const HOST: &str = "upgrader";
 
 /// Pause before the operator asks again, in milliseconds.
 const RETRY_MILLIS: u64 = 300;
+
+/// The time in which members learn of each other's versions, in milliseconds.
+const REPORT_MILLIS: u64 = 1_500;
+
+/// The longest wait for the start of a node, in milliseconds.
+const START_MILLIS: u64 = 2_000;
 
 /// The number of writes that a node misses, if it is to need a snapshot.
 const MISSED_WRITES: u64 = 12;
@@ -112,10 +119,13 @@ impl Upgrader {
             self.switch(id, false).await;
             if self.one_in(3) {
                 let back = order[self.rng.random_range(0..=done)];
-                self.switch(back, true).await;
-                self.ask().await;
-                self.switch(back, false).await;
+                self.roll_back(back).await;
             }
+        }
+        if self.one_in(2) {
+            self.stage.wait(REPORT_MILLIS).await;
+            let back = self.any_node();
+            self.roll_back(back).await;
         }
         let replacing = self.one_in(2).then(|| self.replace());
         while !self.stage.is_over() && !self.ask().await {
@@ -141,6 +151,20 @@ impl Upgrader {
     async fn ask(&mut self) -> bool {
         let id = self.any_node();
         !self.stage.is_over() && ask(&self.stage.cluster, id).await
+    }
+
+    /// Returns node `id` to the earlier program for a while. Asks as soon as that program runs,
+    /// when the other nodes still remember the node's last report.
+    async fn roll_back(&mut self, id: NodeId) {
+        self.switch(id, true).await;
+        for _ in 0..START_MILLIS / 10 {
+            if self.stage.is_over() || self.stage.cluster.runs_previous(id) {
+                break;
+            }
+            self.stage.wait(10).await;
+        }
+        self.ask().await;
+        self.switch(id, false).await;
     }
 
     /// Restarts node `id` with the earlier program or with the present one, after a pause.
