@@ -6,7 +6,7 @@
 
 /// The machine of `Node<E>`. In release 0.1.0, a node could replicate only the metadata.
 #[cfg(feature = "metadata")]
-pub(crate) type DefaultMachine = crate::metadata::State;
+pub(crate) type DefaultMachine = crate::kraft::metadata::State;
 
 /// Without the metadata, every node must name its machine. This one only fills the default.
 #[cfg(not(feature = "metadata"))]
@@ -19,6 +19,13 @@ impl crate::machine::Machine for DefaultMachine {
     type Output = ();
 
     fn apply(&mut self, _: crate::machine::Timestamp, (): &()) {}
+}
+
+/// Items of the service that releases offer in the library's modules.
+#[cfg(feature = "metadata")]
+pub(crate) mod moved {
+    pub use crate::kraft::http::{Node, openapi, router};
+    pub use crate::kraft::{run, run_on};
 }
 
 pub(crate) mod env {
@@ -58,12 +65,12 @@ pub(crate) mod http {
     /// A constant cannot be computed from the code, so it is a file. A test keeps the file current.
     #[cfg(feature = "metadata")]
     #[deprecated(note = "use the function `openapi`")]
-    pub const OPENAPI: &str = include_str!("http/metadata/openapi.json");
+    pub const OPENAPI: &str = include_str!("kraft/http/openapi.json");
 }
 
 #[cfg(feature = "metadata")]
 pub(crate) mod metadata {
-    use crate::metadata::BrokerStatus;
+    use crate::kraft::metadata::BrokerStatus;
 
     #[deprecated(note = "use `machine::IdempotencyKey`")]
     pub type IdempotencyKey = crate::machine::IdempotencyKey;
@@ -95,7 +102,7 @@ mod tests {
     fn the_constant_is_the_served_document() {
         let document = crate::http::openapi();
         if std::env::var_os("YAKT_UPDATE").is_some() {
-            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/http/metadata/openapi.json");
+            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/kraft/http/openapi.json");
             return std::fs::write(path, document).unwrap();
         }
         assert!(crate::http::OPENAPI == document, "run `YAKT_UPDATE=1 cargo test --lib compat`");

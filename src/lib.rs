@@ -3,7 +3,7 @@
 //! To replicate your own state machine, implement [`Machine`](machine::Machine), and pass it to a
 //! [`Node`](node::Node). The example `examples/lock_service` replicates locks in about a hundred
 //! lines, with an HTTP API. YAKt's own machine is the metadata of a Kafka-like cluster: brokers,
-//! topics, partitions and producers ([`metadata`]), served by [`http`].
+//! topics, partitions and producers ([`kraft`]).
 //!
 //! A node is generic over its environment, [`Env`](env::Env): network, time, disk and randomness.
 //! The same node runs in two environments:
@@ -18,12 +18,9 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | [`server`] | a whole server: a node and its HTTP API |
-//! | [`client`] | a client of the metadata's HTTP API |
-//! | [`http`] | HTTP for any machine's service, and the metadata's endpoints |
-//! | [`controller`] | broker sessions and preferred leaders, which only the leader manages |
-//! | [`api`] | the requests of the metadata's HTTP API |
-//! | [`metadata`] | the metadata's state machine |
+//! | [`kraft`] | the metadata service: its state machine, its operations, their HTTP API, a client |
+//! | [`server`] | a whole server: a node and its HTTP routes |
+//! | [`http`] | HTTP for any machine's service |
 //! | [`recovery`] | backups, and the directories of stopped nodes |
 //! | [`node`] | one member of a cluster: start, membership, writes, reads, leadership |
 //! | [`raft`] | openraft with storage (a journal and a redb file) and a network (framed postcard) |
@@ -35,13 +32,12 @@
 //! | [`quote`] | quotes of clients' texts, for messages |
 //! | [`sync`] | a mutex without poisoning |
 //!
-//! Dependencies point one way: `http -> node -> raft -> machine`, and
-//! `http -> metadata -> machine`. All modules use network, disk and clock through `env`. `raft`
-//! stores and sends commands as bytes, which only the machine interprets.
+//! Each module imports only those below it. All modules use network, disk and clock through `env`.
+//! `raft` stores and sends commands as bytes, which only the machine interprets.
 //!
 //! A write takes these steps:
 //!
-//! 1. [`http::router`] turns the request into a [`metadata::Change`].
+//! 1. [`kraft::http`] parses the request, and [`kraft::service`] makes a [`metadata::Change`] of it.
 //! 2. [`node::Node::propose`] passes the change to the leader, and [`raft`] stores it on the disks
 //!    of a majority.
 //! 3. Every node applies the change with [`Machine::apply`](machine::Machine::apply). The output is
@@ -61,7 +57,7 @@
 //! | feature | adds | needs |
 //! |---|---|---|
 //! | `http` | [`http`] and [`server`]: an HTTP server for any machine, `/cluster`, `/readyz` | |
-//! | `metadata` | [`metadata`] and its HTTP API | `http` |
+//! | `metadata` | [`kraft`] | `http` |
 //! | `compression` | gzip and zstd for the answers of the metadata's API | `metadata` |
 //! | `cli` | the `yakt` command | `metadata` |
 //!
@@ -76,20 +72,14 @@
 )]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
-#[cfg(feature = "metadata")]
-pub mod api;
-#[cfg(feature = "metadata")]
-pub mod client;
 pub mod codec;
 mod compat;
-#[cfg(feature = "metadata")]
-pub mod controller;
 pub mod env;
 #[cfg(feature = "http")]
 pub mod http;
-pub mod machine;
 #[cfg(feature = "metadata")]
-pub mod metadata;
+pub mod kraft;
+pub mod machine;
 pub mod node;
 pub mod probe;
 pub mod quiet;
@@ -100,3 +90,7 @@ pub mod recovery;
 #[cfg(feature = "http")]
 pub mod server;
 pub mod sync;
+
+#[cfg(feature = "metadata")]
+#[doc(no_inline)]
+pub use self::kraft::{api, client, controller, metadata};

@@ -12,6 +12,10 @@ use crate::http;
 use crate::machine::Machine;
 use crate::node::{Node, RunError};
 
+#[cfg(feature = "metadata")]
+#[doc(no_inline)]
+pub use crate::compat::moved::{run, run_on};
+
 /// Longest time that the HTTP server may take to stop after the node.
 const DRAIN_LIMIT: Duration = Duration::from_secs(5);
 
@@ -19,30 +23,6 @@ const _: () = assert!(
     DRAIN_LIMIT.as_millis() > http::server::DRAIN_LIMIT.as_millis(),
     "the HTTP server must have time to stop by itself"
 );
-
-/// Runs `node` and its HTTP API until the node stops.
-///
-/// The API is served for the node's whole lifetime. So a node can report that it is waiting to join
-/// a cluster, and a leader still answers while it hands over its leadership.
-///
-/// ```no_run
-/// use yakt::env::TokioEnv;
-/// use yakt::node::{Node, NodeOptions, RunError};
-///
-/// async fn found_a_cluster() -> Result<(), RunError> {
-///     let options = NodeOptions::new(1, "127.0.0.1:5010", "127.0.0.1:5011", "data");
-///     yakt::server::run(Node::new(TokioEnv, options), "127.0.0.1:5011").await
-/// }
-/// ```
-///
-/// # Errors
-///
-/// See [`RunError`].
-#[cfg(feature = "metadata")]
-pub async fn run<E: Env>(node: http::Node<E>, http_addr: &str) -> Result<(), RunError> {
-    let router = http::router(node.clone());
-    serve(node, http_addr, router).await
-}
 
 /// Runs `node`, with any machine, and serves `router` on `http_addr` until the node stops.
 /// [`Node::stop`] stops both.
@@ -73,29 +53,6 @@ pub async fn serve<E: Env, M: Machine>(
     let listener = node.env().listen(http_addr).await;
     let listener =
         listener.map_err(|source| RunError::Listen { addr: http_addr.to_owned(), source })?;
-    run_router(node, listener, router).await
-}
-
-/// Like [`run`], with a listener that is already bound. This example lets the system choose a port:
-///
-/// ```no_run
-/// use yakt::env::{Env, TokioEnv};
-/// use yakt::node::{Node, NodeOptions};
-///
-/// async fn serve_on_any_port() -> Result<(), Box<dyn std::error::Error>> {
-///     let listener = TokioEnv.listen("127.0.0.1:0").await?;
-///     let http = listener.local_addr()?.to_string();
-///     let options = NodeOptions::new(1, "127.0.0.1:5010", http, "data");
-///     Ok(yakt::server::run_on(Node::new(TokioEnv, options), listener).await?)
-/// }
-/// ```
-///
-/// # Errors
-///
-/// See [`RunError`].
-#[cfg(feature = "metadata")]
-pub async fn run_on<E: Env>(node: http::Node<E>, listener: E::Listener) -> Result<(), RunError> {
-    let router = http::router(node.clone());
     run_router(node, listener, router).await
 }
 

@@ -11,19 +11,5 @@ mod compat {
     pub mod metadata_limits {}
 }
 
-#[path = "../../src/api/mod.rs"]
-pub mod api;
-#[path = "../../src/client/mod.rs"]
-pub mod client;
-#[path = "../../src/controller/mod.rs"]
-pub mod controller;
-#[path = "../../src/metadata/mod.rs"]
-pub mod metadata;
-
-#[path = "../../src/http"]
-pub mod http {
-    pub use yakt::http::*;
-
-    pub mod metadata;
-    pub use metadata::{Node, openapi, router};
-}
+#[path = "../../src/kraft/mod.rs"]
+pub mod kraft;

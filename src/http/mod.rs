@@ -58,8 +58,6 @@ mod host;
 pub mod idempotency;
 mod instance;
 mod json;
-#[cfg(feature = "metadata")]
-mod metadata;
 mod only;
 mod origin;
 mod overload;
@@ -72,9 +70,11 @@ use only::only;
 pub use cluster::{READY_LIMIT, cluster_description, cluster_routes};
 pub use code::Code;
 pub use instance::INSTANCE_HEADER;
-#[cfg(feature = "metadata")]
-pub use metadata::{Node, openapi, router};
 pub use problem::Problem;
+
+#[cfg(feature = "metadata")]
+#[doc(no_inline)]
+pub use crate::compat::moved::{Node, openapi, router};
 
 #[doc(hidden)]
 pub use crate::compat::http::*;

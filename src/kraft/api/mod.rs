@@ -1,0 +1,38 @@
+//! The requests of the metadata's HTTP API, and the answers that are not records.
+//!
+//! The server reads these types from JSON, and [`client`](crate::kraft::client) writes them. The API's
+//! description is also generated from them. In JSON, an absent field and `null` have the same
+//! meaning.
+//!
+//! A field with a default is an `Option`. Build a request with `new`, not as a literal. Then your
+//! code still compiles when a release adds such a field:
+//!
+//! ```
+//! use yakt::api::CreateTopicRequest;
+//!
+//! let mut request = CreateTopicRequest::new("orders".parse()?);
+//! request.partitions = Some(12);
+//! assert_eq!(serde_json::to_value(&request).unwrap()["partitions"], 12);
+//! # Ok::<(), yakt::metadata::InvalidValue>(())
+//! ```
+
+mod broker;
+mod partition;
+mod replicas;
+mod setting;
+mod topic;
+pub(crate) mod uuids;
+
+pub use self::broker::{
+    HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
+};
+pub use self::partition::{
+    AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
+    ElectionType, PartitionName, ReassignPartitionRequest,
+};
+pub use self::replicas::Replicas;
+pub use self::setting::{
+    AllocateProducerIdsRequest, AlterConfigsRequest, ConfigAlteration, ConfigOperationType,
+    FeatureDescription, RegisterProducerRequest, UpdateFeatureRequest,
+};
+pub use self::topic::{CreatePartitionsRequest, CreateTopicRequest};

@@ -1,0 +1,299 @@
+//! The stream of all records.
+
+use std::time::Duration;
+
+use futures_util::{Stream, stream};
+use http_body_util::BodyExt;
+use hyper::Request;
+use hyper::body::{Bytes, Incoming};
+use serde::Deserialize;
+use tokio::sync::watch;
+
+use super::connection::Connection;
+use super::events::{Buffer, Message};
+use super::pool::build;
+use super::{ANSWER_LIMIT, Client, ClientError, RETRY_PAUSE};
+use crate::env::Env;
+use crate::env::rt::{self, Select2};
+use crate::kraft::metadata::{Record, RecordOffset};
+
+/// The watch reconnects if its node sends nothing for this long. A healthy node sends an event at
+/// least every 15 s. This limit is seldom reached: if the client's other requests have to move to
+/// another node, the watch moves with them. (Found by simulation: a node lost power, and the
+/// brokers watching it missed leader changes for 40 s.)
+const SILENCE_MAX: Duration = Duration::from_secs(40);
+
+/// A watch waits at least this long for the first answer of a node, even if the client's other
+/// requests move to another node. Under overload, those requests may move many times a second.
+const FIRST_ANSWER_MIN: Duration = Duration::from_secs(1);
+
+/// One event of a [`Watch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// The records of one command, in the order of the log. They replace the objects with the same
+    /// keys.
+    Batch {
+        /// The offset of the first record.
+        offset: RecordOffset,
+        /// The Raft term in which the command was proposed. `None` if the node has forgotten it.
+        term: Option<u64>,
+        /// The records that the watch asked for.
+        records: Vec<Record>,
+    },
+    /// The caller must discard all its objects. Next comes either a snapshot, which ends with
+    /// [`Event::Ready`], or a replay of all records as batches.
+    Snapshot,
+    /// A part of the snapshot.
+    Objects(Vec<Record>),
+    /// The snapshot is complete.
+    Ready,
+    /// The filter has excluded the latest records, so only [`Watch::offset`] has changed.
+    Progress,
+}
+
+/// Follows the records of the metadata. If the connection is lost, the watch continues from the
+/// same place, at any node.
+///
+/// ```no_run
+/// # async fn example(client: yakt::client::Client<yakt::env::TokioEnv>)
+/// # -> Result<(), yakt::client::ClientError> {
+/// use yakt::client::Event;
+///
+/// let mut watch = client.watch(Default::default(), "kinds=TopicRecord");
+/// loop {
+///     if let Event::Batch { records, .. } = watch.next().await? {
+///         println!("{records:?}");
+///     }
+/// }
+/// # }
+/// ```
+pub struct Watch<E: Env> {
+    client: Client<E>,
+    filter: String,
+    offset: RecordOffset,
+    /// The last history that a node sent. `None` until a node has sent one.
+    history: Option<String>,
+    /// Whether the last snapshot is incomplete.
+    is_partial: bool,
+    open: Option<Open>,
+}
+
+/// An open event stream from a node.
+struct Open {
+    body: Incoming,
+    buffer: Buffer,
+    /// Notified when the client switches to another node.
+    moves: watch::Receiver<()>,
+}
+
+impl<E: Env> std::fmt::Debug for Watch<E> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Watch").field("offset", &self.offset).finish_non_exhaustive()
+    }
+}
+
+impl<E: Env> Client<E> {
+    /// Follows the records from `offset` on: 0, or the [`Watch::offset`] of an earlier watch.
+    /// `filter` is a query string (see `/docs`), such as `kinds=PartitionRecord`. It may be empty.
+    /// To continue an earlier watch after a restart of your program, add its [`Watch::history`] as
+    /// `history=…`.
+    pub fn watch(&self, offset: RecordOffset, filter: &str) -> Watch<E> {
+        Watch {
+            client: self.clone(),
+            filter: filter.to_owned(),
+            offset,
+            history: None,
+            is_partial: false,
+            open: None,
+        }
+    }
+}
+
+impl<E: Env> Watch<E> {
+    /// The offset after the last complete event.
+    pub const fn offset(&self) -> RecordOffset {
+        self.offset
+    }
+
+    /// Identifies the cluster, and the leadership that wrote the last record. A node uses this
+    /// value to detect an offset that was issued before the cluster was rebuilt. `None` until a
+    /// node has sent a history.
+    pub fn history(&self) -> Option<&str> {
+        self.history.as_deref()
+    }
+
+    /// Waits for the next event, without a time limit.
+    ///
+    /// # Errors
+    ///
+    /// When a node refuses the request, or sends data that is not an event.
+    pub async fn next(&mut self) -> Result<Event, ClientError> {
+        loop {
+            if let Some(open) = &mut self.open {
+                if let Some(message) = open.buffer.next() {
+                    if let Some(event) = self.take(&message)? {
+                        return Ok(event);
+                    }
+                    continue;
+                }
+                if self.receive().await {
+                    continue;
+                }
+                self.open = None;
+            }
+            // Subscribe before choosing a node, so that the watch notices every later switch.
+            let mut moves = self.client.moves();
+            let (asked, connection) = self.client.connection(ANSWER_LIMIT);
+            let connecting = Box::pin(self.connect(connection));
+            let moved = Box::pin(async {
+                rt::sleep::<E>(FIRST_ANSWER_MIN).await;
+                moves.changed().await
+            });
+            let body = match rt::race::<E, _, _>(connecting, moved).await {
+                Select2::First(body) => body,
+                Select2::Second(_) => continue,
+            };
+            match body.map(|body| self.open = Some(Open { body, buffer: Buffer::default(), moves }))
+            {
+                // The last snapshot was interrupted, so the caller must discard its objects. The
+                // node might not send another `snapshot` event: if it still has all records, it
+                // replays them instead.
+                Ok(()) if std::mem::take(&mut self.is_partial) => return Ok(Event::Snapshot),
+                Ok(()) => {}
+                Err(error) if error.is_transient() => {
+                    tracing::debug!(%error, "a watch connects again");
+                    self.client.leave(asked);
+                    rt::sleep::<E>(RETRY_PAUSE).await;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// The events as a stream. It ends after an error.
+    pub fn into_stream(self) -> impl Stream<Item = Result<Event, ClientError>> + Send {
+        stream::unfold(Some(self), |watch| async {
+            let mut watch = watch?;
+            let event = watch.next().await;
+            let rest = event.is_ok().then_some(watch);
+            Some((event, rest))
+        })
+    }
+
+    /// Waits for more text. Returns false if the connection is lost, or if the client has moved to
+    /// another node.
+    async fn receive(&mut self) -> bool {
+        let Some(Open { body, buffer, moves }) = &mut self.open else { return false };
+        let frame = rt::race::<E, _, _>(body.frame(), moves.changed());
+        let Some(Select2::First(Some(Ok(frame)))) = rt::timeout::<E, _>(SILENCE_MAX, frame).await
+        else {
+            return false;
+        };
+        if let Some(piece) = frame.data_ref() {
+            buffer.push(piece);
+        }
+        true
+    }
+
+    /// The query string, based on the caller's filter. Once a node has sent a `history`, that value
+    /// replaces the filter's `since` and `history` parameters.
+    fn query(&self) -> String {
+        let Some(history) = &self.history else { return self.filter.clone() };
+        let is_place = |part: &&str| part.starts_with("since=") || part.starts_with("history=");
+        let rest = self.filter.split('&').filter(|part| !part.is_empty() && !is_place(part));
+        let parts: Vec<_> = rest.map(str::to_owned).chain([format!("history={history}")]).collect();
+        parts.join("&")
+    }
+
+    /// Asks a node for the records from the present offset on.
+    async fn connect(&self, connection: Connection<E>) -> Result<Incoming, ClientError> {
+        let path = format!("/watch/{}?{}", self.offset, self.query());
+        let request = build(Request::get(path), Bytes::new())?;
+        let answer = connection.stream(request).await;
+        let answer = answer.map_err(|error| ClientError::NoAnswer(error.to_string()))?;
+        let status = answer.status();
+        if !status.is_success() {
+            let body = answer.into_body().collect().await;
+            let body = body.map_err(|error| ClientError::NoAnswer(error.to_string()))?.to_bytes();
+            return Err(ClientError::of_answer(status.as_u16(), &body));
+        }
+        Ok(answer.into_body())
+    }
+
+    /// Reads an event, and notes its offset.
+    fn take(&mut self, message: &Message) -> Result<Option<Event>, ClientError> {
+        #[derive(Deserialize)]
+        struct Data {
+            #[serde(default)]
+            offset: RecordOffset,
+            term: Option<u64>,
+            history: Option<String>,
+            #[serde(default)]
+            records: Vec<Record>,
+        }
+        let invalid = |error: &dyn std::fmt::Display| ClientError::Invalid(error.to_string());
+        match message.event.as_str() {
+            "batch" | "snapshot" | "objects" | "ready" | "progress" => {}
+            "end" => {
+                tracing::info!(reason = message.data, "the node ended a watch; connecting again");
+                self.open = None;
+                return Ok(None);
+            }
+            // An incomplete batch, or an event of a later release.
+            _ => return Ok(None),
+        }
+        // Other answers use `from_slice`, too. `from_str` would compile a second parser of records.
+        let data = serde_json::from_slice(message.data.as_bytes());
+        let Data { offset, term, history, records } = data.map_err(|error| invalid(&error))?;
+        let before = self.offset;
+        if let Some(id) = &message.id {
+            let id: u64 = id.parse().map_err(|error| invalid(&error))?;
+            self.offset = id.try_into().map_err(|error| invalid(&error))?;
+        }
+        self.history = history.or(self.history.take());
+        Ok(Some(match message.event.as_str() {
+            "batch" => Event::Batch { offset, term, records },
+            "objects" => Event::Objects(records),
+            "snapshot" => {
+                self.is_partial = true;
+                Event::Snapshot
+            }
+            "ready" => {
+                self.is_partial = false;
+                Event::Ready
+            }
+            _ => return Ok((self.offset != before).then_some(Event::Progress)),
+        }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::TokioEnv;
+
+    fn message(event: &str, id: Option<&str>, data: &str) -> Message {
+        Message { event: event.to_owned(), id: id.map(str::to_owned), data: data.to_owned() }
+    }
+
+    #[test]
+    fn a_watch_continues_after_the_last_complete_event() {
+        let client = Client::new(TokioEnv, ["a:1"]);
+        let mut watch = client.watch(RecordOffset::ZERO, "since=17.5&kinds=TopicRecord");
+        assert_eq!(watch.query(), "since=17.5&kinds=TopicRecord");
+        let batch = message("batch", Some("8"), r#"{"offset":7,"term":2,"history":"2a"}"#);
+        let Ok(Some(Event::Batch { records, .. })) = watch.take(&batch) else { panic!() };
+        assert_eq!((records.len(), watch.offset().get(), watch.history()), (0, 8, Some("2a")));
+        assert_eq!(watch.query(), "kinds=TopicRecord&history=2a");
+        // The node gave up in the middle of a large batch.
+        let cut = message("incomplete", None, r#"{"offset":8,"records":[{"#);
+        assert_eq!(watch.take(&cut).unwrap(), None);
+        watch.take(&message("batch", Some("9"), "[")).unwrap_err();
+        assert_eq!(watch.offset().get(), 8);
+        let progress = message("progress", Some("9"), r#"{"history":"2b"}"#);
+        assert_eq!(watch.take(&progress).unwrap(), Some(Event::Progress));
+        assert_eq!(watch.take(&progress).unwrap(), None, "nothing has changed");
+        assert_eq!((watch.offset().get(), watch.history()), (9, Some("2b")));
+    }
+}

@@ -1,0 +1,523 @@
+//! Broker management that runs only on the Raft leader, like KRaft's active controller.
+//!
+//! - **Sessions.** A broker sends heartbeats. The leader keeps their times in its memory, so a
+//!   heartbeat that changes nothing writes nothing. A broker that is silent for longer than its
+//!   timeout is fenced.
+//! - **Preferred leaders.** Every five minutes, the controller moves each partition's leadership
+//!   back to its first replica, if that replica is in sync.
+//!
+//! [`Controller`] is a [`LeaderService`], and every node has one. [`heartbeat`] and
+//! [`expired_session`] ask the controller of the leader. [`http::router`](crate::http::router)
+//! installs the controller. A program without that router installs it as follows:
+//!
+//! ```
+//! use std::sync::Arc;
+//!
+//! use yakt::controller::Controller;
+//! use yakt::env::TokioEnv;
+//! use yakt::metadata::State;
+//! use yakt::node::Node;
+//!
+//! fn install(node: &Node<TokioEnv, State>) {
+//!     node.serve_as_leader(Arc::new(Controller::default()));
+//! }
+//! ```
+//!
+//! # Why a change of leaders fences no live broker
+//!
+//! Heartbeats go to the leader. Suppose that a leader was replaced, but does not know it yet. It
+//! receives no heartbeats, so the sessions of live brokers appear to expire. To avoid fencing these
+//! brokers, a leader takes three steps:
+//!
+//! 1. It finds an expired session.
+//! 2. A majority confirms its leadership. So there was no newer leader that could have answered the
+//!    missing heartbeats.
+//! 3. It proposes the fencing, but only in its own term.
+//!
+//! If the leader's process was paused, the leader extends all sessions by the length of the pause.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use self::sessions::Sessions;
+use crate::codec::{decode_versioned, encode_versioned};
+use crate::env::Env;
+use crate::env::rt::{self, Select2};
+use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest};
+use crate::kraft::metadata::limits::ELECTIONS_MAX;
+use crate::kraft::metadata::{
+    BrokerId, BrokerStatus, Change, ElectLeaders, Election, Incarnation, RecordOffset,
+    RegisterBrokerRecord, Rejection, RejectionCode, State,
+};
+use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
+use crate::raft::Term;
+use crate::sync::Mutex;
+
+mod sessions;
+
+/// Pause between two searches for expired sessions. Fencing a dead broker is delayed by up to this
+/// interval, plus the time of a write.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Timeout for a majority to confirm the leadership before a broker is fenced.
+const PROOF_LIMIT: Duration = Duration::from_secs(1);
+
+/// Timeout for each change that the controller proposes.
+const CHANGE_LIMIT: Duration = Duration::from_millis(2_500);
+
+/// Pause between two searches for partitions whose preferred leader could lead: Kafka's default of
+/// `leader.imbalance.check.interval.seconds`.
+const BALANCE_INTERVAL: Duration = Duration::from_mins(5);
+
+/// Number of partitions that are examined before other tasks run.
+const EXAMINED_MAX: usize = 4_000;
+
+/// A request to the leader's controller.
+#[derive(Serialize, Deserialize)]
+enum Request {
+    Heartbeat(HeartbeatRequest),
+    ExpiredSession(BrokerId),
+    Silences,
+}
+
+/// The answer of the leader's controller.
+#[derive(Serialize, Deserialize)]
+enum Answer {
+    Heartbeat(HeartbeatAnswer),
+    ExpiredSession(Option<RecordOffset>),
+    Refused(Rejection),
+    /// See [`silences`].
+    Silences(BTreeMap<BrokerId, Duration>),
+    /// The leadership has ended, or a change did not succeed in time.
+    Failed,
+}
+
+/// The reason why a heartbeat has no answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum HeartbeatError {
+    /// The heartbeat does not belong to the broker's current registration.
+    #[error(transparent)]
+    Refused(#[from] Rejection),
+    /// No leader answered before the deadline. The broker should send the next heartbeat soon.
+    #[error(transparent)]
+    NoAnswer(#[from] ReadError),
+}
+
+/// Sends a heartbeat to the leader. Works on every node.
+///
+/// # Errors
+///
+/// See [`HeartbeatError`].
+pub async fn heartbeat<E: Env>(
+    node: &Node<E, State>,
+    heartbeat: HeartbeatRequest,
+    limit: Duration,
+) -> Result<HeartbeatAnswer, HeartbeatError> {
+    match ask(node, &Request::Heartbeat(heartbeat), limit).await? {
+        Answer::Heartbeat(answer) => Ok(answer),
+        Answer::Refused(rejection) => Err(rejection.into()),
+        _ => Err(ReadError::NoLeader.into()),
+    }
+}
+
+/// The broker epoch of the live incarnation of `broker`, if its session is over. A new incarnation
+/// may then replace it: see [`Session::replaces`](crate::kraft::metadata::Session::replaces).
+///
+/// # Errors
+///
+/// See [`ReadError`].
+pub async fn expired_session<E: Env>(
+    node: &Node<E, State>,
+    broker: BrokerId,
+    limit: Duration,
+) -> Result<Option<RecordOffset>, ReadError> {
+    match ask(node, &Request::ExpiredSession(broker), limit).await? {
+        Answer::ExpiredSession(epoch) => Ok(epoch),
+        _ => Err(ReadError::NoLeader),
+    }
+}
+
+/// The time since the last heartbeat of each live broker with a session. A new leader knows nothing
+/// of earlier heartbeats, so it counts from when it first saw the broker. A fenced broker is
+/// omitted unless it has sent a heartbeat to this leader.
+///
+/// # Errors
+///
+/// See [`ReadError`].
+pub async fn silences<E: Env>(
+    node: &Node<E, State>,
+    limit: Duration,
+) -> Result<BTreeMap<BrokerId, Duration>, ReadError> {
+    match ask(node, &Request::Silences, limit).await? {
+        Answer::Silences(silences) => Ok(silences),
+        _ => Err(ReadError::NoLeader),
+    }
+}
+
+async fn ask<E: Env>(
+    node: &Node<E, State>,
+    request: &Request,
+    limit: Duration,
+) -> Result<Answer, ReadError> {
+    let answer = node.ask_leader(encode_versioned(request).into(), limit).await?;
+    // Decoding should not fail, because nodes talk only to peers with the same format version.
+    decode_versioned(&answer).map_err(|_| ReadError::NoLeader)
+}
+
+/// The controller of one node. It works while the node leads.
+pub struct Controller<E: Env>(Mutex<Memory<rt::Instant<E>>>);
+
+/// The leader's in-memory state. It is reset when the term changes.
+struct Memory<I> {
+    term: Term,
+    sessions: Sessions<I>,
+}
+
+impl<E: Env> Default for Controller<E> {
+    fn default() -> Self {
+        Self(Mutex::new(Memory { term: 0, sessions: Sessions::default() }))
+    }
+}
+
+impl<E: Env> LeaderService<E, State> for Controller<E> {
+    fn answer<'a>(
+        &'a self,
+        node: &'a Node<E, State>,
+        term: Term,
+        request: Bytes,
+    ) -> ServiceFuture<'a, Bytes> {
+        Box::pin(async move {
+            let answer = match decode_versioned(&request) {
+                Ok(Request::Heartbeat(heartbeat)) => self.heartbeat(node, term, heartbeat).await,
+                Ok(Request::ExpiredSession(broker)) => self.expired_session(node, term, broker),
+                Ok(Request::Silences) => self.silences(node, term),
+                Err(_) => Answer::Failed,
+            };
+            encode_versioned(&answer).into()
+        })
+    }
+
+    fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
+        Box::pin(async move {
+            let work = async {
+                let mut balanced = rt::now::<E>();
+                loop {
+                    rt::sleep::<E>(SEARCH_INTERVAL).await;
+                    self.fence_silent_brokers(node, term).await;
+                    if rt::now::<E>() - balanced >= BALANCE_INTERVAL {
+                        balanced = rt::now::<E>();
+                        restore_preferred_leaders(node, term).await;
+                    }
+                }
+            };
+            // After a pause of this process, sessions are extended before the next search.
+            match rt::race::<E, _, _>(self.extend_over_pauses(term), work).await {
+                Select2::First(never) | Select2::Second(never) => never,
+            }
+        })
+    }
+}
+
+impl<E: Env> Controller<E> {
+    /// Calls `work` with the sessions of `term`.
+    fn sessions<T>(&self, term: Term, work: impl FnOnce(&mut Sessions<rt::Instant<E>>) -> T) -> T {
+        let mut memory = self.0.lock();
+        if term < memory.term {
+            // A late request of an earlier term must not replace the current sessions.
+            return work(&mut Sessions::default());
+        }
+        if term > memory.term {
+            *memory = Memory { term, sessions: Sessions::default() };
+        }
+        work(&mut memory.sessions)
+    }
+
+    /// Extends all sessions by each pause in which this process did not run. A slow write does not
+    /// count as a pause, because the process still answers heartbeats.
+    async fn extend_over_pauses(&self, term: Term) {
+        loop {
+            let begun = rt::now::<E>();
+            rt::sleep::<E>(SEARCH_INTERVAL).await;
+            let late = (rt::now::<E>() - begun).saturating_sub(SEARCH_INTERVAL);
+            if late > SEARCH_INTERVAL {
+                self.sessions(term, |sessions| sessions.extend(late));
+            }
+        }
+    }
+
+    async fn fence_silent_brokers(&self, node: &Node<E, State>, term: Term) {
+        let silent = self.silent_brokers(node, term);
+        if silent.is_empty() || !node.still_leads(term, PROOF_LIMIT).await {
+            return;
+        }
+        // A heartbeat may have arrived while the leadership was being confirmed.
+        for (broker, timeout) in silent {
+            let now = rt::now::<E>();
+            if self.sessions(term, |sessions| sessions.is_over(broker, timeout, now)) {
+                let fence = Change::FenceBroker(broker);
+                // The next search repeats a failed change.
+                if node.propose_in(term, &fence, CHANGE_LIMIT).await.is_ok() {
+                    let broker = broker.broker_id;
+                    tracing::info!(%broker, "fenced a broker that was silent for {timeout:?}");
+                }
+            }
+        }
+    }
+
+    /// The brokers whose sessions are over but that are not fenced yet, each with its timeout.
+    fn silent_brokers(&self, node: &Node<E, State>, term: Term) -> Vec<(Incarnation, Duration)> {
+        let Some(image) = node.image() else { return Vec::new() };
+        let now = rt::now::<E>();
+        let unfenced = image.state.brokers().filter_map(|broker| {
+            let broker = &broker.fields;
+            let timeout = broker.session_timeout_ms?.get();
+            (broker.broker_status != BrokerStatus::Fenced).then(|| (session_of(broker), timeout))
+        });
+        self.sessions(term, |sessions| sessions.expired(image.state.next_offset(), unfenced, now))
+    }
+
+    /// The epoch of broker `id`, if its session is over. Another process may then register with
+    /// this id.
+    ///
+    /// A new leader gives a full session only to brokers that are not fenced, as in Kafka. A fenced
+    /// broker may have shut down cleanly long ago, and need not wait before it registers again.
+    fn expired_session(&self, node: &Node<E, State>, term: Term, id: BrokerId) -> Answer {
+        let Some(image) = node.image() else { return Answer::Failed };
+        let live = image.state.broker(&id.into()).filter(|broker| !broker.fields.is_closed());
+        let expired = live.and_then(|live| {
+            let broker = &live.fields;
+            let (session, timeout) = (session_of(broker), broker.session_timeout_ms?.get());
+            let now = rt::now::<E>();
+            let is_fenced = broker.broker_status == BrokerStatus::Fenced;
+            let elected = image.state.first_stamp_in(term);
+            let is_earlier = elected.is_none_or(|elected| live.timestamp < elected);
+            let is_over = self.sessions(term, |sessions| {
+                let is_over = sessions.is_over(session, timeout, now);
+                is_over || (is_earlier && sessions.silence(session, is_fenced, now).is_none())
+            });
+            is_over.then_some(session.broker_epoch)
+        });
+        Answer::ExpiredSession(expired)
+    }
+
+    fn silences(&self, node: &Node<E, State>, term: Term) -> Answer {
+        let Some(image) = node.image() else { return Answer::Failed };
+        let now = rt::now::<E>();
+        Answer::Silences(self.sessions(term, |sessions| {
+            let silences = image.state.brokers().filter_map(|broker| {
+                let is_fenced = broker.fields.broker_status == BrokerStatus::Fenced;
+                let silence = sessions.silence(session_of(&broker.fields), is_fenced, now)?;
+                Some((broker.fields.broker_id, silence))
+            });
+            silences.collect()
+        }))
+    }
+
+    /// Renews the session, and makes the change that the broker asks for, if there is one.
+    async fn heartbeat(
+        &self,
+        node: &Node<E, State>,
+        term: Term,
+        heartbeat: HeartbeatRequest,
+    ) -> Answer {
+        let broker = heartbeat.session();
+        loop {
+            let Some(image) = node.image() else { return Answer::Failed };
+            let registered = live_broker(&image.state, broker.broker_id);
+            let Some(registered) = registered.filter(|live| session_of(live) == broker) else {
+                let message = format!(
+                    "brokerEpoch: {} is not the current one of broker {}",
+                    broker.broker_epoch, broker.broker_id
+                );
+                let code = RejectionCode::StaleBrokerEpoch;
+                return Answer::Refused(Rejection { code, message });
+            };
+            let now = rt::now::<E>();
+            let is_caught_up =
+                heartbeat.metadata_offset.is_none_or(|applied| applied > broker.broker_epoch);
+            let is_fenced = registered.broker_status == BrokerStatus::Fenced;
+            if self.sessions(term, |sessions| sessions.was_ended(broker)) {
+                // The broker was already told to stop. Either that answer was lost, or this is a
+                // delayed heartbeat. Unfencing could give partitions to a stopped broker.
+                let answer = HeartbeatAnswer { is_caught_up, is_fenced, should_shut_down: true };
+                return Answer::Heartbeat(answer);
+            }
+            self.sessions(term, |sessions| sessions.renew(broker, now, heartbeat.metadata_offset));
+            let may_leave = || self.may_leave(&image.state, term, broker);
+            let step = Step::next(registered, &heartbeat, is_caught_up, may_leave);
+            let change = match step {
+                Step::Stay => {
+                    let answer =
+                        HeartbeatAnswer { is_caught_up, is_fenced, should_shut_down: false };
+                    return Answer::Heartbeat(answer);
+                }
+                Step::Stop if is_fenced => {
+                    self.sessions(term, |sessions| sessions.end(broker, now));
+                    let answer =
+                        HeartbeatAnswer { is_caught_up, is_fenced, should_shut_down: true };
+                    return Answer::Heartbeat(answer);
+                }
+                Step::Fence | Step::Stop => Change::FenceBroker(broker),
+                Step::Unfence => Change::UnfenceBroker(broker),
+                Step::BeginShutdown => {
+                    self.sessions(term, |sessions| sessions.begin_shutdown(broker, now));
+                    Change::BeginShutdown(broker)
+                }
+            };
+            // After the change, the broker has another status. The next iteration of this loop
+            // returns the answer.
+            match node.propose_in(term, &change, CHANGE_LIMIT).await {
+                Ok(Ok(_)) => {}
+                Ok(Err(rejection)) => return Answer::Refused(rejection),
+                Err(_) => return Answer::Failed,
+            }
+        }
+    }
+
+    /// Whether a broker in a controlled shutdown may stop: it leads nothing, and every active
+    /// broker has applied the change that took its partitions away.
+    fn may_leave(&self, state: &State, term: Term, broker: Incarnation) -> bool {
+        let now = rt::now::<E>();
+        self.sessions(term, |sessions| {
+            let offset = sessions.leaves_at(broker, now, state.next_offset());
+            let active = state.brokers().filter(|other| other.fields.is_active());
+            // A broker without a session sends no heartbeats, and reports no position.
+            let mut reporting = active.filter(|other| other.fields.session_timeout_ms.is_some());
+            state.partitions_led_by(broker.broker_id) == 0
+                && reporting.all(|other| sessions.has_applied(other.fields.broker_id, offset))
+        })
+    }
+}
+
+fn live_broker(state: &State, id: BrokerId) -> Option<&RegisterBrokerRecord> {
+    let latest = state.broker(&id.into()).map(|broker| &broker.fields);
+    latest.filter(|broker| !broker.is_closed())
+}
+
+fn session_of(broker: &RegisterBrokerRecord) -> Incarnation {
+    Incarnation { broker_id: broker.broker_id, broker_epoch: broker.broker_epoch }
+}
+
+/// The change that a heartbeat causes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Stay,
+    Fence,
+    Unfence,
+    BeginShutdown,
+    /// The broker may stop. It is fenced first.
+    Stop,
+}
+
+impl Step {
+    /// The rules of KRaft's `BrokerHeartbeatManager`.
+    fn next(
+        broker: &RegisterBrokerRecord,
+        heartbeat: &HeartbeatRequest,
+        is_caught_up: bool,
+        may_leave: impl FnOnce() -> bool,
+    ) -> Self {
+        let want_fence = heartbeat.want_fence.unwrap_or_default();
+        let want_shut_down = heartbeat.want_shut_down.unwrap_or_default();
+        if broker.broker_status == BrokerStatus::Fenced {
+            return match (want_shut_down, want_fence) {
+                (true, _) => Self::Stop,
+                (false, false) if is_caught_up => Self::Unfence,
+                (false, _) => Self::Stay,
+            };
+        }
+        match (want_shut_down, want_fence) {
+            (true, true) => Self::Stop,
+            (false, true) => Self::Fence,
+            (true, false) if !broker.in_controlled_shutdown => Self::BeginShutdown,
+            (true, false) if may_leave() => Self::Stop,
+            _ => Self::Stay,
+        }
+    }
+}
+
+/// Moves leadership back to the preferred leader where possible, for up to `ELECTIONS_MAX`
+/// partitions.
+async fn restore_preferred_leaders<E: Env>(node: &Node<E, State>, term: Term) {
+    let Some(image) = node.image() else { return };
+    let mut partitions = Vec::new();
+    for (number, partition) in image.state.unbalanced_partitions().enumerate() {
+        partitions.extend(partition);
+        if partitions.len() == ELECTIONS_MAX {
+            break;
+        }
+        if number % EXAMINED_MAX == EXAMINED_MAX - 1 {
+            rt::yield_now().await;
+        }
+    }
+    if !partitions.is_empty() {
+        let elect = ElectLeaders { partitions, election: Election::Preferred };
+        // The next search repeats a failed election.
+        let _ = node.propose_in(term, &Change::ElectLeaders(elect), CHANGE_LIMIT).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kraft::metadata::{Epoch, RackId, SecurityProtocol, Uuid};
+
+    fn broker(broker_status: BrokerStatus, in_controlled_shutdown: bool) -> RegisterBrokerRecord {
+        RegisterBrokerRecord {
+            uuid: Uuid::from_u128(1),
+            broker_id: BrokerId::MIN,
+            broker_host: "h".parse().unwrap(),
+            broker_port: "9092".parse().unwrap(),
+            security_protocol: SecurityProtocol::default(),
+            broker_status,
+            rack_id: RackId::default(),
+            epoch: Epoch::ZERO,
+            broker_epoch: RecordOffset::ZERO,
+            session_timeout_ms: Some(9_000_u32.try_into().unwrap()),
+            in_controlled_shutdown,
+            listeners: vec![],
+            log_dirs: vec![],
+            features: [].into(),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_late_request_of_an_earlier_term_keeps_the_sessions() {
+        use crate::env::TokioEnv;
+        let controller = Controller::<TokioEnv>::default();
+        let stopped = session_of(&broker(BrokerStatus::Fenced, false));
+        controller.sessions(5, |sessions| sessions.end(stopped, rt::now::<TokioEnv>()));
+        let was_ended = |term| controller.sessions(term, |sessions| sessions.was_ended(stopped));
+        assert_eq!([3, 5, 6].map(was_ended), [false, true, false]);
+    }
+
+    #[test]
+    fn a_heartbeat_changes_a_broker_as_in_kraft() {
+        use BrokerStatus::{Alive, Fenced, Unfenced};
+        for (status, stops, wishes, is_caught_up, may_leave, expected) in [
+            (Fenced, false, (false, false), true, true, Step::Unfence),
+            (Fenced, false, (false, false), false, true, Step::Stay),
+            (Fenced, false, (true, false), true, true, Step::Stay),
+            (Fenced, false, (false, true), false, true, Step::Stop),
+            (Alive, false, (false, false), true, true, Step::Stay),
+            (Alive, false, (true, false), true, true, Step::Fence),
+            (Alive, false, (false, true), true, true, Step::BeginShutdown),
+            (Unfenced, true, (false, true), true, false, Step::Stay),
+            (Unfenced, true, (false, true), true, true, Step::Stop),
+            (Unfenced, true, (true, true), true, false, Step::Stop),
+            (Unfenced, true, (false, false), true, true, Step::Stay),
+        ] {
+            let broker = broker(status, stops);
+            let (want_fence, want_shut_down) = wishes;
+            let mut heartbeat = HeartbeatRequest::new(session_of(&broker));
+            heartbeat.want_fence = Some(want_fence);
+            heartbeat.want_shut_down = Some(want_shut_down);
+            let next = Step::next(&broker, &heartbeat, is_caught_up, || may_leave);
+            assert_eq!(next, expected, "{status} {wishes:?}");
+        }
+    }
+}

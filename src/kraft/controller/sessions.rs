@@ -1,0 +1,259 @@
+//! The sessions of brokers, in the leader's memory.
+//!
+//! A session begins when the leader first sees the registration, and each heartbeat renews it. A
+//! new leader has no memory of earlier heartbeats, so it gives every broker that is not fenced a
+//! full session.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::kraft::metadata::{BrokerId, Incarnation, RecordOffset};
+
+/// The sessions that a leader knows. `I` is a monotonic clock's instant.
+#[derive(Debug)]
+pub(super) struct Sessions<I> {
+    by_broker: BTreeMap<BrokerId, Session<I>>,
+    /// While the metadata ends at this offset, no session expires before this instant.
+    next_expiry: Option<(RecordOffset, I)>,
+}
+
+impl<I> Default for Sessions<I> {
+    fn default() -> Self {
+        Self { by_broker: BTreeMap::new(), next_expiry: None }
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Session<I> {
+    epoch: RecordOffset,
+    /// The last heartbeat, or the first time that the leader saw the registration. `None` after the
+    /// broker was told to stop.
+    heard: Option<I>,
+    /// Whether the broker has sent a heartbeat to this leader.
+    has_beaten: bool,
+    /// The offset after the last record that the broker has applied, if its last heartbeat
+    /// reported one.
+    applied: Option<RecordOffset>,
+    /// The offset after the change that began the broker's controlled shutdown.
+    leaves_at: Option<RecordOffset>,
+}
+
+impl<I: openraft::Instant> Sessions<I> {
+    fn session(&mut self, broker: Incarnation, now: I) -> &mut Session<I> {
+        let new = Session {
+            epoch: broker.broker_epoch,
+            heard: Some(now),
+            has_beaten: false,
+            applied: None,
+            leaves_at: None,
+        };
+        let session = self.by_broker.entry(broker.broker_id).or_insert(new);
+        if session.epoch != broker.broker_epoch {
+            *session = new;
+        }
+        session
+    }
+
+    /// Records a heartbeat.
+    pub(super) fn renew(&mut self, broker: Incarnation, now: I, applied: Option<RecordOffset>) {
+        let session = self.session(broker, now);
+        session.heard = Some(now);
+        session.has_beaten = true;
+        // Heartbeats may arrive in the wrong order, so the position never decreases. A broker that
+        // stops reporting its position counts as caught up, like one that never reported it.
+        session.applied = applied.map(|applied| applied.max(session.applied.unwrap_or(applied)));
+    }
+
+    /// Whether the broker was silent for `timeout`, or was told to stop.
+    pub(super) fn is_over(&mut self, broker: Incarnation, timeout: Duration, now: I) -> bool {
+        let heard = self.session(broker, now).heard;
+        heard.is_none_or(|heard| now.saturating_duration_since(heard) >= timeout)
+    }
+
+    /// Returns the `brokers` whose sessions are over, with their timeouts. `brokers` comes from
+    /// metadata that ends at `offset`. The search is skipped while no session can have expired.
+    pub(super) fn expired(
+        &mut self,
+        offset: RecordOffset,
+        brokers: impl Iterator<Item = (Incarnation, Duration)>,
+        now: I,
+    ) -> Vec<(Incarnation, Duration)> {
+        if self.next_expiry.is_some_and(|(searched, next)| searched == offset && now < next) {
+            return Vec::new();
+        }
+        let mut expired = Vec::new();
+        let expiries = brokers.map(|(broker, timeout)| {
+            if self.is_over(broker, timeout, now) {
+                expired.push((broker, timeout));
+            }
+            self.session(broker, now).heard.map_or(now, |heard| heard + timeout)
+        });
+        self.next_expiry = expiries.min().map(|next| (offset, next));
+        expired
+    }
+
+    /// The time since the last heartbeat, or since this leader first saw the broker. `None` if the
+    /// session is unknown or was ended, or if the broker is fenced and has sent no heartbeat to
+    /// this leader.
+    pub(super) fn silence(&self, broker: Incarnation, is_fenced: bool, now: I) -> Option<Duration> {
+        let session = self.by_broker.get(&broker.broker_id)?;
+        if is_fenced && !session.has_beaten {
+            return None;
+        }
+        let heard = session.heard.filter(|_| session.epoch == broker.broker_epoch)?;
+        Some(now.saturating_duration_since(heard))
+    }
+
+    /// Ends the session of a broker that was told to stop. A new incarnation may register
+    /// immediately.
+    pub(super) fn end(&mut self, broker: Incarnation, now: I) {
+        self.session(broker, now).heard = None;
+    }
+
+    /// Whether [`end`](Self::end) was called for this incarnation.
+    pub(super) fn was_ended(&self, broker: Incarnation) -> bool {
+        let session = self.by_broker.get(&broker.broker_id);
+        session.is_some_and(|known| known.epoch == broker.broker_epoch && known.heard.is_none())
+    }
+
+    /// Extends all sessions by `pause`, the time for which the leader's process was paused.
+    pub(super) fn extend(&mut self, pause: Duration) {
+        for heard in self.by_broker.values_mut().filter_map(|session| session.heard.as_mut()) {
+            *heard += pause;
+        }
+    }
+
+    /// Begins a controlled shutdown. The broker may have cancelled an earlier one.
+    pub(super) fn begin_shutdown(&mut self, broker: Incarnation, now: I) {
+        self.session(broker, now).leaves_at = None;
+    }
+
+    /// The offset that other brokers must have applied before `broker` may stop. The first call
+    /// during a shutdown stores `next`, the offset after the last record. Later calls return the
+    /// stored value.
+    pub(super) fn leaves_at(
+        &mut self,
+        broker: Incarnation,
+        now: I,
+        next: RecordOffset,
+    ) -> RecordOffset {
+        *self.session(broker, now).leaves_at.get_or_insert(next)
+    }
+
+    /// Whether `broker` has applied the records before `offset`. Also true if the broker's last
+    /// heartbeat did not report its position.
+    ///
+    /// A new leader does not know these offsets yet. So this is false until the first heartbeat.
+    pub(super) fn has_applied(&self, broker: BrokerId, offset: RecordOffset) -> bool {
+        let session = self.by_broker.get(&broker).filter(|session| session.has_beaten);
+        session.is_some_and(|session| session.applied.is_none_or(|applied| applied >= offset))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::{TokioEnv, rt};
+
+    const TIMEOUT: Duration = Duration::from_secs(9);
+
+    fn broker(id: u32, epoch: u64) -> Incarnation {
+        Incarnation { broker_id: id.try_into().unwrap(), broker_epoch: epoch.try_into().unwrap() }
+    }
+
+    #[tokio::test]
+    async fn the_search_waits_for_an_expiry_or_a_change_of_the_metadata() {
+        let begun = rt::now::<TokioEnv>();
+        let mut sessions = Sessions::default();
+        let (slow, fast) = ((broker(1, 1), TIMEOUT), (broker(2, 2), Duration::from_secs(1)));
+        let mut search = |offset: u64, brokers: &[_], seconds| {
+            let mut examined = 0;
+            let brokers = brokers.iter().copied().inspect(|_| examined += 1);
+            let now = begun + Duration::from_secs(seconds);
+            (sessions.expired(offset.try_into().unwrap(), brokers, now), examined)
+        };
+        assert_eq!(search(2, &[slow], 0), (vec![], 1));
+        assert_eq!(search(2, &[slow], 1), (vec![], 0));
+        assert_eq!(search(3, &[slow, fast], 2), (vec![], 2));
+        assert_eq!(search(3, &[slow, fast], 3), (vec![fast], 2));
+        assert_eq!(search(3, &[slow, fast], 4), (vec![fast], 2), "the fencing may have failed");
+    }
+
+    #[tokio::test]
+    async fn a_session_lasts_from_the_last_heartbeat() {
+        let begun = rt::now::<TokioEnv>();
+        let at = |seconds| begun + Duration::from_secs(seconds);
+        let mut sessions = Sessions::default();
+        // The leader sees the broker for the first time.
+        assert!(!sessions.is_over(broker(1, 5), TIMEOUT, begun));
+        sessions.renew(broker(1, 5), at(4), None);
+        assert!(!sessions.is_over(broker(1, 5), TIMEOUT, at(12)));
+        assert_eq!(sessions.silence(broker(1, 5), true, at(12)), Some(Duration::from_secs(8)));
+        assert_eq!(sessions.silence(broker(1, 4), false, at(12)), None);
+        // A fenced broker may have died long before the election of this leader.
+        assert!(!sessions.is_over(broker(2, 7), TIMEOUT, begun));
+        assert_eq!(sessions.silence(broker(2, 7), true, at(1)), None);
+        assert_eq!(sessions.silence(broker(2, 7), false, at(1)), Some(Duration::from_secs(1)));
+        assert!(sessions.is_over(broker(1, 5), TIMEOUT, at(13)));
+        // Another incarnation has its own session.
+        assert!(!sessions.is_over(broker(1, 6), TIMEOUT, at(13)));
+        assert!(!sessions.was_ended(broker(1, 6)));
+        sessions.end(broker(1, 6), at(13));
+        assert!(sessions.is_over(broker(1, 6), TIMEOUT, at(13)));
+        assert!(sessions.was_ended(broker(1, 6)) && !sessions.was_ended(broker(1, 5)));
+    }
+
+    #[tokio::test]
+    async fn a_broker_has_applied_nothing_before_its_first_heartbeat() {
+        let now = rt::now::<TokioEnv>();
+        let offset = |offset: u64| RecordOffset::try_from(offset).unwrap();
+        let mut sessions = Sessions::default();
+        assert!(!sessions.is_over(broker(1, 5), TIMEOUT, now));
+        let has_applied = |sessions: &Sessions<_>| {
+            sessions.has_applied(BrokerId::try_from(1).unwrap(), offset(8))
+        };
+        assert!(!has_applied(&sessions));
+        // The broker does not report its position.
+        sessions.renew(broker(1, 5), now, None);
+        assert!(has_applied(&sessions));
+        sessions.renew(broker(1, 5), now, Some(offset(7)));
+        assert!(!has_applied(&sessions));
+        sessions.renew(broker(1, 5), now, Some(offset(8)));
+        assert!(has_applied(&sessions));
+        // This heartbeat was delayed.
+        sessions.renew(broker(1, 5), now, Some(offset(7)));
+        assert!(has_applied(&sessions));
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_stops_reporting_its_position_delays_no_shutdown() {
+        let now = rt::now::<TokioEnv>();
+        let offset = |offset: u64| RecordOffset::try_from(offset).unwrap();
+        let mut sessions = Sessions::default();
+        sessions.renew(broker(1, 5), now, Some(offset(7)));
+        sessions.renew(broker(1, 5), now, None);
+        assert!(sessions.has_applied(BrokerId::try_from(1).unwrap(), offset(8)));
+    }
+
+    #[tokio::test]
+    async fn a_second_shutdown_waits_for_its_own_offset() {
+        let now = rt::now::<TokioEnv>();
+        let offset = |offset: u64| RecordOffset::try_from(offset).unwrap();
+        let mut sessions = Sessions::default();
+        sessions.begin_shutdown(broker(1, 5), now);
+        assert_eq!(sessions.leaves_at(broker(1, 5), now, offset(8)), offset(8));
+        assert_eq!(sessions.leaves_at(broker(1, 5), now, offset(9)), offset(8));
+        sessions.begin_shutdown(broker(1, 5), now);
+        assert_eq!(sessions.leaves_at(broker(1, 5), now, offset(9)), offset(9));
+    }
+
+    #[tokio::test]
+    async fn the_leaders_own_pause_does_not_end_a_session() {
+        let begun = rt::now::<TokioEnv>();
+        let mut sessions = Sessions::default();
+        sessions.renew(broker(1, 5), begun, None);
+        sessions.extend(Duration::from_secs(20));
+        assert!(!sessions.is_over(broker(1, 5), TIMEOUT, begun + Duration::from_secs(28)));
+        assert!(sessions.is_over(broker(1, 5), TIMEOUT, begun + Duration::from_secs(29)));
+    }
+}

@@ -1,0 +1,243 @@
+//! The endpoints about brokers.
+
+use axum::Extension;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+
+use super::Node;
+use super::answer::answer;
+use super::extract::{BrokerPath, Consistency, Query};
+use super::pages::Pages;
+use super::placeholder::ServerField;
+use super::problems::WRONG_RECORD;
+use super::record::{Body, RecordRequest};
+use super::render_queue::RenderQueue;
+use super::schema::{
+    ActiveBrokers, BrokerEnvelope, BrokerList, READ, RegistrationChangeEnvelope, WRITE, rejections,
+};
+use super::sessions::session;
+use super::write::{KeyHeader, commit, commit_since};
+use crate::env::{Env, rt};
+use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::Key;
+use crate::http::{Code, Problem};
+use crate::kraft::api::{RegisterBrokerRequest, UpdateBrokerRequest};
+use crate::kraft::metadata::{
+    BrokerRef, Change, Fields, RegisterBroker, RegisterBrokerRecord,
+    RegistrationChangeBrokerRecord, RejectionCode, UnregisterBroker, UpdateBroker,
+};
+
+refusals! {
+    RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
+        [Code::STARTING],
+        rejections([
+            RejectionCode::DuplicateBroker,
+            RejectionCode::DuplicateUuid,
+            RejectionCode::InvalidRegistration,
+            RejectionCode::UnsupportedVersion,
+        ]);
+    UpdateRefusals: BODY, [WRONG_RECORD], WRITE,
+        rejections([
+            RejectionCode::UnknownBroker,
+            RejectionCode::BrokerClosed,
+            RejectionCode::StaleEpoch,
+            RejectionCode::IllegalStatus,
+        ]);
+    UnregisterRefusals: [Code::INVALID_PATH], WRITE,
+        rejections([RejectionCode::UnknownBroker, RejectionCode::BrokerClosed]);
+    ActiveRefusals: READ;
+    ByIdRefusals: READ, [Code::INVALID_PATH], rejections([RejectionCode::UnknownBroker]);
+}
+
+impl RecordRequest for RegisterBrokerRequest {
+    type Record = RegisterBrokerRecord;
+    const SERVER_FIELDS: &'static [(&'static str, ServerField)] =
+        &[("internalUUID", ServerField::Uuid)];
+}
+
+type RegistrationBody = Body<RegisterBrokerRequest>;
+
+/// Register a broker
+///
+/// The broker is ALIVE immediately. With `sessionTimeoutMs`, it is FENCED until its first
+/// heartbeat. If the same broker id still has a session, the registration is refused until the
+/// session is over.
+#[utoipa::path(
+    post,
+    path = "/register_broker",
+    operation_id = "registerBroker",
+    tag = "brokers",
+    params(KeyHeader),
+    request_body = inline(RegistrationBody),
+    responses(
+        (status = 201, description = "The record. A majority has it on disk.", body = BrokerEnvelope),
+        RegisterRefusals,
+    )
+)]
+pub(super) async fn register<E: Env>(
+    State(node): State<Node<E>>,
+    Body { request, idempotency }: RegistrationBody,
+) -> Result<Response, Problem> {
+    let begun = rt::now::<E>();
+    let session = session(&node, &request).await?;
+    let chosen = request.uuid.filter(|_| session.is_some());
+    let change = Change::RegisterBroker(RegisterBroker {
+        uuid: chosen.unwrap_or_else(rt::random_uuid::<E>),
+        broker_id: request.broker_id,
+        host: request.broker_host,
+        port: request.broker_port,
+        security_protocol: request.security_protocol.unwrap_or_default(),
+        rack_id: request.rack_id.unwrap_or_default(),
+        session,
+    });
+    commit_since(begun, &node, change, idempotency, StatusCode::CREATED).await
+}
+
+impl RecordRequest for UpdateBrokerRequest {
+    type Record = RegistrationChangeBrokerRecord;
+    const ONE_OF: &'static [&'static str] = &["brokerId", "internalUUID"];
+    const SERVER_FIELDS: &'static [(&'static str, ServerField)] = &[
+        ("internalUUID", ServerField::Uuid),
+        ("brokerStatus", ServerField::Choice),
+        ("epoch", ServerField::Number),
+    ];
+}
+
+type UpdateBody = Body<UpdateBrokerRequest>;
+
+/// Change a broker
+///
+/// Appends a `RegistrationChangeBrokerRecord`, and raises the broker's epoch by one.
+#[utoipa::path(
+    method(post, put),
+    path = "/update_broker",
+    operation_id = "updateBroker",
+    tag = "brokers",
+    params(KeyHeader),
+    request_body = inline(UpdateBody),
+    responses(
+        (
+            status = 200,
+            description = "The record. A majority has it on disk.",
+            body = RegistrationChangeEnvelope
+        ),
+        UpdateRefusals,
+    )
+)]
+pub(super) async fn update<E: Env>(
+    State(node): State<Node<E>>,
+    Body { request, idempotency }: UpdateBody,
+) -> Result<Response, Problem> {
+    let broker = request.broker_id.or(request.uuid.map(BrokerRef::Uuid));
+    let broker = broker.ok_or_else(|| {
+        let detail = "brokerId: the field is missing; name the broker by brokerId, or by a UUID in internalUUID";
+        Problem::new(Code::INVALID_FIELD, detail)
+    })?;
+    let change = Change::UpdateBroker(UpdateBroker {
+        broker,
+        host: request.broker_host,
+        port: request.broker_port,
+        security_protocol: request.security_protocol,
+        status: request.broker_status,
+        epoch: request.epoch,
+    });
+    commit(&node, change, idempotency, StatusCode::OK).await
+}
+
+/// Unregister a broker
+///
+/// The broker becomes CLOSED permanently. It leaves the current snapshot and the ISRs, and stays in
+/// the complete snapshot. Its id may be registered again. A body is ignored.
+#[utoipa::path(
+    method(delete, post),
+    path = "/unregister_broker/{broker_id}",
+    operation_id = "unregisterBroker",
+    tag = "brokers",
+    params(("broker_id" = BrokerRef, Path, description = "The broker to close."), KeyHeader),
+    responses(
+        (
+            status = 200,
+            description = "The record. A majority has it on disk.",
+            body = RegistrationChangeEnvelope
+        ),
+        UnregisterRefusals,
+    )
+)]
+pub(super) async fn unregister<E: Env>(
+    State(node): State<Node<E>>,
+    BrokerPath(broker): BrokerPath,
+    Key(idempotency): Key,
+) -> Result<Response, Problem> {
+    let change = Change::UnregisterBroker(UnregisterBroker { broker, epoch: None });
+    commit(&node, change, idempotency, StatusCode::OK).await
+}
+
+/// List the brokers whose status is ALIVE
+#[utoipa::path(
+    get,
+    path = "/get_active_brokers",
+    operation_id = "getActiveBrokers",
+    tag = "brokers",
+    params(Consistency),
+    responses(
+        (status = 200, description = "The brokers, by id.", body = ActiveBrokers),
+        ActiveRefusals,
+    )
+)]
+pub(super) async fn active<E: Env>(
+    State(node): State<Node<E>>,
+    Extension(queue): Extension<RenderQueue>,
+    Query(query): Query<Consistency>,
+) -> Result<Response, Problem> {
+    let image = query.read_with_time(&node).await?;
+    let brokers: Vec<_> = image.state.active_brokers().cloned().collect();
+    let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
+    Pages::of_list(offset, name, brokers.into_iter())?.respond(queue).await
+}
+
+/// List all brokers except unregistered ones
+#[utoipa::path(
+    get,
+    path = "/get_brokers",
+    operation_id = "getBrokers",
+    tag = "brokers",
+    params(Consistency),
+    responses(
+        (status = 200, description = "The brokers, by id.", body = BrokerList),
+        ActiveRefusals,
+    )
+)]
+pub(super) async fn list<E: Env>(
+    State(node): State<Node<E>>,
+    Extension(queue): Extension<RenderQueue>,
+    Query(query): Query<Consistency>,
+) -> Result<Response, Problem> {
+    let image = query.read_with_time(&node).await?;
+    let brokers: Vec<_> = image.state.brokers().cloned().collect();
+    let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
+    Pages::of_list(offset, name, brokers.into_iter())?.respond(queue).await
+}
+
+/// Read a broker, even an unregistered one
+#[utoipa::path(
+    get,
+    path = "/get_broker_by_id/{broker_id}",
+    operation_id = "getBrokerById",
+    tag = "brokers",
+    params(("broker_id" = BrokerRef, Path, description = "The broker to read."), Consistency),
+    responses((status = 200, description = "The broker.", body = BrokerEnvelope), ByIdRefusals)
+)]
+pub(super) async fn by_id<E: Env>(
+    State(node): State<Node<E>>,
+    BrokerPath(broker): BrokerPath,
+    Query(query): Query<Consistency>,
+) -> Result<Response, Problem> {
+    let image = query.read(&node).await?;
+    let record = image.state.broker(&broker);
+    let record = record.ok_or_else(|| {
+        let detail = format!("there is no broker {broker}");
+        Problem::new(RejectionCode::UnknownBroker.into(), detail)
+    })?;
+    answer(StatusCode::OK, &record)
+}

@@ -1,0 +1,92 @@
+//! The endpoints about the levels of features.
+
+use axum::Json;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::Response;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use super::Node;
+use super::extract::{Consistency, Query};
+use super::schema::{FeatureEnvelope, READ, WRITE, rejections};
+use super::write::{KeyHeader, commit};
+use crate::env::Env;
+use crate::http::Problem;
+use crate::http::description::{BODY, refusals};
+use crate::http::idempotency::Keyed;
+use crate::kraft::api::{FeatureDescription, UpdateFeatureRequest};
+use crate::kraft::metadata::{Change, FEATURES, RejectionCode, Timestamp, UpdateFeature};
+
+refusals! {
+    UpdateRefusals: BODY, WRITE,
+        rejections([RejectionCode::UnsupportedVersion, RejectionCode::LossyDowngrade]);
+    ListRefusals: READ;
+}
+
+/// Set the level at which the cluster uses a feature
+///
+/// Every broker with a session must support the level.
+#[utoipa::path(
+    post,
+    path = "/update_feature",
+    operation_id = "updateFeature",
+    tag = "features",
+    params(KeyHeader),
+    request_body = inline(UpdateFeatureRequest),
+    responses(
+        (
+            status = 200,
+            description = "The feature. A majority has the change on disk.",
+            body = FeatureEnvelope
+        ),
+        UpdateRefusals,
+    )
+)]
+pub(super) async fn update<E: Env>(
+    State(node): State<Node<E>>,
+    Keyed { request, idempotency }: Keyed<UpdateFeatureRequest>,
+) -> Result<Response, Problem> {
+    let change = Change::UpdateFeature(UpdateFeature {
+        name: request.name,
+        level: request.feature_level,
+        allow_downgrade: request.allow_downgrade.unwrap_or_default(),
+    });
+    commit(&node, change, idempotency, StatusCode::OK).await
+}
+
+/// The features that this release supports.
+#[derive(Serialize, ToSchema)]
+#[schema(examples(json!({
+    "offset": 1_766_016_000.25,
+    "features": [{ "name": "transaction.version", "featureLevel": 2, "min": 1, "max": 2 }]
+})))]
+pub(super) struct Features {
+    /// The cluster time of the answer.
+    offset: Timestamp,
+    /// The features, sorted by name.
+    features: Vec<FeatureDescription>,
+}
+
+/// List the features and their levels
+#[utoipa::path(
+    get,
+    path = "/get_features",
+    operation_id = "getFeatures",
+    tag = "features",
+    params(Consistency),
+    responses((status = 200, description = "The features.", body = Features), ListRefusals)
+)]
+pub(super) async fn list<E: Env>(
+    State(node): State<Node<E>>,
+    Query(query): Query<Consistency>,
+) -> Result<Json<Features>, Problem> {
+    let image = query.read_with_time(&node).await?;
+    let features = FEATURES.iter().map(|feature| FeatureDescription {
+        name: feature.name.to_owned(),
+        feature_level: image.state.feature_level(feature.name),
+        min: feature.level_min,
+        max: feature.level_max,
+    });
+    Ok(Json(Features { offset: image.state.last_stamp(), features: features.collect() }))
+}

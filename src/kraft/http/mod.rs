@@ -1,0 +1,182 @@
+//! The HTTP API of the metadata, with `/metrics` and the description of the API.
+//!
+//! A handler parses a request into a [`Change`](crate::kraft::metadata::Change) or a read, asks the
+//! [`Node`], and renders the answer.
+//!
+//! | file | endpoints |
+//! |---|---|
+//! | `brokers` | `/register_broker` `/update_broker` `/unregister_broker/{id}` |
+//! | | `/get_brokers` `/get_active_brokers` `/get_broker_by_id/{id}` |
+//! | `broker_work` | `/describe_brokers` |
+//! | `sessions` | `/broker_heartbeat` |
+//! | `topics` | `/create_topic` `/create_partitions` `/delete_topic/{topic}` |
+//! | | `/get_topics` `/get_topic_by_name/{name}` `/describe_topic/{topic}` |
+//! | `partitions` | `/create_partition` `/alter_partition` `/elect_leaders` |
+//! | | `/reassign_partition` `/get_reassignments` |
+//! | `partition_list` | `/get_partitions` |
+//! | `configs` | `/alter_configs` `/describe_configs` |
+//! | `features` | `/update_feature` `/get_features` |
+//! | `producers` | `/register_producer` `/allocate_producer_ids` `/get_producers` |
+//! | `mgmt` | `/broker_mgmt/{offset}` `/client_mgmt/{offset}` |
+//! | `watch` | `/watch/{offset}` |
+//! | `metrics` | `/metrics` |
+//! | `openapi` | `/openapi.json` `/docs` |
+//! | `console` | `/` `/console/{file}` |
+
+use std::sync::Arc;
+
+use axum::http::{Method, Uri};
+use axum::routing::{MethodRouter, delete, get, post};
+use axum::{Extension, Router};
+
+use crate::env::Env;
+use crate::http::{Code, Problem, cluster_routes, protect};
+use crate::kraft::controller::Controller;
+use crate::kraft::metadata::State;
+use crate::quote::quoted;
+use render_queue::RenderQueue;
+use waiting_room::WaitingRoom;
+
+mod answer;
+mod broker_work;
+mod brokers;
+#[cfg(feature = "compression")]
+mod compression;
+mod configs;
+mod console;
+mod extract;
+mod features;
+mod metrics;
+mod mgmt;
+mod openapi;
+mod pages;
+mod partition_list;
+mod partitions;
+mod placeholder;
+mod problems;
+mod producers;
+mod record;
+mod render_queue;
+mod schema;
+mod sessions;
+mod topics;
+mod waiting_room;
+mod watch;
+mod watch_filter;
+mod write;
+
+pub use openapi::openapi;
+
+/// A node that replicates the metadata.
+pub type Node<E> = crate::node::Node<E, State>;
+
+/// Every endpoint, answered by `node`. While `node` leads, it also does the work of a
+/// [`Controller`].
+///
+/// This example serves the metadata's API together with a route of its own:
+///
+/// ```no_run
+/// use yakt::env::TokioEnv;
+/// use yakt::node::RunError;
+///
+/// async fn embed(node: yakt::http::Node<TokioEnv>) -> Result<(), RunError> {
+///     let greeting = axum::routing::get(|| async { "hello\n" });
+///     let router = yakt::http::router(node.clone()).route("/hello", greeting);
+///     yakt::server::serve(node, "0.0.0.0:8080", router).await
+/// }
+/// ```
+///
+/// # Panics
+///
+/// When called twice for one node.
+pub fn router<E: Env>(node: Node<E>) -> Router {
+    node.serve_as_leader(Arc::new(Controller::default()));
+    let empty = Router::new();
+    let router = routes::<E>(&RenderQueue::default())
+        .fold(empty, |router, (path, methods)| router.route(path, methods))
+        .method_not_allowed_fallback(no_such_method)
+        .fallback(no_such_path);
+    protect(node, router)
+}
+
+/// Every path and its methods. A test compares this list with the API's description. Long answers
+/// are rendered in `queue`.
+fn routes<E: Env>(
+    queue: &RenderQueue,
+) -> impl Iterator<Item = (&'static str, MethodRouter<Node<E>>)> {
+    let long = |route: MethodRouter<Node<E>>| route.layer(Extension(queue.clone()));
+    let room = WaitingRoom::default();
+    let waiting = |route: MethodRouter<Node<E>>| long(route).layer(Extension(room.clone()));
+    let metadata = [
+        ("/register_broker", post(brokers::register::<E>)),
+        ("/update_broker", post(brokers::update::<E>).put(brokers::update::<E>)),
+        (
+            "/unregister_broker/{broker_id}",
+            delete(brokers::unregister::<E>).post(brokers::unregister::<E>),
+        ),
+        ("/describe_brokers", get(broker_work::describe::<E>)),
+        ("/get_brokers", long(get(brokers::list::<E>))),
+        ("/get_active_brokers", long(get(brokers::active::<E>))),
+        ("/get_broker_by_id/{broker_id}", get(brokers::by_id::<E>)),
+        ("/broker_heartbeat", post(sessions::heartbeat::<E>)),
+        ("/create_topic", post(topics::create::<E>)),
+        ("/get_topic_by_name/{topic_name}", get(topics::by_name::<E>)),
+        ("/get_topics", long(get(topics::list::<E>))),
+        ("/describe_topic/{topic}", long(get(topics::describe::<E>))),
+        ("/create_partitions", post(topics::add_partitions::<E>)),
+        ("/delete_topic/{topic}", delete(topics::delete::<E>).post(topics::delete::<E>)),
+        ("/get_partitions", long(get(partition_list::list::<E>))),
+        ("/create_partition", post(partitions::create::<E>)),
+        ("/alter_partition", post(partitions::alter::<E>)),
+        ("/elect_leaders", post(partitions::elect::<E>)),
+        ("/reassign_partition", post(partitions::reassign::<E>)),
+        ("/get_reassignments", long(get(partitions::reassignments::<E>))),
+        ("/alter_configs", post(configs::alter::<E>)),
+        ("/describe_configs", long(get(configs::describe::<E>))),
+        ("/update_feature", post(features::update::<E>)),
+        ("/get_features", get(features::list::<E>)),
+        ("/register_producer", post(producers::register::<E>)),
+        ("/allocate_producer_ids", post(producers::allocate::<E>)),
+        ("/get_producers", long(get(producers::list::<E>))),
+        ("/watch/{offset}", waiting(get(watch::watch::<E>))),
+        ("/broker_mgmt/{previous_offset}", compressed(waiting(get(mgmt::brokers::<E>)))),
+        ("/client_mgmt/{previous_offset}", compressed(waiting(get(mgmt::clients::<E>)))),
+        ("/metrics", get(metrics::metrics::<E>)),
+        ("/openapi.json", get(openapi::document)),
+        ("/docs", get(openapi::page)),
+        ("/", get(console::page::<E>)),
+        ("/console/{file}", get(console::file)),
+    ];
+    metadata.into_iter().chain(cluster_routes::<E, State>())
+}
+
+/// Compresses the answers of `route` with gzip or zstd, if the `compression` feature is enabled.
+fn compressed<E: Env>(route: MethodRouter<Node<E>>) -> MethodRouter<Node<E>> {
+    #[cfg(feature = "compression")]
+    let route = route.layer(compression::layer());
+    route
+}
+
+async fn no_such_path(uri: Uri) -> Problem {
+    let detail = format!("there is no endpoint {}; /docs lists the endpoints", quoted(uri.path()));
+    Problem::new(Code::UNKNOWN_ENDPOINT, detail)
+}
+
+async fn no_such_method(method: Method, uri: Uri) -> Problem {
+    let method = quoted(method.as_str());
+    let detail = format!("{} does not take {method}; see the header Allow", quoted(uri.path()));
+    Problem::new(Code::METHOD_NOT_ALLOWED, detail)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::TokioEnv;
+    use crate::node::NodeOptions;
+
+    /// A node that was never run.
+    pub(super) fn idle_node() -> Node<TokioEnv> {
+        let options = NodeOptions::new(1, "", "", "");
+        Node::new(TokioEnv, options)
+    }
+}

@@ -1,0 +1,79 @@
+//! Maps the metadata's rejections to HTTP errors.
+
+use axum::http::StatusCode;
+
+use crate::http::{Code, Problem};
+use crate::kraft::metadata::{Rejection, RejectionCode, RejectionKind};
+use crate::node::ReadError;
+
+pub(super) const WRONG_RECORD: Code = Code::new(
+    "wrong_record",
+    StatusCode::BAD_REQUEST,
+    "The `name` in the envelope is not the record that the endpoint accepts.",
+);
+
+/// Every error code of the metadata's API, by status.
+pub(super) fn codes() -> Vec<Code> {
+    let mut codes = [Code::BUILT_IN, &[WRONG_RECORD]].concat();
+    codes.extend(RejectionCode::ALL.iter().copied().map(Code::from));
+    codes.sort_by_key(|code| code.status);
+    codes
+}
+
+/// Converts a read error for an endpoint that accepts `?consistency=`.
+pub(super) fn of_read(error: ReadError) -> Problem {
+    if error != ReadError::NoLeader {
+        return error.into();
+    }
+    let detail = "no leader could be reached; try again later, or read this node's own data with \
+                  ?consistency=stale";
+    Problem::new(Code::NO_LEADER, detail)
+}
+
+impl From<Rejection> for Problem {
+    fn from(rejection: Rejection) -> Self {
+        Self::new(rejection.code.into(), rejection.message)
+    }
+}
+
+impl From<RejectionCode> for Code {
+    fn from(code: RejectionCode) -> Self {
+        let status = match code.kind() {
+            RejectionKind::NotFound => StatusCode::NOT_FOUND,
+            RejectionKind::Conflict => StatusCode::CONFLICT,
+            RejectionKind::Invalid => StatusCode::BAD_REQUEST,
+        };
+        Self::new(code.as_str(), status, code.meaning())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OPERATIONS: &str = include_str!("../../../docs/operations.md");
+
+    /// The statuses and codes in the table under "HTTP errors". A row without a status continues
+    /// the status above it.
+    fn documented() -> Vec<(u16, &'static str)> {
+        let (_, table) =
+            OPERATIONS.split_once("| status | code | cause |").expect("the table of codes");
+        let mut status = 0;
+        let mut codes = Vec::new();
+        for row in table.trim_start().lines().skip(1).take_while(|line| line.starts_with('|')) {
+            let columns: Vec<_> = row.split('|').map(str::trim).collect();
+            status = columns[1].parse().unwrap_or(status);
+            codes.extend(columns[2].split('`').skip(1).step_by(2).map(|code| (status, code)));
+        }
+        codes.sort_unstable();
+        codes
+    }
+
+    #[test]
+    fn the_documents_list_every_code() {
+        let mut codes: Vec<_> =
+            codes().iter().map(|code| (code.status.as_u16(), code.name)).collect();
+        codes.sort_unstable();
+        assert_eq!(documented(), codes);
+    }
+}

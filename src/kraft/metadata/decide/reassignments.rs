@@ -1,0 +1,143 @@
+//! Reassignments, which move a partition to other brokers (KIP-455).
+//!
+//! 1. The partition's replica list becomes the new replicas (the *target*), followed by the old
+//!    replicas that will be removed.
+//! 2. The leader reports, through `AlterPartition`, that the new replicas are in sync.
+//! 3. The old replicas are removed.
+//!
+//! A reassignment that adds no replica may be complete after step 1.
+
+use super::{Decider, Decision};
+use crate::kraft::metadata::limits::REPLICAS_MAX;
+use crate::kraft::metadata::state::Replicas;
+use crate::kraft::metadata::{BrokerId, BrokerRef, ReassignPartition, Rejection, RejectionCode};
+
+impl Replicas {
+    /// Removes the old replicas, if the new ones are in sync.
+    ///
+    /// If the number of replicas shrinks, all remaining replicas must be in sync. Otherwise the ISR
+    /// could shrink more than necessary.
+    pub(super) fn complete_reassignment(&mut self) {
+        let Self { all, isr, removing, adding, .. } = self;
+        if removing.is_empty() && adding.is_empty() {
+            return;
+        }
+        let staying = |ids: &[BrokerId]| -> Vec<BrokerId> {
+            ids.iter().copied().filter(|id| !removing.contains(id)).collect()
+        };
+        let (staying, in_sync) = (staying(all), staying(isr));
+        let are_in_sync = |ids: &[BrokerId]| ids.iter().all(|id| in_sync.contains(id));
+        let is_smaller = adding.len() < removing.len();
+        if !in_sync.is_empty() && are_in_sync(adding) && (!is_smaller || are_in_sync(&staying)) {
+            (*all, *isr) = (staying, in_sync);
+            removing.clear();
+            adding.clear();
+        }
+    }
+}
+
+impl Decider<'_> {
+    pub(super) fn reassign_partition(
+        &self,
+        change: &ReassignPartition,
+    ) -> Result<Decision, Rejection> {
+        let slot = self.slot(&change.topic, change.partition_id)?;
+        let mut next = self.state.partitions.row(slot).lists().to_replicas();
+        match &change.replicas {
+            Some(target) => {
+                let target = self.assignment(target, None)?;
+                begin(&mut next, target)?;
+                next.complete_reassignment();
+                next.elect(|id| self.state.brokers.is_active(id));
+            }
+            None => {
+                let number = self.state.partitions.row(slot).topic();
+                let topic = &self.state.topics[number].fields.name;
+                cancel(&mut next, self.state.allows_unclean_leaders(topic))?;
+                self.elect(&mut next, number, |id| self.state.brokers.is_active(id));
+            }
+        }
+        Ok(self.changed(slot, &next))
+    }
+
+    /// The ids of the brokers that will store a partition. They must be registered and distinct. If
+    /// `count` is given, there must be `count` of them.
+    pub(super) fn assignment(
+        &self,
+        brokers: &[BrokerRef],
+        count: Option<usize>,
+    ) -> Result<Vec<BrokerId>, Rejection> {
+        let invalid = |message: String| Rejection::new(RejectionCode::InvalidAssignment, message);
+        if brokers.is_empty() || brokers.len() > REPLICAS_MAX {
+            return Err(invalid(format!(
+                "a partition needs 1 to {REPLICAS_MAX} replicas, not {}",
+                brokers.len()
+            )));
+        }
+        if count.is_some_and(|count| count != brokers.len()) {
+            return Err(invalid(
+                "all partitions of a topic must have the same number of replicas".to_owned(),
+            ));
+        }
+        let mut ids = Vec::with_capacity(brokers.len());
+        for broker in brokers {
+            let registered = self.live_broker(broker).map_err(|error| invalid(error.message))?;
+            let id = registered.fields.broker_id;
+            if ids.contains(&id) {
+                return Err(invalid(format!("an assignment contains broker {broker} twice")));
+            }
+            ids.push(id);
+        }
+        Ok(ids)
+    }
+}
+
+/// Begins the move to `target`, or changes the target of a move in progress.
+///
+/// Both `adding` and `removing` are recomputed for the new target. KRaft instead keeps the previous
+/// list if the recomputed one is empty, so it can remove a replica that the new target contains.
+fn begin(replicas: &mut Replicas, target: Vec<BrokerId>) -> Result<(), Rejection> {
+    let without = |ids: &[BrokerId], others: &[BrokerId]| -> Vec<BrokerId> {
+        let mut ids: Vec<_> = ids.iter().copied().filter(|id| !others.contains(id)).collect();
+        ids.sort_unstable();
+        ids
+    };
+    // A replica that is still being added stays in `adding` if the new target contains it.
+    let settled = without(&replicas.all, &replicas.adding);
+    replicas.removing = without(&replicas.all, &target);
+    replicas.adding = without(&target, &settled);
+    replicas.all = target;
+    replicas.all.extend(&replicas.removing);
+    if replicas.all.len() > REPLICAS_MAX {
+        let message = format!("the old and new replicas together must not exceed {REPLICAS_MAX}");
+        return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+    }
+    Ok(())
+}
+
+/// Cancels a reassignment: drops the `adding` replicas, and keeps the `removing` ones. If the
+/// target changed during the reassignment, `removing` may include replicas from an earlier target.
+/// Those replicas are also kept.
+///
+/// If only added replicas are in sync, the first remaining replica leads and may lack records. This
+/// needs `is_unclean_allowed`.
+fn cancel(replicas: &mut Replicas, is_unclean_allowed: bool) -> Result<(), Rejection> {
+    let Replicas { all, isr, removing, adding, recovering, .. } = replicas;
+    if removing.is_empty() && adding.is_empty() {
+        let message = "the partition is not being reassigned";
+        return Err(Rejection::new(RejectionCode::NoReassignment, message));
+    }
+    all.retain(|id| !adding.contains(id));
+    isr.retain(|id| !adding.contains(id));
+    if isr.is_empty() {
+        let Some(first) = all.first().filter(|_| is_unclean_allowed) else {
+            let message = "no replica that would stay is in sync, so records would be lost";
+            return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+        };
+        isr.push(*first);
+        *recovering = true;
+    }
+    removing.clear();
+    adding.clear();
+    Ok(())
+}

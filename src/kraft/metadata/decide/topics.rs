@@ -1,0 +1,197 @@
+//! The rules for topics: creating them, adding partitions, and deleting them.
+
+use super::partitions::unknown_topic;
+use super::placement::{Placement, Placer};
+use super::step::{Step, next_id};
+use super::{Decider, Decision};
+use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, PARTITIONS_CREATED_MAX, REPLICAS_MAX};
+use crate::kraft::metadata::{
+    BrokerRef, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigValue,
+    CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, Record, Rejection,
+    RejectionCode, RemoveTopicRecord, Stamped, TopicRecord,
+};
+
+impl Decider<'_> {
+    /// Creates a topic.
+    ///
+    /// KRaft refuses a name that differs from an existing one only in `.` and `_`. Here, this rule
+    /// applies only to topics that are created with partitions or configs. Creating an empty topic
+    /// is exempt, because that command predates the rule.
+    pub(super) fn create_topic(&self, change: &CreateTopic) -> Result<Decision, Rejection> {
+        let CreateTopic { uuid, name, layout, configs } = change;
+        if let Some(topic) = self.state.topics.named(name.as_str()) {
+            let message =
+                format!("topic {name} already exists, with the UUID {}", topic.fields.uuid);
+            return Err(Rejection::new(RejectionCode::DuplicateTopic, message));
+        }
+        if self.state.topics.number(uuid).is_some() {
+            let message = format!("the UUID {uuid} is already in use; send the request again");
+            return Err(Rejection::new(RejectionCode::DuplicateUuid, message));
+        }
+        let fields = TopicRecord { uuid: *uuid, name: name.clone() };
+        let mut decision = Decision::record(Stamped { timestamp: self.now, fields });
+        if (layout.is_some() || !configs.is_empty())
+            && let Some(other) = self.state.topics.colliding(name)
+        {
+            let message =
+                format!("{name} differs from the topic {} only in '.' and '_'", other.fields.name);
+            return Err(Rejection::new(RejectionCode::CollidingTopicName, message));
+        }
+        if configs.len() > CONFIG_CHANGES_MAX {
+            let message = format!("one command sets at most {CONFIG_CHANGES_MAX} configs");
+            return Err(Rejection::new(RejectionCode::InvalidConfig, message));
+        }
+        let set = |(name, value): &(ConfigName, ConfigValue)| ConfigChange {
+            name: name.clone(),
+            operation: ConfigOperation::Set(value.clone()),
+        };
+        let changes: Vec<_> = configs.iter().map(set).collect();
+        let resource = ConfigResource::Topic(name.clone());
+        let records = self.changed_configs(&resource, &changes)?;
+        decision
+            .steps
+            .extend(records.into_iter().filter_map(|(_, record)| record).map(Step::Replay));
+        if let Some(layout) = layout {
+            let placement = self.placement(layout)?;
+            decision.steps.push_back(Step::create(*uuid, PartitionId::MIN, placement));
+        }
+        Ok(decision)
+    }
+
+    fn placement(&self, layout: &Layout) -> Result<Placement, Rejection> {
+        match layout {
+            Layout::Assignments(assignments) => self.assigned(assignments, None),
+            Layout::Counts { partitions, replication_factor, seed } => {
+                let partitions =
+                    partitions.unwrap_or_else(|| self.state.default_count("num.partitions"));
+                let replicas = replication_factor.map_or_else(
+                    || self.state.default_count("default.replication.factor") as usize,
+                    usize::from,
+                );
+                self.placed(partitions as usize, replicas, *seed)
+            }
+        }
+    }
+
+    /// The placement that a client chose. All partitions must have the same number of replicas,
+    /// which is `count` if given. At least one replica of each partition must be active.
+    fn assigned(
+        &self,
+        assignments: &[Vec<BrokerRef>],
+        count: Option<usize>,
+    ) -> Result<Placement, Rejection> {
+        check_partition_count(assignments.len())?;
+        let count = count.or_else(|| assignments.first().map(Vec::len));
+        let assigned = |brokers: &Vec<BrokerRef>| {
+            let ids = self.assignment(brokers, count)?;
+            if !ids.iter().any(|id| self.state.brokers.is_active(*id)) {
+                let message = "every assigned broker of a partition is fenced or shutting down";
+                return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+            }
+            Ok(ids)
+        };
+        assignments.iter().map(assigned).collect::<Result<_, _>>().map(Placement::Assigned)
+    }
+
+    /// A placement of `partitions` partitions with `replicas` replicas each.
+    fn placed(
+        &self,
+        partitions: usize,
+        replicas: usize,
+        seed: u64,
+    ) -> Result<Placement, Rejection> {
+        check_partition_count(partitions)?;
+        let live = self.state.brokers.by_id().values().map(|broker| &broker.fields);
+        let live = live.filter(|broker| !broker.is_closed());
+        let placer = Placer::new(seed, live.map(|b| (b.broker_id, &b.rack_id, b.is_active())));
+        let (active, registered) = placer.counts();
+        let problem = if active == 0 {
+            "no broker is active".to_owned()
+        } else if replicas == 0 || replicas > registered.min(REPLICAS_MAX) {
+            let max = registered.min(REPLICAS_MAX);
+            format!("the replication factor must be 1 to {max}, not {replicas}")
+        } else {
+            return Ok(Placement::Chosen { placer, partitions, replication_factor: replicas });
+        };
+        Err(Rejection::new(RejectionCode::InvalidReplicationFactor, problem))
+    }
+
+    /// Adds partitions to a topic. The answer is the record of the first new partition.
+    pub(super) fn create_partitions(
+        &self,
+        change: &CreatePartitions,
+    ) -> Result<Decision, Rejection> {
+        let CreatePartitions { topic, count, assignments, seed } = change;
+        let Some(number) = self.state.topics.number(topic) else {
+            return Err(unknown_topic(topic));
+        };
+        let present: Vec<_> = self.state.partitions.of_topic(number, PartitionId::MIN).collect();
+        let next = present.last().map_or(PartitionId::MIN, |(last, _)| next_id(*last));
+        let more = (*count as usize).saturating_sub(present.len());
+        if more == 0 || next.get() as usize + more > PartitionId::MAX.get() as usize {
+            let message = format!(
+                "the partition count {count} must exceed {}, and all ids must be below {}",
+                present.len(),
+                PartitionId::MAX
+            );
+            return Err(Rejection::new(RejectionCode::InvalidPartitionCount, message));
+        }
+        // Replicas that a reassignment will remove do not count.
+        let replicas = present.first().map(|(_, slot)| {
+            let lists = self.state.partitions.row(*slot).lists();
+            lists.all.len() - lists.removing.len()
+        });
+        let replicas = replicas.filter(|count| *count > 0);
+        let placement = match assignments {
+            Some(assignments) if assignments.len() != more => {
+                let message = format!(
+                    "{more} new partitions need {more} assignments, not {}",
+                    assignments.len()
+                );
+                return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+            }
+            Some(assignments) => self.assigned(assignments, replicas)?,
+            None => {
+                let default = || self.state.default_count("default.replication.factor") as usize;
+                self.placed(more, replicas.unwrap_or_else(default), *seed)?
+            }
+        };
+        let first = self.new_partition(number, next, placement.replicas(0));
+        let answer = self.state.partition_record(&first).into();
+        let steps = [Step::create(*topic, next, placement)].into();
+        Ok(Decision { answer, steps })
+    }
+
+    pub(super) fn delete_topic(&self, change: &DeleteTopic) -> Result<Decision, Rejection> {
+        let uuid = change.topic;
+        let Some(number) = self.state.topics.number(&uuid) else {
+            return Err(unknown_topic(&uuid));
+        };
+        let partitions = self.state.partitions.of_topic(number, PartitionId::MIN);
+        let fields = RemoveTopicRecord {
+            uuid,
+            name: self.state.topics[number].fields.name.clone(),
+            partitions: RemoveTopicRecord::ranges(partitions.map(|(id, _)| id)),
+        };
+        let record = Record::from(Stamped { timestamp: self.now, fields });
+        let steps = [Step::Clear(number), Step::Replay(record.clone())].into();
+        Ok(Decision { answer: record, steps })
+    }
+}
+
+fn check_partition_count(count: usize) -> Result<(), Rejection> {
+    let (code, message) = match count {
+        0 => (
+            RejectionCode::InvalidPartitionCount,
+            "a topic needs at least one partition".to_owned(),
+        ),
+        1..=PARTITIONS_CREATED_MAX => return Ok(()),
+        _ => {
+            let message = format!(
+                "one command creates at most {PARTITIONS_CREATED_MAX} partitions, not {count}"
+            );
+            (RejectionCode::TooManyPartitions, message)
+        }
+    };
+    Err(Rejection::new(code, message))
+}

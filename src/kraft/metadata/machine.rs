@@ -1,0 +1,95 @@
+//! The metadata as a replicated state machine.
+
+use super::decide::{Decision, PART_PARTITIONS, decide};
+use super::rules::{Rules, VERSION};
+use super::state::State;
+use super::{Change, Layout, Record, Rejection, Timestamp};
+use crate::codec::DecodeError;
+use crate::machine::predecessor::Predecessor;
+use crate::machine::{Machine, Progress};
+use crate::probe::buggify;
+
+/// The answer to a command: its main record, or the reason for its refusal.
+///
+/// A command whose change was already made also succeeds. Its answer is the existing record.
+pub type Outcome = Result<Record, Rejection>;
+
+/// A command that creates at most this many partitions takes less than a millisecond.
+const BRIEF_PARTITIONS: u32 = 100;
+
+impl State {
+    /// The answer that `change` would get at the cluster time `now`. Changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// When the command would be refused.
+    pub fn preview(&self, now: Timestamp, change: &Change) -> Outcome {
+        decide(self, now, change).map(Decision::into_answer)
+    }
+}
+
+impl Machine for State {
+    const VERSION: u32 = VERSION;
+
+    type Command = Change;
+    type Output = Outcome;
+
+    /// Never panics. A command that contradicts the state is refused.
+    fn apply(&mut self, now: Timestamp, change: &Change) -> Outcome {
+        let mut decision = decide(self, now, change)?;
+        loop {
+            if let Some(answer) = decision.take_part(self, now, PART_PARTITIONS) {
+                return Ok(answer);
+            }
+        }
+    }
+
+    fn begin(&mut self, now: Timestamp, change: &Change) -> Progress<Self> {
+        let mut decision = match decide(self, now, change) {
+            Ok(decision) => decision,
+            Err(rejection) => return Progress::Done(Err(rejection)),
+        };
+        // Simulated commands are small, so only a tiny part splits them. Each node may choose its
+        // own size, because the size must not change the result.
+        let part = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
+        match decision.take_part(self, now, part) {
+            Some(answer) => Progress::Done(Ok(answer)),
+            None => {
+                Progress::More(Box::new(move |state| decision.take_part(state, now, part).map(Ok)))
+            }
+        }
+    }
+
+    fn is_brief(&self, change: &Change) -> bool {
+        let is_small = |layout: &Layout| match layout {
+            Layout::Counts { partitions, .. } => partitions.is_some_and(|n| n <= BRIEF_PARTITIONS),
+            Layout::Assignments(all) => all.len() <= BRIEF_PARTITIONS as usize,
+        };
+        let is_brief = match change {
+            Change::CreateTopic(topic) => topic.layout.as_ref().is_none_or(is_small),
+            Change::CreatePartition(_)
+            | Change::AlterPartition(_)
+            | Change::ReassignPartition(_)
+            | Change::RegisterProducer(_)
+            | Change::AllocateProducerIds(_) => true,
+            _ => false,
+        };
+        is_brief && !buggify!("a brief command is applied to a clone")
+    }
+
+    fn upgrade_to(&mut self, _now: Timestamp, version: u32) {
+        self.rules = Rules(version);
+    }
+
+    fn predecessor(snapshot: Option<&[u8]>) -> Result<Box<dyn Predecessor>, DecodeError> {
+        Ok(Box::new(super::format_1::State::decode(snapshot)?))
+    }
+
+    fn object_count(&self) -> usize {
+        self.record_count()
+    }
+
+    fn check_invariants(&self, now: Timestamp) -> Result<(), String> {
+        self.check(now)
+    }
+}

@@ -1,0 +1,107 @@
+//! The metadata of a Kafka-like cluster: brokers, topics, partitions, configs, features and
+//! producers.
+//!
+//! [`State`] is a [`Machine`](crate::machine::Machine). Its commands and rules follow KRaft's
+//! controller. It does no I/O, reads no clock and generates no random number.
+//!
+//! # How a command changes the state
+//!
+//! ```text
+//! Change ──decide──▶ Record, Record, … ──replay──▶ State
+//!            │ or
+//!            └─────▶ Rejection
+//! ```
+//!
+//! 1. `decide` compares the command with the state. The result is a [`Rejection`], or a list of
+//!    [`Record`]s.
+//! 2. [`State::replay`] applies each record. Every change of the state is described by a record.
+//! 3. The answer is the main record, such as the record of a new topic.
+//!
+//! Records have offsets without gaps. The records of one command are a [`Batch`].
+//!
+//! ```
+//! use yakt::machine::{Machine, Timestamp};
+//! use yakt::metadata::{Change, CreateTopic, State, Uuid};
+//!
+//! let mut state = State::new();
+//! let topic = CreateTopic::empty(Uuid::from_u128(1), "orders".parse()?);
+//! let answer = state.apply(Timestamp::from_micros(1), &Change::CreateTopic(topic));
+//!
+//! let batch = state.batches_from(Default::default()).and_then(|mut batches| batches.next());
+//! let records = batch.map(|batch| batch.into_records().collect());
+//! assert_eq!(records, answer.ok().map(|record| vec![record]));
+//! # Ok::<(), yakt::metadata::InvalidValue>(())
+//! ```
+//!
+//! # Modules
+//!
+//! Each module depends only on the modules below it in this table.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `machine` | the implementation of `Machine` |
+//! | `format_1` | the state and the rules of release 0.1.0, to read its directories |
+//! | `view` | snapshots, diffs, lists, and batches for watchers |
+//! | `decide` | the rules by which a command is accepted or refused |
+//! | `config`, `feature` | the tables of Kafka's configs and features, and the values in force |
+//! | `state` | the objects, their indexes, and the form of a snapshot |
+//! | `command`, `record`, `rejection` | the input and the outputs |
+//! | `rules` | the rules that differ between the versions of the machine |
+//! | `value`, [`limits`] | checked values and their limits |
+//!
+//! # Two views
+//!
+//! The *live image* contains all existing objects, except closed (unregistered or replaced)
+//! brokers. The *complete metadata* also contains the closed brokers and all changes of
+//! registrations. [`snapshot_kind`] decides which view a poller gets.
+
+mod command;
+mod config;
+mod decide;
+mod feature;
+mod format_1;
+pub mod limits;
+mod machine;
+mod record;
+mod rejection;
+mod rules;
+mod state;
+#[cfg(test)]
+mod tests;
+mod value;
+mod view;
+
+pub use uuid::Uuid;
+
+pub use self::command::{
+    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
+    CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election,
+    Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
+    RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
+};
+pub use self::config::{
+    ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
+    config_definitions,
+};
+pub use self::feature::{FEATURES, Feature};
+pub use self::machine::Outcome;
+pub use self::record::{
+    ConfigRecord, FeatureLevelRecord, Fields, PartitionRange, PartitionRecord,
+    ProducerIdBlockRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
+    RegistrationChangeBrokerRecord, RemoveTopicRecord, Stamped, TopicRecord,
+};
+pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
+pub use self::state::State;
+pub use self::value::{
+    BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
+    FeatureRange, Host, InvalidValue, LeaderEpoch, Listener, ListenerName, PartitionEpoch,
+    PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceName, ResourceType,
+    SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, snapshot_kind,
+};
+pub use self::view::{
+    Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
+    Diff, Image, ListedPartition, PartitionHealth, Records,
+};
+#[doc(hidden)]
+pub use crate::compat::metadata::*;
+pub use crate::machine::Timestamp;

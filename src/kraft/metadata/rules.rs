@@ -1,0 +1,64 @@
+//! The rules that differ between the versions of the machine.
+//!
+//! A node replays old log entries, and works beside nodes of the previous release. So the earlier
+//! form of a rule stays in the code, and the state knows which form is in force.
+
+use serde::{Deserialize, Serialize};
+
+/// The newest version of the machine.
+pub(super) const VERSION: u32 = 2;
+
+/// A rule that a version introduced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rule {
+    /// Configs are checked, and take effect, as in Kafka.
+    KafkaConfigs,
+    /// Placement puts racks first, spreads successors, and considers existing partitions.
+    SpreadPlacement,
+    /// The state remembers the replicas from before a reassignment, and a cancel restores them.
+    RestoringCancel,
+    /// A new incarnation makes the pending ISR changes of its partitions stale.
+    RenewedPartitions,
+    /// A repeated registration updates the broker.
+    AmendedRegistration,
+    /// A controlled shutdown lasts while the broker is fenced.
+    LastingShutdown,
+    /// A cluster without brokers and topics may lower every feature level.
+    ChosenFeatures,
+    /// The state counts elections.
+    CountedElections,
+    /// After a restore or a recovery, no record offset is used again.
+    SkippedOffsets,
+}
+
+impl Rule {
+    const fn since(self) -> u32 {
+        match self {
+            Self::KafkaConfigs
+            | Self::SpreadPlacement
+            | Self::RestoringCancel
+            | Self::RenewedPartitions
+            | Self::AmendedRegistration
+            | Self::LastingShutdown
+            | Self::ChosenFeatures
+            | Self::CountedElections
+            | Self::SkippedOffsets => 2,
+        }
+    }
+}
+
+/// The rules in force: those of one version. The default is version 1, which did not store it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Rules(pub(super) u32);
+
+impl Default for Rules {
+    fn default() -> Self {
+        Self(1)
+    }
+}
+
+impl Rules {
+    pub(super) const fn has(self, rule: Rule) -> bool {
+        rule.since() <= self.0
+    }
+}

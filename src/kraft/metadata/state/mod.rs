@@ -1,0 +1,236 @@
+//! The state of the metadata, and how records change it.
+//!
+//! [`State::replay`] applies one record. Every node that replays the same records reaches the same
+//! state, whether it begins with the first record or with a snapshot. Commands that change many
+//! partitions take two shortcuts, which lead to the same state as `replay`:
+//!
+//! - `State::replay_row` accepts a partition in its stored form, instead of as a record.
+//! - `Step::Clear` removes a deleted topic's partitions incrementally, ahead of the `RemoveTopic`
+//!   record.
+//!
+//! All collections are persistent. Cloning the state copies only some pointers. Readers and
+//! snapshots use a clone while the node replays the next records. Replaying a record costs
+//! O(log n), except for `RemoveTopic`, which is linear in the number of the topic's remaining
+//! partitions.
+//!
+//! # Contents
+//!
+//! The state contains the latest record of every topic, partition, config, feature and producer. It
+//! also contains every broker that was ever registered, and every change of a registration.
+//!
+//! Brokers and clients poll for changes with an *offset*: the timestamp that their previous poll
+//! returned. If the offset is more than ten minutes old, the poller gets a complete snapshot, which
+//! includes unregistered brokers. Otherwise it can get a diff. Diffs must report deleted topics, so
+//! the state remembers each deletion for ten minutes.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `brokers`, `topics`, `partitions`, `producers`, `settings` | the objects and their indexes |
+//! | `recent` | the changes of the last ten minutes, for diffs |
+//! | `kept` | the latest records, for watchers |
+//! | `chunked` | a list that is cheap to append to |
+//! | `snapshot`, `invariants` | writing, reading and checking the whole state |
+
+use super::rules::{Rules, VERSION};
+use super::{
+    PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp, TopicRecord,
+};
+
+mod brokers;
+mod bulk_load;
+mod chunked;
+mod invariants;
+mod kept;
+mod partitions;
+mod producers;
+mod recent;
+mod settings;
+mod snapshot;
+mod topics;
+
+pub(super) use self::brokers::{BrokerEntry, Brokers};
+pub(super) use self::chunked::ChunkedList;
+use self::kept::KeptRecords;
+pub(super) use self::partitions::{Partitions, Replicas, Row, Slot};
+pub(super) use self::producers::Producers;
+pub(super) use self::recent::RecentChange;
+pub(super) use self::settings::{Configs, Features};
+pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
+
+/// The replicated metadata.
+///
+/// # Invariants
+///
+/// [`replay`](Self::replay) asserts some of them. `check_invariants` checks those that can be seen
+/// in a single state.
+///
+/// - Broker ids are unique among live brokers. Each registration of an id (an *incarnation*) has a
+///   unique UUID. Only the latest incarnation of an id can be live; the others are closed. No two
+///   live brokers have the same log directory.
+/// - Epochs never decrease. A broker's epoch also never decreases from one incarnation to the next.
+/// - Topic names are unique. Partitions and configs belong to existing topics.
+/// - The replicas of a partition are distinct. The lists `isr`, `removing` and `adding` are subsets
+///   of the replicas.
+/// - If an ISR has several members, all of them are active. The last member stays in the ISR when
+///   it is fenced or closed, because it is known to have all data.
+/// - The leader of a partition is active and in the ISR.
+/// - No record has a later stamp than the last change.
+#[derive(Clone, Debug)]
+pub struct State {
+    pub(super) rules: Rules,
+    /// The stamp of the last record.
+    last_change: Timestamp,
+    /// The number of records so far, which is the offset of the next record.
+    next_offset: RecordOffset,
+    pub(super) brokers: Brokers,
+    pub(super) topics: Topics,
+    pub(super) partitions: Partitions,
+    pub(super) producers: Producers,
+    pub(super) configs: Configs,
+    pub(super) features: Features,
+    /// Not part of snapshots and digests.
+    kept: KeptRecords,
+}
+
+impl Default for State {
+    fn default() -> Self {
+        Self {
+            rules: Rules(VERSION),
+            last_change: Timestamp::ZERO,
+            next_offset: RecordOffset::ZERO,
+            brokers: Brokers::default(),
+            topics: Topics::default(),
+            partitions: Partitions::default(),
+            producers: Producers::default(),
+            configs: Configs::default(),
+            features: Features::default(),
+            kept: KeptRecords::default(),
+        }
+    }
+}
+
+impl State {
+    /// The state before the first record, with the rules of the newest version.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The stamp of the last command that changed the state.
+    pub const fn last_change(&self) -> Timestamp {
+        self.last_change
+    }
+
+    /// The offset that the next record will get.
+    pub const fn next_offset(&self) -> RecordOffset {
+        self.next_offset
+    }
+
+    /// The number of records that describe the state.
+    pub(super) fn record_count(&self) -> usize {
+        self.brokers.record_count()
+            + self.topics.len()
+            + self.partitions.len()
+            + self.producers.by_id().len()
+            + usize::from(self.producers.block().is_some())
+            + self.configs.len()
+            + self.features.all().count()
+    }
+
+    /// Applies the next record.
+    ///
+    /// # Panics
+    ///
+    /// When the record contradicts the state, for example because it names an unknown topic.
+    pub fn replay(&mut self, record: &Record) {
+        self.advance(record.timestamp());
+        match record {
+            Record::RegisterBroker(broker) => self.brokers.replay(broker),
+            Record::RegistrationChange(change) => self.brokers.replay_change(change.clone()),
+            Record::Topic(topic) => self.topics.replay(topic.clone()),
+            Record::Partition(partition) => self.replay_partition(partition),
+            Record::RemoveTopic(removed) => {
+                let RemoveTopicRecord { uuid, name, .. } = &removed.fields;
+                if let Some(topic) = self.topics.number(uuid) {
+                    self.partitions.remove_some(topic, usize::MAX);
+                }
+                self.configs.replay_removal(name);
+                self.topics.replay_removal(removed.clone());
+            }
+            Record::ProducerIds(producer) => self.producers.replay(producer.clone()),
+            Record::ProducerIdBlock(block) => self.producers.replay_block(block.clone()),
+            Record::Config(config) => self.configs.replay(config.clone()),
+            Record::FeatureLevel(feature) => self.features.replay(feature.clone()),
+        }
+        self.kept.push(record.clone());
+    }
+
+    /// Like [`replay`](Self::replay) for a partition record, but takes the row.
+    ///
+    /// This avoids converting the topic and the leader to UUIDs and back. The record is built only
+    /// while its batch is short enough to be kept for watchers.
+    pub(super) fn replay_row(&mut self, row: Row) {
+        let stamp = row.stamp();
+        self.advance(stamp);
+        if !self.kept.skips(stamp) {
+            self.kept.push(self.partition_record(&row).into());
+        }
+        self.partitions.replay(row);
+    }
+
+    /// Advances the offset and the last stamp, and forgets old deletions.
+    fn advance(&mut self, stamp: Timestamp) {
+        assert!(
+            stamp >= self.last_change,
+            "the stamp {stamp} of a record is before the last one, {}",
+            self.last_change
+        );
+        self.last_change = stamp;
+        self.next_offset = self.next_offset.next();
+        self.topics.forget_removed(stamp);
+    }
+
+    fn replay_partition(&mut self, partition: &Stamped<PartitionRecord>) {
+        let PartitionRecord { topic, partition_id, leader, .. } = &partition.fields;
+        let Some(topic) = self.topics.number(topic) else { panic!("there is no topic {topic}") };
+        let leader = leader.map(|uuid| {
+            let id = self.brokers.id_of_latest(&uuid);
+            id.unwrap_or_else(|| {
+                panic!("the leader {uuid} of partition {partition_id} is unknown or replaced")
+            })
+        });
+        self.partitions.replay(Row::of(topic, leader, partition));
+    }
+
+    /// The latest records and the offset of the first one.
+    pub(super) fn kept_records(&self) -> (RecordOffset, &ChunkedList<Record>) {
+        let records = self.kept.records();
+        let first = self.next_offset.get() - records.len() as u64;
+        (RecordOffset::try_from(first).unwrap_or(self.next_offset), records)
+    }
+
+    /// The record of the partition in a slot.
+    pub(super) fn partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
+        self.partition_record(self.partitions.row(slot))
+    }
+
+    /// The record of a partition. A row names the leader only by broker id. The record uses the
+    /// latest incarnation's UUID, because earlier incarnations are closed and cannot lead.
+    pub(super) fn partition_record(&self, row: &Row) -> Stamped<PartitionRecord> {
+        let Replicas { all, isr, removing, adding, leader, recovering } = row.lists().to_replicas();
+        let TopicRecord { uuid: topic, .. } = self.topics[row.topic()].fields;
+        let leader = leader.and_then(|id| self.brokers.latest(id)).map(|broker| broker.fields.uuid);
+        let fields = PartitionRecord {
+            partition_id: row.partition_id(),
+            topic,
+            replicas: all,
+            isr,
+            removing,
+            adding,
+            leader,
+            partition_epoch: row.partition_epoch(),
+            leader_epoch: row.leader_epoch(),
+            recovering,
+        };
+        Stamped { timestamp: row.stamp(), fields }
+    }
+}

@@ -1,0 +1,340 @@
+//! The form of a partition in memory. It is small, because a cluster may have a million partitions.
+//!
+//! A [`PartitionRecord`] has four lists on the heap and two UUIDs. A [`Row`] stores the topic's
+//! number instead of its UUID. In the common case, it stores the replicas in an inline array, and
+//! the leader as a position in that array. A reader gets a record that is built from the row.
+
+use std::num::NonZeroU8;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use crate::kraft::metadata::state::topics::TopicNumber;
+use crate::kraft::metadata::{
+    BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Stamped, Timestamp,
+};
+
+/// A partition.
+#[derive(Clone, Debug)]
+pub(in crate::kraft::metadata) struct Row {
+    topic: TopicNumber,
+    partition_id: PartitionId,
+    stamp: Timestamp,
+    partition_epoch: PartitionEpoch,
+    leader_epoch: LeaderEpoch,
+    packed: PackedReplicas,
+}
+
+/// Largest number of replicas that `PackedReplicas::Usual` stores inline.
+const USUAL_REPLICAS_MAX: usize = 5;
+
+#[derive(Clone, Debug)]
+enum PackedReplicas {
+    /// At most [`USUAL_REPLICAS_MAX`] replicas, an ISR in the same order, no reassignment and no
+    /// recovery.
+    Usual {
+        /// The number of `ids` in use.
+        replicas: u8,
+        /// One bit for each replica. The lowest bit belongs to the first replica.
+        in_sync: u8,
+        /// The leader's position among the replicas, counted from one.
+        leader: Option<NonZeroU8>,
+        ids: [BrokerId; USUAL_REPLICAS_MAX],
+    },
+    Unusual(Arc<Replicas>),
+}
+
+/// The replicas of a partition, and their roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::kraft::metadata) struct Replicas {
+    /// All replicas, the preferred leader first.
+    pub(in crate::kraft::metadata) all: Vec<BrokerId>,
+    /// The replicas in sync.
+    pub(in crate::kraft::metadata) isr: Vec<BrokerId>,
+    /// The replicas that a reassignment removes.
+    pub(in crate::kraft::metadata) removing: Vec<BrokerId>,
+    /// The replicas that a reassignment adds.
+    pub(in crate::kraft::metadata) adding: Vec<BrokerId>,
+    pub(in crate::kraft::metadata) leader: Option<BrokerId>,
+    /// See [`PartitionRecord::recovering`].
+    pub(in crate::kraft::metadata) recovering: bool,
+}
+
+/// Like [`Replicas`], but borrowed from a row.
+pub(in crate::kraft::metadata) struct Lists<'a> {
+    pub(in crate::kraft::metadata) all: &'a [BrokerId],
+    pub(in crate::kraft::metadata) isr: Isr<'a>,
+    pub(in crate::kraft::metadata) removing: &'a [BrokerId],
+    pub(in crate::kraft::metadata) adding: &'a [BrokerId],
+    pub(in crate::kraft::metadata) leader: Option<BrokerId>,
+    pub(in crate::kraft::metadata) recovering: bool,
+}
+
+/// The replicas in sync.
+pub(in crate::kraft::metadata) enum Isr<'a> {
+    /// An array and the number of ids in use.
+    Few([BrokerId; USUAL_REPLICAS_MAX], usize),
+    Listed(&'a [BrokerId]),
+}
+
+impl<'a> Isr<'a> {
+    /// The `replicas` whose bits are set in `in_sync`.
+    #[inline]
+    fn of(replicas: &'a [BrokerId], in_sync: u8) -> Self {
+        // Usually all replicas are in sync, and no copy is needed.
+        if in_sync == bit(replicas.len()) - 1 {
+            return Self::Listed(replicas);
+        }
+        let (mut isr, mut count) = ([BrokerId::MIN; USUAL_REPLICAS_MAX], 0);
+        for (place, id) in replicas.iter().enumerate() {
+            if in_sync & bit(place) != 0 {
+                isr[count] = *id;
+                count += 1;
+            }
+        }
+        Self::Few(isr, count)
+    }
+}
+
+impl Deref for Isr<'_> {
+    type Target = [BrokerId];
+
+    fn deref(&self) -> &[BrokerId] {
+        match self {
+            Self::Few(ids, count) => &ids[..*count],
+            Self::Listed(ids) => ids,
+        }
+    }
+}
+
+impl Lists<'_> {
+    /// The lists of a partition that does not exist.
+    pub(super) const NONE: Lists<'static> = Lists {
+        all: &[],
+        isr: Isr::Listed(&[]),
+        removing: &[],
+        adding: &[],
+        leader: None,
+        recovering: false,
+    };
+
+    /// Whether a reassignment is in progress.
+    pub(in crate::kraft::metadata) const fn is_reassigned(&self) -> bool {
+        !self.removing.is_empty() || !self.adding.is_empty()
+    }
+
+    /// Whether these are the lists of `replicas`.
+    pub(in crate::kraft::metadata) fn are(&self, replicas: &Replicas) -> bool {
+        let Replicas { all, isr, removing, adding, leader, recovering } = replicas;
+        (self.leader, self.recovering) == (*leader, *recovering)
+            && self.all == all
+            && *self.isr == **isr
+            && self.removing == removing
+            && self.adding == adding
+    }
+
+    pub(in crate::kraft::metadata) fn to_replicas(&self) -> Replicas {
+        Replicas {
+            all: self.all.to_vec(),
+            isr: self.isr.to_vec(),
+            removing: self.removing.to_vec(),
+            adding: self.adding.to_vec(),
+            leader: self.leader,
+            recovering: self.recovering,
+        }
+    }
+}
+
+impl Replicas {
+    fn lists(&self) -> Lists<'_> {
+        let Self { all, isr, removing, adding, leader, recovering } = self;
+        let (leader, recovering) = (*leader, *recovering);
+        Lists { all, isr: Isr::Listed(isr), removing, adding, leader, recovering }
+    }
+}
+
+impl Row {
+    /// The partition that `record` describes. `leader` is the leader's broker id, because the
+    /// record has only its UUID.
+    pub(in crate::kraft::metadata) fn of(
+        topic: TopicNumber,
+        leader: Option<BrokerId>,
+        record: &Stamped<PartitionRecord>,
+    ) -> Self {
+        let PartitionRecord { replicas: all, isr, removing, adding, .. } = &record.fields;
+        let recovering = record.fields.recovering;
+        let lists = Lists { all, isr: Isr::Listed(isr), removing, adding, leader, recovering };
+        Self {
+            topic,
+            partition_id: record.fields.partition_id,
+            stamp: record.timestamp,
+            partition_epoch: record.fields.partition_epoch,
+            leader_epoch: record.fields.leader_epoch,
+            packed: PackedReplicas::new(&lists),
+        }
+    }
+
+    /// A new partition, created at `stamp`. Both of its epochs are zero.
+    pub(in crate::kraft::metadata) fn new(
+        topic: TopicNumber,
+        partition_id: PartitionId,
+        stamp: Timestamp,
+        replicas: &Replicas,
+    ) -> Self {
+        Self {
+            topic,
+            partition_id,
+            stamp,
+            partition_epoch: PartitionEpoch::ZERO,
+            leader_epoch: LeaderEpoch::ZERO,
+            packed: PackedReplicas::new(&replicas.lists()),
+        }
+    }
+
+    /// This partition after a change at `stamp`. Every change increments the partition epoch.
+    pub(in crate::kraft::metadata) fn changed(
+        &self,
+        stamp: Timestamp,
+        leader_epoch: LeaderEpoch,
+        replicas: &Replicas,
+    ) -> Self {
+        let partition_epoch = self.partition_epoch.next();
+        let packed = PackedReplicas::new(&replicas.lists());
+        Self { stamp, partition_epoch, leader_epoch, packed, ..*self }
+    }
+
+    pub(in crate::kraft::metadata) const fn topic(&self) -> TopicNumber {
+        self.topic
+    }
+
+    pub(in crate::kraft::metadata) const fn partition_id(&self) -> PartitionId {
+        self.partition_id
+    }
+
+    /// The stamp of its last change.
+    pub(in crate::kraft::metadata) const fn stamp(&self) -> Timestamp {
+        self.stamp
+    }
+
+    pub(in crate::kraft::metadata) const fn partition_epoch(&self) -> PartitionEpoch {
+        self.partition_epoch
+    }
+
+    pub(in crate::kraft::metadata) const fn leader_epoch(&self) -> LeaderEpoch {
+        self.leader_epoch
+    }
+
+    #[inline]
+    pub(in crate::kraft::metadata) fn lists(&self) -> Lists<'_> {
+        match &self.packed {
+            PackedReplicas::Usual { replicas, in_sync, leader, ids } => {
+                let all = &ids[..usize::from(*replicas)];
+                Lists {
+                    all,
+                    isr: Isr::of(all, *in_sync),
+                    leader: leader.map(|place| ids[usize::from(place.get()) - 1]),
+                    ..Lists::NONE
+                }
+            }
+            PackedReplicas::Unusual(replicas) => replicas.lists(),
+        }
+    }
+}
+
+/// The `in_sync` bit of the replica at index `place`. `place` must be less than 8.
+const fn bit(place: usize) -> u8 {
+    1 << place
+}
+
+impl PackedReplicas {
+    fn new(lists: &Lists<'_>) -> Self {
+        Self::usual(lists).unwrap_or_else(|| Self::Unusual(Arc::new(lists.to_replicas())))
+    }
+
+    /// [`PackedReplicas::Usual`], if the partition fits into it.
+    fn usual(lists: &Lists<'_>) -> Option<Self> {
+        let Lists { all: replicas, isr, leader, recovering, .. } = lists;
+        if lists.is_reassigned() || *recovering {
+            return None;
+        }
+        let mut ids = [BrokerId::MIN; USUAL_REPLICAS_MAX];
+        ids.get_mut(..replicas.len())?.copy_from_slice(replicas);
+        let place = |id: &BrokerId| replicas.iter().position(|replica| replica == id);
+        let mut in_sync = 0;
+        for id in &**isr {
+            let bit = bit(place(id)?);
+            if bit <= in_sync {
+                return None;
+            }
+            in_sync |= bit;
+        }
+        let leader = match leader {
+            Some(id) => Some(u8::try_from(place(id)?).ok()?),
+            None => None,
+        };
+        let leader = leader.and_then(|place| NonZeroU8::MIN.checked_add(place));
+        Some(Self::Usual { replicas: u8::try_from(replicas.len()).ok()?, in_sync, leader, ids })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::kraft::metadata::Uuid;
+    use crate::kraft::metadata::state::topics::Topics;
+
+    fn id(id: u32) -> BrokerId {
+        BrokerId::try_from(id).unwrap()
+    }
+
+    /// Some of `ids`, in some order.
+    fn some_of(ids: Vec<BrokerId>) -> impl Strategy<Value = Vec<BrokerId>> {
+        let all = 0..=ids.len();
+        proptest::sample::subsequence(ids, all).prop_shuffle()
+    }
+
+    fn replicas() -> impl Strategy<Value = Replicas> {
+        some_of((0..10).map(id).collect()).prop_flat_map(|all| {
+            let in_order = proptest::sample::subsequence(all.clone(), 0..=all.len());
+            let isr = prop_oneof![in_order, some_of(all.clone())];
+            let few = prop_oneof![Just(Vec::new()), some_of(all.clone())];
+            let leader = any::<proptest::sample::Index>();
+            (Just(all), isr, few.clone(), few, any::<bool>(), any::<bool>(), leader).prop_map(
+                |(all, isr, removing, adding, recovering, led, leader)| {
+                    let leader = (led && !isr.is_empty()).then(|| *leader.get(&isr));
+                    Replicas { all, isr, removing, adding, leader, recovering }
+                },
+            )
+        })
+    }
+
+    #[test]
+    fn a_row_is_small() {
+        assert_eq!(size_of::<Option<Row>>(), 48);
+    }
+
+    proptest! {
+        #[test]
+        fn a_row_returns_the_replicas_of_its_record(replicas in replicas()) {
+            let Replicas { all, isr, removing, adding, leader, recovering } = replicas.clone();
+            let fields = PartitionRecord {
+                partition_id: PartitionId::MAX,
+                topic: Uuid::nil(),
+                replicas: all,
+                isr,
+                removing,
+                adding,
+                leader: None,
+                partition_epoch: PartitionEpoch::MAX,
+                leader_epoch: LeaderEpoch::ZERO,
+                recovering,
+            };
+            let record = Stamped { timestamp: Timestamp::from_micros(7), fields };
+            let row = Row::of(Topics::FIRST, leader, &record);
+            prop_assert_eq!(row.lists().to_replicas(), replicas);
+            prop_assert_eq!(row.partition_id(), PartitionId::MAX);
+            prop_assert_eq!(row.partition_epoch(), PartitionEpoch::MAX);
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The configs of topics and brokers, and the levels of features.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+
+use super::bulk_load;
+use super::recent::{RecentChange, RecentChanges};
+use crate::kraft::metadata::{
+    ConfigName, ConfigRecord, ConfigResource, ConfigValue, FeatureLevelRecord, FeatureName,
+    Stamped, Timestamp, TopicName,
+};
+
+pub(in crate::kraft::metadata) type ConfigEntry = Arc<Stamped<ConfigRecord>>;
+pub(in crate::kraft::metadata) type FeatureEntry = Arc<Stamped<FeatureLevelRecord>>;
+
+type ConfigKey = (ConfigResource, ConfigName);
+
+/// All configs that were ever set, except for those of deleted topics.
+///
+/// A config that was reset to its default keeps an entry without a value, so that diffs show the
+/// change.
+#[derive(Clone, Debug, Default)]
+pub(in crate::kraft::metadata) struct Configs {
+    entries: Entries,
+    /// The total number of configs in `entries`.
+    len: usize,
+    /// The changes of the last ten minutes, derived from the entries.
+    recent: RecentChanges<ConfigKey>,
+}
+
+type Entries = OrdMap<ConfigResource, OrdMap<ConfigName, ConfigEntry>>;
+
+fn change(config: &ConfigEntry) -> RecentChange<ConfigKey> {
+    (config.timestamp, (config.fields.resource.clone(), config.fields.name.clone()))
+}
+
+impl Configs {
+    /// Restores the configs of a snapshot whose last change was at `now`.
+    pub(super) fn restore(now: Timestamp, entries: Vec<ConfigEntry>) -> Self {
+        let mut configs = Self::default();
+        for config in entries {
+            configs.insert(config);
+        }
+        configs.recent = configs.recent(now);
+        configs
+    }
+
+    fn insert(&mut self, config: ConfigEntry) {
+        let of_resource = self.entries.entry(config.fields.resource.clone()).or_default();
+        let previous = of_resource.insert(config.fields.name.clone(), config);
+        self.len += usize::from(previous.is_none());
+    }
+
+    fn recent(&self, now: Timestamp) -> RecentChanges<ConfigKey> {
+        RecentChanges::of(now, self.all().map(change))
+    }
+
+    pub(super) fn replay(&mut self, config: ConfigEntry) {
+        let change = change(&config);
+        self.insert(config);
+        let entries = &self.entries;
+        self.recent.push(change, self.len, |change| latest(entries, change).is_some());
+    }
+
+    /// Removes the configs of a deleted topic.
+    pub(super) fn replay_removal(&mut self, topic: &TopicName) {
+        let removed = self.entries.remove(&ConfigResource::Topic(topic.clone()));
+        self.len -= removed.map_or(0, |removed| removed.len());
+    }
+
+    /// An entry, which may have no value.
+    pub(in crate::kraft::metadata) fn get(
+        &self,
+        resource: &ConfigResource,
+        name: &str,
+    ) -> Option<&ConfigEntry> {
+        self.entries.get(resource)?.get(name)
+    }
+
+    /// The value that was set. `None` if the default applies.
+    pub(in crate::kraft::metadata) fn value(
+        &self,
+        resource: &ConfigResource,
+        name: &str,
+    ) -> Option<&str> {
+        let value = self.get(resource, name)?.fields.value.as_ref();
+        value.map(ConfigValue::as_str)
+    }
+
+    /// All entries, ordered by resource and name.
+    pub(in crate::kraft::metadata) fn all(&self) -> impl Iterator<Item = &ConfigEntry> {
+        self.entries.values().flat_map(OrdMap::values)
+    }
+
+    /// Like [`all`](Self::all), but the iterator shares the entries instead of borrowing them.
+    pub(in crate::kraft::metadata) fn shared(&self) -> impl Iterator<Item = ConfigEntry> + use<> {
+        self.entries.clone().into_iter().flat_map(|(_, configs)| configs).map(|(_, config)| config)
+    }
+
+    pub(super) const fn len(&self) -> usize {
+        self.len
+    }
+
+    /// The configs that changed after `offset`, in the order of their changes.
+    pub(in crate::kraft::metadata) fn changed_since(
+        &self,
+        offset: Timestamp,
+    ) -> impl Iterator<Item = &ConfigEntry> {
+        let changes = self.recent.since(offset).into_iter();
+        changes.filter_map(|change| latest(&self.entries, &change))
+    }
+
+    /// Whether `len` and `recent` match the entries at the time `now`.
+    pub(super) fn is_indexed(&self, now: Timestamp) -> bool {
+        let is_latest = |change: &RecentChange<ConfigKey>| latest(&self.entries, change).is_some();
+        self.len == self.all().count()
+            && self.recent.latest(now, is_latest) == self.recent(now).latest(now, is_latest)
+    }
+}
+
+/// The entry that a change wrote. `None` if the config changed again or was removed.
+fn latest<'a>(
+    entries: &'a Entries,
+    (stamp, (resource, name)): &RecentChange<ConfigKey>,
+) -> Option<&'a ConfigEntry> {
+    entries.get(resource)?.get(name).filter(|config| config.timestamp == *stamp)
+}
+
+/// The latest level of each feature whose level was ever set.
+#[derive(Clone, Debug, Default)]
+pub(in crate::kraft::metadata) struct Features(OrdMap<FeatureName, FeatureEntry>);
+
+impl Features {
+    pub(super) fn restore(entries: Vec<FeatureEntry>) -> Self {
+        Self(bulk_load::map(entries.into_iter().map(|f| (f.fields.name.clone(), f))))
+    }
+
+    pub(super) fn replay(&mut self, feature: FeatureEntry) {
+        self.0.insert(feature.fields.name.clone(), feature);
+    }
+
+    pub(in crate::kraft::metadata) fn get(&self, name: &str) -> Option<&FeatureEntry> {
+        self.0.get(name)
+    }
+
+    /// All levels, ordered by the name of the feature.
+    pub(in crate::kraft::metadata) fn all(&self) -> impl Iterator<Item = &FeatureEntry> {
+        self.0.values()
+    }
+}

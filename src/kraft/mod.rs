@@ -1,0 +1,20 @@
+//! The metadata quorum of a Kafka-like cluster. It is built on the library's public API alone.
+//!
+//! Each module imports only those below it:
+//!
+//! | module | content |
+//! |---|---|
+//! | [`client`] | a client of the HTTP API |
+//! | [`http`] | the HTTP front end: it parses a request, calls the service, and renders the answer |
+//! | [`controller`] | the leader's duties: broker sessions and elections |
+//! | [`api`] | the requests of the operations |
+//! | [`metadata`] | the state machine |
+
+pub mod api;
+pub mod client;
+pub mod controller;
+pub mod http;
+pub mod metadata;
+mod server;
+
+pub use self::server::{run, run_on};
