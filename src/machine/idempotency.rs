@@ -13,6 +13,7 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use super::Timestamp;
+use crate::probe::buggify;
 
 /// The longest idempotency key, in bytes.
 pub const IDEMPOTENCY_KEY_BYTES_MAX: usize = 255;
@@ -154,7 +155,8 @@ impl IdempotencyTable {
 
     /// Forgets up to [`PRUNE_MAX`] outputs that are older than the retention.
     pub(super) fn prune(&mut self, now: Timestamp) {
-        for _ in 0..PRUNE_MAX {
+        let count = if buggify!("always: a command prunes one output") { 1 } else { PRUNE_MAX };
+        for _ in 0..count {
             match self.by_stamp.get_min() {
                 Some((stamp, _)) if is_outdated(now, *stamp) => self.forget_oldest(),
                 _ => break,

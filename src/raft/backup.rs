@@ -16,6 +16,7 @@ use super::types::{EntryId, NodeId, Peer};
 use super::{checksum, wire};
 use crate::codec::{self, DecodeError, Parts};
 use crate::machine::{Machine, Replicated};
+use crate::probe::buggify;
 
 const MAGIC: &[u8; 8] = b"YAKtBack";
 
@@ -70,7 +71,8 @@ impl From<DecodeError> for InvalidBackup {
 
 pub(crate) fn encode<M: Machine>(header: &Header, state: &Replicated<M>) -> Vec<u8> {
     let mut bytes = codec::encode_versioned_to([*MAGIC, [0; 8]].concat(), header);
-    let Ok(()) = state.encode_in_pieces(PIECE_BYTES, |piece| {
+    let piece_bytes = if buggify!("a backup has tiny pieces") { 64 } else { PIECE_BYTES };
+    let Ok(()) = state.encode_in_pieces(piece_bytes, |piece| {
         bytes.extend_from_slice(piece);
         Ok::<_, std::convert::Infallible>(())
     });

@@ -19,6 +19,10 @@ const ENABLED: f64 = 0.25;
 /// The probability that an enabled fault point fires, as in FoundationDB.
 const FIRES: f64 = 0.25;
 
+/// An enabled fault point whose name begins with this text fires at every call. So it is the same
+/// on all nodes, and may shrink a limit of the replicated state.
+const ALWAYS: &str = "always: ";
+
 thread_local! {
     static RUN: RefCell<Option<RunProbes>> = const { RefCell::new(None) };
 }
@@ -63,7 +67,10 @@ impl Probes for ThisThread {
         RUN.with_borrow_mut(|run| {
             let Some(RunProbes { coverage, seed, fault_points }) = run else { return false };
             let point = fault_points.entry(name).or_insert_with(|| FaultPoint::draw(name, *seed));
-            let fires = point.rng.as_mut().is_some_and(|rng| rng.random_bool(FIRES));
+            let fires = point
+                .rng
+                .as_mut()
+                .is_some_and(|rng| name.starts_with(ALWAYS) || rng.random_bool(FIRES));
             coverage.reach_declared(&point.site, fires);
             fires
         })
@@ -116,6 +123,16 @@ mod tests {
         }
         let is_disabled = |name: u32| FaultPoint::draw(&name.to_string(), 0).rng.is_none();
         assert!((0..100).all(is_disabled), "the seed 0 disables every fault point");
+    }
+
+    #[test]
+    fn a_fault_point_for_replicated_state_is_constant_in_a_run() {
+        let fired = |seed| {
+            begin(Coverage::default(), seed);
+            (0..20).filter(|_| yakt::buggify!("always: one")).count()
+        };
+        let counts: std::collections::BTreeSet<_> = (1..=40).map(fired).collect();
+        assert_eq!(counts, [0, 20].into());
     }
 
     #[test]

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 use super::connection::Connection;
 use super::{ANSWER_LIMIT, CALL_LIMIT, ClientError, RETRY_PAUSE};
 use crate::env::{Env, rt};
+use crate::probe::buggify;
 use crate::sync::Mutex;
 
 /// Largest number of idle connections that a client keeps open.
@@ -183,7 +184,7 @@ impl<E: Env> Client<E> {
             }
         })?;
         let mut state = self.shared.state.lock();
-        if state.idle.len() < IDLE_MAX {
+        if state.idle.len() < IDLE_MAX && !buggify!("a client closes an idle connection") {
             state.idle.push(connection);
         }
         drop(state);

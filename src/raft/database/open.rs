@@ -11,6 +11,7 @@ use super::identity::{Identity, is_condemned, is_restoring, mark_claimed};
 use super::meta::{KEY_IDENTITY, KEY_SECRET, META, get, put};
 use super::rows::SNAPSHOT;
 use crate::codec;
+use crate::probe::buggify;
 use crate::raft::config::RaftOptions;
 use crate::raft::open_error::OpenError;
 
@@ -149,9 +150,11 @@ fn forget_unfinished_creation(
 /// itself may leave the same mixture, and redb recovers from it.
 fn rewrite(disk: &impl StorageBackend) -> io::Result<()> {
     let length = disk.len()?;
-    let mut chunk = vec![0; REWRITE_BYTES];
-    for offset in (0..length).step_by(REWRITE_BYTES) {
-        let bytes = usize::try_from(length - offset).unwrap_or(REWRITE_BYTES).min(REWRITE_BYTES);
+    let step =
+        if buggify!("a database is rewritten in small steps") { 60 << 10 } else { REWRITE_BYTES };
+    let mut chunk = vec![0; step];
+    for offset in (0..length).step_by(step) {
+        let bytes = usize::try_from(length - offset).unwrap_or(step).min(step);
         disk.read(offset, &mut chunk[..bytes])?;
         disk.write(offset, &chunk[..bytes])?;
     }

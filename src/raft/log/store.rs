@@ -14,6 +14,7 @@ use super::entries::Entries;
 use super::replay::{Head, Replay};
 use super::writer::Writer;
 use crate::env::Env;
+use crate::probe::buggify;
 use crate::raft::breach::{Breach, Breaches};
 use crate::raft::config::APPEND_BYTES_MAX;
 use crate::raft::counter::Counter;
@@ -145,7 +146,8 @@ impl<E: Env> RaftLogReader<TypeConfig<E>> for LogStore<E> {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<LogEntry>> {
-        self.cached().entries.read(&(start..end), APPEND_BYTES_MAX)
+        let bytes_max = if buggify!("an append has few bytes") { 256 } else { APPEND_BYTES_MAX };
+        self.cached().entries.read(&(start..end), bytes_max)
     }
 }
 

@@ -18,6 +18,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use super::journal::Journal;
 use super::replay::Op;
 use crate::env::{Env, Worker};
+use crate::probe::buggify;
 use crate::raft::config::{BATCH_WRITES_MAX, WAITING_APPENDS_MAX};
 use crate::raft::counter::Counter;
 use crate::raft::observe::{Observer, Step, Stored};
@@ -242,7 +243,8 @@ impl<E: Env> Writer<E> {
             state.disk = Disk::Idle(journal);
             return;
         }
-        let count = state.waiting.len().min(BATCH_WRITES_MAX);
+        let writes_max = if buggify!("a sync serves one write") { 1 } else { BATCH_WRITES_MAX };
+        let count = state.waiting.len().min(writes_max);
         let (changes, dones): (Vec<_>, Vec<_>) = state.waiting.drain(..count).unzip();
         let mut ops = Vec::with_capacity(changes.len() + 1);
         ops.extend(state.committed.take().map(Op::Committed));

@@ -11,6 +11,7 @@ use super::local::Local;
 use super::message::{Response, Return};
 use super::pipeline::in_order;
 use crate::env::{Env, rt};
+use crate::probe::buggify;
 use crate::raft::candidacy::memberships;
 use crate::raft::config::PIPELINE_DEPTH_MAX;
 use crate::raft::types::{EntryId, TypeConfig};
@@ -25,7 +26,8 @@ pub(super) fn append_queue<E: Env>(
     local: &Arc<Local<E>>,
     answers: mpsc::Sender<Return<E>>,
 ) -> mpsc::Sender<(u64, AppendEntriesRequest<TypeConfig<E>>, Option<EntryId>, Place)> {
-    let (sender, receiver) = mpsc::channel(PIPELINE_DEPTH_MAX);
+    let depth = if buggify!("a follower queues few appends") { 2 } else { PIPELINE_DEPTH_MAX };
+    let (sender, receiver) = mpsc::channel(depth);
     let queued = stream::unfold(receiver, |mut receiver: mpsc::Receiver<_>| async move {
         receiver.recv().await.map(|next| (next, receiver))
     });
@@ -39,7 +41,7 @@ pub(super) fn append_queue<E: Env>(
                 result
             }
         };
-        let mut results = std::pin::pin!(in_order(queued, PIPELINE_DEPTH_MAX, work));
+        let mut results = std::pin::pin!(in_order(queued, depth, work));
         while let Some(result) = results.next().await {
             if answers.send(result).await.is_err() {
                 return;

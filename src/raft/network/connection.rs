@@ -14,6 +14,7 @@ use super::frame;
 use super::health::PeerHealth;
 use super::message::{Call, Request, Response, Return};
 use crate::env::{Env, rt};
+use crate::probe::buggify;
 use crate::raft::config::{FRAME_BYTES_MAX, QUEUE_FRAMES_MAX, WATCH_INTERVAL};
 use crate::raft::counter::Counter;
 use crate::sync::Mutex;
@@ -226,7 +227,8 @@ async fn write<S: AsyncWrite + Unpin>(mut stream: S, writing: Writing) {
     while let Some(frame) = queue.recv().await {
         sent.record(frame.len());
         bytes.extend_from_slice(&frame);
-        while bytes.len() < WRITE_BYTES_MAX {
+        let bytes_max = if buggify!("a write has few frames") { 64 } else { WRITE_BYTES_MAX };
+        while bytes.len() < bytes_max {
             let Ok(frame) = queue.try_recv() else { break };
             sent.record(frame.len());
             bytes.extend_from_slice(&frame);

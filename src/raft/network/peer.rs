@@ -23,6 +23,7 @@ use super::commit_notices::coalesce;
 use super::message::{Request, Response};
 use super::peers::Network;
 use crate::env::{Env, rt};
+use crate::probe::buggify;
 use crate::raft::any_machine::NodeSnapshot;
 use crate::raft::config::{
     APPEND_DEADLINE, COMMIT_NOTICE_DELAY_MAX, PIPELINE_DEPTH_MAX, PROBE_INTERVAL,
@@ -256,7 +257,7 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
                         (vote, answer)
                     }
                 })
-                .buffered(PIPELINE_DEPTH_MAX)
+                .buffered(if buggify!("a short pipeline") { 2 } else { PIPELINE_DEPTH_MAX })
                 .map(move |(vote, answer)| match answer? {
                     Response::Append(result) => {
                         peer.note(vote, &result);

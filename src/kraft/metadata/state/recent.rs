@@ -10,6 +10,7 @@ use imbl::Vector;
 
 use crate::kraft::metadata::Timestamp;
 use crate::kraft::metadata::limits::HISTORY_WINDOW;
+use crate::probe::buggify;
 
 /// Stale entries are removed once the total number of entries exceeds `STALE_MIN + 2 * objects`.
 const STALE_MIN: usize = 1_000;
@@ -63,7 +64,9 @@ impl<K: Ord + Clone> RecentChanges<K> {
         self.forget_outdated(stamp);
         self.insert((stamp, key));
         let len = self.checked.len() + self.unchecked.len();
-        if !self.checked.is_empty() || len > STALE_MIN + 2 * objects {
+        let len_max =
+            if buggify!("stale changes are removed early") { 0 } else { STALE_MIN + 2 * objects };
+        if !self.checked.is_empty() || len > len_max {
             self.check_some(stamp, is_latest);
         }
     }

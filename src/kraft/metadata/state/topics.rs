@@ -14,6 +14,7 @@ use super::chunked::ChunkedList;
 use super::recent::{RecentChange, RecentChanges};
 use crate::kraft::metadata::limits::{HISTORY_WINDOW, REMOVED_TOPICS_MAX};
 use crate::kraft::metadata::{RemoveTopicRecord, Stamped, Timestamp, TopicName, TopicRecord, Uuid};
+use crate::probe::buggify;
 
 pub(in crate::kraft::metadata) type TopicEntry = Arc<Stamped<TopicRecord>>;
 pub(in crate::kraft::metadata) type RemovedTopicEntry = Arc<Stamped<RemoveTopicRecord>>;
@@ -127,7 +128,12 @@ impl Topics {
         free.insert(number);
         self.entries.set(number.index(), None);
         self.removed.push_back(removed);
-        if self.removed.len() > REMOVED_TOPICS_MAX
+        let removed_max = if buggify!("always: one deleted topic is remembered") {
+            1
+        } else {
+            REMOVED_TOPICS_MAX
+        };
+        if self.removed.len() > removed_max
             && let Some(oldest) = self.removed.pop_front()
         {
             self.removed_since = oldest.timestamp;
@@ -137,7 +143,12 @@ impl Topics {
     /// Forgets a few deletions that are too old for any diff from `now` on. This runs once per
     /// replayed record, so the same records always lead to the same state.
     pub(super) fn forget_removed(&mut self, now: Timestamp) {
-        for _ in 0..FORGOTTEN_PER_RECORD {
+        let count = if buggify!("always: a record forgets one deletion") {
+            1
+        } else {
+            FORGOTTEN_PER_RECORD
+        };
+        for _ in 0..count {
             let oldest = self.removed.front().map(|removed| removed.timestamp);
             if oldest.is_none_or(|oldest| now.saturating_since(oldest) < HISTORY_WINDOW) {
                 return;

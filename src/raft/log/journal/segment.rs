@@ -6,6 +6,7 @@ use std::io;
 use redb::StorageBackend;
 
 use super::record::{self, Record, SECTOR_BYTES, Secret};
+use crate::probe::buggify;
 use crate::raft::log::replay::{Head, Op};
 
 /// Number of bytes by which a file grows. The new bytes are filled with zeros immediately.
@@ -132,9 +133,14 @@ impl<D: StorageBackend> Segment<D> {
     pub(super) fn write(&mut self, record: &[u8]) -> io::Result<()> {
         let end = self.used + record.len() as u64;
         if end > self.length {
-            let length = end.next_multiple_of(GROWTH_BYTES as u64);
+            let growth = if buggify!("always: a segment grows in small steps") {
+                4 << 10
+            } else {
+                GROWTH_BYTES
+            };
+            let length = end.next_multiple_of(growth as u64);
             self.disk.set_len(length)?;
-            let zeros = vec![0; GROWTH_BYTES];
+            let zeros = vec![0; growth];
             let mut at = end;
             while at < length {
                 let count = zeros.len().min(usize::try_from(length - at).unwrap_or(usize::MAX));
