@@ -1,5 +1,8 @@
 //! A broker's side of its session.
 
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -8,6 +11,7 @@ use super::{Client, ClientError, RETRY_PAUSE};
 use crate::env::{Env, rt};
 use crate::kraft::api::{HeartbeatRequest, RegisterBrokerRequest};
 use crate::kraft::metadata::{Incarnation, RecordOffset, RegisterBrokerRecord, Stamped};
+use crate::sync::Mutex;
 
 /// How long a registration waits for the end of an earlier session of the same broker: Kafka's
 /// default of `initial.broker.registration.timeout.ms`.
@@ -75,6 +79,16 @@ pub struct BrokerSession {
     record: Stamped<RegisterBrokerRecord>,
     report: watch::Sender<Report>,
     state: watch::Receiver<SessionState>,
+    lease: Lease,
+}
+
+/// Returns whether the session timeout has passed since the last renewal.
+struct Lease(AssertUnwindSafe<Box<dyn Fn() -> bool + Send + Sync>>);
+
+impl fmt::Debug for Lease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Lease")
+    }
 }
 
 impl BrokerSession {
@@ -115,7 +129,9 @@ impl BrokerSession {
         let RegisterBrokerRecord { broker_id, broker_epoch, .. } = record.fields;
         let (state, seen) = watch::channel(SessionState::Fenced);
         let (report, reported) = watch::channel(Report { applied, stops: false });
+        let renewed = Arc::new(Mutex::new(rt::now::<E>()));
         let heart = Heart {
+            renewed: Arc::clone(&renewed),
             client: client.with_answer_limit(timeout.get() / HEARTBEATS),
             broker: Incarnation { broker_id, broker_epoch },
             timeout: timeout.get(),
@@ -123,7 +139,8 @@ impl BrokerSession {
             state,
         };
         rt::detach::<E>(heart.beat());
-        Ok(Self { record, report, state: seen })
+        let is_over = move || *renewed.lock() + timeout.get() <= rt::now::<E>();
+        Ok(Self { record, report, state: seen, lease: Lease(AssertUnwindSafe(Box::new(is_over))) })
     }
 
     /// The registration.
@@ -139,7 +156,9 @@ impl BrokerSession {
 
     /// The state of the broker.
     pub fn state(&self) -> SessionState {
-        *self.state.borrow()
+        let state = *self.state.borrow();
+        // After a suspension of the process, the caller may run before the task of the heartbeats.
+        if !state.is_over() && (*self.lease.0)() { SessionState::Fenced } else { state }
     }
 
     /// Waits until the broker has `state`, or until the session is over. Returns the state.
@@ -170,15 +189,15 @@ struct Heart<E: Env> {
     client: Client<E>,
     broker: Incarnation,
     timeout: Duration,
+    /// The time at which the last answered heartbeat was sent. The leader starts its timeout only
+    /// when the heartbeat arrives, so the session expires on the broker first.
+    renewed: Arc<Mutex<rt::Instant<E>>>,
     report: watch::Receiver<Report>,
     state: watch::Sender<SessionState>,
 }
 
 impl<E: Env> Heart<E> {
     async fn beat(mut self) {
-        // The time at which the last answered heartbeat was sent. The leader starts its timeout
-        // only when the heartbeat arrives, so the session expires on the broker first.
-        let mut renewed = rt::now::<E>();
         loop {
             let report = *self.report.borrow_and_update();
             let mut request = HeartbeatRequest::new(self.broker);
@@ -186,7 +205,7 @@ impl<E: Env> Heart<E> {
             request.want_shut_down = Some(report.stops);
             let sent = rt::now::<E>();
             // The state must change when the session ends, even if the client still waits.
-            let left = self.left(renewed);
+            let left = self.left();
             if left.is_zero() {
                 self.enter(SessionState::Fenced);
             }
@@ -197,7 +216,7 @@ impl<E: Env> Heart<E> {
             let answered = self.client.clone().with_limit(limit).heartbeat(&request).await;
             let state = match answered {
                 Ok(answer) => {
-                    renewed = sent;
+                    *self.renewed.lock() = sent;
                     match (answer.should_shut_down, answer.is_fenced, report.stops) {
                         (true, ..) => SessionState::ShutDown,
                         (_, true, _) => SessionState::Fenced,
@@ -208,7 +227,7 @@ impl<E: Env> Heart<E> {
                 Err(error) if error.code() == Some("stale_broker_epoch") => SessionState::Replaced,
                 Err(error) => {
                     tracing::debug!(%error, "a heartbeat was not answered");
-                    let is_fenced = self.left(renewed).is_zero();
+                    let is_fenced = self.left().is_zero();
                     if is_fenced { SessionState::Fenced } else { *self.state.borrow() }
                 }
             };
@@ -221,7 +240,7 @@ impl<E: Env> Heart<E> {
             let pause = if is_waiting { pause.min(IMPATIENT_PAUSE) } else { pause };
             let mut pause = pause.max(RETRY_PAUSE);
             if state != SessionState::Fenced {
-                pause = pause.min(self.left(renewed));
+                pause = pause.min(self.left());
             }
             let changed = rt::timeout::<E, _>(pause, self.report.changed()).await;
             if changed.is_some_and(|changed| changed.is_err()) {
@@ -231,9 +250,9 @@ impl<E: Env> Heart<E> {
         }
     }
 
-    /// The time until the session ends, if it was renewed at `renewed`.
-    fn left(&self, renewed: rt::Instant<E>) -> Duration {
-        self.timeout.saturating_sub(rt::now::<E>() - renewed)
+    /// The time until the session ends.
+    fn left(&self) -> Duration {
+        self.timeout.saturating_sub(rt::now::<E>() - *self.renewed.lock())
     }
 
     fn enter(&self, state: SessionState) {
