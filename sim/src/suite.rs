@@ -287,7 +287,8 @@ mod tests {
     #[test]
     fn every_scenario_of_any_system_has_a_test() {
         let mut names: Vec<_> = play::of(SYSTEM).iter().map(|scenario| scenario.name).collect();
-        names.retain(|name| !["ten_minutes", "watchers", "fleet", "polling_fleet"].contains(name));
+        let own = ["ten_minutes", "watchers", "fleet", "polling_fleet", "mixed"];
+        names.retain(|name| !own.contains(name));
         assert_eq!(names, crate::tests!(@scenarios names));
     }
 }

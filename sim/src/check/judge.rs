@@ -4,6 +4,7 @@ use std::any::Any;
 use std::fmt::Debug;
 
 use yakt::machine::{Inspect, Machine, Timestamp};
+use yakt::raft::{LogEntry, Reply};
 
 use super::facts::Facts;
 use crate::record::Violation;
@@ -25,6 +26,21 @@ pub trait Judge: Any + Debug + Send {
     ///
     /// The rule that is broken.
     fn applied(&mut self, _index: u64, _state: &dyn Inspect) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// A node applied `entry` at the virtual time `nanos`, answered `reply`, and is now in `state`.
+    ///
+    /// # Errors
+    ///
+    /// The rule that is broken.
+    fn answered(
+        &mut self,
+        _nanos: u64,
+        _entry: &LogEntry,
+        _reply: &Reply,
+        _state: &dyn Inspect,
+    ) -> Result<(), String> {
         Ok(())
     }
 

@@ -9,6 +9,7 @@
 //! | 3 | the service's [`Judge`], with [`linear`] | answers to clients are consistent |
 //! | 3 | [`errors`], [`unsent`] | a server error is 503, or 504 if the outcome is unknown |
 //! | 3 | [`operators`], [`reports`] | answers to operators, and `/cluster`, match the [`facts`] |
+//! | 3 | `removals` | a voter is removed only if a majority of the others runs |
 //! | 3 | `upgrades`, `backups` | a version is activated only when it may; backups are whole |
 //! | 4 | [`liveness`], [`spin`] | the cluster recovers in time; no loop retries without a pause |
 //!
@@ -32,6 +33,7 @@ use self::addresses::AddressCheck;
 use self::facts::Facts;
 use self::judge::Judge;
 use self::raft::RaftCheck;
+use self::removals::RemovalCheck;
 use self::spin::{Act, SpinCheck};
 use self::state::StateCheck;
 use self::upgrades::UpgradeCheck;
@@ -52,6 +54,7 @@ pub mod linear;
 pub mod liveness;
 pub mod operators;
 pub mod raft;
+mod removals;
 pub mod reports;
 pub mod spin;
 pub mod state;
@@ -75,6 +78,7 @@ struct Seen {
     state: StateCheck,
     addresses: AddressCheck,
     facts: Facts,
+    removals: RemovalCheck,
     spin: SpinCheck,
     upgrades: UpgradeCheck,
     /// The snapshot work of each node.
@@ -103,6 +107,7 @@ impl Watch {
             state: StateCheck::default(),
             addresses: AddressCheck::default(),
             facts: Facts::default(),
+            removals: RemovalCheck::default(),
             spin: SpinCheck::default(),
             upgrades: UpgradeCheck::default(),
             busy: BTreeMap::new(),
@@ -175,7 +180,10 @@ impl Watch {
                 }
                 recovered
             }
-            Step::Appended(entries) => seen.raft.appended(node, entries),
+            Step::Appended(entries) => {
+                seen.removals.appended(nanos(), entries);
+                seen.raft.appended(node, entries)
+            }
             Step::Truncated(from) => {
                 self.coverage.fire(Site::Truncation);
                 self.trace.record(format_args!("n{node} truncates from {from}"));
@@ -303,7 +311,14 @@ impl Watch {
 
     /// A process of `node` was started.
     pub fn started(&self, node: NodeId) {
-        self.lock().facts.starts(nanos(), node);
+        let mut seen = self.lock();
+        seen.facts.starts(nanos(), node);
+        seen.removals.started(nanos(), node);
+    }
+
+    /// The process of `node` has ended, or is about to be killed.
+    pub(crate) fn ended(&self, node: NodeId) {
+        self.lock().removals.ended(nanos(), node);
     }
 
     /// The new process of `node` runs the earlier program of the service, or the present one.
@@ -394,6 +409,7 @@ impl Watch {
         };
         state.map_or(Ok(()), |state| seen.judge.rest(exchanges, state))?;
         operators::check(exchanges, &seen.facts).map_err(blaming("answers to operators"))?;
+        seen.removals.finish(exchanges).map_err(blaming("removals"))?;
         reports::check(exchanges, &seen.facts).map_err(blaming("reports of nodes"))?;
         unsent::check(exchanges, &seen.facts).map_err(blaming("unknown outcomes"))?;
         backups::check(exchanges, &seen.facts, |index| seen.state.digest_at(index))
@@ -449,7 +465,7 @@ impl Watch {
 }
 
 /// Virtual time since the start, in nanoseconds. 0 outside a simulation, as in unit tests.
-fn nanos() -> u64 {
+pub(crate) fn nanos() -> u64 {
     let now = madsim::time::TimeHandle::try_current().map(|time| time.elapsed().as_nanos());
     now.and_then(|nanos| u64::try_from(nanos).ok()).unwrap_or(0)
 }
@@ -468,6 +484,7 @@ impl Seen {
         // fork.
         if !self.raft.has_forked() {
             self.state.applied(node, entry.log_id, reply, state, self.judge.as_mut())?;
+            self.judge.answered(nanos(), entry, reply, state)?;
         }
         match &entry.payload {
             EntryPayload::Membership(members) => self.addresses.applied(node, members),

@@ -26,7 +26,7 @@ use crate::record::request::NoAnswer;
 pub const SLACK_NANOS: u64 = 1_000_000;
 
 /// The node that `exchange` asks to remove.
-fn removed_by(exchange: &Exchange) -> Option<NodeId> {
+pub(super) fn removed_by(exchange: &Exchange) -> Option<NodeId> {
     let id = exchange.path().strip_prefix("/cluster/nodes/")?;
     (exchange.request.method == Method::DELETE).then(|| id.parse().ok()).flatten()
 }

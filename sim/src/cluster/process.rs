@@ -136,6 +136,7 @@ impl Cluster {
                 Err(_) => process.may_fail,
             };
             inner.processes.remove(&id);
+            self.watch.ended(id);
             if is_outdated {
                 // The operator installs the present program.
                 self.watch.stops_outdated(id);
@@ -178,6 +179,7 @@ impl Cluster {
     /// Removes a process that is about to be killed, so that it does not report its end.
     pub(super) fn remove_process(&self, id: NodeId) {
         self.lock().processes.remove(&id);
+        self.watch.ended(id);
     }
 
     /// Tells node `id` to stop cleanly, and does not wait.

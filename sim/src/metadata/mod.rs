@@ -26,6 +26,9 @@ use crate::world::rng::SeededRng;
 pub mod check;
 pub mod contract;
 pub mod fleet;
+#[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
+mod model;
+mod oracle;
 mod ten_minutes;
 mod watchers;
 pub mod workload;
@@ -202,6 +205,6 @@ impl System for MetadataService {
             "a hundred readers wait for changes at one node, and one stops reading",
             |run| Box::pin(watchers::play(run)),
         );
-        vec![ten_minutes, watchers, fleet::SCENARIO, fleet::POLLING_SCENARIO]
+        vec![ten_minutes, watchers, fleet::SCENARIO, fleet::POLLING_SCENARIO, fleet::MIXED_SCENARIO]
     }
 }

@@ -10,9 +10,11 @@ use yakt::codec::{decode_versioned, encode_versioned};
 use yakt::machine::{Applied, Machine, Outcome, Proposal, Replicated, Snapshot, Timestamp};
 use yakt::metadata::{Audience, BrokerId, Deleted, Record, SnapshotKind, State, limits};
 
-use self::model::Model;
-use self::plan::{Command, Step};
+use self::model::{Command, Model, placed};
+use self::plan::Step;
 
+#[allow(dead_code, reason = "the simulator uses the rest")]
+#[path = "../../../sim/src/metadata/model/mod.rs"]
 pub(crate) mod model;
 pub(crate) mod plan;
 
@@ -47,7 +49,9 @@ impl Pair {
         assert_eq!(coded.as_ref(), Ok(&proposal));
         let before = self.state.clone();
         let applied = self.state.apply(&proposal).unwrap();
-        let expected = self.model.apply(&command, &self.state);
+        self.model.version = self.state.active_version().machine;
+        let expected = self.model.apply(&command, &placed(&command, &self.state));
+        assert_eq!(self.model.misplaced, None, "{command:?}");
         assert!(applied.stamp > before.last_stamp() && applied.stamp == self.state.last_stamp());
         assert_eq!(applied.stamp.micros(), self.model.now);
         let output = applied.output::<State>().unwrap();
@@ -61,6 +65,8 @@ impl Pair {
         assert_eq!(decode_versioned::<Applied>(&encode_versioned(&applied)).as_ref(), Ok(&applied));
         self.state.check_invariants().unwrap();
         assert_eq!(self.state.next_offset().get(), self.model.records, "records of {command:?}");
+        // An upgrade writes no record.
+        self.follower.upgrade_to(applied.stamp, self.model.version);
         for batch in self.state.batches_from(self.follower.next_offset()).unwrap() {
             assert_eq!((batch.offset, batch.stamp), (self.follower.next_offset(), applied.stamp));
             batch.records().for_each(|record| self.follower.replay(record));

@@ -16,7 +16,7 @@ use yakt::metadata::{
     State, UnregisterBroker, UpdateBroker, UpdateFeature, Uuid,
 };
 
-use super::model::Model;
+use super::model::{Command, Model};
 
 /// One step of a case.
 #[derive(Clone, Debug)]
@@ -26,15 +26,6 @@ pub(crate) enum Step {
     Check,
     /// Encodes the state as a snapshot, decodes it, and continues with the result.
     Restore,
-}
-
-/// A command with all its values.
-#[derive(Clone, Debug)]
-pub(crate) struct Command {
-    pub(crate) clock: Timestamp,
-    pub(crate) key: Option<IdempotencyKey>,
-    /// `None` for a tick.
-    pub(crate) change: Option<Change>,
 }
 
 impl Command {

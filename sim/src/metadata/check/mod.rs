@@ -15,9 +15,11 @@ use std::collections::BTreeMap;
 
 use yakt::machine::{Inspect, Timestamp};
 use yakt::metadata::State;
+use yakt::raft::{LogEntry, Reply};
 
 use self::failover::FailoverCheck;
 use self::metrics::Amounts;
+use super::oracle::Oracle;
 use super::{Metadata, contract};
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
@@ -40,6 +42,7 @@ pub mod sessions;
 #[derive(Debug, Default)]
 pub struct MetadataJudge {
     failover: FailoverCheck,
+    pub(super) oracle: Oracle,
     /// The numbers of objects at each index.
     amounts: BTreeMap<u64, Amounts>,
 }
@@ -66,6 +69,16 @@ impl Judge for MetadataJudge {
         self.failover.applied(index, metadata(state))
     }
 
+    fn answered(
+        &mut self,
+        nanos: u64,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &dyn Inspect,
+    ) -> Result<(), String> {
+        self.oracle.applied(nanos, entry, reply, metadata(state))
+    }
+
     fn installed(&mut self, index: u64, state: &dyn Inspect) {
         self.amounts.entry(index).or_insert_with(|| Amounts::of(metadata(state)));
     }
@@ -78,7 +91,13 @@ impl Judge for MetadataJudge {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
         metrics::check(exchanges, facts, &self.amounts)
             .map_err(|blame| Violation::blaming("reports of nodes", blame))?;
-        // This check comes last, because it may end undecided.
-        Ok(clients::check(exchanges)?.unknown_effects)
+        let judged = clients::check(exchanges).map_err(Violation::from);
+        // An undecided search must not hide a violation that the model finds.
+        if judged.as_ref().err().is_none_or(Violation::is_undecided) {
+            self.oracle
+                .check(exchanges, &[])
+                .map_err(|blame| Violation::blaming("model", blame))?;
+        }
+        Ok(judged?.unknown_effects)
     }
 }

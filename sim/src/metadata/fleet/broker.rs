@@ -14,13 +14,17 @@ use tokio::sync::{Notify, watch};
 use yakt::api::{AlterPartitionRequest, RegisterBrokerRequest, Replicas};
 use yakt::client::{BrokerSession, Client, ClientError, Event, SessionState};
 use yakt::env::{Env, Listener, rt};
-use yakt::metadata::{BrokerId, BrokerRef, Record, RecordOffset, Timestamp, Uuid};
+use yakt::metadata::{
+    BrokerId, BrokerRef, Record, RecordOffset, RegisterBrokerRecord, Timestamp, Uuid,
+};
 use yakt::sync::Mutex;
 
 use super::log::{Entry, Log};
 use super::partition::{ISR_MIN, Leading};
 use super::polls::{Partitions, Polled};
+use super::tap;
 use super::wire::{self, Answer, Key, Request};
+use crate::metadata::oracle::Belief;
 use crate::record::hosts::http;
 use crate::world::env::SimEnv;
 
@@ -232,7 +236,12 @@ impl Broker {
             session.report_applied(applied);
         }
         let is_active = matches!(state, SessionState::Active | SessionState::ShuttingDown);
-        let epoch = session.incarnation().broker_epoch;
+        let RegisterBrokerRecord { uuid, broker_epoch: epoch, .. } = session.record().fields;
+        match state {
+            SessionState::Active => tap::believe(Belief::Active(uuid)),
+            SessionState::Replaced => tap::believe(Belief::Replaced(uuid)),
+            _ => {}
+        }
         if is_active && !disk.is_active && !disk.is_poller && reached <= epoch {
             disk.complain(|| {
                 let id = self.id;

@@ -22,16 +22,15 @@ const NO_BROKER: u32 = 99;
 /// therefore reuses a known key.
 const KEY: &str = "reused";
 
-/// A request, and the answers that are right.
+/// A request. The oracle judges its answer. Some requests must also be refused in every state.
 #[derive(Clone, Debug)]
 pub(super) struct Call {
     pub(super) request: Request,
-    expected: Expected,
+    expected: Option<Expected>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Expected {
-    Any,
     /// Any error.
     Refusal,
     /// An error with this code.
@@ -39,26 +38,26 @@ enum Expected {
 }
 
 impl Call {
-    const fn any(request: Request) -> Self {
-        Self { request, expected: Expected::Any }
+    const fn new(request: Request) -> Self {
+        Self { request, expected: None }
     }
 
     fn get(path: impl Into<String>) -> Self {
-        Self::any(Request::get(path))
+        Self::new(Request::get(path))
     }
 
-    fn post(path: &str, body: Value) -> Self {
-        Self::any(Request::post(path, body))
+    pub(super) fn post(path: &str, body: Value) -> Self {
+        Self::new(Request::post(path, body))
     }
 
     /// The same request, which every node must refuse.
     fn refused(self) -> Self {
-        Self { expected: Expected::Refusal, ..self }
+        Self { expected: Some(Expected::Refusal), ..self }
     }
 
     /// The same request, which every node must refuse with `code`.
     fn refused_with(self, code: &'static str) -> Self {
-        Self { expected: Expected::Code(code), ..self }
+        Self { expected: Some(Expected::Code(code)), ..self }
     }
 
     /// Checks the answer.
@@ -67,18 +66,16 @@ impl Call {
     ///
     /// The rule that is broken.
     pub(super) fn check(&self, answer: &Answer) -> Result<(), String> {
-        if answer.status.is_server_error() {
+        let Some(expected) = self.expected.filter(|_| !answer.status.is_server_error()) else {
             return Ok(());
-        }
-        let is_right = match self.expected {
-            Expected::Any => true,
+        };
+        let is_right = match expected {
             Expected::Refusal => !answer.status.is_success(),
             Expected::Code(code) => answer.body["code"] == code,
         };
         let Request { method, path, body, .. } = &self.request;
         let body = body.clone().unwrap_or_default();
         is_right.then_some(()).ok_or_else(|| {
-            let expected = self.expected;
             format!("refusals: {method} {path} {body} needs {expected:?}, and got {answer:?}")
         })
     }
@@ -93,7 +90,7 @@ pub(super) fn of(state: &State) -> Vec<Call> {
     }
     refused.extend(state.brokers().next().into_iter().flat_map(|b| refused_sessions(&b.fields)));
     let reused = refused.iter().filter(|call| call.request.method != hyper::Method::GET).cloned();
-    let reused = reused.map(|call| Call::any(call.request.keyed(KEY)).refused());
+    let reused = reused.map(|call| Call::new(call.request.keyed(KEY)).refused());
     let reused: Vec<_> = reused.collect();
     let mut calls = reads(state);
     calls.extend(refused);
@@ -112,6 +109,11 @@ pub(super) fn of(state: &State) -> Vec<Call> {
 fn reads(state: &State) -> Vec<Call> {
     let topic = state.topics().next().map_or("none", |topic| topic.fields.name.as_str());
     let mut paths = vec![
+        format!("/describe_topic/{SCRATCH}4?first=2&limit=3"),
+        format!("/describe_configs?resourceType=TOPIC&resourceName={SCRATCH}1"),
+        "/describe_configs?resourceType=BROKER&resourceName=1".to_owned(),
+        "/describe_configs?resourceType=BROKER".to_owned(),
+        "/get_topics?limit=2".to_owned(),
         format!("/get_topics?prefix=f&limit=2&after={topic}"),
         format!("/describe_topic/{topic}?first=0&limit=1"),
         "/describe_topic/none".to_owned(),
@@ -174,8 +176,8 @@ fn refused() -> Vec<Call> {
         Call::post("/alter_configs", configs("BROKER", "99")).refused(),
         Call::post("/create_partitions", json!({ "topicUUID": NO_TOPIC, "partitions": 9 }))
             .refused_with("unknown_topic"),
-        Call::any(Request::delete("/delete_topic/none")).refused_with("unknown_topic"),
-        Call::any(Request { method: hyper::Method::POST, ..Request::get("/delete_topic/none") })
+        Call::new(Request::delete("/delete_topic/none")).refused_with("unknown_topic"),
+        Call::new(Request { method: hyper::Method::POST, ..Request::get("/delete_topic/none") })
             .refused_with("unknown_topic"),
         Call::post("/elect_leaders", json!({ "electionType": "UNCLEAN", "partitions": [name] }))
             .refused_with("unknown_topic"),
@@ -292,6 +294,20 @@ fn settings() -> Vec<Call> {
         configs("TOPIC", &scratch, policy("SUBTRACT")),
         configs("BROKER", "1", threads.clone()),
         configs("BROKER", "", threads),
+        configs("BROKER", "", json!([{ "name": "num.io.threads", "operation": "DELETE" }])),
+        configs(
+            "BROKER",
+            "",
+            json!([{ "name": "log.cleanup.policy", "operation": "SET", "value": "compact" }]),
+        ),
+        configs(
+            "TOPIC",
+            &scratch,
+            json!([
+                { "name": "cleanup.policy", "operation": "DELETE" },
+                { "name": "retention.ms", "operation": "SET", "value": "1000" },
+            ]),
+        ),
         feature(0),
         feature(1),
     ]
@@ -310,9 +326,11 @@ fn scratch_topics(state: &State) -> Vec<Call> {
         create(scratch(1), json!({ "partitions": 1, "replicationFactor": 1, "configs": unclean })),
         create(scratch(2), json!({ "assignments": [[1, 2], [3, 4]], "configs": unclean })),
         create(scratch(3), json!({ "partitions": 1, "validateOnly": true })),
+        create(scratch(4), json!({ "partitions": 7, "replicationFactor": 2 })),
+        Call::new(Request::delete(format!("/delete_topic/{}", scratch(4)))),
         create(dotted("a.b"), json!({ "partitions": 1, "replicationFactor": null })),
         create(dotted("a_b"), json!({ "partitions": null, "replicationFactor": 1 })),
-        Call::any(Request::delete(format!("/delete_topic/{}", scratch(1)))),
+        Call::new(Request::delete(format!("/delete_topic/{}", scratch(1)))),
         Call::post(&format!("/delete_topic/{}", scratch(2)), Value::Null),
     ];
     let uuids: Vec<_> = state.brokers().map(|broker| broker.fields.uuid).take(2).collect();

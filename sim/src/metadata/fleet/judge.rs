@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use yakt::machine::{Inspect, Timestamp};
 use yakt::metadata::{State, Uuid};
+use yakt::raft::{LogEntry, Reply};
 use yakt::sync::Mutex;
 
 use super::broker::Disk;
@@ -12,6 +13,7 @@ use super::plan::is_scratch;
 use super::polls::Versions;
 use super::promise::Promises;
 use super::replay::ReplayCheck;
+use super::tap;
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
 use crate::metadata::check::MetadataJudge;
@@ -66,12 +68,27 @@ impl Judge for FleetJudge {
         self.metadata.applied(index, state)
     }
 
+    fn answered(
+        &mut self,
+        nanos: u64,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &dyn Inspect,
+    ) -> Result<(), String> {
+        self.metadata.answered(nanos, entry, reply, state)
+    }
+
     fn installed(&mut self, index: u64, state: &dyn Inspect) {
         self.metadata.installed(index, state);
     }
 
     fn finish(&self, exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
+        let oracle = &self.metadata.oracle;
+        oracle.check(exchanges, &[]).map_err(|blame| Violation::blaming("model", blame))?;
+        let (served, beliefs) = tap::take(exchanges);
+        let checked = oracle.check(&served, &beliefs);
+        checked.map_err(|(_, what)| Violation::safety(format!("model: {what}")))?;
         Ok(0)
     }
 

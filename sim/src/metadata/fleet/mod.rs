@@ -8,13 +8,14 @@
 //! |---|---|
 //! | `plan` | the operations of producers, consumers and operators, and the faults of brokers |
 //! | `session`, `calls` | executes these operations |
+//! | `disruptions` | requests that only the scenario `mixed` sends |
 //! | `broker`, `partition` | a broker, and its part in one partition |
 //! | `polls` | the diffs that some brokers poll for, and their checks |
 //! | `log` | a partition's log |
 //! | `wire` | the messages between brokers |
 //! | `judge`, `promise`, `replay` | the checks of each state of the metadata |
 //! | `end` | the checks at the end of a run |
-//! | `tap` | the coverage of the HTTP contract |
+//! | `tap` | records the requests at the nodes, and the statements of the library's client |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -50,6 +51,7 @@ use crate::world::rng::SeededRng;
 
 mod broker;
 mod calls;
+mod disruptions;
 mod end;
 #[cfg(test)]
 mod forged;
@@ -66,6 +68,10 @@ mod wire;
 
 /// The duration of a steady load, in milliseconds.
 const STEADY_MILLIS: u64 = 120_000;
+
+/// Largest number of operations of `swarm` in a run of [`MIXED_SCENARIO`]. The fleet's checks read
+/// the whole state after each command, so a large state makes a run slow.
+const MIXED_OPERATIONS_MAX: usize = 500;
 
 /// The number of brokers.
 const BROKERS: u32 = 5;
@@ -100,21 +106,31 @@ const THEME: Theme = Theme {
 
 /// The scenario in which all brokers watch the metadata.
 pub const SCENARIO: Scenario = Scenario::drawn(
-    &FleetService { has_pollers: false },
+    &FleetService { has_pollers: false, is_mixed: false },
     THEME,
     "brokers that replicate records lose none, whatever happens to them and to the nodes",
 );
 
 /// The scenario in which three of the five brokers poll for diffs instead.
 pub const POLLING_SCENARIO: Scenario = Scenario::drawn(
-    &FleetService { has_pollers: true },
+    &FleetService { has_pollers: true, is_mixed: false },
     Theme { name: "polling_fleet", ..THEME },
     "like fleet, but some brokers follow the metadata by polling for diffs",
+);
+
+/// The scenario in which the clients of `swarm` work on the same cluster, and on the same brokers.
+pub(super) const MIXED_SCENARIO: Scenario = Scenario::drawn(
+    &FleetService { has_pollers: true, is_mixed: true },
+    Theme { name: "mixed", operations_max: 200, ..THEME },
+    "the clients of swarm and of polling_fleet together; the model judges every answer",
 );
 
 /// The metadata service with a fleet of brokers.
 struct FleetService {
     has_pollers: bool,
+    /// Whether the clients of `swarm` take part. They unregister brokers, and register some that
+    /// never replicate. So the partitions need not recover.
+    is_mixed: bool,
 }
 
 /// A record that a producer or consumer has seen.
@@ -138,6 +154,8 @@ struct Topic {
 /// The brokers of one run, and the records that they have acknowledged.
 struct Fleet {
     cluster: Cluster,
+    /// See [`FleetService::is_mixed`].
+    is_mixed: bool,
     /// By broker id, counted from 1.
     disks: Vec<Arc<Mutex<Disk>>>,
     /// Tells each broker to shut down.
@@ -160,7 +178,8 @@ fn directory(number: u32) -> Uuid {
 }
 
 impl Fleet {
-    fn new(cluster: Cluster, has_pollers: bool) -> Self {
+    fn new(cluster: Cluster, service: &FleetService) -> Self {
+        let FleetService { has_pollers, is_mixed } = *service;
         let disk = |id: u32| {
             let is_poller = has_pollers && id % 2 == 1;
             Arc::new(Mutex::new(Disk { directory: directory(id), is_poller, ..Disk::default() }))
@@ -170,6 +189,7 @@ impl Fleet {
         watch.with_judge(|judge: &mut FleetJudge| judge.departures.disks = shared);
         Self {
             cluster,
+            is_mixed,
             disks,
             stops: (1..=BROKERS).map(|_| watch::Sender::new(false)).collect(),
             topics: Mutex::default(),
@@ -225,7 +245,7 @@ impl Service for FleetService {
     }
 
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        super::hosted(env, options, Arc::new(|node| tap::counted(super::router(node))))
+        super::hosted(env, options, Arc::new(|node| tap::recorded(super::router(node))))
     }
 
     fn judge(&self) -> Box<dyn Judge> {
@@ -259,7 +279,16 @@ impl Service for FleetService {
 
 impl Clients for FleetService {
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        plan::draw(rng, demand)
+        let mut plans = plan::draw(rng, demand);
+        if self.is_mixed {
+            let mut swarm = SYSTEM.draw(rng, demand);
+            let each = MIXED_OPERATIONS_MAX / swarm.len();
+            for plan in &mut swarm {
+                plan.truncate(each);
+            }
+            plans.extend(swarm);
+        }
+        plans
     }
 
     fn draw_steady(
@@ -273,7 +302,7 @@ impl Clients for FleetService {
     }
 
     fn begin(&self, cluster: &Cluster) {
-        let fleet = Arc::new(Fleet::new(cluster.clone(), self.has_pollers));
+        let fleet = Arc::new(Fleet::new(cluster.clone(), self));
         (1..=BROKERS).for_each(|id| fleet.start(id));
         cluster.attach(fleet);
     }
@@ -281,22 +310,26 @@ impl Clients for FleetService {
     fn end<'a>(&'a self, cluster: &'a Cluster) -> Pinned<'a, Result<(), Violation>> {
         Box::pin(async {
             let fleet = cluster.attached::<Fleet>();
-            end::check(&fleet).await?;
-            // This check takes several times as long as the rest of the run.
-            if self.has_pollers && cluster.world().draw().is_multiple_of(BALANCE_EVERY) {
-                end::check_balance(&fleet).await?;
+            if !self.is_mixed {
+                end::check(&fleet).await?;
+                // This check takes several times as long as the rest of the run.
+                if self.has_pollers && cluster.world().draw().is_multiple_of(BALANCE_EVERY) {
+                    end::check_balance(&fleet).await?;
+                }
             }
             (1..=BROKERS).for_each(|id| cluster.world().kill(&broker::host(id)));
             Ok(())
         })
     }
 
-    fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
-        Box::new(Player::new(client, cluster.attached()))
+    fn session(&self, number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
+        let own = Client::new(client.env().clone()).noting(cluster.exchanges().clone());
+        let swarm = SYSTEM.session(number, own, cluster);
+        Box::new(Player::new(client, swarm, cluster.attached()))
     }
 
     fn points_due(&self, seeds: u64) -> Vec<String> {
-        contract::due_in_fleet(seeds)
+        if self.is_mixed { Vec::new() } else { contract::due_in_fleet(seeds) }
     }
 
     /// This scenario need not reach any coverage site. The `swarm` scenario covers node faults.

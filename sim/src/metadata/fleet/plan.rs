@@ -57,6 +57,10 @@ pub(super) enum Action {
     Call { number: u32 },
     /// A tool reads the records of a topic.
     Watch { topic: u32 },
+    /// A tool watches the records with a filter that `number` selects.
+    Follow { number: u32 },
+    /// A tool creates a topic with a unique name, to test the statements of the library's client.
+    Mark { number: u32 },
     /// A broker dies, and starts again.
     Kill { broker: u32, millis: u64 },
     /// A broker loses its power and its disk, and starts again with an empty one.
@@ -101,6 +105,7 @@ pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operatio
         plans.push(draw_client(rng, micros, (20_000, 1_000_000), demand, write_or_read));
     }
     plans.push(draw_client(rng, micros, (5_000_000, 100_000_000), demand, shift_clock));
+    plans.push(draw_client(rng, micros, (500_000, 3_000_000), demand, use_client));
     plans
 }
 
@@ -146,6 +151,11 @@ fn explore(rng: &mut SeededRng) -> Action {
         return Action::Watch { topic: rng.random_range(0..TOPICS) };
     }
     Action::Call { number: rng.random() }
+}
+
+fn use_client(rng: &mut SeededRng) -> Action {
+    let number = rng.random();
+    if rng.random_bool(0.5) { Action::Follow { number } } else { Action::Mark { number } }
 }
 
 fn shift_clock(rng: &mut SeededRng) -> Action {

@@ -5,7 +5,7 @@
 //! would diverge from the cluster.
 
 use yakt::codec::encode_versioned;
-use yakt::machine::Snapshot;
+use yakt::machine::{Machine, Snapshot};
 use yakt::metadata::State;
 
 use crate::metadata::Metadata;
@@ -32,6 +32,8 @@ impl ReplayCheck {
         let replays =
             [("the start", &mut self.from_start), ("a snapshot", &mut self.from_snapshot)];
         for (origin, replayed) in replays {
+            // An upgrade writes no record.
+            replayed.upgrade_to(state.last_stamp(), state.active_version().machine);
             for batch in state.batches_from(replayed.next_offset()).into_iter().flatten() {
                 batch.records().for_each(|record| replayed.replay(record));
             }

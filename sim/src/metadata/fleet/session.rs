@@ -10,15 +10,18 @@ use yakt::api::{
 };
 use yakt::client::{Client, ClientError};
 use yakt::env::rt;
-use yakt::metadata::{BrokerId, ConfigResource, PartitionId, RecordOffset, State, TopicName, Uuid};
+use yakt::metadata::{
+    BrokerId, ConfigResource, PartitionId, RecordOffset, State, Timestamp, TopicName, Uuid,
+};
 
-use super::plan::{Action, PARTITIONS, Planned};
+use super::plan::{Action, PARTITIONS, Planned, SCRATCH};
 use super::wire::{self, Answer, Key, Request};
-use super::{BROKERS, Fleet, Seen, Topic, broker, calls};
+use super::{BROKERS, Fleet, Seen, Topic, broker, calls, disruptions, tap};
 use crate::check::judge::machine;
 use crate::cluster::service::Pinned;
 use crate::load::operation::Operation;
 use crate::load::{self, Session};
+use crate::metadata::oracle::Belief;
 use crate::record::Violation;
 use crate::record::hosts::{host, http};
 use crate::world::disk::CrashMode;
@@ -39,6 +42,14 @@ const CREATE_PAUSE: Duration = Duration::from_millis(100);
 /// How long a tool follows a topic.
 const WATCH_LIMIT: Duration = Duration::from_secs(2);
 
+/// The values of `kinds` in the watches of tools.
+const KINDS: [&str; 4] = [
+    "PartitionRecord",
+    "TopicRecord,RemoveTopicRecord,ConfigRecord",
+    "RegisterBrokerRecord,RegistrationChangeBrokerRecord",
+    "ConfigRecord,FeatureLevelRecord,ProducerIdsRecord,ProducerIdBlockRecord",
+];
+
 /// The config that operators change.
 pub(super) const RETENTION: &str = "retention.ms";
 
@@ -48,6 +59,8 @@ pub(super) struct Player {
     client: Client<SimEnv>,
     /// Sends requests that the library's client never sends.
     raw: load::client::Client,
+    /// Executes the operations of `swarm`. The lock only makes the player `Sync`.
+    swarm: tokio::sync::Mutex<Box<dyn Session>>,
     fleet: Arc<Fleet>,
 }
 
@@ -56,11 +69,15 @@ pub(super) fn name(topic: u32) -> TopicName {
 }
 
 impl Player {
-    pub(super) fn new(raw: load::client::Client, fleet: Arc<Fleet>) -> Self {
+    pub(super) fn new(
+        raw: load::client::Client,
+        swarm: Box<dyn Session>,
+        fleet: Arc<Fleet>,
+    ) -> Self {
         let nodes = (1..=fleet.cluster.size()).map(http);
         let env = raw.env().clone();
         let client = Client::new(env.clone(), nodes).with_limit(LIMIT);
-        Self { env, client, raw, fleet }
+        Self { env, client, raw, swarm: swarm.into(), fleet }
     }
 
     fn key(&self, topic: u32, partition: u32) -> Option<Key> {
@@ -198,12 +215,17 @@ impl Player {
     async fn call(&mut self, number: u32) {
         let call = {
             let Some(state) = self.fleet.cluster.latest_state() else { return };
-            let mut calls = calls::of(machine::<State>(state.as_ref()));
+            let state = machine::<State>(state.as_ref());
+            let disrupts = self.fleet.is_mixed && number >> 31 == 1;
+            let mut calls = if disrupts { disruptions::of(state) } else { calls::of(state) };
             calls.swap_remove(number as usize % calls.len())
         };
         let node = u64::from(number >> 16) % self.fleet.cluster.size() + 1;
         let Ok(answer) = self.raw.send(&http(node), &call.request).await else { return };
-        if let Err(what) = call.check(&answer) {
+        // The clients of `swarm` can make any refusal obsolete. The oracle still judges the answer.
+        if let Err(what) = call.check(&answer)
+            && !self.fleet.is_mixed
+        {
             self.fleet.cluster.watch().report(Violation::safety(what));
         }
     }
@@ -213,6 +235,40 @@ impl Player {
         let filter = format!("kinds=PartitionRecord&topicUUID={topic}&since=0.5");
         let mut watch = self.client.watch(RecordOffset::ZERO, &filter);
         rt::timeout::<SimEnv, _>(WATCH_LIMIT, watch.next()).await;
+    }
+
+    /// Watches from a recent offset. `number` selects the offset, the filter and the node.
+    async fn follow(&self, number: u32) {
+        let [kinds, topic, back, node] = number.to_le_bytes().map(usize::from);
+        let (offset, filter) = {
+            let Some(state) = self.fleet.cluster.latest_state() else { return };
+            let state = machine::<State>(state.as_ref());
+            let batches = state.batches_from(state.offset_after(Timestamp::ZERO));
+            let starts: Vec<_> = batches.into_iter().flatten().map(|batch| batch.offset).collect();
+            let topic =
+                state.topics().nth(topic % 8).map(|it| format!("topicUUID={}", it.fields.uuid));
+            let filter = KINDS.get(kinds % 6).map(|kinds| format!("kinds={kinds}"));
+            let filter: Vec<_> = filter.into_iter().chain(topic).collect();
+            (starts.iter().rev().nth(back).copied().unwrap_or_default(), filter.join("&"))
+        };
+        let node = http(node as u64 % self.fleet.cluster.size() + 1);
+        let mut watch = Client::new(self.env.clone(), [node]).watch(offset, &filter);
+        rt::timeout::<SimEnv, _>(WATCH_LIMIT, async { while watch.next().await.is_ok() {} }).await;
+    }
+
+    /// Creates a topic that no other call names, and records what the client says about it.
+    /// `number` selects the client's time limit, and whether it retries.
+    async fn mark(&self, number: u32) {
+        let serial = self.fleet.next_value.fetch_add(1, Ordering::Relaxed);
+        let name = format!("{SCRATCH}mark-{serial}");
+        let client = self.client.clone().with_limit(Duration::from_millis(1 << (number % 14)));
+        let client = if number.is_multiple_of(3) { client.without_retries() } else { client };
+        let request = CreateTopicRequest::new(name.parse().expect("a legal name"));
+        match client.create_topic(&request).await {
+            Ok(_) => tap::believe(Belief::Created(name)),
+            Err(ClientError::Unknown(_)) => {}
+            Err(_) => tap::believe(Belief::NotCreated(name)),
+        }
     }
 
     /// Cuts a broker off from `others` for a while.
@@ -272,6 +328,9 @@ impl Player {
 impl Session for Player {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
         Box::pin(async move {
+            if !operation.request.contains_key("fleet") {
+                return self.swarm.get_mut().play(operation).await;
+            }
             let Planned { fleet: action } = operation.request();
             match action {
                 Action::Produce { topic, partition } => {
@@ -295,6 +354,8 @@ impl Session for Player {
                     drop(self.operate(action).await);
                 }
                 Action::Call { number } => self.call(number).await,
+                Action::Mark { number } => self.mark(number).await,
+                Action::Follow { number } => self.follow(number).await,
                 Action::Watch { topic } => self.watch(topic).await,
                 _ => self.disturb(action).await,
             }

@@ -1,71 +1,133 @@
-//! Measures how much of the HTTP contract a fleet covers. The unit is a *point*, such as an
-//! operation or an error code.
+//! Records each request and its answer at the nodes, and the statements of the library's client.
 //!
 //! The brokers and most clients of the fleet use the library's client, which records no requests.
-//! So the nodes note each request and its answer.
+//! The oracle needs them, and so does the coverage of the HTTP contract. A node does not know the
+//! run to which it belongs. But each run has its own thread, so the records belong to the thread.
 
-use std::sync::Arc;
+use std::cell::RefCell;
 
 use axum::Router;
-use axum::body::{Body, Bytes, to_bytes};
+use axum::body::{Body, Bytes, HttpBody};
 use axum::extract::Request;
 use axum::middleware::{Next, from_fn};
 use axum::response::Response;
 use http_body_util::BodyExt;
+use hyper::StatusCode;
 use hyper::body::Frame;
+use hyper::header::CONTENT_ENCODING;
 use serde_json::Value;
-use yakt::sync::Mutex;
 
+use crate::check::nanos;
 use crate::metadata::contract;
+use crate::metadata::oracle::Belief;
 use crate::record::exchanges::Exchange;
 use crate::record::probes;
-use crate::record::request::{self, Answer};
+use crate::record::request::{self, Answer, Raw};
 
-/// Largest size of an answer with an error.
-const ERROR_BYTES_MAX: usize = 1 << 20;
+thread_local! {
+    static SERVED: RefCell<Vec<Served>> = const { RefCell::new(Vec::new()) };
+    static BELIEFS: RefCell<Vec<(u64, Belief)>> = const { RefCell::new(Vec::new()) };
+}
 
-/// Wraps `routes` in a layer that counts the covered points.
-pub(super) fn counted(routes: Router) -> Router {
+/// A request at a node. Both bodies grow while they are streamed.
+struct Served {
+    request: request::Request,
+    begun: u64,
+    /// The time and the status of the answer, unless the answer is missing or compressed.
+    answered: Option<(u64, StatusCode)>,
+    /// The bodies of the request and of the answer.
+    bodies: [Vec<u8>; 2],
+}
+
+impl Served {
+    fn exchange(&self) -> Exchange {
+        let [asked, answer] = &self.bodies;
+        let body = if self.request.path.starts_with("/watch/") {
+            Some(Value::from(String::from_utf8_lossy(answer)))
+        } else {
+            serde_json::from_slice(answer).ok()
+        };
+        let answered = self.answered.zip(body);
+        Exchange {
+            client: String::new(),
+            addr: String::new(),
+            request: request::Request {
+                body: serde_json::from_slice(asked).ok(),
+                ..self.request.clone()
+            },
+            begun: self.begun,
+            ended: self.answered.map(|(nanos, _)| nanos),
+            connection: None,
+            answer: answered.map(|((_, status), body)| Ok(Answer { status, body })),
+        }
+    }
+}
+
+/// Wraps `routes` in a layer that records all requests.
+pub(super) fn recorded(routes: Router) -> Router {
     routes.layer(from_fn(note))
+}
+
+/// Records a statement of the library's client.
+pub(super) fn believe(belief: Belief) {
+    BELIEFS.with_borrow_mut(|beliefs| beliefs.push((nanos(), belief)));
+}
+
+/// Removes and returns the records of this run, and counts the covered points of the contract.
+/// `sent` has the requests that clients have recorded. Only these say which are bad on purpose.
+pub(super) fn take(sent: &[Exchange]) -> (Vec<Exchange>, Vec<(u64, Belief)>) {
+    let bad = sent.iter().map(|exchange| &exchange.request).filter(|it| it.refusal.is_some());
+    let bad: Vec<_> = bad.collect();
+    let exchange = |served: &Served| {
+        let mut exchange = served.exchange();
+        let seen = &mut exchange.request;
+        let is_same = |bad: &&&request::Request| {
+            let has_body = |raw: &Raw| raw.bytes.starts_with(&served.bodies[0]);
+            (&bad.method, &bad.path, &bad.key) == (&seen.method, &seen.path, &seen.key)
+                && bad.raw.as_ref().map_or(bad.body == seen.body, has_body)
+        };
+        seen.refusal = bad.iter().find(is_same).and_then(|bad| bad.refusal);
+        exchange
+    };
+    let exchanges: Vec<_> = SERVED.take().iter().map(exchange).collect();
+    probes::reach_points(contract::reached(&exchanges));
+    (exchanges, BELIEFS.take())
 }
 
 async fn note(request: Request, next: Next) -> Response {
     let (head, body) = request.into_parts();
     let target = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
     let key = head.headers.get("idempotency-key").and_then(|key| key.to_str().ok());
-    let mut asked = request::Request::get(target);
-    asked.key = key.map(str::to_owned);
-    asked.method = head.method.clone();
-    // Copy the body while the node streams it.
-    let copy = Arc::new(Mutex::new(Vec::new()));
-    let body = body.map_frame({
-        let copy = Arc::clone(&copy);
-        move |frame: Frame<Bytes>| {
-            copy.lock().extend(frame.data_ref().into_iter().flatten());
-            frame
-        }
+    let mut request = request::Request::get(target);
+    request.key = key.map(str::to_owned);
+    request.method = head.method.clone();
+    let number = SERVED.with_borrow_mut(|served| {
+        served.push(Served { request, begun: nanos(), answered: None, bodies: Default::default() });
+        served.len() - 1
     });
-    let answer = next.run(Request::from_parts(head, Body::new(body))).await;
-    asked.body = serde_json::from_slice(&copy.lock()).ok();
-    let (head, mut body) = answer.into_parts();
-    let mut problem = Value::Null;
-    // Only errors are read: a success may be a stream without an end.
-    if !head.status.is_success()
-        && let Ok(bytes) = to_bytes(std::mem::take(&mut body), ERROR_BYTES_MAX).await
-    {
-        problem = serde_json::from_slice(&bytes).unwrap_or_default();
-        body = bytes.into();
+    let answer = next.run(Request::from_parts(head, copied(body, number, 0))).await;
+    let (head, body) = answer.into_parts();
+    if !head.headers.contains_key(CONTENT_ENCODING) {
+        update(number, |served| served.answered = Some((nanos(), head.status)));
     }
-    let answer = Answer { status: head.status, body: problem };
-    let exchange = Exchange {
-        client: String::new(),
-        addr: String::new(),
-        request: asked,
-        begun: 0,
-        ended: Some(0),
-        connection: None,
-        answer: Some(Ok(answer)),
-    };
-    probes::reach_points(contract::reached(&[exchange]));
+    let is_whole = body.size_hint().exact().is_some();
+    let mut body = copied(body, number, 1);
+    if is_whole {
+        // A copied body has no length, so it would be sent in chunks.
+        body = body.collect().await.unwrap_or_default().to_bytes().into();
+    }
     Response::from_parts(head, body)
+}
+
+/// Copies `body` into one of the bodies of request `number` while it is streamed.
+fn copied(body: Body, number: usize, which: usize) -> Body {
+    Body::new(body.map_frame(move |frame: Frame<Bytes>| {
+        let bytes = frame.data_ref().map_or(&[][..], |bytes| bytes);
+        update(number, |served| served.bodies[which].extend_from_slice(bytes));
+        frame
+    }))
+}
+
+fn update(number: usize, change: impl FnOnce(&mut Served)) {
+    SERVED.with_borrow_mut(|served| served.get_mut(number).map(change));
 }

@@ -2,13 +2,13 @@
 
 use serde_json::{Value, json};
 use yakt::metadata::{
-    BrokerRef, BrokerStatus, Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker,
-    Uuid,
+    BrokerRef, BrokerStatus, FEATURES, Incarnation, RegisterBroker, Session, UnregisterBroker,
+    UpdateBroker, Uuid,
 };
 
 use super::{Answer, Model, envelope};
 
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Broker {
     pub(super) uuid: Uuid,
     pub(super) id: u32,
@@ -16,20 +16,20 @@ pub(super) struct Broker {
     port: String,
     protocol: String,
     pub(super) status: String,
-    rack: String,
+    pub(super) rack: String,
     pub(super) epoch: u64,
     /// The offset of the broker's registration record.
     pub(super) registered_at: u64,
     session: Option<Session>,
-    shuts_down: bool,
-    stamp: u64,
+    pub(super) shuts_down: bool,
+    /// Whether the controller, and not an operator, has fenced the broker.
+    expired: bool,
+    pub(super) stamp: u64,
 }
 
-/// Whether a broker supports this level of `transaction.version`. The generated commands change no
-/// other feature.
-fn supports(session: &Session, level: u16) -> bool {
-    let range = session.features.get("transaction.version");
-    level == 0 || range.is_some_and(|range| range.contains(level))
+/// Whether a broker supports this level of a feature.
+fn supports(session: &Session, feature: &str, level: u16) -> bool {
+    level == 0 || session.features.get(feature).is_some_and(|range| range.contains(level))
 }
 
 impl Broker {
@@ -38,10 +38,10 @@ impl Broker {
         (self.status == "ALIVE" || self.status == "UNFENCED") && !self.shuts_down
     }
 
-    /// Whether the broker is live and has a session, but does not support this level of
-    /// `transaction.version`.
-    pub(super) fn lacks(&self, level: u16) -> bool {
-        self.status != "CLOSED" && self.session.as_ref().is_some_and(|s| !supports(s, level))
+    /// Whether the broker is live and has a session, but does not support this level of a feature.
+    pub(super) fn lacks(&self, feature: &str, level: u16) -> bool {
+        let session = self.session.as_ref().filter(|_| self.status != "CLOSED");
+        session.is_some_and(|session| !supports(session, feature, level))
     }
 
     pub(super) fn record(&self) -> Value {
@@ -79,6 +79,23 @@ impl Model {
         self.latest(id).map(|broker| broker.registered_at)
     }
 
+    /// The records of the brokers that are not closed, by id.
+    pub(crate) fn live_brokers(&self) -> Vec<Value> {
+        let mut live: Vec<_> = self.brokers.iter().filter(|it| it.status != "CLOSED").collect();
+        live.sort_by_key(|broker| broker.id);
+        live.into_iter().map(Broker::record).collect()
+    }
+
+    /// Whether the incarnation is fenced, or `None` if it is unknown or closed.
+    pub(crate) fn is_fenced(&self, incarnation: Incarnation) -> Option<bool> {
+        self.session(incarnation).ok().map(|broker| broker.status == "FENCED")
+    }
+
+    /// Whether the controller has ended the session of this incarnation, or has not begun it.
+    pub(crate) fn is_expired(&self, uuid: Uuid) -> bool {
+        self.position(&uuid.into()).is_none_or(|at| self.brokers[at].expired)
+    }
+
     pub(super) fn latest(&self, id: u32) -> Option<&Broker> {
         self.brokers.iter().rfind(|broker| broker.id == id)
     }
@@ -102,9 +119,10 @@ impl Model {
     pub(super) fn register(&mut self, change: &RegisterBroker) -> Answer {
         let id = change.broker_id.get();
         let last = self.latest(id).cloned();
-        if let Some(last) = last.as_ref().filter(|last| last.status != "CLOSED") {
+        let live = last.clone().filter(|last| last.status != "CLOSED");
+        if let Some(last) = &live {
             if last.uuid == change.uuid && change.session.is_some() {
-                return Ok(Some(last.record()));
+                return self.register_again(last, change);
             }
             let replaced = change.session.as_ref().and_then(|session| session.replaces);
             let is_over = replaced.is_some_and(|epoch| epoch.get() == last.registered_at);
@@ -115,59 +133,79 @@ impl Model {
         if self.broker_uuids().contains(&change.uuid) {
             return Err("duplicate_uuid");
         }
-        if let Some(session) = &change.session {
-            let taken = |broker: &&Broker| {
-                let dirs = broker.session.as_ref().map(|session| &session.log_dirs);
-                let has =
-                    dirs.is_some_and(|dirs| session.log_dirs.iter().any(|d| dirs.contains(d)));
-                broker.status != "CLOSED" && broker.id != id && has
-            };
-            if session.log_dirs.is_empty() || self.brokers.iter().any(|broker| taken(&broker)) {
-                return Err("invalid_registration");
-            }
-            if !supports(session, self.transaction_version()) {
-                return Err("unsupported_version");
-            }
+        self.check_session(change)?;
+        if let Some(last) = live {
+            self.become_next(Broker { status: "CLOSED".to_owned(), shuts_down: false, ..last });
         }
-        let mut epoch = last.as_ref().map_or(0, |last| last.epoch + 1);
-        if let Some(last) = last.filter(|last| last.status != "CLOSED") {
-            epoch += 1;
-            let closed = Broker { status: "CLOSED".to_owned(), ..last.clone() };
-            self.become_next(last.uuid, closed);
-        }
-        let status = if change.session.is_some() { "FENCED" } else { "ALIVE" };
-        let broker = Broker {
-            uuid: change.uuid,
-            id,
-            host: change.host.to_string(),
-            port: change.port.to_string(),
-            protocol: change.security_protocol.to_string(),
-            status: status.to_owned(),
-            rack: change.rack_id.to_string(),
-            epoch,
-            registered_at: self.records,
-            session: change.session.clone(),
-            shuts_down: false,
-            stamp: self.now,
-        };
-        self.records += 1;
+        let epoch = self.latest(id).map_or(0, |last| last.epoch + 1);
+        let broker = Broker { epoch, ..self.new_broker(change) };
         self.brokers.push(broker.clone());
+        let record = self.write(broker.record());
+        if last.is_some() && self.is_revised() {
+            self.broker_returned(id);
+        }
         if broker.is_active() {
             self.broker_became_active(id);
         }
-        Ok(Some(broker.record()))
+        Ok(Some(record))
+    }
+
+    fn new_broker(&self, change: &RegisterBroker) -> Broker {
+        let session = change.session.clone().map(|session| Session { replaces: None, ..session });
+        Broker {
+            uuid: change.uuid,
+            id: change.broker_id.get(),
+            host: change.host.to_string(),
+            port: change.port.to_string(),
+            protocol: change.security_protocol.to_string(),
+            status: if session.is_some() { "FENCED" } else { "ALIVE" }.to_owned(),
+            rack: change.rack_id.to_string(),
+            epoch: 0,
+            registered_at: self.records,
+            expired: session.is_some(),
+            session,
+            shuts_down: false,
+            stamp: self.now,
+        }
+    }
+
+    /// The same incarnation registers again. It keeps its status and its broker epoch.
+    fn register_again(&mut self, known: &Broker, change: &RegisterBroker) -> Answer {
+        let Broker { host, port, protocol, rack, session, .. } = self.new_broker(change);
+        let amended = Broker { host, port, protocol, rack, session, ..known.clone() };
+        if self.is_revised() && amended != *known {
+            self.check_session(change)?;
+            self.become_next(amended);
+        }
+        Ok(self.broker(&known.uuid.into()))
+    }
+
+    fn check_session(&self, change: &RegisterBroker) -> Result<(), &'static str> {
+        let Some(session) = &change.session else { return Ok(()) };
+        let dirs = &session.log_dirs;
+        let others = self.brokers.iter().filter(|it| it.id != change.broker_id.get());
+        let others = others.filter(|it| it.status != "CLOSED").filter_map(|it| it.session.as_ref());
+        let is_taken = others.flat_map(|other| &other.log_dirs).any(|dir| dirs.contains(dir));
+        let repeats = dirs.iter().enumerate().any(|(n, dir)| dirs[..n].contains(dir));
+        if dirs.is_empty() || is_taken || repeats {
+            return Err("invalid_registration");
+        }
+        if !FEATURES.iter().all(|it| supports(session, it.name, self.feature_level(it.name))) {
+            return Err("unsupported_version");
+        }
+        Ok(())
     }
 
     /// Replaces a broker with `next`, and changes its partitions accordingly. Returns the record of
     /// the change.
-    fn become_next(&mut self, uuid: Uuid, next: Broker) -> Value {
-        let at = self.position(&uuid.into()).unwrap();
+    fn become_next(&mut self, next: Broker) -> Value {
+        let at = self.position(&next.uuid.into()).expect("the broker is registered");
         let next = Broker { epoch: self.brokers[at].epoch + 1, stamp: self.now, ..next };
         let (was_active, is_active, id) = (self.brokers[at].is_active(), next.is_active(), next.id);
-        let record = next.change_record();
+        self.write(next.record());
+        let record = self.write(next.change_record());
         self.brokers[at] = next;
         self.changes.push(record.clone());
-        self.records += 2;
         if was_active && !is_active {
             self.broker_became_inactive(id);
         }
@@ -202,10 +240,15 @@ impl Model {
         let protocol = change.security_protocol.as_ref();
         broker.protocol = text(protocol.map(ToString::to_string), broker.protocol);
         if let Some(status) = change.status {
-            broker.shuts_down &= broker.status == status.to_string();
+            broker.shuts_down &= if self.is_revised() {
+                matches!(status, BrokerStatus::Fenced | BrokerStatus::Unfenced)
+            } else {
+                broker.status == status.to_string()
+            };
+            broker.expired = false;
             broker.status = status.to_string();
         }
-        Ok(Some(self.become_next(broker.uuid, broker)))
+        Ok(Some(self.become_next(broker)))
     }
 
     /// The live broker with this id and broker epoch.
@@ -215,22 +258,34 @@ impl Model {
         if is_same && broker.status != "CLOSED" { Ok(broker) } else { Err("stale_broker_epoch") }
     }
 
-    pub(super) fn set_status(
-        &mut self,
-        session: Incarnation,
-        status: &str,
-        shuts_down: bool,
-    ) -> Answer {
+    pub(super) fn fence(&mut self, session: Incarnation) -> Answer {
         let broker = self.session(session)?.clone();
-        let is_done = match status {
-            "ALIVE" => broker.status != "FENCED",
-            "FENCED" => broker.status == "FENCED",
-            _ => broker.status == "FENCED" || broker.shuts_down,
-        };
-        if !is_done {
-            let next = Broker { status: status.to_owned(), shuts_down, ..broker.clone() };
-            self.become_next(broker.uuid, next);
+        let shuts_down = broker.shuts_down && self.is_revised();
+        let is_due = broker.status != "FENCED";
+        Ok(self.set_status(broker, is_due.then_some(("FENCED", shuts_down))))
+    }
+
+    pub(super) fn unfence(&mut self, session: Incarnation) -> Answer {
+        let broker = self.session(session)?.clone();
+        let shuts_down = broker.shuts_down && self.is_revised();
+        let next = (if shuts_down { "UNFENCED" } else { "ALIVE" }, shuts_down);
+        let is_due = broker.status == "FENCED";
+        Ok(self.set_status(broker, is_due.then_some(next)))
+    }
+
+    pub(super) fn begin_shutdown(&mut self, session: Incarnation) -> Answer {
+        let broker = self.session(session)?.clone();
+        let is_due = broker.status != "FENCED" && !broker.shuts_down;
+        Ok(self.set_status(broker, is_due.then_some(("UNFENCED", true))))
+    }
+
+    /// Sets the status and the shutdown flag, unless `next` is `None`. Returns the broker's record.
+    fn set_status(&mut self, broker: Broker, next: Option<(&str, bool)>) -> Option<Value> {
+        let uuid = broker.uuid;
+        if let Some((status, shuts_down)) = next {
+            let expired = status == "FENCED";
+            self.become_next(Broker { status: status.to_owned(), shuts_down, expired, ..broker });
         }
-        Ok(self.broker(&broker.uuid.into()))
+        self.broker(&uuid.into())
     }
 }

@@ -1,16 +1,24 @@
 //! A second, plain implementation of the metadata. It keeps objects in lists, searches them
-//! linearly, and answers in JSON.
+//! linearly, and answers in JSON. Its rules come from `docs/api.md` and from Kafka's controller.
+//!
+//! The simulator, `tests/metadata_model` and the fuzz target `commands` share this folder. The
+//! latter two include it by its path, so its code must not refer to the rest of the simulator.
+
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use yakt::metadata::{BrokerRef, Change, State, Uuid};
+use yakt::machine::{IdempotencyKey, Timestamp};
+use yakt::metadata::{BrokerRef, Change, Uuid};
 
 use self::brokers::Broker;
 use self::partitions::Partition;
+pub(crate) use self::placement::{Placed, placed};
 use self::settings::{Config, Feature};
-use super::plan::Command;
 
 mod brokers;
+mod diff;
 mod partitions;
+mod placement;
 mod settings;
 mod topics;
 
@@ -20,16 +28,40 @@ pub(crate) type Answer = Result<Option<Value>, &'static str>;
 const RETENTION: u64 = 600_000_000;
 const CLOCK_MAX: u64 = (1 << 32) * 1_000_000 - (1 << 40);
 
-#[derive(Default)]
+/// The first version of the machine with the revised rules for brokers, placement, moves and
+/// features. No version has them yet.
+const REVISED_SINCE: u32 = u32::MAX;
+
+/// The first version of the machine that treats configs as Kafka does. No version does so yet.
+const KAFKA_CONFIGS_SINCE: u32 = u32::MAX;
+
+/// A command with all its values.
+#[derive(Clone, Debug)]
+pub(crate) struct Command {
+    pub(crate) clock: Timestamp,
+    pub(crate) key: Option<IdempotencyKey>,
+    /// `None` for a tick.
+    pub(crate) change: Option<Change>,
+}
+
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
+    /// The active version of the machine.
+    pub(crate) version: u32,
     pub(crate) now: u64,
-    /// The number of records that were written.
+    /// The offset of the next record.
     pub(crate) records: u64,
+    /// The records of the last command. Their order has no meaning.
+    pub(crate) batch: Vec<Value>,
+    /// The rule that the placement of the last command broke.
+    pub(crate) misplaced: Option<String>,
     /// Every incarnation, in the order of registration.
     brokers: Vec<Broker>,
     changes: Vec<Value>,
     /// UUID, name, stamp.
     topics: Vec<(Uuid, String, u64)>,
+    /// The stamp and the record of each deletion of a topic.
+    removed: Vec<(u64, Value)>,
     partitions: Vec<Partition>,
     /// Id, record.
     producers: Vec<(u64, Value)>,
@@ -37,9 +69,9 @@ pub(crate) struct Model {
     block: Option<(u64, Value)>,
     configs: Vec<Config>,
     features: Vec<Feature>,
-    /// The stamp, key, fingerprint and answer of each command with an idempotency key. Expired
-    /// entries are ignored, but stay in the list.
-    answers: Vec<(u64, String, u64, Answer)>,
+    /// The stamp, fingerprint and answer of the last command with each idempotency key. Expired
+    /// entries are ignored, but stay.
+    answers: BTreeMap<String, (u64, u64, Answer)>,
 }
 
 fn envelope(name: &str, fields: &Value, stamp: u64) -> Value {
@@ -48,38 +80,68 @@ fn envelope(name: &str, fields: &Value, stamp: u64) -> Value {
     json!({"type": "metadata", "name": name, "fields": fields, "timestamp": timestamp})
 }
 
+/// Converts a timestamp in JSON to microseconds.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "saturating")]
+pub(crate) fn micros(seconds: &Value) -> Option<u64> {
+    seconds.as_f64().map(|seconds| (seconds * 1e6).round() as u64)
+}
+
 impl Model {
-    /// Applies a command. `after` is the real state after the command. The model does not place
-    /// replicas itself. It copies the replicas of new partitions from `after`, and validates them.
-    pub(crate) fn apply(&mut self, command: &Command, after: &State) -> Answer {
+    /// Applies a command. The model does not place replicas itself. It takes the replicas of new
+    /// partitions from `placed`, and judges them.
+    pub(crate) fn apply(&mut self, command: &Command, placed: &Placed) -> Answer {
         let clock = command.clock.micros();
         self.now = if clock > self.now && clock <= CLOCK_MAX { clock } else { self.now + 1 };
+        (self.batch, self.misplaced) = (vec![], None);
         let Some(change) = &command.change else { return Ok(None) };
-        let Some(key) = &command.key else { return self.change(change, after) };
-        let known = self.answers.iter().rev().find(|known| known.1 == key.key()).cloned();
-        match known {
-            Some((stamp, _, print, answer)) if self.now - stamp <= RETENTION => {
+        let Some(key) = &command.key else { return self.change(change, placed) };
+        match self.answers.get(key.key()).cloned() {
+            Some((stamp, print, answer)) if self.now - stamp <= RETENTION => {
                 if print == key.fingerprint() { answer } else { Err("idempotency_key_reused") }
             }
             _ => {
-                let answer = self.change(change, after);
-                let entry = (self.now, key.key().to_owned(), key.fingerprint(), answer.clone());
-                self.answers.push(entry);
+                let answer = self.change(change, placed);
+                let entry = (self.now, key.fingerprint(), answer.clone());
+                self.answers.insert(key.key().to_owned(), entry);
                 answer
             }
         }
     }
 
-    fn change(&mut self, change: &Change, after: &State) -> Answer {
+    /// The answer that `change` would get. Changes nothing.
+    pub(crate) fn preview(&mut self, change: &Change) -> Answer {
+        // The idempotency table is large, and a change does not read it.
+        let answers = std::mem::take(&mut self.answers);
+        let answer = self.clone().change(change, &Placed::new());
+        self.answers = answers;
+        answer
+    }
+
+    fn is_revised(&self) -> bool {
+        (REVISED_SINCE..).contains(&self.version)
+    }
+
+    fn has_kafka_configs(&self) -> bool {
+        (KAFKA_CONFIGS_SINCE..).contains(&self.version)
+    }
+
+    /// Writes a record, and returns it.
+    fn write(&mut self, record: Value) -> Value {
+        self.records += 1;
+        self.batch.push(record.clone());
+        record
+    }
+
+    fn change(&mut self, change: &Change, placed: &Placed) -> Answer {
         match change {
             Change::RegisterBroker(change) => self.register(change),
             Change::UpdateBroker(change) => self.update(change),
             Change::UnregisterBroker(change) => self.unregister(change),
-            Change::FenceBroker(session) => self.set_status(*session, "FENCED", false),
-            Change::UnfenceBroker(session) => self.set_status(*session, "ALIVE", false),
-            Change::BeginShutdown(session) => self.set_status(*session, "UNFENCED", true),
-            Change::CreateTopic(change) => self.create_topic(change, after),
-            Change::CreatePartitions(change) => self.create_partitions(change, after),
+            Change::FenceBroker(session) => self.fence(*session),
+            Change::UnfenceBroker(session) => self.unfence(*session),
+            Change::BeginShutdown(session) => self.begin_shutdown(*session),
+            Change::CreateTopic(change) => self.create_topic(change, placed),
+            Change::CreatePartitions(change) => self.create_partitions(change, placed),
             Change::DeleteTopic(change) => self.delete_topic(change.topic),
             Change::CreatePartition(change) => self.create_partition(change),
             Change::AlterPartition(change) => self.alter_partition(change),
@@ -113,8 +175,7 @@ impl Model {
     pub(crate) fn image(&self, complete: bool) -> Value {
         let mut brokers: Vec<_> = self.brokers.iter().collect();
         let last = |broker: &Broker| {
-            self.position(&BrokerRef::Id(broker.id.try_into().unwrap()))
-                == self.position(&broker.uuid.into())
+            self.latest(broker.id).is_some_and(|latest| latest.uuid == broker.uuid)
         };
         brokers.retain(|broker| complete || broker.status != "CLOSED");
         brokers.sort_by_key(|broker| {

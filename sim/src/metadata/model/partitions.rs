@@ -2,25 +2,27 @@
 
 use serde_json::{Value, json};
 use yakt::metadata::{
-    AlterPartition, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation, LeaderChoice,
-    PartitionId, ReassignPartition, Uuid,
+    AlterPartition, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation, IsrMember,
+    LeaderChoice, PartitionId, ReassignPartition, Uuid,
 };
 
 use super::{Answer, Model, envelope};
 
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub(super) struct Partition {
     pub(super) topic: Uuid,
     pub(super) id: u32,
-    replicas: Vec<u32>,
+    pub(super) replicas: Vec<u32>,
     isr: Vec<u32>,
     removing: Vec<u32>,
     adding: Vec<u32>,
+    /// The replicas from before the move in progress, if they are remembered.
+    origin: Option<Vec<u32>>,
     leader: Option<u32>,
     epoch: u32,
     leader_epoch: u32,
     recovering: bool,
-    stamp: u64,
+    pub(super) stamp: u64,
 }
 
 impl Partition {
@@ -44,6 +46,15 @@ impl Partition {
             (self.replicas, self.isr) = (replicas, isr);
             (self.removing, self.adding) = (vec![], vec![]);
         }
+        if !self.moves() {
+            self.origin = None;
+        }
+    }
+
+    /// The replicas that a cancel restores.
+    fn origin(&self) -> Vec<u32> {
+        let settled = self.replicas.iter().copied().filter(|id| !self.adding.contains(id));
+        self.origin.clone().unwrap_or_else(|| settled.collect())
     }
 }
 
@@ -54,7 +65,7 @@ fn sorted(mut ids: Vec<u32>) -> Vec<u32> {
 
 impl Model {
     pub(super) fn partition_record(&self, partition: &Partition) -> Value {
-        let leader = partition.leader.map(|id| self.latest(id).unwrap().uuid.to_string());
+        let leader = partition.leader.and_then(|id| Some(self.latest(id)?.uuid.to_string()));
         let fields = json!({
             "partitionId": partition.id, "topicUUID": partition.topic,
             "replicas": partition.replicas, "ISR": partition.isr,
@@ -75,7 +86,7 @@ impl Model {
 
     /// The number of a topic's partitions.
     pub(crate) fn partition_count(&self, topic: Uuid) -> u32 {
-        u32::try_from(self.sizes(topic).len()).unwrap()
+        u32::try_from(self.sizes(topic).len()).expect("a small number")
     }
 
     pub(super) fn new_partition(&mut self, topic: Uuid, id: u32, replicas: Vec<u32>) -> Value {
@@ -91,6 +102,7 @@ impl Model {
             isr,
             removing: vec![],
             adding: vec![],
+            origin: None,
             leader,
             epoch: 0,
             leader_epoch: 0,
@@ -102,8 +114,7 @@ impl Model {
     fn add(&mut self, partition: Partition) -> Value {
         let record = self.partition_record(&partition);
         self.partitions.push(partition);
-        self.records += 1;
-        record
+        self.write(record)
     }
 
     fn choose(&self, partition: &mut Partition, allowed: bool) {
@@ -122,16 +133,31 @@ impl Model {
     /// Replaces the partition at `at` with `next`. Returns whether they differ.
     fn put(&mut self, at: usize, mut next: Partition) -> bool {
         let before = &self.partitions[at];
-        if *before == next {
+        if *before == (Partition { origin: before.origin.clone(), ..next.clone() }) {
             return false;
         }
         let lost = before.replicas.iter().any(|id| !next.replicas.contains(id));
         next.leader_epoch += u32::from(before.leader != next.leader || lost);
         next.epoch += 1;
         next.stamp = self.now;
-        self.partitions[at] = next;
-        self.records += 1;
+        self.replace(at, next);
         true
+    }
+
+    fn replace(&mut self, at: usize, next: Partition) {
+        self.write(self.partition_record(&next));
+        self.partitions[at] = next;
+    }
+
+    /// A new incarnation of broker `id` makes the pending requests to add the broker to an ISR
+    /// stale.
+    pub(super) fn broker_returned(&mut self, id: u32) {
+        for at in 0..self.partitions.len() {
+            let it = self.partitions[at].clone();
+            if it.leader.is_some() && it.replicas.contains(&id) && !it.isr.contains(&id) {
+                self.replace(at, Partition { epoch: it.epoch + 1, stamp: self.now, ..it });
+            }
+        }
     }
 
     pub(super) fn broker_became_inactive(&mut self, id: u32) {
@@ -221,6 +247,7 @@ impl Model {
             isr,
             removing,
             adding,
+            origin: None,
             leader,
             epoch: 0,
             leader_epoch: 0,
@@ -256,17 +283,24 @@ impl Model {
             return Err("stale_partition_epoch");
         }
         let named = |broker: &BrokerRef| match broker {
-            BrokerRef::Id(id) => id.get(),
-            BrokerRef::Uuid(_) => panic!("the plans name members by id"),
+            BrokerRef::Id(id) => Some(id.get()),
+            BrokerRef::Uuid(_) => self.position(broker).map(|at| self.brokers[at].id),
         };
-        let isr: Vec<u32> = change.isr.iter().map(|member| named(&member.broker)).collect();
+        let isr: Option<Vec<u32>> = change.isr.iter().map(|member| named(&member.broker)).collect();
+        let isr = isr.ok_or("ineligible_replica")?;
         let repeats = isr.iter().enumerate().any(|(n, id)| isr[..n].contains(id));
         let strange = isr.iter().any(|id| !next.replicas.contains(id));
         let recovers = change.recovering && (isr.len() > 1 || !next.recovering);
         if repeats || strange || !isr.contains(&leader.get()) || recovers {
             return Err("invalid_isr");
         }
-        if !isr.iter().all(|id| self.is_active(*id)) {
+        let is_eligible = |member: &IsrMember| {
+            self.live(&member.broker).is_ok_and(|broker| {
+                let epoch = member.broker_epoch;
+                broker.is_active() && epoch.is_none_or(|it| it.get() == broker.registered_at)
+            })
+        };
+        if !change.isr.iter().all(is_eligible) {
             return Err("ineligible_replica");
         }
         next.isr = next.replicas.iter().copied().filter(|id| isr.contains(id)).collect();
@@ -278,12 +312,17 @@ impl Model {
     }
 
     pub(super) fn elect_leaders(&mut self, change: &ElectLeaders) -> Answer {
-        // A generated election names exactly one partition.
-        let (topic, id) = change.partitions[0];
+        let elect = |(topic, id): &(Uuid, PartitionId)| self.elect(*topic, *id, change.election);
+        let answers: Vec<_> = change.partitions.iter().map(elect).collect();
+        let first = answers.iter().find(|answer| answer.is_ok()).or(answers.first());
+        first.cloned().unwrap_or(Err("unknown_partition"))
+    }
+
+    fn elect(&mut self, topic: Uuid, id: PartitionId, election: Election) -> Answer {
         let at = self.partition(topic, id)?;
         let mut next = self.partitions[at].clone();
         let first = next.replicas.first().copied();
-        let code = match change.election {
+        let code = match election {
             Election::Preferred => {
                 if next.leader.is_some() && next.leader == first {
                     return Err("election_not_needed");
@@ -322,7 +361,8 @@ impl Model {
             let without = |ids: &[u32], others: &[u32]| {
                 sorted(ids.iter().copied().filter(|id| !others.contains(id)).collect())
             };
-            let settled = without(&next.replicas, &next.adding);
+            let settled = next.origin();
+            next.origin = self.is_revised().then(|| settled.clone());
             next.removing = without(&next.replicas, &target);
             next.adding = without(&target, &settled);
             next.replicas = [target, next.removing.clone()].concat();
@@ -332,8 +372,9 @@ impl Model {
                 return Err("no_reassignment");
             }
             unclean = self.unclean(change.topic);
-            next.replicas.retain(|id| !next.adding.contains(id));
-            next.isr.retain(|id| !next.adding.contains(id));
+            next.replicas = next.origin();
+            next.origin = None;
+            next.isr.retain(|id| next.replicas.contains(id));
             if next.isr.is_empty() {
                 let first = next.replicas.first().copied().filter(|_| unclean);
                 next.isr.push(first.ok_or("invalid_assignment")?);

@@ -1,12 +1,13 @@
 //! Topics in the model.
 
 use serde_json::{Value, json};
+use yakt::metadata::limits::PARTITIONS_CREATED_MAX;
 use yakt::metadata::{
     BrokerRef, ConfigChange, ConfigOperation, ConfigResource, CreatePartitions, CreateTopic,
-    Layout, PartitionId, State, Uuid,
+    Layout, Uuid,
 };
 
-use super::{Answer, Model, envelope};
+use super::{Answer, Model, Placed, envelope};
 
 pub(super) fn record((uuid, name, stamp): &(Uuid, String, u64)) -> Value {
     envelope("TopicRecord", &json!({"topicUUID": uuid, "name": name}), *stamp)
@@ -21,12 +22,18 @@ impl Model {
         self.topics.iter().map(|topic| topic.1.clone()).collect()
     }
 
-    pub(super) fn create_topic(&mut self, change: &CreateTopic, after: &State) -> Answer {
+    /// The record of the topic with this UUID or name.
+    pub(crate) fn topic(&self, name: &str) -> Option<Value> {
+        let uuid = Uuid::try_parse(name).ok();
+        self.topics.iter().find(|topic| Some(topic.0) == uuid || topic.1 == name).map(record)
+    }
+
+    pub(super) fn create_topic(&mut self, change: &CreateTopic, placed: &Placed) -> Answer {
         let name = change.name.to_string();
         if self.topics.iter().any(|topic| topic.1 == name) {
             return Err("duplicate_topic");
         }
-        if self.topic_uuids().contains(&change.uuid) {
+        if self.topics.iter().any(|topic| topic.0 == change.uuid) {
             return Err("duplicate_uuid");
         }
         let is_plain = change.layout.is_none() && change.configs.is_empty();
@@ -41,7 +48,7 @@ impl Model {
             .cloned()
             .map(|(name, value)| ConfigChange { name, operation: ConfigOperation::Set(value) })
             .collect();
-        Self::check_configs(&resource, &configs)?;
+        let values = self.next_values(&resource, &configs)?;
         let placement = match &change.layout {
             None => vec![],
             Some(Layout::Assignments(lists)) => self.check_assignments(lists, None)?,
@@ -50,16 +57,16 @@ impl Model {
                 let default = || self.number("default.replication.factor");
                 let replicas = replication_factor.map_or_else(default, u32::from);
                 self.check_counts(partitions, replicas)?;
-                self.placement(after, change.uuid, 0..partitions, replicas)
+                self.placement(placed, change.uuid, 0..partitions, replicas)
             }
         };
         self.topics.push((change.uuid, name, self.now));
-        self.records += 1;
-        self.set_configs(&resource, &configs);
+        let topic = self.write(record(&self.topics[self.topics.len() - 1]));
+        self.set_configs(&resource, values);
         for (id, replicas) in (0..).zip(placement) {
             self.new_partition(change.uuid, id, replicas);
         }
-        Ok(self.topics.last().map(record))
+        Ok(Some(topic))
     }
 
     fn check_assignments(
@@ -91,6 +98,9 @@ impl Model {
         if partitions == 0 {
             return Err("invalid_partition_count");
         }
+        if partitions as usize > PARTITIONS_CREATED_MAX {
+            return Err("too_many_partitions");
+        }
         if !self.brokers.iter().any(super::brokers::Broker::is_active)
             || !(1..=live).contains(&(replicas as usize))
         {
@@ -99,41 +109,16 @@ impl Model {
         Ok(())
     }
 
-    /// The replicas that the cluster chose for new partitions. Asserts that each partition's
-    /// replicas are live and distinct. At least one replica must be active, and active replicas
-    /// must come first.
-    fn placement(
-        &self,
-        after: &State,
-        topic: Uuid,
-        ids: std::ops::Range<u32>,
-        count: u32,
-    ) -> Vec<Vec<u32>> {
-        let placed = ids.map(|id| {
-            let partition = after.partition(&topic, PartitionId::try_from(id).unwrap()).unwrap();
-            let replicas: Vec<_> = partition.fields.replicas.iter().map(|id| id.get()).collect();
-            let mut distinct = replicas.clone();
-            distinct.sort_unstable();
-            distinct.dedup();
-            assert!(distinct.len() == replicas.len() && replicas.len() == count as usize);
-            let is_active: Vec<_> = replicas.iter().map(|id| self.is_active(*id)).collect();
-            assert!(
-                is_active[0] && is_active.is_sorted_by(|one, next| one >= next),
-                "{replicas:?}"
-            );
-            let live = |id: &u32| self.latest(*id).is_some_and(|b| b.status != "CLOSED");
-            assert!(replicas.iter().all(live));
-            replicas
-        });
-        placed.collect()
-    }
-
-    pub(super) fn create_partitions(&mut self, change: &CreatePartitions, after: &State) -> Answer {
+    pub(super) fn create_partitions(
+        &mut self,
+        change: &CreatePartitions,
+        placed: &Placed,
+    ) -> Answer {
         if !self.topic_uuids().contains(&change.topic) {
             return Err("unknown_topic");
         }
         let present = self.sizes(change.topic);
-        let len = u32::try_from(present.len()).unwrap();
+        let len = self.partition_count(change.topic);
         if change.count <= len {
             return Err("invalid_partition_count");
         }
@@ -145,9 +130,10 @@ impl Model {
             Some(lists) => self.check_assignments(lists, replicas)?,
             None => {
                 let default = || self.number("default.replication.factor");
-                let replicas = replicas.map_or_else(default, |r| u32::try_from(r).unwrap());
+                let replicas =
+                    replicas.map_or_else(default, |r| u32::try_from(r).expect("a small number"));
                 self.check_counts(change.count - len, replicas)?;
-                self.placement(after, change.topic, ids.clone(), replicas)
+                self.placement(placed, change.topic, ids.clone(), replicas)
             }
         };
         let records: Vec<_> = ids
@@ -159,6 +145,9 @@ impl Model {
 
     pub(super) fn delete_topic(&mut self, uuid: Uuid) -> Answer {
         let at = self.topics.iter().position(|topic| topic.0 == uuid).ok_or("unknown_topic")?;
+        if self.forbids_deletion() {
+            return Err("topic_deletion_disabled");
+        }
         let (_, name, _) = self.topics.remove(at);
         self.drop_configs(&name);
         let mut ranges: Vec<[u32; 2]> = vec![];
@@ -170,8 +159,9 @@ impl Model {
         }
         let ranges: Value =
             ranges.iter().map(|range| json!({"first": range[0], "last": range[1]})).collect();
-        self.records += 1;
         let fields = json!({"topicUUID": uuid, "name": name, "partitions": ranges});
-        Ok(Some(envelope("RemoveTopicRecord", &fields, self.now)))
+        let record = self.write(envelope("RemoveTopicRecord", &fields, self.now));
+        self.removed.push((self.now, record.clone()));
+        Ok(Some(record))
     }
 }

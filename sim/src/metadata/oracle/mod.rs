@@ -1,0 +1,312 @@
+//! Runs the [model](super::model) beside the committed log, and compares the service with it.
+//!
+//! During a run, the model applies each entry when the first node does. The output, the records and
+//! the state must be the same. At the end, each answer becomes a [`Claim`]: "this is true in one of
+//! the states from the request to its answer". A second pass over the log tests all claims.
+//!
+//! | module | claims |
+//! |---|---|
+//! | `reads` | lists, descriptions, snapshots and diffs |
+//! | `writes`, `intent` | a write became the command that it asks for, and got that answer |
+//! | `watches` | a stream has exactly the records that its filter selects |
+//! | `beliefs` | the statements of the library's client |
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use hyper::Method;
+use serde_json::{Value, json};
+use yakt::machine::Outcome;
+use yakt::metadata::{Audience, Batch, RecordOffset, SnapshotKind, State};
+use yakt::raft::{LogEntry, Payload, Reply};
+
+pub(super) use self::beliefs::Belief;
+use super::Metadata;
+use super::model::{Answer, Command, Model, Placed, placed};
+use crate::check::linear::brief;
+use crate::check::operators::SLACK_NANOS;
+use crate::record::Blame;
+use crate::record::exchanges::{Effect, Exchange};
+
+mod beliefs;
+mod intent;
+mod reads;
+#[cfg(test)]
+mod tests;
+mod watches;
+mod writes;
+
+/// Whole states are compared after one entry for each object, but after at least this many entries.
+const COMPARISON_INTERVAL_MIN: usize = 16;
+
+type Checked = Result<(), String>;
+
+/// The model, and the log that it has applied.
+#[derive(Debug, Default)]
+pub(super) struct Oracle {
+    model: Model,
+    /// The entries that have a proposal. *State n* is the state after the first n of them.
+    log: Vec<Logged>,
+    /// The index of the last entry that the model has seen.
+    index: Option<u64>,
+    /// The length of `log` at the last comparison of whole states.
+    compared: usize,
+    /// Whether the cluster continued from a state that no observed log explains, such as a backup.
+    is_blind: bool,
+}
+
+/// A committed command, and its results in the model.
+#[derive(Debug)]
+struct Logged {
+    /// The virtual time at which the first node applied it.
+    nanos: u64,
+    term: u64,
+    version: u32,
+    stamp: u64,
+    command: Command,
+    placed: Placed,
+    answer: Answer,
+    /// The offset of the first record.
+    offset: u64,
+    records: Vec<Value>,
+}
+
+/// A statement that must be true in at least one of `states`.
+struct Claim<'a> {
+    states: RangeInclusive<usize>,
+    test: Box<dyn Fn(&mut Model) -> Checked + 'a>,
+}
+
+impl<'a> Claim<'a> {
+    fn new(states: RangeInclusive<usize>, test: impl Fn(&mut Model) -> Checked + 'a) -> Self {
+        Self { states, test: Box::new(test) }
+    }
+}
+
+impl Oracle {
+    /// A node applied `entry`, answered `reply`, and is now in `state`.
+    pub(super) fn applied(
+        &mut self,
+        nanos: u64,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &Metadata,
+    ) -> Checked {
+        let index = entry.log_id.index;
+        if self.is_blind || self.index >= Some(index) {
+            return Ok(());
+        }
+        self.is_blind = index != self.index.replace(index).map_or(0, |last| last + 1);
+        let (Payload::Normal(proposal), Some(applied), false) =
+            (&entry.payload, &reply.0, self.is_blind)
+        else {
+            return Ok(());
+        };
+        let change = proposal.0.decode::<State>().map_err(|error| error.to_string())?;
+        let command = Command { clock: proposal.0.clock, key: proposal.0.key.clone(), change };
+        let output = match applied.output::<State>().map_err(|error| error.to_string())? {
+            Some(Ok(record)) => Ok(Some(json!(record))),
+            Some(Err(rejection)) => Err(rejection.code.as_str()),
+            None if applied.outcome == Outcome::KeyReused => Err("idempotency_key_reused"),
+            None => Ok(None),
+        };
+        self.note(nanos, entry.log_id.leader_id.term, command, state);
+        self.compare(&output, state).map_err(|what| {
+            let change = self.log.last().map(|last| &last.command.change);
+            format!("model: {what}\nat index {index}: {}", brief(format!("{change:?}")))
+        })
+    }
+
+    /// Applies `command` to the model. `state` is the nodes' state after it.
+    fn note(&mut self, nanos: u64, term: u64, command: Command, state: &Metadata) {
+        let (version, offset) = (state.active_version().machine, self.model.records);
+        let placed = placed(&command, state);
+        self.model.version = version;
+        let answer = self.model.apply(&command, &placed);
+        let (stamp, records) = (self.model.now, std::mem::take(&mut self.model.batch));
+        let logged =
+            Logged { nanos, term, version, stamp, command, placed, answer, offset, records };
+        self.log.push(logged);
+    }
+
+    /// Compares the nodes' `output` and `state` with the model after its last command.
+    fn compare(&mut self, output: &Answer, state: &Metadata) -> Checked {
+        let (Some(last), model) = (self.log.last(), &self.model) else { return Ok(()) };
+        if *output != last.answer {
+            return same("the output", &json!(output), &json!(last.answer));
+        }
+        if let Some(rule) = &model.misplaced {
+            return Err(format!("placement: {rule}"));
+        }
+        let offset = RecordOffset::try_from(last.offset).map_err(|error| error.to_string())?;
+        let batches = state.batches_from(offset);
+        let is_kept = batches.is_some();
+        if let Some(batches) = batches {
+            let records = batches.flat_map(Batch::into_records).map(|record| json!(record));
+            same_items("the records", &records.collect::<Vec<_>>(), &last.records)?;
+        }
+        let ends = json!([state.last_stamp().micros(), state.next_offset()]);
+        same("the stamp and the next offset", &ends, &json!([model.now, model.records]))?;
+        let interval = model.object_count().max(COMPARISON_INTERVAL_MIN);
+        if !is_kept || self.log.len() >= self.compared + interval {
+            self.compared = self.log.len();
+            let image = json!(state.image(SnapshotKind::Complete, Audience::Broker));
+            same("the state", &image, &model.image(true))?;
+        }
+        Ok(())
+    }
+
+    /// Judges all `exchanges` of a run, and the `beliefs` of clients at their virtual times.
+    pub(super) fn check(
+        &self,
+        exchanges: &[Exchange],
+        beliefs: &[(u64, Belief)],
+    ) -> Result<(), Blame> {
+        if self.is_blind || self.log.is_empty() {
+            return Ok(());
+        }
+        let mut claims = Vec::new();
+        let mut first_attempts = BTreeMap::new();
+        for (number, exchange) in exchanges.iter().enumerate() {
+            let key = exchange.request.key.as_deref();
+            let begun = *key.map_or(&exchange.begun, |key| {
+                &*first_attempts.entry(key).or_insert(exchange.begun)
+            });
+            let found =
+                self.claims(exchange, begun).map_err(|what| blame(exchanges, number, &what))?;
+            claims.extend(found.into_iter().map(|claim| (number, claim)));
+        }
+        self.check_keys(exchanges).map_err(|(number, what)| blame(exchanges, number, &what))?;
+        let beliefs = beliefs.iter().map(|(nanos, belief)| self.claim_of_belief(*nanos, belief));
+        claims.extend((exchanges.len()..).zip(beliefs));
+        self.test(claims).map_err(|(number, what)| blame(exchanges, number, &what))
+    }
+
+    /// The claims of one answer. `begun` is the start of the request's first attempt.
+    fn claims<'a>(&'a self, exchange: &'a Exchange, begun: u64) -> Result<Vec<Claim<'a>>, String> {
+        let Effect::Decided(answer) = exchange.effect() else {
+            return Ok(Vec::new());
+        };
+        // Such a request has its own expected answer.
+        if exchange.request.refusal.is_some() {
+            return Ok(Vec::new());
+        }
+        let states = self.states(begun, exchange.ended.unwrap_or(u64::MAX));
+        if exchange.path().starts_with("/watch/") {
+            self.claims_of_watch(exchange, answer)
+        } else if exchange.request.method == Method::GET {
+            Ok(self.claim_of_read(exchange, answer, states)?.into_iter().collect())
+        } else {
+            Ok(self.claim_of_write(exchange, answer, states)?.into_iter().collect())
+        }
+    }
+
+    /// The states that were the latest one at some time from `from` to `until`.
+    fn states(&self, from: u64, until: u64) -> RangeInclusive<usize> {
+        let at = |nanos: u64| self.log.partition_point(|logged| logged.nanos < nanos);
+        at(from.saturating_sub(SLACK_NANOS))..=at(until.saturating_add(SLACK_NANOS))
+    }
+
+    /// The state whose cluster time is `stamp`.
+    fn state_at(&self, stamp: u64) -> Option<usize> {
+        let found = self.log.binary_search_by_key(&stamp, |logged| logged.stamp);
+        found.map(|at| at + 1).ok().or((stamp == 0).then_some(0))
+    }
+
+    /// Applies the log to a new model, and tests each claim in its states until it holds.
+    fn test(&self, mut waiting: Vec<(usize, Claim<'_>)>) -> Result<(), Blame> {
+        waiting.sort_by_key(|(number, claim)| (*claim.states.start(), *number));
+        let (mut waiting, mut open) = (waiting.into_iter().peekable(), Vec::new());
+        let mut model = Model::default();
+        for state in 0..=self.log.len() {
+            while let Some(next) = waiting.next_if(|(_, claim)| *claim.states.start() <= state) {
+                open.push(next);
+            }
+            for (number, claim) in std::mem::take(&mut open) {
+                match (claim.test)(&mut model) {
+                    Ok(()) => {}
+                    Err(what) if *claim.states.end() <= state => return Err((number, what)),
+                    Err(_) => open.push((number, claim)),
+                }
+            }
+            if let Some(next) = self.log.get(state) {
+                model.version = next.version;
+                drop(model.apply(&next.command, &next.placed));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Adds the request to a message. A number after the last exchange stands for a belief.
+fn blame(exchanges: &[Exchange], number: usize, what: &str) -> Blame {
+    let Some(Exchange { request, begun, .. }) = exchanges.get(number) else {
+        return (number, what.to_owned());
+    };
+    let body = brief(request.body.clone().unwrap_or_default());
+    (number, format!("{what}\nrequest at {begun} ns: {} {} {body}", request.method, request.path))
+}
+
+/// The value of a parameter in the query of `exchange`.
+fn parameter<'a>(exchange: &'a Exchange, name: &str) -> Option<&'a str> {
+    let pairs = exchange.request.path.split_once('?')?.1.split('&');
+    pairs.filter_map(|pair| pair.split_once('=')).find(|pair| pair.0 == name).map(|pair| pair.1)
+}
+
+/// The items of a JSON array. Other values have none.
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// The items of all lists in a JSON object.
+fn flatten(lists: &Value) -> Vec<Value> {
+    lists
+        .as_object()
+        .into_iter()
+        .flat_map(|lists| lists.values())
+        .flat_map(items)
+        .cloned()
+        .collect()
+}
+
+/// Compares two values. The error names the innermost part that differs.
+fn same(what: &str, found: &Value, expected: &Value) -> Checked {
+    match (found, expected) {
+        _ if found == expected => return Ok(()),
+        (Value::Object(one), Value::Object(other)) if one.keys().eq(other.keys()) => {
+            for (name, value) in one {
+                same(&format!("{what}.{name}"), value, &other[name])?;
+            }
+        }
+        (Value::Array(one), Value::Array(other))
+            if one.len() == other.len() && one.iter().all(Value::is_object) =>
+        {
+            for (place, (one, other)) in one.iter().zip(other).enumerate() {
+                same(&format!("{what}[{place}]"), one, other)?;
+            }
+        }
+        _ => {}
+    }
+    Err(format!("{what} is {}, and must be {}", brief(found), brief(expected)))
+}
+
+/// Compares two lists whose order has no meaning.
+fn same_items(what: &str, found: &[Value], expected: &[Value]) -> Checked {
+    if found == expected {
+        return Ok(());
+    }
+    let mut surplus: BTreeMap<String, i64> = BTreeMap::new();
+    for (list, step) in [(found, 1), (expected, -1)] {
+        for item in list {
+            *surplus.entry(item.to_string()).or_default() += step;
+        }
+    }
+    let first = |sign: i64| surplus.iter().find(|it| it.1.signum() == sign).map(|it| it.0.as_str());
+    match (first(1), first(-1)) {
+        (None, None) => Ok(()),
+        (extra, missing) => {
+            let (extra, missing) = (extra.unwrap_or("nothing"), missing.unwrap_or("nothing"));
+            Err(format!("{what} differ\nsurplus: {extra}\nmissing: {missing}"))
+        }
+    }
+}

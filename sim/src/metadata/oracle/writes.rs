@@ -1,0 +1,162 @@
+//! The answers to writes.
+//!
+//! A success needs a command in the log: the one that the request asks for, with the same answer. A
+//! refusal may also come from a state alone, and so does the answer to `validateOnly`.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use serde_json::{Value, json};
+use yakt::metadata::{BrokerRef, Change, CreatePartitions, CreateTopic, Layout, Uuid};
+
+use super::{Checked, Claim, Logged, Oracle, intent, parameter, same};
+use crate::check::linear::brief;
+use crate::metadata::model::Model;
+use crate::record::Blame;
+use crate::record::exchanges::{Effect, Exchange};
+use crate::record::request::Answer;
+
+fn only_validates(exchange: &Exchange) -> bool {
+    intent::fields(exchange)["validateOnly"] == true
+        || parameter(exchange, "validateOnly") == Some("true")
+}
+
+impl Logged {
+    fn has_answer(&self, answer: &Answer) -> bool {
+        match &self.answer {
+            Ok(record) => answer.status.is_success() && record.as_ref() == Some(&answer.body),
+            Err(code) => answer.body["code"] == *code,
+        }
+    }
+}
+
+impl Oracle {
+    /// The claim of a write. `None` if the log alone explains the answer, or if the write is not
+    /// about the metadata.
+    pub(super) fn claim_of_write<'a>(
+        &'a self,
+        exchange: &'a Exchange,
+        answer: &'a Answer,
+        states: RangeInclusive<usize>,
+    ) -> Result<Option<Claim<'a>>, String> {
+        if exchange.path() == "/broker_heartbeat" {
+            return Ok(Some(Claim::new(states, |model| check_heartbeat(model, exchange, answer))));
+        }
+        let during = &self.log[*states.start()..*states.end()];
+        let mut answering = during.iter().filter(|logged| logged.has_answer(answer));
+        if let Some(topic) = exchange.path().strip_prefix("/delete_topic/") {
+            let is_logged = answering.next().is_some();
+            return Ok(claim_of_deletion(exchange, topic, answer, is_logged, states));
+        }
+        let Some(asked) = intent::of(exchange) else { return Ok(None) };
+        let logged = answering
+            .filter_map(|logged| logged.command.change.as_ref())
+            .find(|logged| intent::is_meant(&asked, logged));
+        match logged {
+            Some(logged) if answer.status.is_success() => {
+                Ok(claim_of_placement(&asked, logged, states))
+            }
+            Some(_) => Ok(None),
+            None if answer.status.is_success() && !only_validates(exchange) => {
+                Err(format!("no command in the log explains the answer {}", brief(&answer.body)))
+            }
+            None => Ok(Some(Claim::new(states, move |model| check_preview(model, &asked, answer)))),
+        }
+    }
+
+    /// Checks that a key changed the metadata only if one of its requests may have had an effect.
+    pub(super) fn check_keys(&self, exchanges: &[Exchange]) -> Result<(), Blame> {
+        let mut keys: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
+        for (number, exchange) in exchanges.iter().enumerate() {
+            let Some(key) = exchange.request.key.as_deref() else { continue };
+            let may_change = match exchange.effect() {
+                Effect::Decided(answer) => answer.status.is_success(),
+                Effect::None => false,
+                Effect::Unknown => true,
+            };
+            keys.entry(key).or_insert((number, false)).1 |= may_change && !only_validates(exchange);
+        }
+        let changes = self.log.iter().filter(|logged| !logged.records.is_empty());
+        let mut used = changes.filter_map(|logged| keys.get(logged.command.key.as_ref()?.key()));
+        used.find(|(_, may_change)| !may_change).map_or(Ok(()), |(number, _)| {
+            Err((*number, "a request that must change nothing has changed the metadata".to_owned()))
+        })
+    }
+}
+
+fn check_heartbeat(model: &Model, exchange: &Exchange, answer: &Answer) -> Checked {
+    let Some(broker) = intent::incarnation(intent::fields(exchange)) else { return Ok(()) };
+    match model.is_fenced(broker) {
+        None => same("the error code", &answer.body["code"], &json!("stale_broker_epoch")),
+        Some(is_fenced) => same("isFenced", &answer.body["isFenced"], &json!(is_fenced)),
+    }
+}
+
+fn claim_of_deletion<'a>(
+    exchange: &'a Exchange,
+    topic: &'a str,
+    answer: &'a Answer,
+    is_logged: bool,
+    states: RangeInclusive<usize>,
+) -> Option<Claim<'a>> {
+    if is_logged && !answer.status.is_success() && answer.body["code"] != "unknown_topic" {
+        return None;
+    }
+    Some(Claim::new(states, move |model| match model.topic(topic) {
+        None => same("the error code", &answer.body["code"], &json!("unknown_topic")),
+        Some(_) if !is_logged && !only_validates(exchange) => {
+            Err(format!("no command in the log explains the answer {}", brief(&answer.body)))
+        }
+        Some(topic) => {
+            same("the topic", &answer.body["fields"]["topicUUID"], &topic["fields"]["topicUUID"])
+        }
+    }))
+}
+
+/// If the proposer has placed the replicas, they must be right for a state that it may have read.
+fn claim_of_placement<'a>(
+    asked: &Change,
+    logged: &Change,
+    states: RangeInclusive<usize>,
+) -> Option<Claim<'a>> {
+    let (topic, lists) = match (asked, logged) {
+        (
+            Change::CreateTopic(CreateTopic { layout: Some(Layout::Counts { .. }), .. }),
+            Change::CreateTopic(CreateTopic { layout: Some(Layout::Assignments(lists)), .. }),
+        ) => (Uuid::nil(), lists),
+        (
+            Change::CreatePartitions(CreatePartitions { assignments: None, .. }),
+            Change::CreatePartitions(CreatePartitions { topic, assignments: Some(lists), .. }),
+        ) => (*topic, lists),
+        _ => return None,
+    };
+    let id = |broker: &BrokerRef| match broker {
+        BrokerRef::Id(id) => id.get(),
+        BrokerRef::Uuid(_) => u32::MAX,
+    };
+    let lists: Vec<Vec<_>> = lists.iter().map(|list| list.iter().map(id).collect()).collect();
+    Some(Claim::new(states, move |model| {
+        model.check_placement(topic, &lists).map_err(|rule| format!("placement: {rule}"))
+    }))
+}
+
+fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
+    let mut expected = match model.preview(asked) {
+        Ok(record) => record.unwrap_or_default(),
+        Err(code) => return same("the error code", &answer.body["code"], &json!(code)),
+    };
+    // The proposer chooses these values.
+    let chosen: &[&str] = match asked {
+        Change::CreateTopic(_) => &["topicUUID"],
+        Change::RegisterBroker(_) => &["internalUUID", "logDirs"],
+        Change::CreatePartitions(CreatePartitions { assignments: None, .. }) => {
+            &["replicas", "ISR", "leader"]
+        }
+        _ => &[],
+    };
+    for name in chosen {
+        expected["fields"][name] = answer.body["fields"][name].clone();
+    }
+    expected["timestamp"] = answer.body.get("timestamp").cloned().unwrap_or(Value::Null);
+    same("the answer", &answer.body, &expected)
+}
