@@ -10,28 +10,28 @@
 //! # A map of the code
 //!
 //! Each module is a layer, and imports only modules below it in this table. `sim/tests/layers.rs`
-//! checks the imports.
+//! checks the imports. The modules without a link are public, but a service does not need them.
 //!
 //! | module | subject |
 //! |---|---|
-//! | [`metadata`] | YAKt's metadata service, as a system under test |
+//! | `metadata` | YAKt's metadata service, as a system under test |
 //! | [`suite`] | the scenarios, as tests for `cargo test` |
 //! | [`subject`] | your own service, as a system under test |
 //! | [`cli`] | the command line |
-//! | [`runner`] | starts each run in its own process, and summarizes the failures of many runs |
-//! | [`report`] | a run as an HTML page |
-//! | [`play`] | scenarios, and the checks at the end of a run |
-//! | [`faults`] | schedules of faults: generated from a seed, run and shrunk |
-//! | [`load`] | clients and their plans |
-//! | [`cluster`] | the nodes of a service as processes, and their faults |
-//! | [`check`] | the checkers for any service |
-//! | [`record`] | requests, answers, coverage sites and the result of a run |
-//! | [`world`] | hosts with disks, clocks and a network, without any notion of a cluster |
+//! | `runner` | starts each run in its own process, and summarizes the failures of many runs |
+//! | `report` | a run as an HTML page |
+//! | `play` | scenarios, and the checks at the end of a run |
+//! | `faults` | schedules of faults: generated from a seed, run and shrunk |
+//! | `load` | clients and their plans |
+//! | `cluster` | the nodes of a service as processes, and their faults |
+//! | `check` | the checkers for any service |
+//! | `record` | requests, answers, coverage sites and the result of a run |
+//! | `world` | hosts with disks, clocks and a network, without any notion of a cluster |
 //!
 //! The checkers are below the cluster in this table, because they never query a node. They judge
 //! only the steps, states and answers that they receive. Three traits describe a service under
-//! test, each in the layer that uses it: [`Service`](cluster::service::Service),
-//! [`Clients`](load::Clients) and [`System`](play::scenario::System).
+//! test, each in the layer that uses it: `cluster::service::Service`, `load::Clients` and
+//! `play::scenario::System`.
 //!
 //! # Determinism
 //!
@@ -58,35 +58,46 @@ The variables RUSTFLAGS and RUSTDOCFLAGS replace these settings: unset them, or 
 );
 
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod check;
 #[cfg(madsim)]
 pub mod cli;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod cluster;
 #[cfg(madsim)]
 mod compat;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod faults;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod load;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod metadata;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod play;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod record;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod report;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod runner;
 #[cfg(madsim)]
 pub mod subject;
 #[cfg(madsim)]
 pub mod suite;
 #[cfg(madsim)]
+#[doc(hidden)]
 pub mod world;
 
 #[cfg(madsim)]
+#[doc(inline)]
 pub use self::{
     record::exchanges::Effect,
     record::request::{Answer, Request},
