@@ -19,6 +19,7 @@ use super::state::State;
 use super::{Change, Record, Rejection, Timestamp};
 
 mod brokers;
+mod configs;
 mod elections;
 mod partitions;
 mod placement;

@@ -1,0 +1,121 @@
+//! The rules for changing configs.
+
+use std::collections::BTreeSet;
+
+use super::{Decider, Decision};
+use crate::kraft::metadata::config::{ConfigDefinition, ConfigType, config_definition, items};
+use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX};
+use crate::kraft::metadata::{
+    AlterConfigs, ConfigChange, ConfigOperation, ConfigRecord, ConfigResource, ConfigValue, Record,
+    Rejection, RejectionCode, Stamped,
+};
+
+fn invalid_config(message: String) -> Rejection {
+    Rejection::new(RejectionCode::InvalidConfig, message)
+}
+
+impl Decider<'_> {
+    pub(super) fn alter_configs(&self, change: &AlterConfigs) -> Result<Decision, Rejection> {
+        let AlterConfigs { resource, changes } = change;
+        if let ConfigResource::Topic(name) = resource
+            && self.state.topics.named(name.as_str()).is_none()
+        {
+            let message = format!("there is no topic {name}");
+            return Err(Rejection::new(RejectionCode::UnknownTopic, message));
+        }
+        if let ConfigResource::Broker(Some(id)) = resource {
+            self.live_broker(&(*id).into())?;
+        }
+        let records = self.changed_configs(resource, changes)?;
+        let Some((answer, _)) = records.first() else {
+            return Err(invalid_config("the command must change at least one config".to_owned()));
+        };
+        let answer = answer.clone();
+        let changed: Vec<_> = records.into_iter().filter_map(|(_, record)| record).collect();
+        if changed.is_empty() {
+            return Ok(Decision::unchanged(answer));
+        }
+        Ok(Decision { answer, ..Decision::records(changed) })
+    }
+
+    /// Returns a pair for each config: its resulting record, and the record to write. The latter is
+    /// `None` if the config is unchanged.
+    pub(super) fn changed_configs(
+        &self,
+        resource: &ConfigResource,
+        changes: &[ConfigChange],
+    ) -> Result<Vec<(Record, Option<Record>)>, Rejection> {
+        if changes.len() > CONFIG_CHANGES_MAX {
+            let message = format!("one command changes at most {CONFIG_CHANGES_MAX} configs");
+            return Err(invalid_config(message));
+        }
+        let mut records = Vec::with_capacity(changes.len());
+        for (n, ConfigChange { name, operation }) in changes.iter().enumerate() {
+            if changes[..n].iter().any(|other| other.name == *name) {
+                return Err(invalid_config(format!("config {name} is listed twice")));
+            }
+            let definition = config_definition(resource.resource_type(), name.as_str());
+            let Some(definition) = definition else {
+                return Err(invalid_config(format!("there is no config {name} for {resource}")));
+            };
+            let is_secret = definition.value_type == ConfigType::Password;
+            if is_secret && *operation != ConfigOperation::Delete {
+                return Err(invalid_config(format!(
+                    "config {name} is secret, and every reader of the metadata would see it; set it \
+                     in the files of the brokers"
+                )));
+            }
+            let before = self.state.configs.get(resource, name.as_str());
+            let value = self.changed_value(resource, definition, operation)?;
+            let is_same = before.map_or(value.is_none(), |before| before.fields.value == value);
+            let fields = ConfigRecord { resource: resource.clone(), name: name.clone(), value };
+            let record = match before.filter(|_| is_same) {
+                Some(before) => Record::from(before.clone()),
+                None => Stamped { timestamp: self.now, fields }.into(),
+            };
+            records.push((record.clone(), (!is_same).then_some(record)));
+        }
+        Ok(records)
+    }
+
+    /// The value of a config after a change.
+    fn changed_value(
+        &self,
+        resource: &ConfigResource,
+        definition: &ConfigDefinition,
+        operation: &ConfigOperation,
+    ) -> Result<Option<ConfigValue>, Rejection> {
+        let name = definition.name;
+        let value = match operation {
+            ConfigOperation::Delete => return Ok(None),
+            ConfigOperation::Set(value) => value.clone(),
+            ConfigOperation::Append(changed) | ConfigOperation::Subtract(changed) => {
+                if !matches!(definition.value_type, ConfigType::List(_)) {
+                    return Err(invalid_config(format!(
+                        "config {name} is not a list; set its whole value"
+                    )));
+                }
+                let present = self.state.configs.value(resource, name).or(definition.default);
+                let mut list: Vec<_> = items(present.unwrap_or_default()).collect();
+                // Use sets for the lookups, because each list can have thousands of items.
+                if matches!(operation, ConfigOperation::Subtract(_)) {
+                    let removed: BTreeSet<_> = items(changed.as_str()).collect();
+                    list.retain(|item| !removed.contains(item));
+                } else {
+                    let mut known: BTreeSet<_> = list.iter().copied().collect();
+                    list.extend(items(changed.as_str()).filter(|item| known.insert(item)));
+                }
+                list.join(",").parse().map_err(|_| {
+                    let max = CONFIG_VALUE_CHARS_MAX;
+                    invalid_config(format!(
+                        "the value of config {name} would have more than {max} characters"
+                    ))
+                })?
+            }
+        };
+        definition.value_type.check(value.as_str()).map_err(|allowed| {
+            invalid_config(format!("the value of config {name} must be {allowed}"))
+        })?;
+        Ok(Some(value))
+    }
+}
