@@ -39,6 +39,7 @@ mod blocks;
 mod client;
 mod cluster;
 mod command_line;
+mod configs;
 mod connections;
 mod contract;
 mod directories;

@@ -153,6 +153,8 @@ codes! {
     TooManyPartitions = "too_many_partitions", Invalid, 44;
     /// The config is unknown, or does not allow the value.
     InvalidConfig = "invalid_config", Invalid, 40;
+    /// The config `delete.topic.enable` is false.
+    TopicDeletionDisabled = "topic_deletion_disabled", Conflict, 73;
 }
 
 impl fmt::Display for RejectionCode {

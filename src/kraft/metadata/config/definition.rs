@@ -56,7 +56,8 @@ impl ConfigType {
         }
     }
 
-    /// Checks a value.
+    /// Checks a value against the type alone, as version 1 of the machine does. Later versions
+    /// accept more spellings, and have further rules for some configs.
     ///
     /// # Errors
     ///

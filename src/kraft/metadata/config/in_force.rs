@@ -3,9 +3,14 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::scope::Scope;
 use super::{ConfigDefinition, ConfigType, config_definition, config_definitions};
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{ConfigResource, ResourceType, TopicName};
+
+/// The config that allows the deletion of topics.
+const DELETION: &str = "delete.topic.enable";
 
 /// The source of a config's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -83,8 +88,8 @@ impl State {
         exists.then(|| definitions.map(describe))
     }
 
-    /// The value of a config, and its source.
-    fn value_in_force(
+    /// The value of a config, and its source. Skips values without effect, which version 1 stored.
+    pub(in crate::kraft::metadata) fn value_in_force(
         &self,
         resource: &ConfigResource,
         definition: &ConfigDefinition,
@@ -95,10 +100,18 @@ impl State {
             ConfigResource::Broker(Some(_)) => (ConfigSource::Broker, Some(definition.name)),
             ConfigResource::Broker(None) => (ConfigSource::ClusterDefault, None),
         };
-        if let Some(value) = self.configs.value(resource, definition.name) {
+        if matches!(Scope::of(resource, definition.name), Scope::File(_)) {
+            return (None, ConfigSource::BuiltIn);
+        }
+        let stored = |resource: &ConfigResource, name: &str| {
+            let is_enforced = name != DELETION || self.rules.has(Rule::KafkaConfigs);
+            let has_effect = is_enforced && Scope::of(resource, name).includes(resource);
+            self.configs.value(resource, name).filter(|_| has_effect)
+        };
+        if let Some(value) = stored(resource, definition.name) {
             return (Some(value), own);
         }
-        match default_name.and_then(|name| self.configs.value(&all_brokers, name)) {
+        match default_name.and_then(|name| stored(&all_brokers, name)) {
             Some(value) => (Some(value), ConfigSource::ClusterDefault),
             None => (definition.default, ConfigSource::BuiltIn),
         }
@@ -111,6 +124,12 @@ impl State {
         let definition = config_definition(ResourceType::Topic, NAME);
         let value = definition.and_then(|d| self.value_in_force(&resource, d).0);
         value == Some("true")
+    }
+
+    /// Whether topics may be deleted. Always true in version 1.
+    pub(in crate::kraft::metadata) fn deletes_topics(&self) -> bool {
+        let value = self.configs.value(&ConfigResource::Broker(None), DELETION);
+        !self.rules.has(Rule::KafkaConfigs) || value != Some("false")
     }
 
     /// The cluster-wide value of an integer config. Parsing it always succeeds, because a value is

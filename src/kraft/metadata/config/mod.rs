@@ -1,20 +1,29 @@
 //! The configs of topics and brokers: their definitions, and their values in force.
 //!
 //! The definition tables use Kafka's names, types, ranges and defaults. The cluster itself uses
-//! three configs: `unclean.leader.election.enable`, `num.partitions` and
-//! `default.replication.factor`. It stores all others for the brokers.
+//! four configs: `unclean.leader.election.enable`, `num.partitions`, `default.replication.factor`
+//! and `delete.topic.enable`. It stores all others for the brokers.
+//!
+//! Kafka's brokers trust their controller, and a bad value stops them at their next start. So from
+//! version 2, a change passes three checks: `scope`, `values` and `combinations`.
 //!
 //! Commands are validated against the tables, and every node must reach the same decision. So
 //! changing a table needs a new [version](crate::machine::Machine::VERSION).
 
 mod broker;
+mod combinations;
 mod definition;
 mod in_force;
+mod scope;
 mod topic;
+mod values;
 
+pub(super) use self::combinations::Proposed;
 pub(super) use self::definition::items;
 pub use self::definition::{ConfigDefinition, ConfigType};
 pub use self::in_force::{ConfigDescription, ConfigSource};
+pub(super) use self::scope::check_scope;
+pub(super) use self::values::plain_value;
 use super::ResourceType;
 
 /// The definition of a config.
@@ -22,7 +31,8 @@ pub fn config_definition(
     resource_type: ResourceType,
     name: &str,
 ) -> Option<&'static ConfigDefinition> {
-    config_definitions(resource_type).iter().find(|definition| definition.name == name)
+    let all = config_definitions(resource_type);
+    all.get(all.binary_search_by_key(&name, |definition| definition.name).ok()?)
 }
 
 /// The definitions of all configs that a topic or a broker can have, sorted by name.
@@ -45,6 +55,9 @@ mod tests {
             for definition in all {
                 let default = definition.default.unwrap_or_default();
                 assert_eq!(definition.value_type.check(default), Ok(()), "{}", definition.name);
+                if let Some(default) = definition.default {
+                    assert_eq!(plain_value(definition, default).as_deref(), Ok(default));
+                }
                 let is_sentence = definition.documentation.ends_with('.');
                 assert!(is_sentence && definition.documentation.len() < 100, "{}", definition.name);
                 if let Some(name) = definition.broker_name {

@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::{Decider, Decision};
-use crate::kraft::metadata::config::{ConfigDefinition, ConfigType, config_definition, items};
+use crate::kraft::metadata::config::{
+    ConfigDefinition, ConfigType, Proposed, check_scope, config_definition, items, plain_value,
+};
 use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX};
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigRecord, ConfigResource, ConfigValue, Record,
     Rejection, RejectionCode, Stamped,
@@ -50,6 +53,7 @@ impl Decider<'_> {
             return Err(invalid_config(message));
         }
         let mut records = Vec::with_capacity(changes.len());
+        let mut proposed = Proposed::new(self.state, resource);
         for (n, ConfigChange { name, operation }) in changes.iter().enumerate() {
             if changes[..n].iter().any(|other| other.name == *name) {
                 return Err(invalid_config(format!("config {name} is listed twice")));
@@ -68,6 +72,9 @@ impl Decider<'_> {
             let before = self.state.configs.get(resource, name.as_str());
             let value = self.changed_value(resource, definition, operation)?;
             let is_same = before.map_or(value.is_none(), |before| before.fields.value == value);
+            if !is_same {
+                proposed.change(definition.name, value.clone());
+            }
             let fields = ConfigRecord { resource: resource.clone(), name: name.clone(), value };
             let record = match before.filter(|_| is_same) {
                 Some(before) => Record::from(before.clone()),
@@ -75,10 +82,16 @@ impl Decider<'_> {
             };
             records.push((record.clone(), (!is_same).then_some(record)));
         }
+        if self.state.rules.has(Rule::KafkaConfigs) {
+            proposed.check().map_err(invalid_config)?;
+        }
         Ok(records)
     }
 
     /// The value of a config after a change.
+    ///
+    /// APPEND and SUBTRACT start from the value in force. Kafka skips the cluster's default there,
+    /// which can turn on the deletion of a compacted topic's records.
     fn changed_value(
         &self,
         resource: &ConfigResource,
@@ -86,6 +99,10 @@ impl Decider<'_> {
         operation: &ConfigOperation,
     ) -> Result<Option<ConfigValue>, Rejection> {
         let name = definition.name;
+        let is_like_kafka = self.state.rules.has(Rule::KafkaConfigs);
+        if is_like_kafka && *operation != ConfigOperation::Delete {
+            check_scope(resource, name).map_err(invalid_config)?;
+        }
         let value = match operation {
             ConfigOperation::Delete => return Ok(None),
             ConfigOperation::Set(value) => value.clone(),
@@ -95,7 +112,11 @@ impl Decider<'_> {
                         "config {name} is not a list; set its whole value"
                     )));
                 }
-                let present = self.state.configs.value(resource, name).or(definition.default);
+                let present = if is_like_kafka {
+                    self.state.value_in_force(resource, definition).0
+                } else {
+                    self.state.configs.value(resource, name).or(definition.default)
+                };
                 let mut list: Vec<_> = items(present.unwrap_or_default()).collect();
                 // Use sets for the lookups, because each list can have thousands of items.
                 if matches!(operation, ConfigOperation::Subtract(_)) {
@@ -105,17 +126,23 @@ impl Decider<'_> {
                     let mut known: BTreeSet<_> = list.iter().copied().collect();
                     list.extend(items(changed.as_str()).filter(|item| known.insert(item)));
                 }
-                list.join(",").parse().map_err(|_| {
-                    let max = CONFIG_VALUE_CHARS_MAX;
-                    invalid_config(format!(
-                        "the value of config {name} would have more than {max} characters"
-                    ))
-                })?
+                config_value(name, &list.join(","))?
             }
         };
-        definition.value_type.check(value.as_str()).map_err(|allowed| {
-            invalid_config(format!("the value of config {name} must be {allowed}"))
-        })?;
+        let illegal =
+            |allowed| invalid_config(format!("the value of config {name} must be {allowed}"));
+        if is_like_kafka {
+            let plain = plain_value(definition, value.as_str()).map_err(illegal)?;
+            return config_value(name, &plain).map(Some);
+        }
+        definition.value_type.check(value.as_str()).map_err(illegal)?;
         Ok(Some(value))
     }
+}
+
+fn config_value(name: &str, text: &str) -> Result<ConfigValue, Rejection> {
+    text.parse().map_err(|_| {
+        let max = CONFIG_VALUE_CHARS_MAX;
+        invalid_config(format!("the value of config {name} would have more than {max} characters"))
+    })
 }

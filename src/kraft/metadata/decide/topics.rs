@@ -167,6 +167,11 @@ impl Decider<'_> {
         let Some(number) = self.state.topics.number(&uuid) else {
             return Err(unknown_topic(&uuid));
         };
+        if !self.state.deletes_topics() {
+            let message = "topics cannot be deleted while the config delete.topic.enable is false; \
+                           set it to true for all brokers";
+            return Err(Rejection::new(RejectionCode::TopicDeletionDisabled, message));
+        }
         let partitions = self.state.partitions.of_topic(number, PartitionId::MIN);
         let fields = RemoveTopicRecord {
             uuid,

@@ -12,6 +12,7 @@ use super::{
 use crate::machine::Machine;
 
 mod brokers;
+mod configs;
 mod large;
 mod partitions;
 mod replay;
