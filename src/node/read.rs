@@ -98,6 +98,14 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Like [`barrier`](Self::barrier), but also returns the leader's answer.
     async fn barrier_index(&self) -> Option<(ReadIndex, AppliedStateRef<E, M>)> {
+        let read_index = self.shared_read_index().await?;
+        let image = self.wait(|image| applied(image) >= Some(read_index.index)).await;
+        Some((read_index, image))
+    }
+
+    /// The result of a proof of leadership that begins after the call. All waiting callers share
+    /// one proof.
+    pub(super) async fn shared_read_index(&self) -> Option<ReadIndex> {
         let member = self.clone();
         let round = move || {
             let member = member.clone();
@@ -106,9 +114,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 read_index.await.flatten()
             }
         };
-        let read_index = self.shared.read_index.join::<E, _>(round).await?;
-        let image = self.wait(|image| applied(image) >= Some(read_index.index)).await;
-        Some((read_index, image))
+        self.shared.read_index.join::<E, _>(round).await
     }
 
     /// Makes one attempt to get a read index. A leader proves its own leadership; any other node

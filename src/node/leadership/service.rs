@@ -31,6 +31,8 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     /// Sends `request` to the leader's [`LeaderService`], and returns the answer. Works on every
     /// node. If an answer is lost, the request is sent again, so the service may receive it twice.
+    /// A majority confirms the leadership after the service has answered, so no answer comes from
+    /// a leader that was replaced before the call.
     ///
     /// # Errors
     ///
@@ -125,10 +127,12 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     async fn answer_service(&self, request: Bytes) -> Option<Bytes> {
         let service = self.service.get()?;
-        // A leader that was replaced would answer from an old state. So this node answers only
-        // while it hears from a majority.
         let term = self.leading_term().filter(|_| self.knows_live_leader())?;
-        Some(service.answer(&self.node(), term, request).await)
+        let answer = service.answer(&self.node(), term, request).await;
+        // A leader that was replaced during a pause does not know it yet, and answers from an old
+        // state. So the answer leaves only after a majority has confirmed the leadership.
+        self.shared_read_index().await?;
+        (self.leading_term() == Some(term)).then_some(answer)
     }
 
     /// Runs the service's work in each term in which this node leads.
