@@ -42,6 +42,7 @@
 //! caught up.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use super::timing::{CLOCK_LEAD_MAX, READING_AGE_MAX};
 use crate::env::Env;
@@ -50,10 +51,10 @@ use crate::quiet::Quiet;
 use crate::raft::{NodeId, Term};
 use crate::sync::Mutex;
 
-/// The clocks of the voters, as they reported them to this leader.
-#[derive(Debug)]
+/// The clocks of the voters, as they reported them to this leader. Clones share the reports.
+#[derive(Clone, Debug)]
 pub(super) struct Clocks<I> {
-    reports: Mutex<Reports<I>>,
+    reports: Arc<Mutex<Reports<I>>>,
 }
 
 #[derive(Debug)]
@@ -65,6 +66,8 @@ struct Reports<I> {
     /// When this leader last asked a majority for its clocks: the term, and this node's wall clock
     /// and monotonic clock at that moment.
     surveyed: Option<(Term, Timestamp, I)>,
+    /// Whether a task waits for the clocks of the voters that a proof did not need.
+    is_listening: bool,
     /// Limits how often a wrong clock is logged.
     lines: Quiet<I>,
 }
@@ -72,8 +75,8 @@ struct Reports<I> {
 impl<I> Default for Clocks<I> {
     fn default() -> Self {
         let (clocks, lines) = (BTreeMap::new(), Quiet::default());
-        let reports = Reports { term: 0, clocks, surveyed: None, lines };
-        Self { reports: Mutex::new(reports) }
+        let reports = Reports { term: 0, clocks, surveyed: None, is_listening: false, lines };
+        Self { reports: Arc::new(Mutex::new(reports)) }
     }
 }
 
@@ -90,6 +93,11 @@ impl<I: openraft::Instant> Clocks<I> {
             reports.clocks.clear();
         }
         reports.clocks.insert(voter, (clock, at));
+    }
+
+    /// Records whether a task waits for late reports. Returns the previous value.
+    pub(super) fn set_listening(&self, is_listening: bool) -> bool {
+        std::mem::replace(&mut self.reports.lock().is_listening, is_listening)
     }
 
     /// Records that a majority has reported its clocks to the leader of `term`. The leader asked at

@@ -89,6 +89,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             .filter(|voter| *voter != self.id())
             .map(|voter| {
                 let channel = membership.get_node(&voter).map(|peer| channel(voter, peer));
+                let clocks = self.shared.clocks.clone();
                 async move {
                     let channel = channel?;
                     if channel.waiting().is_none_or(|waiting| waiting > UNANSWERED_MAX) {
@@ -101,7 +102,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                         return None;
                     };
                     let term = leadership.leader_id.term;
-                    self.shared.clocks.note(term, voter, clock, rt::now::<E>());
+                    clocks.note(term, voter, clock, rt::now::<E>());
                     Some(voter)
                 }
             })
@@ -117,7 +118,25 @@ impl<E: Env, M: Machine> Member<E, M> {
             agreed.extend(answers.next().await?);
         }
         self.shared.clocks.note_survey(leadership.leader_id.term, wall, begun);
+        self.hear_late_voters(answers);
         Some(())
+    }
+
+    /// Lets the remaining requests of a proof finish, because their answers contain clocks.
+    /// Otherwise a distant voter is heard only by chance, and cluster time jumps at that moment if
+    /// the voter's clock completes a majority. At most one proof at a time continues in this way.
+    fn hear_late_voters(
+        &self,
+        answers: FuturesUnordered<impl Future<Output = Option<NodeId>> + Send + 'static>,
+    ) {
+        if answers.is_empty() || self.shared.clocks.set_listening(true) {
+            return;
+        }
+        let clocks = self.shared.clocks.clone();
+        rt::detach::<E>(async move {
+            answers.count().await;
+            clocks.set_listening(false);
+        });
     }
 
     /// This node's unconfirmed claim to leadership. `None` if it does not lead. All waiting callers
