@@ -5,6 +5,8 @@
 //!   timeout is fenced.
 //! - **Preferred leaders.** Every five minutes, the controller moves each partition's leadership
 //!   back to its first replica, if that replica is in sync.
+//! - **Unclean elections.** Every second, the controller elects leaders for the leaderless
+//!   partitions whose topics allow an unclean election.
 //!
 //! [`Controller`] is a [`LeaderService`], and every node has one. [`heartbeat`] and
 //! [`expired_session`] ask the controller of the leader. [`http::router`](crate::http::router)
@@ -40,22 +42,22 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 
 use self::sessions::Sessions;
 use crate::codec::{decode_versioned, encode_versioned};
-use crate::env::Env;
-use crate::env::rt::{self, Select2};
+use crate::env::{Env, rt};
 use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest};
-use crate::kraft::metadata::limits::ELECTIONS_MAX;
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, Change, ElectLeaders, Election, Incarnation, RecordOffset,
-    RegisterBrokerRecord, Rejection, RejectionCode, State,
+    BrokerId, BrokerStatus, Change, Incarnation, RecordOffset, RegisterBrokerRecord, Rejection,
+    RejectionCode, State,
 };
 use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
 use crate::raft::Term;
 use crate::sync::Mutex;
 
+mod elections;
 mod sessions;
 
 /// Pause between two searches for expired sessions. Fencing a dead broker is delayed by up to this
@@ -67,13 +69,6 @@ const PROOF_LIMIT: Duration = Duration::from_secs(1);
 
 /// Timeout for each change that the controller proposes.
 const CHANGE_LIMIT: Duration = Duration::from_millis(2_500);
-
-/// Pause between two searches for partitions whose preferred leader could lead: Kafka's default of
-/// `leader.imbalance.check.interval.seconds`.
-const BALANCE_INTERVAL: Duration = Duration::from_mins(5);
-
-/// Number of partitions that are examined before other tasks run.
-const EXAMINED_MAX: usize = 4_000;
 
 /// A request to the leader's controller.
 #[derive(Serialize, Deserialize)]
@@ -203,21 +198,19 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
 
     fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
-            let work = async {
-                let mut balanced = rt::now::<E>();
+            let fencing = async {
                 loop {
                     rt::sleep::<E>(SEARCH_INTERVAL).await;
                     self.fence_silent_brokers(node, term).await;
-                    if rt::now::<E>() - balanced >= BALANCE_INTERVAL {
-                        balanced = rt::now::<E>();
-                        restore_preferred_leaders(node, term).await;
-                    }
                 }
             };
+            let elections = Box::pin(join(
+                elections::restore_preferred_leaders(node, term),
+                elections::elect_unclean_leaders(node, term),
+            ));
             // After a pause of this process, sessions are extended before the next search.
-            match rt::race::<E, _, _>(self.extend_over_pauses(term), work).await {
-                Select2::First(never) | Select2::Second(never) => never,
-            }
+            let sessions = rt::race::<E, _, _>(self.extend_over_pauses(term), fencing);
+            join(sessions, elections).await;
         })
     }
 }
@@ -437,27 +430,6 @@ impl Step {
             (true, false) if may_leave() => Self::Stop,
             _ => Self::Stay,
         }
-    }
-}
-
-/// Moves leadership back to the preferred leader where possible, for up to `ELECTIONS_MAX`
-/// partitions.
-async fn restore_preferred_leaders<E: Env>(node: &Node<E, State>, term: Term) {
-    let Some(image) = node.image() else { return };
-    let mut partitions = Vec::new();
-    for (number, partition) in image.state.unbalanced_partitions().enumerate() {
-        partitions.extend(partition);
-        if partitions.len() == ELECTIONS_MAX {
-            break;
-        }
-        if number % EXAMINED_MAX == EXAMINED_MAX - 1 {
-            rt::yield_now().await;
-        }
-    }
-    if !partitions.is_empty() {
-        let elect = ElectLeaders { partitions, election: Election::Preferred };
-        // The next search repeats a failed election.
-        let _ = node.propose_in(term, &Change::ElectLeaders(elect), CHANGE_LIMIT).await;
     }
 }
 

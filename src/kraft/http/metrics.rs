@@ -1,9 +1,9 @@
 //! `/metrics`: this node's metrics in the Prometheus text format, version 0.0.4.
 //!
-//! Each scrape samples the node's status, its log and its applied metadata. Only the counters are
-//! kept between two scrapes, and they reset to 0 when the process restarts. Every scrape contains
-//! every metric. A metric without a value is 0. A scrape costs O(brokers). The number of topics and
-//! partitions does not matter.
+//! Each scrape samples the node's status, its log and its applied metadata. The counters of
+//! elections are part of that metadata. The other counters reset to 0 when the process restarts.
+//! Every scrape contains every metric. A metric without a value is 0. A scrape costs O(brokers).
+//! The number of topics and partitions does not matter.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -61,6 +61,8 @@ struct Sample {
     topics: usize,
     partitions: usize,
     producers: usize,
+    unclean_elections: u64,
+    preferred_elections: u64,
     ready: bool,
     /// Seconds.
     time_ahead: f64,
@@ -91,6 +93,8 @@ impl Sample {
             topics: 0,
             partitions: 0,
             producers: 0,
+            unclean_elections: 0,
+            preferred_elections: 0,
             ready: false,
             time_ahead: 0.0,
             log: node.log_status(),
@@ -109,6 +113,8 @@ impl Sample {
             sample.topics = state.topic_count();
             sample.partitions = state.partition_count();
             sample.producers = state.producer_count();
+            sample.unclean_elections = state.election_counts().unclean;
+            sample.preferred_elections = state.election_counts().preferred;
         }
         sample
     }
@@ -142,6 +148,10 @@ impl fmt::Display for Sample {
         gauge(f, "topics", "Topics.", self.topics)?;
         gauge(f, "partitions", "Partitions.", self.partitions)?;
         gauge(f, "producers", "Producers.", self.producers)?;
+        let unclean_help = "Elections of a replica that was not in sync, in the whole cluster.";
+        counter(f, "unclean_elections_total", unclean_help, self.unclean_elections)?;
+        let preferred_help = "Leaderships returned to the preferred leader, in the whole cluster.";
+        counter(f, "preferred_elections_total", preferred_help, self.preferred_elections)?;
         gauge(f, "ready", "Whether /readyz answers 200.", u8::from(self.ready))?;
         let syncs_help = "Records written to the log, each with a separate sync.";
         counter(f, "log_syncs_total", syncs_help, self.log.written.events())?;
@@ -196,7 +206,8 @@ mod tests {
         let expected = "yakt_raft_term yakt_raft_leader yakt_raft_is_leader yakt_raft_committed_index \
             yakt_raft_applied_index yakt_raft_last_log_index yakt_raft_snapshot_index \
             yakt_raft_purged_index yakt_raft_voters yakt_raft_peer_reachable yakt_cluster_time_seconds \
-            yakt_cluster_time_ahead_seconds yakt_brokers yakt_topics yakt_partitions yakt_producers yakt_ready yakt_log_syncs_total \
+            yakt_cluster_time_ahead_seconds yakt_brokers yakt_topics yakt_partitions yakt_producers \
+            yakt_unclean_elections_total yakt_preferred_elections_total yakt_ready yakt_log_syncs_total \
             yakt_log_written_bytes_total yakt_raft_sent_frames_total yakt_raft_sent_bytes_total";
         assert_eq!(names.join(" "), expected);
         assert!(text.contains("\nyakt_brokers{status=\"ALIVE\"} 0\n"), "{text}");

@@ -81,6 +81,10 @@ impl Machine for State {
         self.rules = Rules(version);
     }
 
+    fn resume_after_loss(&mut self, now: Timestamp) {
+        self.skip_offsets(now);
+    }
+
     fn predecessor(snapshot: Option<&[u8]>) -> Result<Box<dyn Predecessor>, DecodeError> {
         Ok(Box::new(super::format_1::State::decode(snapshot)?))
     }

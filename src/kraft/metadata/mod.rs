@@ -17,7 +17,8 @@
 //! 2. [`State::replay`] applies each record. Every change of the state is described by a record.
 //! 3. The answer is the main record, such as the record of a new topic.
 //!
-//! Records have offsets without gaps. The records of one command are a [`Batch`].
+//! Records have consecutive offsets. Only a restore or a recovery leaves a gap. The records of one
+//! command are a [`Batch`].
 //!
 //! ```
 //! use yakt::machine::{Machine, Timestamp};

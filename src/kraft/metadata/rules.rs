@@ -27,6 +27,8 @@ pub(super) enum Rule {
     ChosenFeatures,
     /// The state counts elections.
     CountedElections,
+    /// The controller holds unclean elections for the leaderless partitions that allow them.
+    PeriodicElections,
     /// After a restore or a recovery, no record offset is used again.
     SkippedOffsets,
 }
@@ -42,6 +44,7 @@ impl Rule {
             | Self::LastingShutdown
             | Self::ChosenFeatures
             | Self::CountedElections
+            | Self::PeriodicElections
             | Self::SkippedOffsets => 2,
         }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use yakt::machine::{Inspect, Timestamp};
-use yakt::metadata::{State, Uuid};
+use yakt::metadata::{BrokerStatus, State, Uuid};
 use yakt::raft::{LogEntry, Reply};
 use yakt::sync::Mutex;
 
@@ -146,7 +146,8 @@ impl Departures {
         let active: BTreeSet<Uuid> = active.map(|broker| broker.fields.uuid).collect();
         for broker in state.brokers() {
             let uuid = broker.fields.uuid;
-            if broker.fields.in_controlled_shutdown {
+            let is_fenced = broker.fields.broker_status == BrokerStatus::Fenced;
+            if broker.fields.in_controlled_shutdown && !is_fenced {
                 let witnesses = self.leaving.entry(uuid).or_insert_with(|| active.clone());
                 witnesses.retain(|witness| active.contains(witness));
             } else if let Some(witnesses) = self.leaving.remove(&uuid) {
@@ -183,8 +184,6 @@ impl Departures {
 
 #[cfg(test)]
 mod tests {
-    use yakt::metadata::BrokerStatus;
-
     use super::super::forged::{KEY, partition, state};
     use super::*;
 

@@ -29,11 +29,11 @@ const RETENTION: u64 = 600_000_000;
 const CLOCK_MAX: u64 = (1 << 32) * 1_000_000 - (1 << 40);
 
 /// The first version of the machine with the revised rules for brokers, placement, moves and
-/// features. No version has them yet.
-const REVISED_SINCE: u32 = u32::MAX;
+/// features.
+const REVISED_SINCE: u32 = 2;
 
-/// The first version of the machine that treats configs as Kafka does. No version does so yet.
-const KAFKA_CONFIGS_SINCE: u32 = u32::MAX;
+/// The first version of the machine that treats configs as Kafka does.
+const KAFKA_CONFIGS_SINCE: u32 = 2;
 
 /// A command with all its values.
 #[derive(Clone, Debug)]

@@ -78,7 +78,7 @@ impl Model {
         }
         let in_rack = |of: &Broker| used.iter().filter(|it| it.rack == of.rack).count();
         for (one, other) in used.iter().flat_map(|one| spare.iter().map(move |it| (one, it))) {
-            if !other.shuts_down && in_rack(other) + 1 < in_rack(one) {
+            if in_rack(other) + 1 < in_rack(one) {
                 return Err("another broker would spread the replicas over more racks");
             }
             let is_as_even = one.rack == other.rack || in_rack(other) < in_rack(one);

@@ -16,9 +16,9 @@ use crate::kraft::metadata::{
 /// [`Change::UnfenceBroker`](super::Change::UnfenceBroker).
 ///
 /// An incarnation is one registration of a broker id, identified by its UUID. If an incarnation
-/// with a session registers again, nothing changes, and the answer is its record. A live
-/// incarnation can be replaced only if it has a session, is fenced, and is named by
-/// [`Session::replaces`].
+/// with a session registers again, its record takes the new values, and keeps its status and its
+/// broker epoch. A live incarnation can be replaced only if it has a session, is fenced, and is
+/// named by [`Session::replaces`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegisterBroker {
     /// The internal UUID of the new incarnation. A broker with a session may choose this UUID
@@ -53,6 +53,15 @@ pub struct Session {
     /// whether a session is over, because sessions exist only in its memory. Without this field, a
     /// new incarnation could replace one that was registered a moment before.
     pub replaces: Option<RecordOffset>,
+}
+
+impl Session {
+    /// The log directory of an incarnation that names none. It depends only on the incarnation's
+    /// UUID, so that a repeated registration changes nothing.
+    pub const fn default_log_dir(incarnation: Uuid) -> Uuid {
+        // Random UUIDs have this bit of the variant anyway. It avoids Kafka's reserved ids.
+        Uuid::from_u128(incarnation.as_u128() | 1 << 63)
+    }
 }
 
 /// Changes a live broker. Fields that are `None` stay as they are.

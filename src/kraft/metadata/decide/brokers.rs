@@ -12,6 +12,7 @@ use super::step::Step;
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::{FEATURES, Feature};
 use crate::kraft::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{BrokerEntry, Slot};
 use crate::kraft::metadata::{
     BrokerId, BrokerStatus, Epoch, Incarnation, Record, RecordOffset, RegisterBroker,
@@ -35,8 +36,10 @@ impl Decider<'_> {
         let former = self.state.brokers.latest(id);
         let live = former.filter(|former| !former.fields.is_closed());
         if let Some(live) = live {
-            if change.session.is_some() && live.fields.uuid == change.uuid {
-                return Ok(Decision::unchanged(live.clone()));
+            if let Some(session) =
+                change.session.as_ref().filter(|_| live.fields.uuid == change.uuid)
+            {
+                return self.register_again(live, change, session);
             }
             let is_fenced = live.fields.broker_status == BrokerStatus::Fenced;
             let replaces = change.session.as_ref().and_then(|session| session.replaces);
@@ -62,6 +65,7 @@ impl Decider<'_> {
         let closed = live.map(|live| RegisterBrokerRecord {
             broker_status: BrokerStatus::Closed,
             epoch: live.fields.epoch.next(),
+            in_controlled_shutdown: false,
             ..live.fields.clone()
         });
         let epoch = closed.as_ref().or(former.map(|former| &former.fields));
@@ -75,10 +79,36 @@ impl Decider<'_> {
         let record = Record::from(Stamped { timestamp: self.now, fields });
         records.push(record.clone());
         let mut decision = Decision { answer: record, ..Decision::records(records) };
+        if former.is_some() && self.state.rules.has(Rule::RenewedPartitions) {
+            decision
+                .steps
+                .push_back(Step::Renew { broker: id, rest: self.state.partitions.all_slots() });
+        }
         if is_active {
             decision.steps.extend(self.returning(id));
         }
         Ok(decision)
+    }
+
+    /// Updates a live incarnation that registers again. It keeps its status and its broker epoch.
+    fn register_again(
+        &self,
+        live: &BrokerEntry,
+        change: &RegisterBroker,
+        session: &Session,
+    ) -> Result<Decision, Rejection> {
+        let before = &live.fields;
+        let amended = RegisterBrokerRecord {
+            broker_status: before.broker_status,
+            in_controlled_shutdown: before.in_controlled_shutdown,
+            ..registered(change, before.epoch, before.broker_epoch)
+        };
+        if amended == *before || !self.state.rules.has(Rule::AmendedRegistration) {
+            return Ok(Decision::unchanged(live.clone()));
+        }
+        self.check_session(change.broker_id, session)?;
+        let next = RegisterBrokerRecord { epoch: before.epoch.next(), ..amended };
+        Ok(self.change_broker(live, next).0)
     }
 
     /// Checks the part of a registration that only brokers with a session have.
@@ -136,7 +166,7 @@ impl Decider<'_> {
     /// Applies an operator's change of a broker. The answer is the record of the change.
     pub(super) fn update_broker(&self, change: &UpdateBroker) -> Result<Decision, Rejection> {
         let before = self.live_broker(&change.broker)?;
-        let next = updated(&before.fields, change)?;
+        let next = updated(&before.fields, change, self.state.rules.has(Rule::LastingShutdown))?;
         let (decision, answer) = self.change_broker(before, next);
         Ok(Decision { answer, ..decision })
     }
@@ -157,17 +187,21 @@ impl Decider<'_> {
 
     pub(super) fn fence_broker(&self, broker: Incarnation) -> Result<Decision, Rejection> {
         let before = self.session(broker)?;
-        Ok(self.set_status(before, BrokerStatus::Fenced, false))
+        let lasts = self.state.rules.has(Rule::LastingShutdown);
+        let is_stopping = lasts && before.fields.in_controlled_shutdown;
+        Ok(self.set_status(before, BrokerStatus::Fenced, is_stopping))
     }
 
-    /// Changes nothing if the broker is in a controlled shutdown. A late heartbeat must not make
-    /// the broker a partition leader again.
+    /// A broker in a controlled shutdown stays in it. A late heartbeat must not make the broker a
+    /// partition leader again.
     pub(super) fn unfence_broker(&self, broker: Incarnation) -> Result<Decision, Rejection> {
         let before = self.session(broker)?;
         if before.fields.broker_status != BrokerStatus::Fenced {
             return Ok(Decision::unchanged(before.clone()));
         }
-        Ok(self.set_status(before, BrokerStatus::Alive, false))
+        let is_stopping = before.fields.in_controlled_shutdown;
+        let status = if is_stopping { BrokerStatus::Unfenced } else { BrokerStatus::Alive };
+        Ok(self.set_status(before, status, is_stopping))
     }
 
     /// Changes nothing if the broker is fenced: it leads no partition, and can stop immediately.
@@ -253,10 +287,12 @@ fn registered(
     }
 }
 
-/// The broker after an operator's change.
+/// The broker after an operator's change. `shutdown_lasts` says whether a controlled shutdown
+/// continues while the broker is fenced.
 fn updated(
     before: &RegisterBrokerRecord,
     change: &UpdateBroker,
+    shutdown_lasts: bool,
 ) -> Result<RegisterBrokerRecord, Rejection> {
     if let Some(epoch) = change.epoch
         && epoch != before.epoch
@@ -287,7 +323,8 @@ fn updated(
         next.security_protocol = protocol.clone();
     }
     if let Some(status) = change.status {
-        next.in_controlled_shutdown &= status == before.broker_status;
+        next.in_controlled_shutdown &=
+            status == BrokerStatus::Unfenced || (shutdown_lasts && status == BrokerStatus::Fenced);
         next.broker_status = status;
     }
     Ok(next)

@@ -73,6 +73,20 @@ impl Decider<'_> {
         self.next_row(row, &next)
     }
 
+    /// The partition in `slot` with its next epoch, if it has a leader and `broker` is a replica
+    /// outside its ISR.
+    ///
+    /// The leader may have asked to add the broker, by its id alone. That request is about the
+    /// records of the previous incarnation, so it must become stale. KRaft needs no such rule,
+    /// because its brokers send broker epochs (KIP-903).
+    pub(super) fn renewed(&self, slot: Slot, broker: BrokerId) -> Option<Row> {
+        let row = self.state.partitions.get(slot)?;
+        let lists = row.lists();
+        let may_join =
+            lists.leader.is_some() && lists.all.contains(&broker) && !lists.isr.contains(&broker);
+        may_join.then(|| row.changed(self.now, row.leader_epoch(), &lists.to_replicas()))
+    }
+
     /// The next record of a partition, or `None` if nothing changes.
     pub(super) fn next_partition(&self, slot: Slot, next: &Replicas) -> Option<Record> {
         let row = self.next_row(self.state.partitions.row(slot), next)?;

@@ -42,18 +42,20 @@ impl Decider<'_> {
         change: &ReassignPartition,
     ) -> Result<Decision, Rejection> {
         let slot = self.slot(&change.topic, change.partition_id)?;
-        let mut next = self.state.partitions.row(slot).lists().to_replicas();
+        let lists = self.state.partitions.row(slot).lists();
+        let origin = self.state.partitions.origins().of(slot, &lists);
+        let mut next = lists.to_replicas();
         match &change.replicas {
             Some(target) => {
                 let target = self.assignment(target, None)?;
-                begin(&mut next, target)?;
+                begin(&mut next, &origin, target)?;
                 next.complete_reassignment();
                 next.elect(|id| self.state.brokers.is_active(id));
             }
             None => {
                 let number = self.state.partitions.row(slot).topic();
                 let topic = &self.state.topics[number].fields.name;
-                cancel(&mut next, self.state.allows_unclean_leaders(topic))?;
+                cancel(&mut next, origin, self.state.allows_unclean_leaders(topic))?;
                 self.elect(&mut next, number, |id| self.state.brokers.is_active(id));
             }
         }
@@ -92,20 +94,22 @@ impl Decider<'_> {
     }
 }
 
-/// Begins the move to `target`, or changes the target of a move in progress.
+/// Begins the move from `origin` to `target`, or changes the target of a move in progress.
 ///
 /// Both `adding` and `removing` are recomputed for the new target. KRaft instead keeps the previous
 /// list if the recomputed one is empty, so it can remove a replica that the new target contains.
-fn begin(replicas: &mut Replicas, target: Vec<BrokerId>) -> Result<(), Rejection> {
+fn begin(
+    replicas: &mut Replicas,
+    origin: &[BrokerId],
+    target: Vec<BrokerId>,
+) -> Result<(), Rejection> {
     let without = |ids: &[BrokerId], others: &[BrokerId]| -> Vec<BrokerId> {
         let mut ids: Vec<_> = ids.iter().copied().filter(|id| !others.contains(id)).collect();
         ids.sort_unstable();
         ids
     };
-    // A replica that is still being added stays in `adding` if the new target contains it.
-    let settled = without(&replicas.all, &replicas.adding);
     replicas.removing = without(&replicas.all, &target);
-    replicas.adding = without(&target, &settled);
+    replicas.adding = without(&target, origin);
     replicas.all = target;
     replicas.all.extend(&replicas.removing);
     if replicas.all.len() > REPLICAS_MAX {
@@ -115,20 +119,25 @@ fn begin(replicas: &mut Replicas, target: Vec<BrokerId>) -> Result<(), Rejection
     Ok(())
 }
 
-/// Cancels a reassignment: drops the `adding` replicas, and keeps the `removing` ones. If the
-/// target changed during the reassignment, `removing` may include replicas from an earlier target.
-/// Those replicas are also kept.
+/// Cancels a reassignment, and restores the replicas of `origin` in their order.
+///
+/// KRaft only drops the `adding` replicas, so it keeps those of an earlier target. Version 1 does
+/// the same, because it remembers no origin.
 ///
 /// If only added replicas are in sync, the first remaining replica leads and may lack records. This
 /// needs `is_unclean_allowed`.
-fn cancel(replicas: &mut Replicas, is_unclean_allowed: bool) -> Result<(), Rejection> {
+fn cancel(
+    replicas: &mut Replicas,
+    origin: Vec<BrokerId>,
+    is_unclean_allowed: bool,
+) -> Result<(), Rejection> {
     let Replicas { all, isr, removing, adding, recovering, .. } = replicas;
     if removing.is_empty() && adding.is_empty() {
         let message = "the partition is not being reassigned";
         return Err(Rejection::new(RejectionCode::NoReassignment, message));
     }
-    all.retain(|id| !adding.contains(id));
-    isr.retain(|id| !adding.contains(id));
+    isr.retain(|id| origin.contains(id));
+    *all = origin;
     if isr.is_empty() {
         let Some(first) = all.first().filter(|_| is_unclean_allowed) else {
             let message = "no replica that would stay is in sync, so records would be lost";

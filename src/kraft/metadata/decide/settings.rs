@@ -2,6 +2,7 @@
 
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::Feature;
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     AllocateProducerIds, FeatureLevelRecord, ProducerIdBlockRecord, ProducerIdsRecord,
     RegisterProducer, Rejection, RejectionCode, Stamped, UpdateFeature,
@@ -45,6 +46,14 @@ impl Decider<'_> {
         Ok(Decision::record(Stamped { timestamp: self.now, fields }))
     }
 
+    /// Whether the cluster is too new to lose data by a lower level. Kafka's operators choose the
+    /// first levels when they format the disks.
+    fn may_choose_features(&self) -> bool {
+        self.state.rules.has(Rule::ChosenFeatures)
+            && self.state.brokers.by_id().is_empty()
+            && self.state.topics.len() == 0
+    }
+
     /// Sets the level of a feature.
     ///
     /// Every live broker with a session must support the new level, unless it is 0. Brokers without
@@ -62,8 +71,8 @@ impl Decider<'_> {
             )));
         }
         let present = self.state.feature_level(name.as_str());
-        if *level < present && (feature.is_downgrade_lossy || !allow_downgrade) {
-            let lossy = feature.is_downgrade_lossy;
+        let lossy = feature.is_downgrade_lossy && !self.may_choose_features();
+        if *level < present && (lossy || !allow_downgrade) {
             let reason = if lossy { "could lose data" } else { "needs allow_downgrade" };
             let message = format!("{name} is at level {present}; lowering it {reason}");
             return Err(Rejection::new(RejectionCode::LossyDowngrade, message));

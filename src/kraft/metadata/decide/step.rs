@@ -1,12 +1,15 @@
 //! The steps of a decision.
 
-use std::ops::Range;
+use std::iter::Peekable;
 use std::vec;
 
 use super::Decider;
 use super::placement::Placement;
-use crate::kraft::metadata::state::{Row, Slot, State, TopicNumber};
+use crate::kraft::metadata::state::{Row, Slot, Slots, State, TopicNumber};
 use crate::kraft::metadata::{BrokerId, PartitionId, Record, Timestamp, Uuid};
+
+/// Examining this many partitions takes about as long as changing one.
+const EXAMINED_PER_CHANGE: usize = 16;
 
 /// One step of a decision. It sees the changes of earlier steps.
 #[derive(Debug)]
@@ -18,20 +21,18 @@ pub(super) enum Step {
     Leave { broker: BrokerId, from: Slot },
     /// Elects leaders for these partitions, because one of their replicas became active.
     Return { slots: vec::IntoIter<Slot> },
-    /// Creates partitions of a topic, with consecutive numbers from `next`. `rest` is the range of
-    /// `placement` that is not created yet.
-    Create { topic: Uuid, next: PartitionId, placement: Placement, rest: Range<usize> },
+    /// Increments the epochs of the partitions whose leader may have asked to add an earlier
+    /// incarnation of `broker` to the ISR. `rest` contains the slots that are not examined yet.
+    Renew { broker: BrokerId, rest: Slots },
+    /// Creates partitions of a topic, with consecutive numbers from `next`. Each takes `cost` from
+    /// the budget.
+    Create { topic: Uuid, next: PartitionId, placement: Peekable<Placement>, cost: usize },
     /// Removes the partitions of a topic incrementally. Otherwise the `RemoveTopic` record that
     /// follows would remove them all in one call, and block the node.
     Clear(TopicNumber),
 }
 
 impl Step {
-    /// The step that creates all partitions of `placement`, numbered from `first`.
-    pub(super) fn create(topic: Uuid, first: PartitionId, placement: Placement) -> Self {
-        Self::Create { topic, next: first, rest: 0..placement.len(), placement }
-    }
-
     /// Continues the step, and returns whether it is complete. `left` is the remaining budget: how
     /// many more partitions may be processed before the command pauses.
     pub(super) fn take(&mut self, state: &mut State, now: Timestamp, left: &mut usize) -> bool {
@@ -53,15 +54,30 @@ impl Step {
             Self::Return { slots } => replay_some(slots, state, now, left, |decider, slot| {
                 decider.partition_with_leader(slot)
             }),
-            Self::Create { topic, next, placement, rest } => {
+            Self::Renew { broker, rest } => {
+                while *left > 0 && rest.len() > 0 {
+                    *left -= 1;
+                    let decider = Decider { state: &*state, now };
+                    let mut some = rest.by_ref().take(EXAMINED_PER_CHANGE);
+                    if let Some(row) = some.find_map(|slot| decider.renewed(slot, *broker)) {
+                        state.replay_row(row);
+                    }
+                }
+                rest.len() == 0
+            }
+            Self::Create { topic, next, placement, cost } => {
                 // The topic may be new, so its number is unknown until the earlier steps have run.
                 let Some(topic) = state.topics.number(topic) else {
                     panic!("there is no topic {topic}")
                 };
-                replay_some(rest, state, now, left, |decider, position| {
-                    let id = std::mem::replace(next, next_id(*next));
-                    Some(decider.new_partition(topic, id, placement.replicas(position)))
-                })
+                let mut count = left.div_ceil(*cost);
+                let is_done =
+                    replay_some(placement, state, now, &mut count, |decider, replicas| {
+                        let id = std::mem::replace(next, next_id(*next));
+                        Some(decider.new_partition(topic, id, replicas))
+                    });
+                *left = (count * *cost).min(*left);
+                is_done
             }
             Self::Clear(topic) => {
                 let removed = state.partitions.remove_some(*topic, *left);

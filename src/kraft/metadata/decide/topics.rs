@@ -1,14 +1,16 @@
 //! The rules for topics: creating them, adding partitions, and deleting them.
 
 use super::partitions::unknown_topic;
-use super::placement::{Placement, Placer};
+use super::placement::{Placement, Spread, Striped};
 use super::step::{Step, next_id};
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, PARTITIONS_CREATED_MAX, REPLICAS_MAX};
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::Slot;
 use crate::kraft::metadata::{
     BrokerRef, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigValue,
-    CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, Record, Rejection,
-    RejectionCode, RemoveTopicRecord, Stamped, TopicRecord,
+    CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, Record, RegisterBrokerRecord,
+    Rejection, RejectionCode, RemoveTopicRecord, Stamped, TopicRecord,
 };
 
 impl Decider<'_> {
@@ -53,7 +55,9 @@ impl Decider<'_> {
             .extend(records.into_iter().filter_map(|(_, record)| record).map(Step::Replay));
         if let Some(layout) = layout {
             let placement = self.placement(layout)?;
-            decision.steps.push_back(Step::create(*uuid, PartitionId::MIN, placement));
+            let (next, cost) = (PartitionId::MIN, placement.cost());
+            let placement = placement.peekable();
+            decision.steps.push_back(Step::Create { topic: *uuid, next, placement, cost });
         }
         Ok(decision)
     }
@@ -68,7 +72,7 @@ impl Decider<'_> {
                     || self.state.default_count("default.replication.factor") as usize,
                     usize::from,
                 );
-                self.placed(partitions as usize, replicas, *seed)
+                self.chosen(partitions as usize, replicas, &[], *seed)
             }
         }
     }
@@ -90,28 +94,48 @@ impl Decider<'_> {
             }
             Ok(ids)
         };
-        assignments.iter().map(assigned).collect::<Result<_, _>>().map(Placement::Assigned)
+        let lists: Vec<_> = assignments.iter().map(assigned).collect::<Result<_, _>>()?;
+        Ok(Placement::Assigned(lists.into_iter()))
     }
 
-    /// A placement of `partitions` partitions with `replicas` replicas each.
-    fn placed(
+    /// A placement of `partitions` partitions with `replicas` replicas each. `present` contains the
+    /// topic's existing partitions.
+    fn chosen(
         &self,
         partitions: usize,
         replicas: usize,
+        present: &[(PartitionId, Slot)],
         seed: u64,
     ) -> Result<Placement, Rejection> {
         check_partition_count(partitions)?;
-        let live = self.state.brokers.by_id().values().map(|broker| &broker.fields);
-        let live = live.filter(|broker| !broker.is_closed());
-        let placer = Placer::new(seed, live.map(|b| (b.broker_id, &b.rack_id, b.is_active())));
-        let (active, registered) = placer.counts();
-        let problem = if active == 0 {
+        let live = || self.state.brokers().map(|broker| &broker.fields);
+        let max = live().count().min(REPLICAS_MAX);
+        let problem = if !live().any(RegisterBrokerRecord::is_active) {
             "no broker is active".to_owned()
-        } else if replicas == 0 || replicas > registered.min(REPLICAS_MAX) {
-            let max = registered.min(REPLICAS_MAX);
+        } else if replicas == 0 || replicas > max {
             format!("the replication factor must be 1 to {max}, not {replicas}")
+        } else if self.state.rules.has(Rule::SpreadPlacement) {
+            // A partition counts at the target of its reassignment, which is first in its list.
+            let existing = present.iter().map(|(_, slot)| {
+                let lists = self.state.partitions.row(*slot).lists();
+                let staying = lists.all.len() - lists.removing.len();
+                lists.all.get(..staying.max(1)).unwrap_or_default()
+            });
+            return Ok(Placement::Spread(Spread::new(
+                seed,
+                live(),
+                existing,
+                partitions,
+                replicas,
+            )));
         } else {
-            return Ok(Placement::Chosen { placer, partitions, replication_factor: replicas });
+            let placer =
+                Striped::new(seed, live().map(|b| (b.broker_id, &b.rack_id, b.is_active())));
+            return Ok(Placement::Striped {
+                placer,
+                rest: 0..partitions,
+                replication_factor: replicas,
+            });
         };
         Err(Rejection::new(RejectionCode::InvalidReplicationFactor, problem))
     }
@@ -153,12 +177,13 @@ impl Decider<'_> {
             Some(assignments) => self.assigned(assignments, replicas)?,
             None => {
                 let default = || self.state.default_count("default.replication.factor") as usize;
-                self.placed(more, replicas.unwrap_or_else(default), *seed)?
+                self.chosen(more, replicas.unwrap_or_else(default), &present, *seed)?
             }
         };
-        let first = self.new_partition(number, next, placement.replicas(0));
+        let (cost, mut placement) = (placement.cost(), placement.peekable());
+        let first = self.new_partition(number, next, placement.peek().cloned().unwrap_or_default());
         let answer = self.state.partition_record(&first).into();
-        let steps = [Step::create(*topic, next, placement)].into();
+        let steps = [Step::Create { topic: *topic, next, placement, cost }].into();
         Ok(Decision { answer, steps })
     }
 

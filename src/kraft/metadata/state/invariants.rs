@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::State;
 use super::partitions::{Lists, Row};
 use crate::kraft::metadata::limits::REPLICAS_MAX;
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, BrokerStatus, ConfigResource, RegisterBrokerRecord, Timestamp, Uuid,
 };
@@ -73,6 +74,22 @@ impl State {
                 format!("partition {} of {:?}: {reason}", row.partition_id(), row.topic())
             })?;
         }
+        self.check_origins()
+    }
+
+    fn check_origins(&self) -> Check {
+        for (slot, origin) in self.partitions.origins().written() {
+            let lists = self.partitions.get(slot).map(Row::lists);
+            let Some(lists) = lists.filter(Lists::is_reassigned) else {
+                return Err(format!("{slot:?} has an origin, but no reassignment"));
+            };
+            let is_old = |id: &BrokerId| lists.all.contains(id) && !lists.adding.contains(id);
+            ensure!(
+                origin.len() <= lists.all.len() && origin.iter().all(is_old),
+                "the origin of {slot:?} contains a broker that is not an old replica"
+            );
+            check_distinct(&origin)?;
+        }
         Ok(())
     }
 
@@ -91,13 +108,14 @@ impl State {
             self.check_stamp("a broker", broker.timestamp)?;
             ensure!(uuids.insert(uuid), "two brokers have the UUID {uuid}");
             ensure!(status != BrokerStatus::Init, "broker {broker_id} has the status INIT");
-            let is_allowed =
-                status == BrokerStatus::Unfenced || !broker.fields.in_controlled_shutdown;
+            let is_allowed = !broker.fields.in_controlled_shutdown
+                || status == BrokerStatus::Unfenced
+                || (status == BrokerStatus::Fenced && self.rules.has(Rule::LastingShutdown));
             ensure!(is_allowed, "broker {broker_id} is {status} during a controlled shutdown");
             let epoch = broker.fields.broker_epoch;
             ensure!(
                 epoch < self.next_offset,
-                "broker {broker_id} has the broker epoch {epoch}, but only {} records exist",
+                "broker {broker_id} has the broker epoch {epoch}, but the next record offset is {}",
                 self.next_offset
             );
             let owned = &broker.fields.log_dirs;

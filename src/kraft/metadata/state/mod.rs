@@ -31,7 +31,7 @@
 //! | `chunked` | a list that is cheap to append to |
 //! | `snapshot`, `invariants` | writing, reading and checking the whole state |
 
-use super::rules::{Rules, VERSION};
+use super::rules::{Rule, Rules, VERSION};
 use super::{
     PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp, TopicRecord,
 };
@@ -51,7 +51,7 @@ mod topics;
 pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::chunked::ChunkedList;
 use self::kept::KeptRecords;
-pub(super) use self::partitions::{Partitions, Replicas, Row, Slot};
+pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Row, Slot, Slots};
 pub(super) use self::producers::Producers;
 pub(super) use self::recent::RecentChange;
 pub(super) use self::settings::{Configs, Features};
@@ -71,6 +71,8 @@ pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 /// - Topic names are unique. Partitions and configs belong to existing topics.
 /// - The replicas of a partition are distinct. The lists `isr`, `removing` and `adding` are subsets
 ///   of the replicas.
+/// - Only a partition that is being reassigned has an origin: some of its replicas, none of which
+///   is being added.
 /// - If an ISR has several members, all of them are active. The last member stays in the ISR when
 ///   it is fenced or closed, because it is known to have all data.
 /// - The leader of a partition is active and in the ISR.
@@ -80,7 +82,7 @@ pub struct State {
     pub(super) rules: Rules,
     /// The stamp of the last record.
     last_change: Timestamp,
-    /// The number of records so far, which is the offset of the next record.
+    /// The offset of the next record.
     next_offset: RecordOffset,
     pub(super) brokers: Brokers,
     pub(super) topics: Topics,
@@ -174,7 +176,18 @@ impl State {
         if !self.kept.skips(stamp) {
             self.kept.push(self.partition_record(&row).into());
         }
-        self.partitions.replay(row);
+        self.partitions.replay(row, self.rules);
+    }
+
+    /// Skips the offsets that lost records may have had. A cluster writes less than one record per
+    /// microsecond on average, so no earlier offset has reached the cluster time `now`.
+    pub(super) fn skip_offsets(&mut self, now: Timestamp) {
+        if self.rules.has(Rule::SkippedOffsets) {
+            let skipped = RecordOffset::try_from(now.micros()).unwrap_or(self.next_offset);
+            self.next_offset = self.next_offset.max(skipped);
+            // The kept records must end at the next offset.
+            self.kept = KeptRecords::default();
+        }
     }
 
     /// Advances the offset and the last stamp, and forgets old deletions.
@@ -198,7 +211,7 @@ impl State {
                 panic!("the leader {uuid} of partition {partition_id} is unknown or replaced")
             })
         });
-        self.partitions.replay(Row::of(topic, leader, partition));
+        self.partitions.replay(Row::of(topic, leader, partition), self.rules);
     }
 
     /// The latest records and the offset of the first one.

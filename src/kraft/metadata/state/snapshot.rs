@@ -11,7 +11,7 @@ use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::brokers::{BrokerChangeEntry, BrokerEntry, Brokers};
-use super::partitions::{Lists, Partitions, Row};
+use super::partitions::{ElectionCounts, Lists, Origins, Partitions, Row, WrittenOrigins};
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
 use super::topics::{RemovedTopicEntry, TopicEntry, TopicNumber, Topics};
@@ -41,6 +41,10 @@ struct Written<'a> {
     producer_id_block: Option<&'a BlockEntry>,
     configs: Vec<&'a ConfigEntry>,
     features: Vec<&'a FeatureEntry>,
+    #[serde(with = "Since::<2>")]
+    origins: WrittenOrigins,
+    #[serde(with = "Since::<2>")]
+    elections: ElectionCounts,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
 }
@@ -62,6 +66,10 @@ struct ReadHead {
     producer_id_block: Option<BlockEntry>,
     configs: Vec<ConfigEntry>,
     features: Vec<FeatureEntry>,
+    #[serde(with = "Since::<2>")]
+    origins: WrittenOrigins,
+    #[serde(with = "Since::<2>")]
+    elections: ElectionCounts,
     /// The number of slots. The content of each slot follows.
     partitions: u64,
 }
@@ -173,6 +181,8 @@ impl Snapshot for State {
             producer_id_block: self.producers.block(),
             configs: self.configs.all().collect(),
             features: self.features.all().collect(),
+            origins: self.partitions.origins().written(),
+            elections: self.partitions.elections(),
             partitions: &self.partitions,
         }
     }
@@ -182,13 +192,15 @@ impl Snapshot for State {
         let last = head.last_change;
         let topics = Topics::restore(last, head.topics, head.removed_topics, head.removed_since);
         let rows = read_partitions(parts, head.partitions, &topics)?;
+        let partitions =
+            Partitions::restore(last, rows, Origins::restore(head.origins), head.elections);
         let state = Self {
             rules: head.rules,
             last_change: last,
             next_offset: head.next_offset,
             brokers: Brokers::restore(last, head.brokers, head.former_brokers, head.broker_changes),
             topics,
-            partitions: Partitions::restore(last, rows).map_err(DecodeError::corrupt)?,
+            partitions: partitions.map_err(DecodeError::corrupt)?,
             producers: Producers::restore(last, head.producers, head.producer_id_block),
             configs: Configs::restore(last, head.configs),
             features: Features::restore(head.features),

@@ -3,7 +3,8 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::kraft::metadata::state::{Slot, State};
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::{ElectionCounts, Slot, State};
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, BrokerStatus, ConfigRecord, FeatureLevelRecord, PartitionId,
     PartitionRecord, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,
@@ -137,6 +138,28 @@ impl State {
                 && self.brokers.is_active(preferred);
             could_lead.then(|| self.key_of(slot))
         })
+    }
+
+    /// Finds the leaderless partitions that have an active replica and allow an unclean election.
+    /// Yields `None` in between, like [`unbalanced_partitions`](Self::unbalanced_partitions).
+    pub(crate) fn unclean_candidates(&self) -> impl Iterator<Item = Option<(Uuid, PartitionId)>> {
+        let is_due = self.rules.has(Rule::PeriodicElections);
+        let active = self.brokers().filter(move |broker| is_due && broker.fields.is_active());
+        active.map(|broker| broker.fields.broker_id).flat_map(move |id| {
+            self.partitions.leaderless_of(id).map(move |slot| {
+                let row = self.partitions.row(slot);
+                // A partition with several active replicas is found only through the first one.
+                let first = row.lists().all.iter().find(|id| self.brokers.is_active(**id));
+                let topic = &self.topics[row.topic()].fields.name;
+                (first == Some(&id) && self.allows_unclean_leaders(topic))
+                    .then(|| self.key_of(slot))
+            })
+        })
+    }
+
+    /// The numbers of unclean and preferred elections.
+    pub(crate) const fn election_counts(&self) -> ElectionCounts {
+        self.partitions.elections()
     }
 
     fn key_of(&self, slot: Slot) -> (Uuid, PartitionId) {

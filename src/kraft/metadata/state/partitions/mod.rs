@@ -5,25 +5,37 @@
 //! vector is its *slot*. The lookup indexes refer to a partition by its slot, which takes four
 //! bytes. A new partition gets the smallest free slot, so every node chooses the same one.
 
+use std::iter::Map;
+use std::ops::Range;
+
 use imbl::{OrdSet, Vector};
+use serde::{Deserialize, Serialize};
 
 use self::roles::Roles;
 use self::slot_map::{Key, SlotMap};
 use super::bulk_load;
 use super::recent::{RecentChange, RecentChanges};
 use super::topics::TopicNumber;
+use crate::kraft::metadata::rules::{Rule, Rules};
 use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp};
 
+mod elections;
+mod origins;
 mod roles;
 mod row;
 mod slot_map;
 mod slot_set;
 
+pub(crate) use self::elections::ElectionCounts;
+pub(super) use self::origins::{Origins, WrittenOrigins};
 pub(in crate::kraft::metadata) use self::row::{Lists, Replicas, Row};
 
 /// The index of a partition in the vector.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(in crate::kraft::metadata) struct Slot(u32);
+
+/// Consecutive slots, which may be free.
+pub(in crate::kraft::metadata) type Slots = Map<Range<usize>, fn(usize) -> Slot>;
 
 impl Slot {
     pub(in crate::kraft::metadata) const MIN: Self = Self(0);
@@ -43,6 +55,8 @@ impl Slot {
 pub(in crate::kraft::metadata) struct Partitions {
     /// By slot. `None` stands for a free slot.
     rows: Vector<Option<Row>>,
+    origins: Origins,
+    elections: ElectionCounts,
     index: Index,
 }
 
@@ -61,8 +75,13 @@ impl Partitions {
     /// # Errors
     ///
     /// When two partitions of a topic have the same number.
-    pub(super) fn restore(now: Timestamp, rows: Vector<Option<Row>>) -> Result<Self, String> {
-        let mut partitions = Self { rows, index: Index::default() };
+    pub(super) fn restore(
+        now: Timestamp,
+        rows: Vector<Option<Row>>,
+        origins: Origins,
+        elections: ElectionCounts,
+    ) -> Result<Self, String> {
+        let mut partitions = Self { rows, origins, elections, index: Index::default() };
         let free = partitions.rows.iter().enumerate().filter(|(_, row)| row.is_none());
         partitions.index.free = bulk_load::set(free.map(|(index, _)| Slot::new(index)));
         partitions.index.slots =
@@ -81,7 +100,7 @@ impl Partitions {
     }
 
     /// Stores the new value of a partition. The partition may be new.
-    pub(super) fn replay(&mut self, row: Row) {
+    pub(super) fn replay(&mut self, row: Row, rules: Rules) {
         let (key, stamp) = (key(&row), row.stamp());
         let slot = self.slot(key.0, key.1).unwrap_or_else(|| self.add(key));
         let Index { roles, recent, .. } = &mut self.index;
@@ -94,7 +113,16 @@ impl Partitions {
                     grown && before.stamp() < stamp,
                     "an epoch of {key:?} fell below {epochs:?}, or its stamp did not increase"
                 );
-                roles.change(slot, &before.lists(), &row.lists());
+                let (before, after) = (before.lists(), row.lists());
+                roles.change(slot, &before, &after);
+                if after.is_reassigned() && rules.has(Rule::RestoringCancel) {
+                    self.origins.remember(slot, &before);
+                } else if before.is_reassigned() {
+                    self.origins.forget(slot);
+                }
+                if rules.has(Rule::CountedElections) {
+                    self.elections.count(&before, &after);
+                }
             }
             None => roles.change(slot, &Lists::NONE, &row.lists()),
         }
@@ -134,6 +162,9 @@ impl Partitions {
         let removed = self.rows.set(slot.index(), None);
         if let Some(row) = removed {
             self.index.roles.change(slot, &row.lists(), &Lists::NONE);
+            if row.lists().is_reassigned() {
+                self.origins.forget(slot);
+            }
         }
         self.index.free.insert(slot);
     }
@@ -146,6 +177,19 @@ impl Partitions {
     /// All slots that were ever used, with their partitions. `None` is a free slot.
     pub(super) const fn rows(&self) -> &Vector<Option<Row>> {
         &self.rows
+    }
+
+    /// All slots that were ever used.
+    pub(in crate::kraft::metadata) fn all_slots(&self) -> Slots {
+        (0..self.rows.len()).map(Slot::new)
+    }
+
+    pub(in crate::kraft::metadata) const fn origins(&self) -> &Origins {
+        &self.origins
+    }
+
+    pub(in crate::kraft::metadata) const fn elections(&self) -> ElectionCounts {
+        self.elections
     }
 
     /// All partitions, in the order of their slots.

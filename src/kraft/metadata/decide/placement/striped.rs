@@ -1,4 +1,4 @@
-//! The choice of brokers for new partitions.
+//! The placement of version 1, which ignores existing partitions.
 //!
 //! 1. The replicas of a partition are in different racks, if there are enough racks.
 //! 2. Replicas and leaderships are spread evenly over the brokers of a rack.
@@ -12,40 +12,9 @@ use std::collections::BTreeMap;
 
 use crate::kraft::metadata::{BrokerId, RackId};
 
-/// The replicas of the partitions that one command creates.
-#[derive(Debug)]
-pub(super) enum Placement {
-    /// The client has listed the replicas of each partition.
-    Assigned(Vec<Vec<BrokerId>>),
-    /// `placer` chooses the replicas of a partition when that partition is created. Choosing all of
-    /// them at once would block the node.
-    Chosen { placer: Placer, partitions: usize, replication_factor: usize },
-}
-
-impl Placement {
-    /// The number of partitions.
-    pub(super) const fn len(&self) -> usize {
-        match self {
-            Self::Assigned(assignments) => assignments.len(),
-            Self::Chosen { partitions, .. } => *partitions,
-        }
-    }
-
-    /// The replicas of one partition, the leader first. `position` must be less than
-    /// [`len`](Self::len).
-    pub(super) fn replicas(&self, position: usize) -> Vec<BrokerId> {
-        match self {
-            Self::Assigned(assignments) => assignments[position].clone(),
-            Self::Chosen { placer, replication_factor, .. } => {
-                placer.place(position, *replication_factor)
-            }
-        }
-    }
-}
-
 /// Chooses the brokers of new partitions.
 #[derive(Debug)]
-pub(super) struct Placer {
+pub(in crate::kraft::metadata::decide) struct Striped {
     active: Racks,
     others: Racks,
 }
@@ -61,10 +30,10 @@ struct Racks {
     seed: u64,
 }
 
-impl Placer {
+impl Striped {
     /// Chooses among `brokers`. Each item is the id of a broker, its rack, and whether it is
     /// active.
-    pub(super) fn new<'a>(
+    pub(in crate::kraft::metadata::decide) fn new<'a>(
         seed: u64,
         brokers: impl Iterator<Item = (BrokerId, &'a RackId, bool)>,
     ) -> Self {
@@ -81,14 +50,9 @@ impl Placer {
         Self { active: racks(active), others: racks(others) }
     }
 
-    /// The number of active brokers, and the number of all brokers.
-    pub(super) fn counts(&self) -> (usize, usize) {
-        (self.active.len, self.active.len + self.others.len)
-    }
-
     /// The brokers of the partition at `position`, the leader first. Returns fewer than `count` if
     /// there are not enough brokers.
-    fn place(&self, position: usize, count: usize) -> Vec<BrokerId> {
+    pub(super) fn place(&self, position: usize, count: usize) -> Vec<BrokerId> {
         self.active.order(position).chain(self.others.order(position)).take(count).collect()
     }
 }
@@ -115,13 +79,9 @@ impl Racks {
     }
 }
 
-/// The `n`-th pseudo-random number of `seed` (`SplitMix64`), reduced to a number below `end`.
+/// The `n`-th pseudo-random number of `seed`, reduced to a number below `end`.
 fn random(seed: u64, n: u64, end: usize) -> usize {
-    let mut mixed = seed.wrapping_add((n + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    let mixed = mixed ^ (mixed >> 31);
-    usize::try_from(mixed % end.max(1) as u64).unwrap_or(0)
+    usize::try_from(super::random(seed, n) % end.max(1) as u64).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -131,11 +91,11 @@ mod tests {
     use super::*;
 
     /// `active + fenced` brokers in `racks` racks. The last `fenced` brokers are fenced.
-    fn placer(seed: u64, active: u32, fenced: u32, racks: u32) -> Placer {
+    fn placer(seed: u64, active: u32, fenced: u32, racks: u32) -> Striped {
         let names: Vec<RackId> = (0..racks).map(|n| format!("r{n}").parse().unwrap()).collect();
         let brokers = (0..active + fenced)
             .map(|n| (BrokerId::try_from(n).unwrap(), &names[(n % racks) as usize], n < active));
-        Placer::new(seed, brokers)
+        Striped::new(seed, brokers)
     }
 
     #[test]
@@ -161,7 +121,6 @@ mod tests {
     fn a_fenced_broker_is_the_last_resort() {
         for seed in 0..20 {
             let placer = placer(seed, 3, 2, 2);
-            assert_eq!(placer.counts(), (3, 5));
             for (position, count) in [1, 3, 4, 5, 6].into_iter().enumerate() {
                 let replicas = placer.place(position, count);
                 assert_eq!(replicas.len(), count.min(5));
