@@ -41,6 +41,7 @@ mod members;
 mod metadata;
 mod node;
 mod print;
+mod quota;
 mod recovery;
 mod status;
 mod table;

@@ -63,6 +63,11 @@ pub(crate) struct Args {
     /// descriptor and about 20 KiB
     #[arg(long, value_name = "N", default_value_t = HTTP_CONNECTIONS_MAX)]
     http_connections: usize,
+    /// The largest size of the metadata in memory, such as 512M or 2GiB, the same on all nodes;
+    /// beyond it, changes that add metadata are refused [default: 2GiB, or less than a quarter of
+    /// the memory limit]
+    #[arg(long, value_name = "SIZE", value_parser = super::quota::size)]
+    quota: Option<u64>,
     /// Stop when standard input ends; `yakt up` sets this, so that its nodes end with it
     #[arg(long, hide = true)]
     stop_with_stdin: bool,
@@ -115,9 +120,10 @@ fn options(args: Args) -> Result<(NodeOptions, String), Failure> {
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let log = Log::start(LOG_FILTER)?;
-    let stop_with_stdin = args.stop_with_stdin;
+    let (stop_with_stdin, quota) = (args.stop_with_stdin, args.quota);
     let (mut options, http) = options(args)?;
     options.connections = super::limits::connections(options.connections);
+    options.quota = super::quota::choose(quota);
     tracing::info!(node = options.id, raft = %options.raft_addr, data = %options.data.display(), "starting");
     let node = Node::new(TokioEnv, options);
 

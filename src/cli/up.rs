@@ -62,6 +62,9 @@ pub(crate) struct Args {
     /// Restart a node that died, unless it was removed or lacks data that the cluster relies on
     #[arg(long)]
     restart: bool,
+    /// The largest size of the metadata in memory, such as 512M or 2GiB: see `yakt node`
+    #[arg(long, value_name = "SIZE", value_parser = super::quota::size)]
+    quota: Option<u64>,
 }
 
 /// One node's process.
@@ -73,6 +76,8 @@ struct Process {
     log: PathBuf,
     /// The other nodes' Raft addresses and data directories.
     others: Vec<(u16, String, PathBuf)>,
+    /// The flags of `yakt up` that every node gets.
+    flags: Vec<String>,
     child: Option<Child>,
     /// The id that the child returns in its answers. Another process that listens at the child's
     /// address returns another id, or none.
@@ -95,6 +100,7 @@ impl Process {
         if !ensemble.is_empty() {
             args.extend(["-e".to_owned(), ensemble.join(",")]);
         }
+        args.extend_from_slice(&self.flags);
         args
     }
 
@@ -233,6 +239,7 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
             .filter(|other| *other != id)
             .map(|other| (other, raft(other), data(other)))
             .collect(),
+        flags: args.quota.iter().map(|quota| format!("--quota={quota}")).collect(),
         child: None,
         instance: Uuid::nil(),
         died: None,

@@ -91,6 +91,9 @@ codes! {
     OUTDATED_MEMBER = "outdated_member", CONFLICT;
     /// The change needs a version that the cluster has not activated yet. Nothing was changed.
     UPGRADE_NEEDED = "upgrade_needed", CONFLICT;
+    /// The change could make the state larger than its quota. Nothing was changed. Every endpoint
+    /// that adds to the state may return this code.
+    QUOTA_EXCEEDED = "quota_exceeded", CONFLICT;
     /// The body has more than 65536 bytes.
     BODY_TOO_LARGE = "body_too_large", PAYLOAD_TOO_LARGE;
     /// The Content-Type is not application/json, or the Content-Encoding is not identity.

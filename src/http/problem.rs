@@ -101,6 +101,13 @@ impl From<ProposeError> for Problem {
                 Self::internal()
             }
             ProposeError::TooNew { .. } => Self::new(Code::UPGRADE_NEEDED, error.to_string()),
+            ProposeError::QuotaExceeded { .. } => Self::new(
+                Code::QUOTA_EXCEEDED,
+                format!(
+                    "{error}; nothing was changed; delete what is no longer needed, or restart \
+                     every node with a larger --quota"
+                ),
+            ),
             ProposeError::Unknown => Self::new(
                 Code::OUTCOME_UNKNOWN,
                 "the change may have been made, or may still be made; if the request had an \

@@ -220,6 +220,56 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
         0
     }
 
+    /// The approximate size of the state in memory, in bytes. With
+    /// [`growth_bytes`](Self::growth_bytes), it subjects the machine to the
+    /// [quota](crate::node::NodeOptions::quota). Neither method is a rule of the machine, so
+    /// changing them needs no new version.
+    ///
+    /// The leader asks every few thousand commands, and for each command when the quota is nearly
+    /// used up. So this should take well under a millisecond.
+    ///
+    /// ```
+    /// use serde::{Deserialize, Serialize};
+    /// use yakt::machine::{Machine, Timestamp};
+    ///
+    /// #[derive(Clone, Default, Serialize, Deserialize)]
+    /// struct Text(String);
+    ///
+    /// impl Machine for Text {
+    ///     /// Appends a text, or clears the state.
+    ///     type Command = Option<String>;
+    ///     type Output = ();
+    ///
+    ///     fn apply(&mut self, _now: Timestamp, more: &Option<String>) {
+    ///         match more {
+    ///             Some(more) => self.0.push_str(more),
+    ///             None => self.0.clear(),
+    ///         }
+    ///     }
+    ///
+    ///     fn state_bytes(&self) -> u64 {
+    ///         self.0.len() as u64
+    ///     }
+    ///
+    ///     fn growth_bytes(&self, more: &Option<String>) -> u64 {
+    ///         more.as_ref().map_or(0, |more| more.len() as u64)
+    ///     }
+    /// }
+    /// ```
+    fn state_bytes(&self) -> u64 {
+        0
+    }
+
+    /// The most that `command` can add to [`state_bytes`](Self::state_bytes). Other commands may be
+    /// applied before it.
+    ///
+    /// The quota never refuses a command with a growth of 0. Return 0 for commands that delete, and
+    /// for those that a full service needs to keep running.
+    fn growth_bytes(&self, command: &Self::Command) -> u64 {
+        let _ = command;
+        0
+    }
+
     /// Checks the invariants of the state between two commands. `now` is the time of the last
     /// command. Only tests and the simulator call this.
     ///

@@ -103,6 +103,11 @@ impl<M> Replicated<M> {
         self.index = index;
     }
 
+    /// Whether a command with `key` would only get a remembered answer at the time `now`.
+    pub(crate) fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool {
+        !matches!(self.answered.recall(now.max(self.last_stamp), key), Recall::Unknown)
+    }
+
     /// Whether the applied entry at `index` has the term `term`. Also true if this entry is older
     /// than every remembered term.
     pub(crate) fn may_contain(&self, term: u64, index: u64) -> bool {

@@ -132,6 +132,21 @@ pub enum ProposeError {
         /// The active version of the machine.
         active: u32,
     },
+    /// The command could make the state larger than the leader's
+    /// [quota](super::NodeOptions::quota). It was not applied.
+    #[error(
+        "the state takes {size} bytes, and the change may add {growth}, which exceeds the quota of \
+         {quota} bytes"
+    )]
+    #[non_exhaustive]
+    QuotaExceeded {
+        /// The size of the state, in bytes.
+        size: u64,
+        /// The most that the command can add, in bytes.
+        growth: u64,
+        /// The quota, in bytes.
+        quota: u64,
+    },
     /// The command may have been applied, or may be applied later. A caller with an idempotency key
     /// can safely repeat it.
     #[error("the outcome is unknown")]

@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::clock::Clocks;
 use super::coalesce::Coalesce;
+use super::quota::Ledger;
 use super::service::ServiceSlot;
 use super::setup::{BACKUPS_MAX, Setup};
 use crate::env::{Env, rt};
@@ -85,6 +86,8 @@ pub(super) struct TaskState<E: Env> {
     /// The versions that each member reported last, by its data directory. They are only shown to
     /// operators. Decisions need a new report, because a member may have returned to its old program.
     pub(super) reports: crate::sync::Mutex<BTreeMap<Uuid, Versions>>,
+    /// The size of the state, and the growth that this leader has accepted.
+    pub(super) ledger: crate::sync::Mutex<Ledger>,
     /// One permit for each backup that may be in memory.
     pub(super) backups: Arc<Semaphore>,
     /// Another cluster whose members call this node: see `membership::founding`.
@@ -117,6 +120,7 @@ impl<E: Env> Default for TaskState<E> {
             copy_lines: crate::sync::Mutex::default(),
             first_move: crate::sync::Mutex::default(),
             reports: crate::sync::Mutex::default(),
+            ledger: crate::sync::Mutex::default(),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             expected_by: watch::Sender::new(None),
         }

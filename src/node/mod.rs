@@ -23,6 +23,7 @@
 //! |---|---|
 //! | `start`, `run` | the life of a node |
 //! | `propose`, `read` | requests of clients |
+//! | `quota` | the limit on the size of the state |
 //! | `periodic` | regular work, most of it the leader's |
 //! | `leadership/` | the leader, the proof of its leadership, stalled leaders, handover |
 //! | `membership/` | founding, joining, moving and removal of nodes |
@@ -53,6 +54,7 @@ mod options;
 mod peers;
 mod periodic;
 mod propose;
+mod quota;
 mod read;
 mod run;
 mod service;
@@ -68,7 +70,9 @@ pub use error::{
     BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
 };
 use member::{AppliedStateRef, Member};
-pub use options::{ConnectionLimits, HTTP_CONNECTIONS_MAX, NodeOptions, RAFT_CONNECTIONS_MAX};
+pub use options::{
+    ConnectionLimits, HTTP_CONNECTIONS_MAX, NodeOptions, QUOTA_BYTES, RAFT_CONNECTIONS_MAX,
+};
 pub use read::Consistency;
 use service::ServiceSlot;
 pub use service::{LeaderService, ServiceFuture};
@@ -189,6 +193,12 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[must_use]
     pub fn connection_limits(&self) -> ConnectionLimits {
         self.parts.setup.options.connections
+    }
+
+    /// The limit on the size of the state while this node leads: [`NodeOptions::quota`].
+    #[must_use]
+    pub fn quota(&self) -> u64 {
+        self.parts.setup.options.quota
     }
 
     /// The started node, or `None` before it has opened its directory.

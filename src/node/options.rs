@@ -16,6 +16,10 @@ pub const HTTP_CONNECTIONS_MAX: usize = 4_096;
 /// dozen nodes, even while their old connections have not timed out yet.
 pub const RAFT_CONNECTIONS_MAX: usize = 128;
 
+/// Default [quota](NodeOptions::quota): 2 GiB, which is also the limit of a snapshot. That is room
+/// for more than ten million partitions of the metadata.
+pub const QUOTA_BYTES: u64 = 2 << 30;
+
 /// The settings of a node.
 ///
 /// ```
@@ -42,6 +46,12 @@ pub struct NodeOptions {
     pub raft: RaftOptions,
     /// Limits on the connections that the node accepts.
     pub connections: ConnectionLimits,
+    /// The largest size of the state in bytes, as
+    /// [`Machine::state_bytes`](crate::machine::Machine::state_bytes) counts it. While this node
+    /// leads, it refuses commands that could exceed the quota. So give every node the same value.
+    ///
+    /// Snapshots and readers hold copies of the state. Allow four times the quota in memory.
+    pub quota: u64,
     /// An id of this process, which `/cluster` and `/readyz` return in the header `yakt-instance`.
     /// With it, a program that starts a node can distinguish its own process from another process
     /// at the same address. `None` generates a random id.
@@ -76,6 +86,7 @@ impl NodeOptions {
             data: data.into(),
             raft: RaftOptions::DEFAULT,
             connections: ConnectionLimits::default(),
+            quota: QUOTA_BYTES,
             instance: None,
             newest_version: None,
             permanent_id: None,

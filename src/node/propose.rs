@@ -9,6 +9,7 @@ use openraft::errors::{ClientWriteError, RaftError};
 
 use super::error::ProposeError;
 use super::member::Member;
+use super::quota::Excess;
 use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::env::{Env, rt};
@@ -25,6 +26,8 @@ pub(super) enum AttemptResult {
     Applied(Applied),
     /// The command was not applied, and will not be: another attempt is safe.
     NotTaken,
+    /// The leader refused the command before it entered the log.
+    OverQuota(Excess),
     Unknown,
 }
 
@@ -100,6 +103,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             match self.attempt(command.as_ref(), key.as_ref(), left).await {
                 AttemptResult::Applied(applied) => return Ok(applied),
+                // An earlier attempt may still reach the leader, when there is room again.
+                AttemptResult::OverQuota(_) if error == ProposeError::Unknown => return Err(error),
+                AttemptResult::OverQuota(excess) => return Err(excess.into()),
                 AttemptResult::NotTaken => {}
                 AttemptResult::Unknown if key.is_some() => error = ProposeError::Unknown,
                 AttemptResult::Unknown => return Err(ProposeError::Unknown),
@@ -136,6 +142,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         match self.write(command, key, None, limit).await {
             AttemptResult::Applied(applied) => Response::Applied(applied.into()),
             AttemptResult::NotTaken => Response::NotLeader(self.leader()),
+            AttemptResult::OverQuota(excess) => Response::Refused(excess.to_reason()),
             AttemptResult::Unknown => Response::Unknown,
         }
     }
@@ -158,9 +165,9 @@ impl<E: Env, M: Machine> Member<E, M> {
                 let request = Request::Propose { command: command.cloned(), key: key.cloned() };
                 match self.ask_leader(leader, request, limit).await {
                     Ok(Response::Applied(applied)) => AttemptResult::Applied((*applied).clone()),
-                    Ok(
-                        Response::NotLeader(_) | Response::Refused(_) | Response::Unavailable(_),
-                    )
+                    Ok(Response::Refused(reason)) => Excess::from_reason(&reason)
+                        .map_or(AttemptResult::NotTaken, AttemptResult::OverQuota),
+                    Ok(Response::NotLeader(_) | Response::Unavailable(_))
                     | Err(CallError::NotSent(_)) => AttemptResult::NotTaken,
                     Ok(_) | Err(CallError::Lost(_) | CallError::Timeout) => AttemptResult::Unknown,
                 }
@@ -226,15 +233,21 @@ impl<E: Env, M: Machine> Member<E, M> {
         if term.is_some_and(|term| term != self.term()) {
             return AttemptResult::NotTaken;
         }
-        let proposal = Proposal { clock: self.cluster_time(), key, command };
+        let mut proposal = Proposal { clock: self.cluster_time(), key, command };
+        let ticket = match self.reserve(&mut proposal, began + limit).await {
+            Ok(ticket) => ticket,
+            Err(refused) => return refused,
+        };
         let write = self.raft.client_write(SharedProposal(proposal.into()));
         let left = limit.saturating_sub(rt::now::<E>() - began);
         match rt::timeout::<E, _>(left, write).await {
             Some(Ok(response)) => {
+                self.shared.ledger.lock().settle(ticket);
                 response.data.0.map_or(AttemptResult::Unknown, AttemptResult::Applied)
             }
             // openraft refused the command before it entered the log.
             Some(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_)))) => {
+                self.shared.ledger.lock().cancel(ticket);
                 AttemptResult::NotTaken
             }
             Some(Err(_)) | None => AttemptResult::Unknown,

@@ -58,7 +58,14 @@ impl<'a> Effect<'a> {
             StatusCode::GATEWAY_TIMEOUT => Self::Unknown,
             status if status.is_server_error() || is_without_effect(status) => Self::None,
             // The command was refused before it reached the log.
-            StatusCode::CONFLICT if answer.body["code"] == "upgrade_needed" => Self::None,
+            StatusCode::CONFLICT
+                if matches!(
+                    answer.body["code"].as_str(),
+                    Some("upgrade_needed" | "quota_exceeded")
+                ) =>
+            {
+                Self::None
+            }
             _ => Self::Decided(answer),
         }
     }

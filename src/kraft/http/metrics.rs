@@ -2,8 +2,8 @@
 //!
 //! Each scrape samples the node's status, its log and its applied metadata. The counters of
 //! elections are part of that metadata. The other counters reset to 0 when the process restarts.
-//! Every scrape contains every metric. A metric without a value is 0. A scrape costs O(brokers).
-//! The number of topics and partitions does not matter.
+//! Every scrape contains every metric. A metric without a value is 0. A scrape costs O(brokers +
+//! configs). The number of topics and partitions does not matter.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,6 +18,7 @@ use crate::http::Code;
 use crate::http::READY_LIMIT;
 use crate::http::description::refusals;
 use crate::kraft::metadata::{BrokerStatus, Timestamp};
+use crate::machine::Machine;
 use crate::node::LogStatus;
 use crate::raft::NodeId;
 
@@ -67,6 +68,8 @@ struct Sample {
     /// Seconds.
     time_ahead: f64,
     log: LogStatus,
+    state_bytes: u64,
+    quota_bytes: u64,
 }
 
 impl Sample {
@@ -98,6 +101,8 @@ impl Sample {
             ready: false,
             time_ahead: 0.0,
             log: node.log_status(),
+            state_bytes: 0,
+            quota_bytes: node.quota(),
         };
         // The log status may be slightly older than the cluster status. But every committed entry
         // is in the log.
@@ -110,6 +115,7 @@ impl Sample {
             for broker in state.brokers() {
                 *sample.brokers.entry(broker.fields.broker_status).or_default() += 1;
             }
+            sample.state_bytes = state.state_bytes();
             sample.topics = state.topic_count();
             sample.partitions = state.partition_count();
             sample.producers = state.producer_count();
@@ -159,7 +165,9 @@ impl fmt::Display for Sample {
         counter(f, "log_written_bytes_total", bytes_help, self.log.written.bytes())?;
         let frames_help = "Frames sent to other nodes, answers included.";
         counter(f, "raft_sent_frames_total", frames_help, self.log.sent.events())?;
-        counter(f, "raft_sent_bytes_total", "Bytes of these frames.", self.log.sent.bytes())
+        counter(f, "raft_sent_bytes_total", "Bytes of these frames.", self.log.sent.bytes())?;
+        gauge(f, "state_bytes", "Estimated size of the metadata in memory.", self.state_bytes)?;
+        gauge(f, "quota_bytes", "Limit on that size while this node leads.", self.quota_bytes)
     }
 }
 
@@ -188,7 +196,8 @@ mod tests {
 
     #[test]
     fn every_line_is_legal_and_every_metric_is_there_from_the_start() {
-        let text = Sample::of(&crate::kraft::http::tests::idle_node()).to_string();
+        let idle = Sample::of(&crate::kraft::http::tests::idle_node());
+        let text = Sample { quota_bytes: 0, ..idle }.to_string();
         let mut names = Vec::new();
         for line in text.lines() {
             if let Some(rest) = line.strip_prefix("# TYPE ") {
@@ -208,7 +217,8 @@ mod tests {
             yakt_raft_purged_index yakt_raft_voters yakt_raft_peer_reachable yakt_cluster_time_seconds \
             yakt_cluster_time_ahead_seconds yakt_brokers yakt_topics yakt_partitions yakt_producers \
             yakt_unclean_elections_total yakt_preferred_elections_total yakt_ready yakt_log_syncs_total \
-            yakt_log_written_bytes_total yakt_raft_sent_frames_total yakt_raft_sent_bytes_total";
+            yakt_log_written_bytes_total yakt_raft_sent_frames_total yakt_raft_sent_bytes_total \
+            yakt_state_bytes yakt_quota_bytes";
         assert_eq!(names.join(" "), expected);
         assert!(text.contains("\nyakt_brokers{status=\"ALIVE\"} 0\n"), "{text}");
         assert!(text.ends_with('\n'));

@@ -93,6 +93,14 @@ impl Machine for State {
         self.record_count()
     }
 
+    fn state_bytes(&self) -> u64 {
+        self.estimated_bytes() as u64
+    }
+
+    fn growth_bytes(&self, change: &Change) -> u64 {
+        self.estimated_growth(change) as u64
+    }
+
     fn check_invariants(&self, now: Timestamp) -> Result<(), String> {
         self.check(now)
     }

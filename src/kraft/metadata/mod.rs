@@ -41,6 +41,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `machine` | the implementation of `Machine` |
+//! | `size` | the size of the state, for the quota |
 //! | `format_1` | the state and the rules of release 0.1.0, to read its directories |
 //! | `view` | snapshots, diffs, lists, and batches for watchers |
 //! | `decide` | the rules by which a command is accepted or refused |
@@ -66,6 +67,7 @@ mod machine;
 mod record;
 mod rejection;
 mod rules;
+mod size;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -70,6 +70,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         match member.write(Some(command), None, Some(term), limit).await {
             AttemptResult::Applied(applied) => output::<M>(&applied),
             AttemptResult::NotTaken => Err(ProposeError::NoLeader),
+            AttemptResult::OverQuota(excess) => Err(excess.into()),
             AttemptResult::Unknown => Err(ProposeError::Unknown),
         }
     }

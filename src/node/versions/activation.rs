@@ -130,7 +130,9 @@ impl<E: Env, M: Machine> Member<E, M> {
                 tracing::info!(%version, "activated");
                 Response::Done
             }
-            AttemptResult::NotTaken => Response::NotLeader(self.leader()),
+            AttemptResult::NotTaken | AttemptResult::OverQuota(_) => {
+                Response::NotLeader(self.leader())
+            }
             AttemptResult::Unknown => Response::Unknown,
         }
     }

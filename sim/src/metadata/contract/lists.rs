@@ -27,6 +27,7 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("outdated_member", "only the scenario `upgrade` has old programs"),
     ("upgrade_needed", "see above"),
     ("topic_deletion_disabled", "only the scenario `mixed` disables the deletion of topics"),
+    ("quota_exceeded", "takes millions of partitions; `sim/tests/limits.rs` simulates the quota"),
     ("last_voter", "the operator of a run never removes the last voter"),
     ("POST /alter_configs answers 409 broker_closed", "the brokers of the fleet always return"),
     (
