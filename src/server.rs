@@ -28,7 +28,7 @@ const _: () = assert!(
 /// [`Node::stop`] stops both.
 ///
 /// The routes are served for the node's whole lifetime. So a node can report that it is waiting to
-/// join a cluster, and a leader still answers while it hands over its leadership.
+/// join a cluster, and a stopping node can answer its requests in progress.
 ///
 /// ```no_run
 /// use yakt::env::TokioEnv;

@@ -33,10 +33,10 @@ const LOG_FILTER: &str = "warn,openraft=error,openraft::raft::raft_inner=off,\
 /// joins the cluster of the listed members, and retries until it succeeds. A node whose directory
 /// belongs to a cluster returns to this cluster. Then -e only helps to find its members.
 ///
-/// SIGTERM, SIGINT (Ctrl-C) and SIGHUP stop the node cleanly. A leader first hands over its
-/// leadership. The exit code is 0 after a clean stop, 2 after wrong flags, 3 after removal from the
-/// cluster, 4 if the directory lacks data that the cluster relies on, 5 if this program does not
-/// support the version of the data, and 1 after any other failure.
+/// SIGTERM, SIGINT (Ctrl-C) and SIGHUP stop the node cleanly. It finishes the requests in progress,
+/// and a leader hands over its leadership. The exit code is 0 after a clean stop, 2 after wrong
+/// flags, 3 after removal from the cluster, 4 if the directory lacks data that the cluster relies
+/// on, 5 if this program does not support the version of the data, and 1 after any other failure.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// This node's id, 1 or more, unique in the cluster

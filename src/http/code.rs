@@ -100,7 +100,7 @@ codes! {
     UNSUPPORTED_MEDIA_TYPE = "unsupported_media_type", UNSUPPORTED_MEDIA_TYPE;
     /// The node has a bug.
     INTERNAL = "internal", INTERNAL_SERVER_ERROR;
-    /// No leader could be reached. Nothing was changed.
+    /// No leader could be reached, or the node is stopping. Nothing was changed.
     NO_LEADER = "no_leader", SERVICE_UNAVAILABLE;
     /// The leader refuses the change for now; the detail has the reason. Nothing was changed.
     NOT_NOW = "not_now", SERVICE_UNAVAILABLE;

@@ -77,6 +77,11 @@ impl Problem {
         Self::new(Code::NO_LEADER, detail)
     }
 
+    /// Clients treat this like a missing leader: they try again, or ask another node.
+    fn stopping() -> Self {
+        Self::new(Code::NO_LEADER, "this node is stopping; nothing was changed; ask another node")
+    }
+
     /// A bug in the node. Its log has the details.
     pub fn internal() -> Self {
         Self::new(Code::INTERNAL, "the node failed to answer, which is a bug; see its log")
@@ -87,6 +92,7 @@ impl From<ProposeError> for Problem {
     fn from(error: ProposeError) -> Self {
         match error {
             ProposeError::NoLeader => Self::no_leader(),
+            ProposeError::Stopping => Self::stopping(),
             ProposeError::Overloaded => {
                 let detail =
                     "too many requests are in progress; nothing was changed; try again later";
@@ -124,6 +130,7 @@ impl From<ReadError> for Problem {
                 Self::new(Code::NO_LEADER, "no leader could be reached; try again later")
             }
             ReadError::Starting => Self::starting(),
+            ReadError::Stopping => Self::stopping(),
         }
     }
 }

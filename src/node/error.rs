@@ -112,6 +112,9 @@ pub enum ProposeError {
     /// command was not applied.
     #[error("too many requests are under way")]
     Overloaded,
+    /// This node is stopping, or has stopped. The command was not applied.
+    #[error("this node is stopping")]
+    Stopping,
     /// The idempotency key was used with another request. The command was not applied.
     #[error("this idempotency key was sent with a different request")]
     KeyReused,
@@ -163,6 +166,9 @@ pub enum ReadError {
     /// This node has not opened its directory yet, or has not found its cluster yet.
     #[error("this node is starting")]
     Starting,
+    /// This node is stopping, or has stopped. It still serves stale reads.
+    #[error("this node is stopping")]
+    Stopping,
 }
 
 /// The reason why the members or the leader were not changed.

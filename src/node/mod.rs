@@ -22,6 +22,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `start`, `run` | the life of a node |
+//! | `drain`, `requests` | a clean stop, and the requests that it waits for |
 //! | `propose`, `read` | requests of clients |
 //! | `quota` | the limit on the size of the state |
 //! | `periodic` | regular work, most of it the leader's |
@@ -46,6 +47,7 @@ use crate::raft::NodeId;
 mod backup;
 mod clock;
 mod coalesce;
+mod drain;
 mod error;
 mod leadership;
 mod member;
@@ -56,6 +58,7 @@ mod periodic;
 mod propose;
 mod quota;
 mod read;
+mod requests;
 mod run;
 mod service;
 mod setup;
@@ -74,6 +77,7 @@ pub use options::{
     ConnectionLimits, HTTP_CONNECTIONS_MAX, NodeOptions, QUOTA_BYTES, RAFT_CONNECTIONS_MAX,
 };
 pub use read::Consistency;
+use requests::InProgress;
 use service::ServiceSlot;
 pub use service::{LeaderService, ServiceFuture};
 use setup::Setup;
@@ -147,7 +151,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub async fn run(&self) -> Result<(), RunError> {
         let result = self.start_and_run().await;
         // Signal the stop even after a failed start. Otherwise status streams would never end.
-        self.parts.setup.stop();
+        self.parts.setup.halt();
         if !matches!(result, Err(RunError::StoppedLate)) {
             // This wait times out only if the disk hangs.
             rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.parts.setup.files.closed()).await;
@@ -165,8 +169,9 @@ impl<E: Env, M: Machine> Node<E, M> {
         member.run(listener).await
     }
 
-    /// Asks the node to stop. A leader first hands over its leadership. [`run`](Self::run) returns
-    /// after that.
+    /// Asks the node to stop. It refuses new requests, and finishes those in progress, for about
+    /// [`REQUEST_DEADLINE`] at most. A leader also hands over its leadership. [`run`](Self::run)
+    /// returns after that.
     pub fn stop(&self) {
         self.parts.setup.stop();
     }
@@ -206,6 +211,16 @@ impl<E: Env, M: Machine> Node<E, M> {
         self.parts.member.get()
     }
 
+    /// Counts a read as in progress. A stale read needs no running node.
+    fn take_read(&self, consistency: Consistency) -> Result<Option<InProgress<'_>>, ReadError> {
+        match consistency {
+            Consistency::Stale => Ok(None),
+            Consistency::Linearizable => {
+                self.parts.setup.take_request().map(Some).ok_or(ReadError::Stopping)
+            }
+        }
+    }
+
     /// Waits until the node has opened its directory, or until `deadline`.
     async fn started(&self, deadline: rt::Instant<E>) -> Option<&Member<E, M>> {
         loop {
@@ -240,6 +255,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         key: Option<IdempotencyKey>,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
+        let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let deadline = rt::now::<E>() + limit;
         let member = self.started(deadline).await.ok_or(ProposeError::NoLeader)?;
@@ -259,6 +275,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         limit: Duration,
     ) -> Result<AppliedStateRef<E, M>, ReadError> {
         let member = self.member().ok_or(ReadError::Starting)?;
+        let _request = self.take_read(consistency)?;
         member.read(consistency, limit).await
     }
 
@@ -297,6 +314,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         agree: impl Fn(Timestamp, Timestamp) -> bool + Send + Sync,
     ) -> Result<AppliedStateRef<E, M>, ReadError> {
         let member = self.member().ok_or(ReadError::Starting)?;
+        let _request = self.take_read(consistency)?;
         member.read_at(consistency, limit, earlier, agree).await
     }
 
@@ -336,6 +354,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`].
     pub async fn remove_member(&self, node: NodeId) -> Result<(), MemberError> {
+        let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
         self.member().ok_or(MemberError::Starting)?.remove_member(node).await
     }
 
@@ -346,6 +365,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`].
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
+        let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
         self.member().ok_or(MemberError::Starting)?.transfer_leader(to).await
     }
 
@@ -357,6 +377,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// See [`UpgradeError`]. The call ends within [`REQUEST_DEADLINE`].
     pub async fn upgrade(&self) -> Result<Version, UpgradeError> {
+        let _request = self.parts.setup.take_request().ok_or(UpgradeError::NoLeader)?;
         Box::pin(self.member().ok_or(UpgradeError::Starting)?.upgrade()).await
     }
 

@@ -136,6 +136,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         key: Option<IdempotencyKey>,
         limit: Duration,
     ) -> Response<E> {
+        let Some(_request) = self.setup.take_request() else { return Response::NotLeader(None) };
         if let Some(Err(reason)) = command.as_ref().map(check::<M>) {
             return Response::Refused(reason);
         }

@@ -25,11 +25,11 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Runs Raft and everything around it until the node is asked to stop, or cannot continue.
     pub(super) async fn run(&self, listener: E::Listener) -> Result<(), RunError> {
         // `maybe_done` allows the server task to be awaited twice. The task and this function wait
-        // for the same stop signal on different threads, so the task may finish first.
+        // for signals on different threads, so the task may finish first.
         let mut serving = Box::pin(maybe_done(self.serve_peers(listener)));
         self.raft.run();
         let setup = self.setup.clone();
-        let standing = self.candidacy.clone().keep(async move { setup.stopped().await });
+        let standing = self.candidacy.clone().keep(async move { setup.halted().await });
         let standing = Box::pin(until_panic(rt::spawn::<E, _>(standing)));
         let (stopped, failed) = (Box::pin(self.setup.stopped()), Box::pin(self.failed()));
         let accepting = Box::pin(async {
@@ -40,14 +40,14 @@ impl<E: Env, M: Machine> Member<E, M> {
         });
         let result = match E::Runtime::select4(stopped, failed, accepting, standing).await {
             Select4::First(()) => {
-                self.hand_over().await;
+                Box::pin(self.drain()).await;
                 Ok(())
             }
             Select4::Second(error) => Err(error),
             Select4::Third(()) => Err(RunError::Task("accepting Raft connections")),
             Select4::Fourth(()) => Err(RunError::Task("deciding whether to stand for election")),
         };
-        self.setup.stop();
+        self.setup.halt();
         let shutdown = rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.join_raft()).await;
         // A breach (a violation of Raft's safety, see `raft::guard`) may also have been found after
         // the request to stop.
@@ -88,7 +88,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             directory: self.identity.directory,
             cluster: self.identity.cluster,
             heard: self.heard.clone(),
-            stop: self.setup.stopping(),
+            stop: self.setup.halting(),
             sent: self.network.sent().clone(),
             expected_by: self.shared.expected_by.clone(),
             raft: self.raft.clone(),
@@ -103,7 +103,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 let member = member.clone();
                 async move { member.answer(request).await }
             });
-            setup.unless_stopped(serving).await;
+            rt::race::<E, _, _>(setup.halted(), serving).await;
         })
     }
 
@@ -127,6 +127,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             Request::Reach { node, peer } => self.reach(node, &peer).await,
             change @ (Request::Remove { .. } | Request::HandOver { .. } | Request::Upgrade(_)) => {
+                let Some(_request) = self.setup.take_request() else {
+                    return Response::NotLeader(None);
+                };
                 self.change_here(change).await
             }
             _ => Response::Refused("unexpected request".to_owned()),

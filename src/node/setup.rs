@@ -7,6 +7,7 @@ use uuid::Uuid;
 
 use super::error::{ProposeError, RunError};
 use super::options::NodeOptions;
+use super::requests::{InProgress, Requests};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::machine::{Machine, Versions};
@@ -32,7 +33,11 @@ pub(super) struct Setup<E: Env> {
     /// Resolves names for every connection to another node.
     pub(super) names: Names<E>,
     pub(super) files: OpenFiles,
+    pub(super) requests: Requests,
+    /// The node was asked to stop, and takes no new requests.
     stop: watch::Sender<bool>,
+    /// The node no longer answers its peers.
+    halt: watch::Sender<bool>,
     proposals: Semaphore,
 }
 
@@ -44,7 +49,9 @@ impl<E: Env> Setup<E> {
             env,
             options,
             files: OpenFiles::default(),
+            requests: Requests::default(),
             stop: watch::channel(false).0,
+            halt: watch::channel(false).0,
             proposals: Semaphore::new(PROPOSALS_MAX),
         }
     }
@@ -71,13 +78,34 @@ impl<E: Env> Setup<E> {
         self.proposals.try_acquire().map_err(|_| ProposeError::Overloaded)
     }
 
+    /// Counts one request as in progress, so that a clean stop waits for it. `None` if the node is
+    /// stopping.
+    pub(super) fn take_request(&self) -> Option<InProgress<'_>> {
+        // The request is counted first. A stop on another thread could otherwise miss it.
+        let request = self.requests.begin();
+        (!self.is_stopping()).then_some(request)
+    }
+
+    /// Asks the node to stop.
     pub(super) fn stop(&self) {
         self.stop.send_replace(true);
     }
 
-    /// Turns true when the node is asked to stop, or stops because of an error.
-    pub(super) fn stopping(&self) -> watch::Receiver<bool> {
-        self.stop.subscribe()
+    /// Ends the work for peers: at the end of a clean stop, or after an error.
+    pub(super) fn halt(&self) {
+        self.stop();
+        self.halt.send_replace(true);
+    }
+
+    /// Turns true at [`halt`](Self::halt).
+    pub(super) fn halting(&self) -> watch::Receiver<bool> {
+        self.halt.subscribe()
+    }
+
+    /// Waits for [`halt`](Self::halt).
+    pub(super) async fn halted(&self) {
+        // The sender is in `self`, so only a halt ends the wait.
+        drop(self.halting().wait_for(|halt| *halt).await);
     }
 
     pub(super) fn is_stopping(&self) -> bool {
@@ -86,7 +114,7 @@ impl<E: Env> Setup<E> {
 
     /// Waits until the node is asked to stop.
     pub(super) async fn stopped(&self) {
-        let mut stop = self.stopping();
+        let mut stop = self.stop.subscribe();
         // The sender is in `self`, so only a stop ends the wait.
         drop(stop.wait_for(|stop| *stop).await);
     }

@@ -149,6 +149,16 @@ pub(super) const HANDOVER_LIMIT: Duration = Duration::from_millis(1_500);
 /// Longest time that one follower gets to take over.
 pub(super) const HANDOVER_ATTEMPT: Duration = Duration::from_millis(400);
 
+/// Longest time that a stopping node waits for its requests in progress.
+pub(super) const DRAIN_LIMIT: Duration = Duration::from_millis(3_100);
+
+/// Longest time that a stopping leader waits for its requests in progress before it hands over.
+pub(super) const LEADER_DRAIN_LIMIT: Duration = Duration::from_millis(500);
+
+/// Time for the last answers of a former leader. A stopping node stays this long after its
+/// handover, and a follower that has heard of the new leader waits this long for such an answer.
+pub(super) const FORMER_LEADER_LIMIT: Duration = ROUND_TRIP_MAX;
+
 /// Longest time that Raft may take to stop. The same limit then applies to flushing the log, and
 /// again to finishing a snapshot in progress.
 pub(super) const SHUTDOWN_LIMIT: Duration = Duration::from_secs(3);
@@ -177,6 +187,14 @@ const _: () = {
     assert!(
         exceeds(HANDOVER_LIMIT, &[HANDOVER_ATTEMPT; 3]),
         "a stopping leader must have time to ask three followers"
+    );
+    assert!(
+        exceeds(DRAIN_LIMIT, &[REQUEST_DEADLINE]),
+        "a stopping node must wait until every request has reached its deadline"
+    );
+    assert!(
+        exceeds(REQUEST_DEADLINE, &[LEADER_DRAIN_LIMIT, HANDOVER_LIMIT, ELECTION_MAX]),
+        "a request must outlast the stop of a leader"
     );
     assert!(
         exceeds(SHUTDOWN_LIMIT, &[APPEND_DEADLINE]),

@@ -16,7 +16,7 @@ use openraft::{Instant, RaftMetrics};
 
 use super::clock;
 use super::member::Member;
-use super::timing::LEADER_SILENCE_MAX;
+use super::timing::{FORMER_LEADER_LIMIT, LEADER_SILENCE_MAX};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::machine::{Machine, Timestamp};
@@ -123,6 +123,15 @@ impl<E: Env, M: Machine> Member<E, M> {
             Select2::Second(()) => return Err(not_sent()),
         }
         let left = limit.saturating_sub(rt::now::<E>() - began);
+        // A leader that has handed over still answers. A write without a key cannot be repeated, so
+        // it waits for that answer.
+        let is_single = matches!(request, Request::Propose { command: Some(_), key: None });
+        let deposed = async {
+            deposed.await;
+            if is_single {
+                rt::sleep::<E>(FORMER_LEADER_LIMIT).await;
+            }
+        };
         match rt::race::<E, _, _>(channel.begin(request, left), deposed).await {
             // Another process answers at the leader's address, such as a new node on a new disk.
             Select2::First(Ok(Response::Misdirected(_))) => Err(not_sent()),

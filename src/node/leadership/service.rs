@@ -38,6 +38,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// See [`ReadError`].
     pub async fn ask_leader(&self, request: Bytes, limit: Duration) -> Result<Bytes, ReadError> {
+        let _request = self.parts.setup.take_request().ok_or(ReadError::Stopping)?;
         let member = self.member().ok_or(ReadError::Starting)?;
         let ask = async {
             loop {
@@ -54,13 +55,15 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// # Errors
     ///
-    /// See [`ProposeError`]. [`ProposeError::NoLeader`] means that this node no longer leads.
+    /// See [`ProposeError`]. [`ProposeError::NoLeader`] means that this node no longer leads, or
+    /// is stopping.
     pub async fn propose_in(
         &self,
         term: Term,
         command: &M::Command,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
+        let _request = self.parts.setup.take_request().ok_or(ProposeError::NoLeader)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
         let command = member.encode(command, rt::now::<E>() + limit).await?;
@@ -127,6 +130,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     async fn answer_service(&self, request: Bytes) -> Option<Bytes> {
+        let _request = self.setup.take_request()?;
         let service = self.service.get()?;
         let term = self.leading_term().filter(|_| self.knows_live_leader())?;
         let answer = service.answer(&self.node(), term, request).await;
