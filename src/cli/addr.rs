@@ -48,6 +48,15 @@ impl Addr {
     }
 }
 
+/// Parses a host name without a port, as a browser sends it.
+pub(super) fn name(text: &str) -> Result<String, String> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+    if text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_legal) {
+        return Ok(text.to_owned());
+    }
+    Err("expected one host name such as yakt.example.com, without scheme, port or wildcard".into())
+}
+
 /// A `HOST:PORT` to listen on: an [`Addr`], or the unspecified address with a port.
 #[derive(Clone, Debug)]
 pub(super) struct Bind(Addr);

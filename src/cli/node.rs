@@ -52,6 +52,10 @@ pub(crate) struct Args {
     /// [default: the host of -a, and the Raft port + 1]
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<Bind>,
+    /// A further host name under which browsers may reach this node, such as that of a proxy; may be
+    /// repeated
+    #[arg(long, value_name = "NAME", value_parser = super::addr::name)]
+    http_name: Vec<String>,
     /// The data directory [default: yakt-data/node-ID]
     #[arg(long, value_name = "DIR")]
     data: Option<PathBuf>,
@@ -111,6 +115,7 @@ fn options(args: Args) -> Result<(NodeOptions, String), Failure> {
     let data = args.data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{}", args.id)));
     let mut options = NodeOptions::new(args.id, args.addr.to_string(), http.to_string(), data);
     options.ensemble = ensemble;
+    options.http_names = args.http_name;
     options.raft = RaftOptions::DEFAULT
         .with_heartbeat_interval(args.heartbeat_interval.unwrap_or(HEARTBEAT_INTERVAL));
     options.instance = args.instance;

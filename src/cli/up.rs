@@ -65,6 +65,9 @@ pub(crate) struct Args {
     /// The largest size of the metadata in memory, such as 512M or 2GiB: see `yakt node`
     #[arg(long, value_name = "SIZE", value_parser = super::quota::size)]
     quota: Option<u64>,
+    /// A further host name under which browsers may reach the nodes; may be repeated
+    #[arg(long, value_name = "NAME", value_parser = super::addr::name)]
+    http_name: Vec<String>,
 }
 
 /// One node's process.
@@ -228,6 +231,9 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
     }
     let raft = |id: u16| format!("127.0.0.1:{}", port(id));
     let data = |id: u16| args.data.join(format!("node-{id}"));
+    let quota = args.quota.iter().map(|quota| format!("--quota={quota}"));
+    let names = args.http_name.iter().map(|name| format!("--http-name={name}"));
+    let flags: Vec<_> = quota.chain(names).collect();
     let node = |id: u16| Process {
         id,
         raft: raft(id),
@@ -239,7 +245,7 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
             .filter(|other| *other != id)
             .map(|other| (other, raft(other), data(other)))
             .collect(),
-        flags: args.quota.iter().map(|quota| format!("--quota={quota}")).collect(),
+        flags: flags.clone(),
         child: None,
         instance: Uuid::nil(),
         died: None,

@@ -73,6 +73,9 @@ codes! {
     /// The change came from a web page of another origin. Every endpoint that makes a change may
     /// return this code.
     CROSS_ORIGIN = "cross_origin", FORBIDDEN;
+    /// A browser sent the request under a host name that the node does not know. Every path may
+    /// return this code.
+    UNKNOWN_HOST = "unknown_host", FORBIDDEN;
     /// The API has no such path.
     UNKNOWN_ENDPOINT = "unknown_endpoint", NOT_FOUND;
     /// The cluster has no node with that id.

@@ -62,6 +62,7 @@ mod only;
 mod origin;
 mod overload;
 mod problem;
+mod rebinding;
 pub mod server;
 mod slots;
 
@@ -110,6 +111,8 @@ pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
 /// Makes `node` the state of `router`, and checks two headers of each request:
 ///
 /// - A request without a legal `Host` gets 400 `invalid_host`.
+/// - A browser's request gets 403 `unknown_host`, unless its `Host` is an IP address, `localhost`,
+///   a member's host, or one of [`NodeOptions::http_names`](node::NodeOptions::http_names).
 /// - A change from a web page of another `Origin` gets 403 `cross_origin`. Pages of the cluster's
 ///   other members may read the answers to GET requests.
 ///
@@ -128,7 +131,13 @@ pub fn protect<E: Env, M: Machine>(
 ) -> Router {
     let host = middleware::from_fn(host::check);
     let origin = middleware::from_fn_with_state(node.clone(), origin::check::<E, M>);
-    router.layer((only(host::is_illegal, host), only(origin::has_origin, origin))).with_state(node)
+    let rebinding = middleware::from_fn_with_state(node.clone(), rebinding::check::<E, M>);
+    let checks = (
+        only(host::is_illegal, host),
+        only(rebinding::needs_check, rebinding),
+        only(origin::has_origin, origin),
+    );
+    router.layer(checks).with_state(node)
 }
 
 /// The `OpenAPI` 3.1 description of [`cluster_router`]'s endpoints, as JSON. A service merges it

@@ -18,14 +18,13 @@
 //!   answers. No request needs a cookie or a password, so none are sent along.
 //! - **Changes.** No node answers the browser's preflight request. So another origin can send only
 //!   changes that need no preflight, such as a `POST` without a body. [`check`] refuses them, by
-//!   the rule of Go's `http.CrossOriginProtection`. Before this check existed, any page on the web
-//!   could delete a topic on a node running on the visitor's machine.
+//!   the rule of Go's `http.CrossOriginProtection`. Otherwise any page on the web could delete a
+//!   topic on a node that runs on the visitor's machine.
 //!
 //! Clients other than browsers send no `Origin`, and are not affected.
 //!
-//! Limitation: an attacker can point a loaded page's host name at a node's address (DNS rebinding).
-//! The page then counts as the node's own. A proxy that accepts only known host names prevents this
-//! attack.
+//! A page counts as the node's own if the browser reaches both under the same host. That holds for
+//! any page whose name resolves to the node, so `rebinding` first refuses unknown names.
 
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, HeaderValue, Method, header};

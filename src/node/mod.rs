@@ -206,6 +206,11 @@ impl<E: Env, M: Machine> Node<E, M> {
         self.parts.setup.options.quota
     }
 
+    #[cfg(feature = "http")]
+    pub(crate) fn options(&self) -> &NodeOptions {
+        &self.parts.setup.options
+    }
+
     /// The started node, or `None` before it has opened its directory.
     fn member(&self) -> Option<&Member<E, M>> {
         self.parts.member.get()

@@ -37,6 +37,10 @@ pub struct NodeOptions {
     pub raft_addr: String,
     /// The `HOST:PORT` at which clients reach the node.
     pub http_addr: String,
+    /// Further host names under which browsers may reach the node, such as the name of a proxy. IP
+    /// addresses, `localhost` and the hosts of the members need no entry, and other clients may use
+    /// any name.
+    pub http_names: Vec<String>,
     /// Raft addresses of members of the cluster to join. A node with a new directory and an empty
     /// ensemble creates a cluster.
     pub ensemble: Vec<String>,
@@ -82,6 +86,7 @@ impl NodeOptions {
             id,
             raft_addr: raft_addr.into(),
             http_addr: http_addr.into(),
+            http_names: Vec::new(),
             ensemble: Vec::new(),
             data: data.into(),
             raft: RaftOptions::DEFAULT,

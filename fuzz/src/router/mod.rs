@@ -102,7 +102,11 @@ fn is_refused_on_any_path(
             !is_default && (method == Method::HEAD || has_code("invalid_host"))
         }
         StatusCode::FORBIDDEN => {
-            method != Method::GET && sent.contains_key("origin") && has_code("cross_origin")
+            method == Method::HEAD
+                || has_code("unknown_host")
+                || (method != Method::GET
+                    && sent.contains_key("origin")
+                    && has_code("cross_origin"))
         }
         _ => false,
     }

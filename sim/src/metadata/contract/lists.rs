@@ -17,6 +17,7 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ),
     ("GET /cluster/watch answers 200", "see above"),
     ("cross_origin", "simulated clients are not browsers"),
+    ("unknown_host", "see above"),
     ("incomplete_body", "a simulated client that sends half a body gets no answer"),
     ("request_timeout", "simulated clients send a body whole, and a cut link delays the head too"),
     ("invalid_host", "simulated clients send one Host header, as hyper does"),
