@@ -50,6 +50,9 @@ macro_rules! codes {
 }
 
 codes! {
+    /// The request's line or one of its headers is not valid HTTP/1.1. Every path may return this
+    /// code.
+    MALFORMED_HEAD = "malformed_head", BAD_REQUEST;
     /// The request has no Host header, more than one, or one that is not HOST or HOST:PORT. Every
     /// path may return this code.
     INVALID_HOST = "invalid_host", BAD_REQUEST;
@@ -101,6 +104,9 @@ codes! {
     BODY_TOO_LARGE = "body_too_large", PAYLOAD_TOO_LARGE;
     /// The Content-Type is not application/json, or the Content-Encoding is not identity.
     UNSUPPORTED_MEDIA_TYPE = "unsupported_media_type", UNSUPPORTED_MEDIA_TYPE;
+    /// The request's line and headers have more than 16384 bytes, or there are more than 100
+    /// headers. Every path may return this code.
+    HEAD_TOO_LARGE = "head_too_large", REQUEST_HEADER_FIELDS_TOO_LARGE;
     /// The node has a bug.
     INTERNAL = "internal", INTERNAL_SERVER_ERROR;
     /// No leader could be reached, or the node is stopping. Nothing was changed.

@@ -47,12 +47,14 @@ use crate::env::Env;
 use crate::machine::Machine;
 use crate::node;
 
+mod bad_head;
 pub mod body;
 mod cluster;
 mod cluster_watch;
 mod code;
 pub mod description;
 pub mod extract;
+mod farewell;
 pub mod fields;
 mod host;
 pub mod idempotency;

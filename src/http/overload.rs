@@ -15,8 +15,10 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tower::util::ServiceExt;
 
+use super::bad_head::Guarded;
 use super::body::unreadable;
 use super::code::Code;
+use super::farewell::farewell;
 use super::problem::Problem;
 use super::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 use crate::env::{Env, rt};
@@ -34,17 +36,9 @@ const _: () = assert!(
     "a reserved slot must last as long as its request and the answer may take"
 );
 
-/// How long a refused client may take to read its answer and close the connection.
-const FAREWELL_LIMIT: Duration = Duration::from_secs(1);
-
 /// How long the server may take to write a refusal to a connection without a slot. Usually this
 /// takes microseconds.
 const BRIEF_LIMIT: Duration = Duration::from_millis(100);
-
-/// The server reads and discards up to this many bytes of a refused request. If a connection is
-/// closed with unread bytes, the operating system resets it, and the client may never see the
-/// answer.
-const FAREWELL_BYTES_MAX: u64 = (HEAD_BYTES_MAX + BODY_BYTES_MAX) as u64;
 
 /// The end of a request's head.
 const HEAD_END: &[u8] = b"\r\n\r\n";
@@ -77,12 +71,16 @@ pub(super) async fn serve_one<E: Env>(stream: E::Stream, router: Router) {
         let router = router.clone();
         async move { Ok::<_, std::convert::Infallible>(answer::<E>(router, request, left).await) }
     });
-    let stream = tokio::io::join(Cursor::new(head).chain(reader), writer);
-    let connection = http1::Builder::new()
-        .keep_alive(false)
-        .max_buf_size(HEAD_BYTES_MAX)
-        .half_close(true)
-        .serve_connection(TokioIo::new(stream), service);
+    let mut stream = Guarded::new(tokio::io::join(Cursor::new(head).chain(reader), writer));
+    let connection = async move {
+        let ended = http1::Builder::new()
+            .keep_alive(false)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .half_close(true)
+            .serve_connection(TokioIo::new(&mut stream), service)
+            .await;
+        stream.finish::<E>(ended).await
+    };
     if let Some(Err(error)) = rt::timeout::<E, _>(ANSWER_LIMIT, connection).await {
         tracing::debug!(%error, "an HTTP connection in a reserved slot broke");
     }
@@ -122,15 +120,8 @@ async fn answer<E: Env>(router: Router, request: Request<Incoming>, limit: Durat
 }
 
 /// Tells a client that there is no slot for it, and gives it time to read the answer.
-pub(super) async fn refuse<E: Env>(mut stream: impl AsyncRead + AsyncWrite + Unpin + Send) {
-    let refusing = async {
-        stream.write_all(&refusal()).await?;
-        stream.shutdown().await?;
-        let mut rest = (&mut stream).take(FAREWELL_BYTES_MAX);
-        tokio::io::copy(&mut rest, &mut tokio::io::sink()).await
-    };
-    // A client that does not read the answer in time may lose it.
-    drop(rt::timeout::<E, _>(FAREWELL_LIMIT, refusing).await);
+pub(super) async fn refuse<E: Env>(stream: impl AsyncRead + AsyncWrite + Unpin + Send) {
+    farewell::<E>(stream, overloaded()).await;
 }
 
 /// Tells a client that there is no slot for it, and does not wait until the client has read the
@@ -138,22 +129,10 @@ pub(super) async fn refuse<E: Env>(mut stream: impl AsyncRead + AsyncWrite + Unp
 pub(super) async fn refuse_briefly<E: Env>(mut stream: impl AsyncWrite + Unpin + Send) {
     let refusing = async {
         // The whole answer fits into the send buffer of a new connection.
-        stream.write_all(&refusal()).await?;
+        stream.write_all(&overloaded().to_last_answer()).await?;
         stream.shutdown().await
     };
     drop(rt::timeout::<E, _>(BRIEF_LIMIT, refusing).await);
-}
-
-/// The raw bytes of a 503 response, which is sent without parsing the request.
-fn refusal() -> Vec<u8> {
-    let body = overloaded().to_json();
-    let head = format!(
-        "HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/problem+json\r\n\
-         retry-after: {}\r\nconnection: close\r\ncontent-length: {}\r\n\r\n",
-        super::problem::RETRY_AFTER_SECONDS,
-        body.len()
-    );
-    [head.into_bytes(), body].concat()
 }
 
 #[cfg(test)]

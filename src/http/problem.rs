@@ -68,6 +68,22 @@ impl Problem {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
+    /// The bytes of a whole answer that ends its connection, for a request that hyper does not serve.
+    pub(super) fn to_last_answer(&self) -> Vec<u8> {
+        let (Self { status, title, .. }, body) = (self, self.to_json());
+        let retry = if *status == StatusCode::SERVICE_UNAVAILABLE {
+            format!("retry-after: {RETRY_AFTER_SECONDS}\r\n")
+        } else {
+            String::new()
+        };
+        let head = format!(
+            "HTTP/1.1 {status} {title}\r\ncontent-type: application/problem+json\r\n\
+             {retry}connection: close\r\ncontent-length: {}\r\n\r\n",
+            body.len()
+        );
+        [head.into_bytes(), body].concat()
+    }
+
     fn starting() -> Self {
         Self::new(Code::STARTING, "this node has not joined its cluster yet; try again later")
     }

@@ -17,6 +17,7 @@ use tokio::sync::{mpsc, watch};
 use tower::util::MapRequest;
 
 use super::HEAD_BYTES_MAX;
+use super::bad_head::Guarded;
 use super::overload::{refuse, refuse_briefly, serve_one};
 use super::slots::{Slot, Slots};
 use crate::env::rt::{self, Select2};
@@ -103,7 +104,20 @@ async fn accept_all<E: Env>(
     }
 }
 
-async fn connection<E: Env>(stream: E::Stream, router: Router, mut stop: watch::Receiver<bool>) {
+async fn connection<E: Env>(stream: E::Stream, router: Router, stop: watch::Receiver<bool>) {
+    let mut stream = Guarded::new(stream);
+    let ended = answer_all::<E>(&mut stream, router, stop).await;
+    if let Err(error) = stream.finish::<E>(ended).await {
+        tracing::debug!(%error, "an HTTP connection broke");
+    }
+}
+
+/// Answers the requests of one connection.
+async fn answer_all<E: Env>(
+    stream: &mut Guarded<E::Stream>,
+    router: Router,
+    mut stop: watch::Receiver<bool>,
+) -> hyper::Result<()> {
     let service = TowerToHyperService::new(MapRequest::new(
         router,
         |request: hyper::Request<hyper::body::Incoming>| request.map(axum::body::Body::new),
@@ -116,15 +130,12 @@ async fn connection<E: Env>(stream: E::Stream, router: Router, mut stop: watch::
         .serve_connection(TokioIo::new(stream), service);
     let mut connection = std::pin::pin!(connection);
     let stopping = Box::pin(until_true(&mut stop));
-    let ended = match rt::race::<E, _, _>(stopping, connection.as_mut()).await {
+    match rt::race::<E, _, _>(stopping, connection.as_mut()).await {
         Select2::First(()) => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
         Select2::Second(ended) => ended,
-    };
-    if let Err(error) = ended {
-        tracing::debug!(%error, "an HTTP connection broke");
     }
 }
 

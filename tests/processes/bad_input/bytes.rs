@@ -4,8 +4,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use super::assert_all_well;
-use crate::client::{Connection, PATIENCE};
+use super::{assert_all_well, assert_problem, exchange};
+use crate::client::{Connection, PATIENCE, Request};
 use crate::shared::{Shared, topic};
 
 #[test]
@@ -37,6 +37,30 @@ fn a_head_that_is_no_http_is_refused_or_cut_off() {
                 assert!((400..600).contains(&answer.status) && answer.status != 500, "{answer:?}");
             }
         }
+    }
+    assert_all_well(&shared);
+}
+
+#[test]
+fn a_head_that_cannot_be_read_is_refused_with_a_problem() {
+    let shared = Shared::new();
+    let addr = shared.follower();
+    let (long, huge, many) = ("x".repeat(40_000), "x".repeat(1 << 20), "x: y\r\n".repeat(200));
+    for (start, status, code) in [
+        (format!("GET /cluster HTTP/1.1\r\nlong: {long}"), 431, "head_too_large"),
+        (format!("GET /cluster HTTP/1.1\r\nhuge: {huge}"), 431, "head_too_large"),
+        (format!("GET /{huge} HTTP/1.1"), 431, "head_too_large"),
+        (format!("GET /cluster HTTP/1.1\r\n{many}x: y"), 431, "head_too_large"),
+        ("GET /cluster HTTP/9.9".to_owned(), 400, "malformed_head"),
+        ("GET /a b HTTP/1.1".to_owned(), 400, "malformed_head"),
+        ("GET /cluster HTTP/1.1\r\nno colon".to_owned(), 400, "malformed_head"),
+        ("POST /create_topic HTTP/1.1\r\ncontent-length: -1".to_owned(), 400, "malformed_head"),
+    ] {
+        let head = format!("{start}\r\nhost: x\r\n\r\n");
+        assert_problem(&exchange(addr, head.as_bytes()), status, code);
+        let mut used = Connection::open(addr, PATIENCE).expect("a connection");
+        assert_eq!(used.send(&Request::get("/healthz")).expect("an answer").status, 200);
+        assert_problem(&used.exchange(head.as_bytes(), PATIENCE).expect("an answer"), status, code);
     }
     assert_all_well(&shared);
 }

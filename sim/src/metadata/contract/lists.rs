@@ -21,6 +21,8 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("incomplete_body", "a simulated client that sends half a body gets no answer"),
     ("request_timeout", "simulated clients send a body whole, and a cut link delays the head too"),
     ("invalid_host", "simulated clients send one Host header, as hyper does"),
+    ("malformed_head", "simulated clients send heads that hyper wrote"),
+    ("head_too_large", "simulated clients send short heads"),
     ("internal", "an internal error is a bug, and fails the run"),
     ("duplicate_uuid", "servers draw UUIDs at random, 122 bits each"),
     ("producer_ids_exhausted", "takes two billion registrations"),
