@@ -2,16 +2,17 @@
 
 use axum::body::Bytes;
 use axum::extract::{FromRequest, Request};
-use axum::http::header;
+use axum::http::{Extensions, header};
 use http_body_util::{BodyExt, Collected, LengthLimitError, Limited};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::BODY_BYTES_MAX;
 use super::code::Code;
-use super::fields;
+use super::fields::{self, FieldError, Reading};
 use super::json::Strict;
 use super::problem::Problem;
+use super::warning::warn_of_ignored;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::node::{self, REQUEST_DEADLINE};
@@ -42,33 +43,81 @@ impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<node::Node<E, M>> for 
     async fn from_request(request: Request, _: &node::Node<E, M>) -> Result<Self, Problem> {
         let (parts, body) = request.into_parts();
         let value = read_json::<E>(&parts.headers, body).await?;
-        parse(&value).map(Self)
+        parse_and_warn(&value, &parts.extensions).map(Self)
     }
 }
 
-/// Parses `body` as a `T`. Unknown fields are ignored.
+/// Parses `body` as a `T`. [`fields`] has the rules for unknown names. A body that asks for
+/// `validateOnly` is refused unless `T` has this field, because the change would be made.
 pub fn parse<T: DeserializeOwned>(body: &Value) -> Result<T, Problem> {
+    parse_and_warn(body, &Extensions::new())
+}
+
+/// Like [`parse`]. The answer to the request with these `extensions` names the ignored fields.
+pub(super) fn parse_and_warn<T: DeserializeOwned>(
+    body: &Value,
+    extensions: &Extensions,
+) -> Result<T, Problem> {
+    let mut reading = Reading::default();
+    let request = parse_with(body, &mut reading)?;
+    let is_asked = |name: &&String| {
+        !matches!(body.get(name), None | Some(Value::Null | Value::Bool(false)))
+            && fields::resembles_validate_only(name)
+    };
+    if let Some(name) = reading.ignored().iter().find(is_asked) {
+        let detail =
+            format!("{}: this endpoint cannot check a change without making it", quoted(name));
+        return Err(Problem::new(Code::INVALID_FIELD, detail));
+    }
+    warn_of_ignored(extensions, reading.ignored());
+    Ok(request)
+}
+
+/// Parses `body` as a `T`, as a part of `reading`.
+pub fn parse_with<T: DeserializeOwned>(body: &Value, reading: &mut Reading) -> Result<T, Problem> {
     if !body.is_object() {
         return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
     }
-    fields::read(body).map_err(|error| Problem::new(Code::INVALID_FIELD, error.to_string()))
+    reading.read(body).map_err(Problem::from)
+}
+
+impl From<FieldError> for Problem {
+    /// The error for a field of a body.
+    fn from(error: FieldError) -> Self {
+        Self::new(Code::INVALID_FIELD, error.to_string())
+    }
 }
 
 /// Reads a JSON body of at most [`BODY_BYTES_MAX`] bytes within [`REQUEST_DEADLINE`]. Refuses other
-/// content types, compressed bodies, and objects with a repeated key.
+/// content types, compressed bodies, and objects with a repeated key. Skips a byte order mark.
 pub async fn read_json<E: Env>(
     headers: &header::HeaderMap,
     body: axum::body::Body,
 ) -> Result<Value, Problem> {
     check_content_type(headers)?;
     check_content_encoding(headers)?;
+    json_in(&read_bytes::<E>(headers, body).await?)
+}
+
+/// Reads a body of at most [`BODY_BYTES_MAX`] bytes within [`REQUEST_DEADLINE`].
+pub(super) async fn read_bytes<E: Env>(
+    headers: &header::HeaderMap,
+    body: axum::body::Body,
+) -> Result<Bytes, Problem> {
     let bytes = rt::timeout::<E, _>(REQUEST_DEADLINE, collect(headers, body)).await;
-    let late = || {
+    bytes.ok_or_else(|| {
         let detail = format!("the body did not arrive within {REQUEST_DEADLINE:?}");
         Problem::new(Code::REQUEST_TIMEOUT, detail)
-    };
-    let bytes = bytes.ok_or_else(late)??;
-    let parsed = serde_json::from_slice::<Strict>(&bytes);
+    })?
+}
+
+pub(super) fn json_in(bytes: &[u8]) -> Result<Value, Problem> {
+    if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] = bytes {
+        let detail = "the body is in UTF-16; save it as UTF-8";
+        return Err(Problem::new(Code::MALFORMED_JSON, detail));
+    }
+    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+    let parsed = serde_json::from_slice::<Strict>(bytes);
     parsed.map(|strict| strict.0).map_err(|error| {
         // `Strict` accepts any valid JSON without repeated keys, so a data error means a repeated
         // key.

@@ -7,20 +7,22 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::extract::State;
+use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, delete, get, post};
 use serde::Deserialize;
 use utoipa::{OpenApi, ToSchema};
 
-use super::body::Plain;
+use super::body::{parse_and_warn, read_json};
 use super::cluster_watch;
 use super::code::Code;
 use super::description::{BODY, refusals};
+use super::dry_run;
 use super::extract::{Member, MemberPath};
 use super::instance::{Instance, instance};
 use super::problem::Problem;
+use super::validation::{self, Validation, WITHOUT_BODY};
 use crate::env::Env;
 use crate::machine::Machine;
 use crate::node::{ClusterStatus, Node};
@@ -43,10 +45,10 @@ pub fn cluster_description() -> utoipa::openapi::OpenApi {
 refusals! {
     // The only error is a method that the path does not take.
     AnyPath: [Code::METHOD_NOT_ALLOWED];
-    RemoveRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER, Code::LAST_VOTER], CHANGE;
-    TransferRefusals: BODY, [Code::UNKNOWN_MEMBER, Code::NOT_A_VOTER], CHANGE;
-    SnapshotRefusals: [Code::STARTING, Code::OUTCOME_UNKNOWN];
-    UpgradeRefusals: [Code::OUTDATED_MEMBER], CHANGE;
+    RemoveRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER, Code::LAST_VOTER], WITHOUT_BODY, CHANGE;
+    TransferRefusals: BODY, [Code::INVALID_QUERY, Code::UNKNOWN_MEMBER, Code::NOT_A_VOTER], CHANGE;
+    SnapshotRefusals: WITHOUT_BODY, [Code::STARTING, Code::OUTCOME_UNKNOWN];
+    UpgradeRefusals: WITHOUT_BODY, [Code::OUTDATED_MEMBER], CHANGE;
     BackupRefusals: [Code::NO_LEADER, Code::OVERLOADED, Code::STARTING];
     ReadyRefusals: [Code::NOT_READY];
 }
@@ -112,7 +114,7 @@ async fn status<E: Env, M: Machine>(
     tag = "node",
     params((
         "id" = u64, Path, minimum = 1, maximum = 9_007_199_254_740_991_i64, description = "The node's id."
-    )),
+    ), Validation),
     responses(
         (
             status = 200,
@@ -126,8 +128,12 @@ async fn status<E: Env, M: Machine>(
 async fn remove<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     MemberPath(member): MemberPath,
+    request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
-    node.remove_member(member).await?;
+    match validation::without_body::<E>(request).await? {
+        (_, true) => dry_run::remove(&node, member).await?,
+        (_, false) => node.remove_member(member).await?,
+    }
     Ok(Json(node.status()))
 }
 
@@ -149,6 +155,7 @@ struct NextLeader {
     path = "/cluster/leader",
     operation_id = "transferLeadership",
     tag = "node",
+    params(Validation),
     request_body = NextLeader,
     responses(
         (status = 200, description = "The status with the new leader.", body = ClusterStatus),
@@ -157,9 +164,17 @@ struct NextLeader {
 )]
 async fn transfer<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
-    Plain(next): Plain<NextLeader>,
+    request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
-    node.transfer_leader(next.node.0).await?;
+    let (head, body) = request.into_parts();
+    let mut body = read_json::<E>(&head.headers, body).await?;
+    let in_body = body.as_object_mut().map(|body| validation::take_from(body, &[])).transpose()?;
+    let next: NextLeader = parse_and_warn(&body, &head.extensions)?;
+    if validation::in_query(&head)? || in_body == Some(true) {
+        dry_run::transfer(&node, next.node.0).await?;
+    } else {
+        node.transfer_leader(next.node.0).await?;
+    }
     Ok(Json(node.status()))
 }
 
@@ -167,18 +182,22 @@ async fn transfer<E: Env, M: Machine>(
 ///
 /// The snapshot contains everything that the node had applied at the time of the request. The node
 /// then deletes the log entries that are in the snapshot, except those that it keeps for slow
-/// nodes. A body is ignored.
+/// nodes.
 #[utoipa::path(
     post,
     path = "/cluster/snapshot",
     operation_id = "takeSnapshot",
     tag = "node",
+    params(Validation),
     responses((status = 204, description = "The snapshot is on the node's disk."), SnapshotRefusals)
 )]
 async fn snapshot<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
+    request: Request,
 ) -> Result<StatusCode, Problem> {
-    node.take_snapshot().await?;
+    if let (_, false) = validation::without_body::<E>(request).await? {
+        node.take_snapshot().await?;
+    }
     Ok(StatusCode::NO_CONTENT)
 }
 
@@ -186,12 +205,13 @@ async fn snapshot<E: Env, M: Machine>(
 ///
 /// First start the new program on every node. Afterwards, no node can return to a program that
 /// lacks this version. If the newest version is already active, nothing changes. The answer is 503
-/// `not_now` while a member does not answer. A body is ignored.
+/// `not_now` while a member does not answer.
 #[utoipa::path(
     post,
     path = "/cluster/upgrade",
     operation_id = "upgrade",
     tag = "node",
+    params(Validation),
     responses(
         (status = 200, description = "The status with the active version.", body = ClusterStatus),
         UpgradeRefusals,
@@ -199,8 +219,12 @@ async fn snapshot<E: Env, M: Machine>(
 )]
 async fn upgrade<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
+    request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
-    node.upgrade().await?;
+    match validation::without_body::<E>(request).await? {
+        (_, true) => dry_run::upgrade(&node).await?,
+        (_, false) => drop(node.upgrade().await?),
+    }
     Ok(Json(node.status()))
 }
 

@@ -7,7 +7,6 @@ use std::convert::Infallible;
 
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderValue, header};
 use axum::response::IntoResponse;
 use futures_util::StreamExt;
 
@@ -45,11 +44,7 @@ refusals! {
 )]
 pub(super) async fn watch<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> impl IntoResponse {
     let events = node.status_updates().map(|status| Ok::<_, Infallible>(event(&status)));
-    let head = [
-        (header::CONTENT_TYPE, HeaderValue::from_static("text/event-stream")),
-        (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
-    ];
-    (instance(&node), head, Body::from_stream(events))
+    (instance(&node), super::events::stream(Body::from_stream(events)))
 }
 
 fn event(status: &NodeStatus) -> Bytes {

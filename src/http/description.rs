@@ -66,7 +66,10 @@ pub fn responses(mut codes: Vec<Code>) -> Responses {
     }
     let mut by_status = BTreeMap::<StatusCode, Vec<Code>>::new();
     for code in codes {
-        by_status.entry(code.status).or_default().push(code);
+        let listed = by_status.entry(code.status).or_default();
+        if listed.iter().all(|other| other.name != code.name) {
+            listed.push(code);
+        }
     }
     by_status
         .into_iter()

@@ -6,13 +6,12 @@
 //! illegal or repeated header gets 400.
 
 use axum::extract::{FromRequest, FromRequestParts, Request};
-use axum::http::HeaderMap;
 use axum::http::request::Parts;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::body::{parse, read_json};
+use super::body::{parse_and_warn, read_json};
 use super::code::Code;
 use super::problem::Problem;
 use crate::env::Env;
@@ -49,8 +48,10 @@ impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<Node<E, M>> for Keyed<
     type Rejection = Problem;
 
     async fn from_request(request: Request, _node: &Node<E, M>) -> Result<Self, Problem> {
-        let (body, idempotency) = read_keyed::<E>(request).await?;
-        Ok(Self { request: parse(&body)?, idempotency })
+        let (parts, body) = request.into_parts();
+        let body = read_json::<E>(&parts.headers, body).await?;
+        let idempotency = key_of(&parts, &body)?;
+        Ok(Self { request: parse_and_warn(&body, &parts.extensions)?, idempotency })
     }
 }
 
@@ -62,7 +63,7 @@ impl<S: Send + Sync> FromRequestParts<S> for Key {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        idempotency_key(&parts.headers, parts.uri.path(), &Value::Null).map(Self)
+        key_of(parts, &Value::Null).map(Self)
     }
 }
 
@@ -73,17 +74,14 @@ pub async fn read_keyed<E: Env>(
 ) -> Result<(Value, Option<IdempotencyKey>), Problem> {
     let (parts, body) = request.into_parts();
     let body = read_json::<E>(&parts.headers, body).await?;
-    let idempotency = idempotency_key(&parts.headers, parts.uri.path(), &body)?;
+    let idempotency = key_of(&parts, &body)?;
     Ok((body, idempotency))
 }
 
 /// The request's idempotency key. Its fingerprint covers the path and the parsed body. So a client
 /// library may order the fields of a retry differently.
-fn idempotency_key(
-    headers: &HeaderMap,
-    path: &str,
-    body: &Value,
-) -> Result<Option<IdempotencyKey>, Problem> {
+pub fn key_of(head: &Parts, body: &Value) -> Result<Option<IdempotencyKey>, Problem> {
+    let (headers, path) = (&head.headers, head.uri.path());
     let invalid = |detail: String| {
         Problem::new(Code::INVALID_IDEMPOTENCY_KEY, format!("Idempotency-Key: {detail}"))
     };

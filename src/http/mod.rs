@@ -10,7 +10,9 @@
 //! | part | purpose |
 //! |---|---|
 //! | [`Problem`], [`Code`] | errors with stable codes |
-//! | [`body`], [`fields`], [`extract`] | parsing of requests, with errors that name the field |
+//! | [`body`], [`query`], [`fields`], [`extract`] | parsing of requests, with errors that name the field |
+//! | [`validation`] | `validateOnly` |
+//! | [`events`] | streams of Server-Sent Events |
 //! | [`idempotency`] | the header `Idempotency-Key` |
 //! | [`protect`] | checks of the headers `Host` and `Origin` |
 //! | [`description`] | an `OpenAPI` document with the errors of each endpoint |
@@ -53,6 +55,8 @@ mod cluster;
 mod cluster_watch;
 mod code;
 pub mod description;
+mod dry_run;
+pub mod events;
 pub mod extract;
 mod farewell;
 pub mod fields;
@@ -64,9 +68,12 @@ mod only;
 mod origin;
 mod overload;
 mod problem;
+pub mod query;
 mod rebinding;
 pub mod server;
 mod slots;
+pub mod validation;
+mod warning;
 
 use only::only;
 
@@ -74,6 +81,7 @@ pub use cluster::{READY_LIMIT, cluster_description, cluster_routes};
 pub use code::Code;
 pub use instance::INSTANCE_HEADER;
 pub use problem::Problem;
+pub use warning::warn_of_ignored;
 
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]
@@ -138,6 +146,7 @@ pub fn protect<E: Env, M: Machine>(
         only(host::is_illegal, host),
         only(rebinding::needs_check, rebinding),
         only(origin::has_origin, origin),
+        tower::layer::layer_fn(warning::Warned),
     );
     router.layer(checks).with_state(node)
 }

@@ -18,6 +18,7 @@ use tower::util::ServiceExt;
 use super::bad_head::Guarded;
 use super::body::unreadable;
 use super::code::Code;
+use super::events;
 use super::farewell::farewell;
 use super::problem::Problem;
 use super::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
@@ -102,7 +103,7 @@ async fn answer<E: Env>(router: Router, request: Request<Incoming>, limit: Durat
     let (head, body) = request.into_parts();
     let collected = rt::timeout::<E, _>(limit, Limited::new(body, BODY_BYTES_MAX).collect()).await;
     if !is_privileged(head.uri.path()) {
-        return overloaded().into_response();
+        return events::refusal(&head.headers, overloaded());
     }
     match collected {
         None => {

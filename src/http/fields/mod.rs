@@ -8,21 +8,117 @@
 //! ```
 //!
 //! The description of the allowed values comes from the `expecting` method of the type's visitor.
+//!
+//! Input is never misread:
+//!
+//! - A name in another case or style, such as `broker_id`, is understood. So is a synonym.
+//! - A name that only resembles a field, such as a typo, is refused. The error names the field.
+//! - Any other name is ignored. [`Reading::ignored`] lists such names.
+//! - Numbers, `true` and `false` may come as strings.
 
 use std::fmt::{self, Display};
 
-use serde::de::value::{MapAccessDeserializer, StrDeserializer};
-use serde::de::{
-    self, Deserialize, DeserializeSeed, Deserializer, Expected, IntoDeserializer, MapAccess,
-    SeqAccess, Unexpected, Visitor,
-};
+use serde::de::{self, Deserialize, Expected, Unexpected};
 use serde_json::{Map, Value};
 
+use self::reader::{Member, Reader};
 use crate::quote::quoted;
+
+mod names;
+mod reader;
+
+pub use self::names::{Synonyms, names_of};
+pub(super) use self::names::{VALIDATE_ONLY, resembles_validate_only};
 
 /// Reads a `T` from `value`.
 pub fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, FieldError> {
-    T::deserialize(Reader(value))
+    Reading::default().read(value)
+}
+
+/// Reads the parts of one request, and remembers the names that it has ignored.
+///
+/// ```
+/// #[derive(serde::Deserialize)]
+/// struct Acquire {
+///     owner: u32,
+/// }
+///
+/// let mut reading = yakt::http::fields::Reading::new(&[("client", "owner")]);
+/// let request: Acquire = reading.read(&serde_json::json!({ "Client": "7", "note": "" }))?;
+/// assert_eq!((request.owner, reading.ignored()), (7, &["note".to_owned()][..]));
+/// # Ok::<(), yakt::http::fields::FieldError>(())
+/// ```
+#[derive(Debug, Default)]
+pub struct Reading {
+    synonyms: Synonyms,
+    ignored: Vec<String>,
+}
+
+impl Reading {
+    /// A reading that also understands `synonyms`.
+    pub const fn new(synonyms: Synonyms) -> Self {
+        Self { synonyms, ignored: Vec::new() }
+    }
+
+    /// Reads a `T` from `value`.
+    pub fn read<'a, T: Deserialize<'a>>(&mut self, value: &'a Value) -> Result<T, FieldError> {
+        T::deserialize(Reader(value, self))
+    }
+
+    /// Gives the members of `object` the `known` names that they stand for. Other members stay.
+    pub fn respell(
+        &self,
+        object: &mut Map<String, Value>,
+        known: &[&'static str],
+    ) -> Result<(), FieldError> {
+        if !object.keys().all(|key| known.contains(&key.as_str())) {
+            let understood = self.understand(object, known)?.into_iter();
+            *object = understood.map(|(name, value)| (name.to_owned(), value.clone())).collect();
+        }
+        Ok(())
+    }
+
+    /// Notes that the request has `name`, which has no effect.
+    pub fn ignore(&mut self, name: &str) {
+        self.ignored.push(name.to_owned());
+    }
+
+    /// The names that had no effect, in the order in which they were met.
+    pub fn ignored(&self) -> &[String] {
+        &self.ignored
+    }
+
+    fn ignore_all_but<'a>(&mut self, names: impl Iterator<Item = &'a str>, known: &[&str]) {
+        self.ignored.extend(names.filter(|name| !known.contains(name)).map(str::to_owned));
+    }
+
+    /// The members of `object`, with the `known` names that they stand for.
+    fn understand<'a>(
+        &self,
+        object: &'a Map<String, Value>,
+        known: &[&'static str],
+    ) -> Result<Vec<Member<'a>>, FieldError> {
+        let members = object.iter().map(|(name, value)| (name.as_str(), value));
+        let (mut fields, mut others): (Vec<_>, Vec<_>) =
+            members.partition(|(name, _)| known.contains(name));
+        for (name, value) in std::mem::take(&mut others) {
+            let Some(field) = names::meaning(name, object, known, self.synonyms)? else {
+                others.push((name, value));
+                continue;
+            };
+            match fields.iter_mut().find(|(other, _)| *other == field) {
+                None => fields.push((field, value)),
+                Some((_, given)) if given.is_null() => *given = value,
+                Some((_, given)) if value.is_null() || *given == value => {}
+                Some(_) => {
+                    let reason = format!("{} gives it a second value; send only one", quoted(name));
+                    return Err(FieldError::new(reason).inside(field));
+                }
+            }
+        }
+        fields.append(&mut others);
+        Ok(fields)
+    }
 }
 
 /// The field that could not be read, and the reason.
@@ -106,151 +202,6 @@ fn in_words(expected: &str) -> &str {
     }
 }
 
-/// Deserializes a value. Its errors are [`FieldError`]s.
-struct Reader<'a>(&'a Value);
-
-impl<'a> Deserializer<'a> for Reader<'a> {
-    type Error = FieldError;
-
-    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        match self.0 {
-            Value::Null => visitor.visit_unit(),
-            Value::Bool(value) => visitor.visit_bool(*value),
-            Value::Number(number) => match (number.as_u64(), number.as_i64()) {
-                (Some(number), _) => visitor.visit_u64(number),
-                (None, Some(number)) => visitor.visit_i64(number),
-                (None, None) => {
-                    let number = number.as_f64().unwrap_or(f64::NAN);
-                    match whole(number) {
-                        Some(number) => visitor.visit_u64(number),
-                        None => visitor.visit_f64(number),
-                    }
-                }
-            },
-            Value::String(text) => visitor.visit_borrowed_str(text),
-            Value::Array(items) => visitor.visit_seq(Items { items: items.iter(), index: 0 }),
-            Value::Object(object) => visitor.visit_map(Members::of(object)),
-        }
-    }
-
-    fn deserialize_option<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        if self.0.is_null() { visitor.visit_none() } else { visitor.visit_some(self) }
-    }
-
-    fn deserialize_newtype_struct<V: Visitor<'a>>(
-        self,
-        _: &'static str,
-        visitor: V,
-    ) -> Result<V::Value, FieldError> {
-        visitor.visit_newtype_struct(self)
-    }
-
-    fn deserialize_enum<V: Visitor<'a>>(
-        self,
-        _: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, FieldError> {
-        // A variant with fields is an object with one member, as in `{"Acquire": {"owner": 1}}`.
-        if let Value::Object(object) = self.0
-            && object.len() == 1
-            && !object.values().any(Value::is_null)
-        {
-            return visitor.visit_enum(MapAccessDeserializer::new(Members::of(object)));
-        }
-        let Value::String(text) = self.0 else {
-            let expected = format!("one of {}", variants.join(", "));
-            return self.deserialize_any(Refuse(&expected)).map(|never| match never {});
-        };
-        let variant: StrDeserializer<'_, FieldError> = text.as_str().into_deserializer();
-        visitor.visit_enum(variant)
-    }
-
-    serde::forward_to_deserialize_any! {
-        <W: Visitor<'a>>
-        bool i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit
-        unit_struct seq tuple tuple_struct map struct identifier ignored_any
-    }
-}
-
-/// `number` as an integer, if it is one. For JSON Schema, `7.0` is an integer.
-fn whole(number: f64) -> Option<u64> {
-    // Above 2⁵³, a float does not tell which integer was meant.
-    const MAX: f64 = 9_007_199_254_740_992.0;
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "it is a whole number"
-    )]
-    let integer = || number as u64;
-    ((0.0..MAX).contains(&number) && number.fract() == 0.0).then(integer)
-}
-
-/// Refuses every value.
-struct Refuse<'a>(&'a str);
-
-/// The type without values: [`Refuse`] never returns one.
-enum Never {}
-
-impl Visitor<'_> for Refuse<'_> {
-    type Value = Never;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-struct Items<'a> {
-    items: std::slice::Iter<'a, Value>,
-    index: usize,
-}
-
-impl<'a> SeqAccess<'a> for Items<'a> {
-    type Error = FieldError;
-
-    fn next_element_seed<T: DeserializeSeed<'a>>(
-        &mut self,
-        seed: T,
-    ) -> Result<Option<T::Value>, FieldError> {
-        let Some(item) = self.items.next() else { return Ok(None) };
-        let index = self.index;
-        self.index += 1;
-        let item = seed.deserialize(Reader(item));
-        item.map(Some).map_err(|error| error.inside(&format!("[{index}]")))
-    }
-}
-
-struct Members<'a> {
-    members: serde_json::map::Iter<'a>,
-    /// The member whose key was read.
-    current: Option<(&'a str, &'a Value)>,
-}
-
-impl<'a> Members<'a> {
-    fn of(object: &'a Map<String, Value>) -> Self {
-        Self { members: object.iter(), current: None }
-    }
-}
-
-impl<'a> MapAccess<'a> for Members<'a> {
-    type Error = FieldError;
-
-    fn next_key_seed<K: DeserializeSeed<'a>>(
-        &mut self,
-        seed: K,
-    ) -> Result<Option<K::Value>, FieldError> {
-        let Some((key, value)) = self.members.next() else { return Ok(None) };
-        self.current = Some((key, value));
-        let key: StrDeserializer<'_, FieldError> = key.as_str().into_deserializer();
-        seed.deserialize(key).map(Some)
-    }
-
-    fn next_value_seed<T: DeserializeSeed<'a>>(&mut self, seed: T) -> Result<T::Value, FieldError> {
-        let (key, value) = self.current.take().expect("serde reads a key before its value");
-        seed.deserialize(Reader(value)).map_err(|error| error.inside(key))
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde::Deserialize;
@@ -315,10 +266,17 @@ mod tests {
             ("state", json!(1), "state: 1 is not one of OPEN, DONE"),
             (
                 "lines",
-                json!([{ "price": 1 }, { "price": "2" }]),
-                "lines[1].price: \"2\" is not a number",
+                json!([{ "price": 1 }, { "price": "2 €" }]),
+                "lines[1].price: \"2 €\" is not a number",
             ),
             ("lines", json!([{}]), "lines[0].price: the field is missing, and required"),
+            (
+                "lines",
+                json!([{ "prize": 1 }]),
+                "lines[0]: \"prize\" is unknown; did you mean price?",
+            ),
+            ("orderId", json!("300"), "orderId: 300 is not an integer from 0 to 255"),
+            ("order_id", json!(2), "orderId: \"order_id\" gives it a second value; send only one"),
             ("note", json!(1.5), "note: 1.5 is not a string"),
             ("note", json!([long]), "note: a list is not a string"),
         ] {

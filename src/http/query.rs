@@ -1,0 +1,52 @@
+//! The parameters in a request's query. [`fields`](super::fields) has the rules for unknown names.
+
+use axum::http::request::Parts;
+use serde::de::DeserializeOwned;
+use serde_json::map::Entry;
+use serde_json::{Map, Value};
+
+use super::code::Code;
+use super::fields::{FieldError, Reading, Synonyms, names_of, read};
+use super::problem::Problem;
+use super::warning::warn_of_ignored;
+
+/// The parameters of a request, with the names that its endpoint has for them.
+#[derive(Debug)]
+pub struct Parameters(Map<String, Value>);
+
+impl Parameters {
+    /// Reads the query in `head`. `known` must list all parameters of the endpoint, because the
+    /// answer names the others in a `Warning` header.
+    pub fn of(head: &Parts, known: &[&'static str], synonyms: Synonyms) -> Result<Self, Problem> {
+        let mut parameters = Map::new();
+        for (name, value) in form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
+        {
+            let value = Value::from(value);
+            match parameters.entry(name) {
+                Entry::Vacant(entry) => drop(entry.insert(value)),
+                // A repeated parameter becomes a list, which no parameter accepts.
+                Entry::Occupied(mut entry) => {
+                    let first = entry.get_mut();
+                    *first = match first.take() {
+                        list @ Value::Array(_) => list,
+                        first => Value::Array(vec![first, value]),
+                    };
+                }
+            }
+        }
+        Reading::new(synonyms).respell(&mut parameters, known).map_err(|error| invalid(&error))?;
+        let ignored = parameters.keys().filter(|name| !known.contains(&name.as_str()));
+        warn_of_ignored(&head.extensions, &ignored.cloned().collect::<Vec<_>>());
+        Ok(Self(parameters))
+    }
+
+    /// Removes the parameters that are fields of `T`, and reads them.
+    pub fn take<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
+        let own = names_of::<T>().iter().filter_map(|name| self.0.remove_entry(*name));
+        read(&Value::Object(own.collect())).map_err(|error| invalid(&error))
+    }
+}
+
+fn invalid(error: &FieldError) -> Problem {
+    Problem::new(Code::INVALID_QUERY, error.to_string())
+}
