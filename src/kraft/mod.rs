@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`client`] | a client of the HTTP API |
 //! | [`http`] | the HTTP front end: it parses a request, calls the service, and renders the answer |
+//! | [`service`] | the operations and the feed of records, for every front end |
 //! | [`controller`] | the leader's duties: broker sessions and elections |
 //! | [`api`] | the requests of the operations |
 //! | [`metadata`] | the state machine |
@@ -16,5 +17,6 @@ pub mod controller;
 pub mod http;
 pub mod metadata;
 mod server;
+pub mod service;
 
 pub use self::server::{run, run_on};

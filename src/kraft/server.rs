@@ -1,6 +1,7 @@
 //! A whole server of the metadata: a node and its front ends.
 
 use super::http;
+use super::service::Service;
 use crate::env::Env;
 use crate::node::RunError;
 use crate::server::{run_router, serve};
@@ -24,7 +25,7 @@ use crate::server::{run_router, serve};
 ///
 /// See [`RunError`].
 pub async fn run<E: Env>(node: http::Node<E>, http_addr: &str) -> Result<(), RunError> {
-    let router = http::router(node.clone());
+    let router = http::router_of(&Service::new(node.clone()));
     serve(node, http_addr, router).await
 }
 
@@ -46,6 +47,6 @@ pub async fn run<E: Env>(node: http::Node<E>, http_addr: &str) -> Result<(), Run
 ///
 /// See [`RunError`].
 pub async fn run_on<E: Env>(node: http::Node<E>, listener: E::Listener) -> Result<(), RunError> {
-    let router = http::router(node.clone());
+    let router = http::router_of(&Service::new(node.clone()));
     run_router(node, listener, router).await
 }

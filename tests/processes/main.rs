@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `contract` | the answers of the endpoints |
 //! | `templates` | requests with placeholders in the server's fields |
+//! | `input` | other spellings, unknown names, and `validateOnly` |
 //! | `bad_input` | refused requests, and bytes that must not harm a node |
 //! | `large` | answers that a node renders and sends in several pieces |
 //! | `connections` | connections that use up descriptors, slots or memory |
@@ -23,6 +24,7 @@
 //! | `histories` | directories restored from older copies, and offsets of another history |
 //! | `identity` | copied directories, moved addresses, a first node that lost its directory |
 //! | `fleet` | brokers with sessions, their partitions, and watchers |
+//! | `watches` | watchers of a cut-off node, and places from another history |
 //! | `machines` | networks that drop packets, and wrong clocks; needs root |
 //! | `readme` | the commands of the README |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
@@ -49,6 +51,7 @@ mod fleet;
 mod growth;
 mod histories;
 mod identity;
+mod input;
 mod large;
 mod machines;
 mod members;
@@ -64,6 +67,7 @@ mod shared;
 #[path = "../manual/shell.rs"]
 mod shell;
 mod templates;
+mod watches;
 mod writers;
 
 use std::ffi::OsString;

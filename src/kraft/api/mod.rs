@@ -19,6 +19,7 @@
 mod broker;
 mod partition;
 mod replicas;
+mod scalars;
 mod setting;
 mod topic;
 pub(crate) mod uuids;

@@ -227,9 +227,8 @@ fn read_leader<'de, D: Deserializer<'de>>(deserializer: D) -> Result<LeaderChoic
             if text.is_empty() {
                 return Ok(LeaderChoice::Nobody);
             }
-            let uuid = Uuid::try_parse(text);
             let unexpected = |_| E::invalid_value(Unexpected::Str(text), &self);
-            uuid.map(|uuid| LeaderChoice::Broker(BrokerRef::Uuid(uuid))).map_err(unexpected)
+            text.trim().parse().map(LeaderChoice::Broker).map_err(unexpected)
         }
     }
 

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::scalars;
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, ConfigName, ConfigResource, ConfigValue, FeatureName, Incarnation,
     ProducerId, RecordOffset, ResourceName, ResourceType,
@@ -24,6 +25,7 @@ pub struct AlterConfigsRequest {
     /// The type of the resource that has the configs.
     pub resource_type: ResourceType,
     /// A topic's name or a broker's id. Empty for the defaults of all brokers.
+    #[serde(deserialize_with = "scalars::one")]
     pub resource_name: String,
     /// The changes. Each config may appear at most once.
     #[schema(min_items = 1, max_items = 256)]
@@ -48,6 +50,7 @@ pub struct ConfigAlteration {
     /// The way in which the config changes.
     pub operation: ConfigOperationType,
     /// The value, or items separated by commas. Required for every operation except `DELETE`.
+    #[serde(default, deserialize_with = "scalars::option")]
     pub value: Option<ConfigValue>,
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::{Replicas, uuids};
+use super::{Replicas, scalars, uuids};
 use crate::kraft::metadata::{ConfigName, ConfigValue, TopicName, Uuid};
 
 /// A request to create a topic.
@@ -38,6 +38,7 @@ pub struct CreateTopicRequest {
     pub assignments: Option<Vec<Replicas>>,
     /// The topic's configs, by name.
     #[schema(value_type = Option<BTreeMap<String, ConfigValue>>)]
+    #[serde(default, deserialize_with = "scalars::map")]
     pub configs: Option<BTreeMap<ConfigName, ConfigValue>>,
     /// Whether to check the request without creating the topic. `false` by default. If `true`, any
     /// `Idempotency-Key` is ignored.

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::connection::Connection;
 use super::events::{Buffer, Message};
-use super::pool::build;
+use super::pool::{Asked, build};
 use super::{ANSWER_LIMIT, Client, ClientError, RETRY_PAUSE};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
@@ -74,6 +74,8 @@ pub struct Watch<E: Env> {
     offset: RecordOffset,
     /// The last history that a node sent. `None` until a node has sent one.
     history: Option<String>,
+    /// Whether a node has sent an offset. It replaces the start in the filter.
+    has_place: bool,
     /// Whether the last snapshot is incomplete.
     is_partial: bool,
     open: Option<Open>,
@@ -81,6 +83,7 @@ pub struct Watch<E: Env> {
 
 /// An open event stream from a node.
 struct Open {
+    asked: Asked,
     body: Incoming,
     buffer: Buffer,
     /// Notified when the client switches to another node.
@@ -104,6 +107,7 @@ impl<E: Env> Client<E> {
             filter: filter.to_owned(),
             offset,
             history: None,
+            has_place: false,
             is_partial: false,
             open: None,
         }
@@ -154,8 +158,9 @@ impl<E: Env> Watch<E> {
                 Select2::First(body) => body,
                 Select2::Second(_) => continue,
             };
-            match body.map(|body| self.open = Some(Open { body, buffer: Buffer::default(), moves }))
-            {
+            match body.map(|body| {
+                self.open = Some(Open { asked, body, buffer: Buffer::default(), moves })
+            }) {
                 // The last snapshot was interrupted, so the caller must discard its objects. The
                 // node might not send another `snapshot` event: if it still has all records, it
                 // replays them instead.
@@ -184,7 +189,7 @@ impl<E: Env> Watch<E> {
     /// Waits for more text. Returns false if the connection is lost, or if the client has moved to
     /// another node.
     async fn receive(&mut self) -> bool {
-        let Some(Open { body, buffer, moves }) = &mut self.open else { return false };
+        let Some(Open { body, buffer, moves, .. }) = &mut self.open else { return false };
         let frame = rt::race::<E, _, _>(body.frame(), moves.changed());
         let Some(Select2::First(Some(Ok(frame)))) = rt::timeout::<E, _>(SILENCE_MAX, frame).await
         else {
@@ -196,14 +201,16 @@ impl<E: Env> Watch<E> {
         true
     }
 
-    /// The query string, based on the caller's filter. Once a node has sent a `history`, that value
-    /// replaces the filter's `since` and `history` parameters.
+    /// The query string, based on the caller's filter. Once a node has sent an offset, the filter's
+    /// `since` and `history` are out of date.
     fn query(&self) -> String {
-        let Some(history) = &self.history else { return self.filter.clone() };
-        let is_place = |part: &&str| part.starts_with("since=") || part.starts_with("history=");
-        let rest = self.filter.split('&').filter(|part| !part.is_empty() && !is_place(part));
-        let parts: Vec<_> = rest.map(str::to_owned).chain([format!("history={history}")]).collect();
-        parts.join("&")
+        let is_start = |part: &&str| part.starts_with("since=") || part.starts_with("history=");
+        let rest = self
+            .filter
+            .split('&')
+            .filter(|part| !(part.is_empty() || self.has_place && is_start(part)));
+        let history = self.history.iter().map(|history| format!("history={history}"));
+        rest.map(str::to_owned).chain(history).collect::<Vec<_>>().join("&")
     }
 
     /// Asks a node for the records from the present offset on.
@@ -237,7 +244,9 @@ impl<E: Env> Watch<E> {
             "batch" | "snapshot" | "objects" | "ready" | "progress" => {}
             "end" => {
                 tracing::info!(reason = message.data, "the node ended a watch; connecting again");
-                self.open = None;
+                if let Some(open) = self.open.take() {
+                    self.client.leave(open.asked);
+                }
                 return Ok(None);
             }
             // An incomplete batch, or an event of a later release.
@@ -248,7 +257,9 @@ impl<E: Env> Watch<E> {
         let Data { offset, term, history, records } = data.map_err(|error| invalid(&error))?;
         let before = self.offset;
         if let Some(id) = &message.id {
-            let id: u64 = id.parse().map_err(|error| invalid(&error))?;
+            let offset = id.split_once('-').map_or(id.as_str(), |(offset, _)| offset);
+            let id: u64 = offset.parse().map_err(|error| invalid(&error))?;
+            self.has_place = true;
             self.offset = id.try_into().map_err(|error| invalid(&error))?;
         }
         self.history = history.or(self.history.take());

@@ -1,26 +1,18 @@
 //! `/describe_brokers`: each broker's partition counts, and the age of its last heartbeat.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use axum::Json;
 use axum::extract::State;
-use futures_util::future::join;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::Node;
 use super::extract::{Consistency, Query};
+use super::problems::of_read;
 use super::schema::READ;
 use crate::env::Env;
 use crate::http::Problem;
 use crate::http::description::refusals;
-use crate::kraft::controller;
 use crate::kraft::metadata::{BrokerId, Timestamp};
-use crate::node::REQUEST_DEADLINE;
-
-/// How long a request for stale data waits for the leader's answer.
-const STALE_LIMIT: Duration = Duration::from_millis(300);
+use crate::kraft::service::Service;
 
 refusals! {
     DescribeRefusals: READ;
@@ -70,29 +62,15 @@ pub(super) struct Work {
     responses((status = 200, description = "The brokers.", body = BrokerWork), DescribeRefusals)
 )]
 pub(super) async fn describe<E: Env>(
-    State(node): State<Node<E>>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
 ) -> Result<Json<BrokerWork>, Problem> {
-    let limit = if query.is_stale() { STALE_LIMIT } else { REQUEST_DEADLINE };
-    let (silences, image) =
-        join(controller::silences(&node, limit), query.read_with_time(&node)).await;
-    let silences = match silences {
-        Err(_) if query.is_stale() => BTreeMap::new(),
-        silences => silences?,
-    };
-    let image = image?;
-    let state = &image.state;
-    let brokers = state.brokers().map(|broker| {
-        let broker_id = broker.fields.broker_id;
-        let silence =
-            silences.get(&broker_id).filter(|_| broker.fields.session_timeout_ms.is_some());
-        Work {
-            broker_id,
-            leads: state.partitions_led_by(broker_id),
-            in_sync: state.partitions_in_sync_on(broker_id),
-            silent_ms: silence
-                .map(|silence| u64::try_from(silence.as_millis()).unwrap_or(u64::MAX)),
-        }
+    let (offset, loads) = service.describe_brokers(query.level()).await.map_err(of_read)?;
+    let brokers = loads.into_iter().map(|load| Work {
+        broker_id: load.broker_id,
+        leads: load.leads,
+        in_sync: load.in_sync,
+        silent_ms: load.silence.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
     });
-    Ok(Json(BrokerWork { offset: state.last_stamp(), brokers: brokers.collect() }))
+    Ok(Json(BrokerWork { offset, brokers: brokers.collect() }))
 }

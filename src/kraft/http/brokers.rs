@@ -1,36 +1,32 @@
 //! The endpoints about brokers.
 
-use axum::Extension;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
 
-use super::Node;
 use super::answer::answer;
 use super::extract::{BrokerPath, Consistency, Query};
 use super::pages::Pages;
 use super::placeholder::ServerField;
 use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
-use super::render_queue::RenderQueue;
 use super::schema::{
     ActiveBrokers, BrokerEnvelope, BrokerList, READ, RegistrationChangeEnvelope, WRITE, rejections,
 };
-use super::sessions::session;
-use super::write::{KeyHeader, commit, commit_since};
-use crate::env::{Env, rt};
+use super::write::{Bare, WriteParams, changed, creation};
+use crate::env::Env;
 use crate::http::description::{BODY, refusals};
-use crate::http::idempotency::Key;
+use crate::http::fields::names_of;
+use crate::http::validation::WITHOUT_BODY;
 use crate::http::{Code, Problem};
 use crate::kraft::api::{RegisterBrokerRequest, UpdateBrokerRequest};
 use crate::kraft::metadata::{
-    BrokerRef, Change, Fields, RegisterBroker, RegisterBrokerRecord,
-    RegistrationChangeBrokerRecord, RejectionCode, UnregisterBroker, UpdateBroker,
+    BrokerRef, Fields, RegisterBrokerRecord, RegistrationChangeBrokerRecord, RejectionCode,
 };
+use crate::kraft::service::Service;
 
 refusals! {
     RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
-        [Code::STARTING],
         rejections([
             RejectionCode::DuplicateBroker,
             RejectionCode::DuplicateUuid,
@@ -44,7 +40,7 @@ refusals! {
             RejectionCode::StaleEpoch,
             RejectionCode::IllegalStatus,
         ]);
-    UnregisterRefusals: [Code::INVALID_PATH], WRITE,
+    UnregisterRefusals: [Code::INVALID_PATH], WITHOUT_BODY, WRITE,
         rejections([RejectionCode::UnknownBroker, RejectionCode::BrokerClosed]);
     ActiveRefusals: READ;
     ByIdRefusals: READ, [Code::INVALID_PATH], rejections([RejectionCode::UnknownBroker]);
@@ -68,7 +64,7 @@ type RegistrationBody = Body<RegisterBrokerRequest>;
     path = "/register_broker",
     operation_id = "registerBroker",
     tag = "brokers",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(RegistrationBody),
     responses(
         (status = 201, description = "The record. A majority has it on disk.", body = BrokerEnvelope),
@@ -76,22 +72,11 @@ type RegistrationBody = Body<RegisterBrokerRequest>;
     )
 )]
 pub(super) async fn register<E: Env>(
-    State(node): State<Node<E>>,
-    Body { request, idempotency }: RegistrationBody,
+    State(service): State<Service<E>>,
+    Body(request, options): RegistrationBody,
 ) -> Result<Response, Problem> {
-    let begun = rt::now::<E>();
-    let session = session(&node, &request).await?;
-    let chosen = request.uuid.filter(|_| session.is_some());
-    let change = Change::RegisterBroker(RegisterBroker {
-        uuid: chosen.unwrap_or_else(rt::random_uuid::<E>),
-        broker_id: request.broker_id,
-        host: request.broker_host,
-        port: request.broker_port,
-        security_protocol: request.security_protocol.unwrap_or_default(),
-        rack_id: request.rack_id.unwrap_or_default(),
-        session,
-    });
-    commit_since(begun, &node, change, idempotency, StatusCode::CREATED).await
+    let status = creation(&options);
+    answer(status, &service.register_broker(request, options).await?)
 }
 
 impl RecordRequest for UpdateBrokerRequest {
@@ -102,6 +87,10 @@ impl RecordRequest for UpdateBrokerRequest {
         ("brokerStatus", ServerField::Choice),
         ("epoch", ServerField::Number),
     ];
+
+    fn related() -> &'static [&'static str] {
+        names_of::<RegisterBrokerRecord>()
+    }
 }
 
 type UpdateBody = Body<UpdateBrokerRequest>;
@@ -114,7 +103,7 @@ type UpdateBody = Body<UpdateBrokerRequest>;
     path = "/update_broker",
     operation_id = "updateBroker",
     tag = "brokers",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(UpdateBody),
     responses(
         (
@@ -126,35 +115,22 @@ type UpdateBody = Body<UpdateBrokerRequest>;
     )
 )]
 pub(super) async fn update<E: Env>(
-    State(node): State<Node<E>>,
-    Body { request, idempotency }: UpdateBody,
+    State(service): State<Service<E>>,
+    Body(request, options): UpdateBody,
 ) -> Result<Response, Problem> {
-    let broker = request.broker_id.or(request.uuid.map(BrokerRef::Uuid));
-    let broker = broker.ok_or_else(|| {
-        let detail = "brokerId: the field is missing; name the broker by brokerId, or by a UUID in internalUUID";
-        Problem::new(Code::INVALID_FIELD, detail)
-    })?;
-    let change = Change::UpdateBroker(UpdateBroker {
-        broker,
-        host: request.broker_host,
-        port: request.broker_port,
-        security_protocol: request.security_protocol,
-        status: request.broker_status,
-        epoch: request.epoch,
-    });
-    commit(&node, change, idempotency, StatusCode::OK).await
+    changed(&service.update_broker(request, options).await?)
 }
 
 /// Unregister a broker
 ///
 /// The broker becomes CLOSED permanently. It leaves the current snapshot and the ISRs, and stays in
-/// the complete snapshot. Its id may be registered again. A body is ignored.
+/// the complete snapshot. Its id may be registered again.
 #[utoipa::path(
     method(delete, post),
     path = "/unregister_broker/{broker_id}",
     operation_id = "unregisterBroker",
     tag = "brokers",
-    params(("broker_id" = BrokerRef, Path, description = "The broker to close."), KeyHeader),
+    params(("broker_id" = BrokerRef, Path, description = "The broker to close."), WriteParams),
     responses(
         (
             status = 200,
@@ -165,12 +141,11 @@ pub(super) async fn update<E: Env>(
     )
 )]
 pub(super) async fn unregister<E: Env>(
-    State(node): State<Node<E>>,
+    State(service): State<Service<E>>,
     BrokerPath(broker): BrokerPath,
-    Key(idempotency): Key,
+    Bare(options): Bare,
 ) -> Result<Response, Problem> {
-    let change = Change::UnregisterBroker(UnregisterBroker { broker, epoch: None });
-    commit(&node, change, idempotency, StatusCode::OK).await
+    changed(&service.unregister_broker(broker, options).await?)
 }
 
 /// List the brokers whose status is ALIVE
@@ -186,14 +161,13 @@ pub(super) async fn unregister<E: Env>(
     )
 )]
 pub(super) async fn active<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
-    let image = query.read_with_time(&node).await?;
+    let image = query.read_with_time(&service).await?;
     let brokers: Vec<_> = image.state.active_brokers().cloned().collect();
     let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
-    Pages::of_list(offset, name, brokers.into_iter())?.respond(queue).await
+    Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
 }
 
 /// List all brokers except unregistered ones
@@ -209,14 +183,13 @@ pub(super) async fn active<E: Env>(
     )
 )]
 pub(super) async fn list<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
-    let image = query.read_with_time(&node).await?;
+    let image = query.read_with_time(&service).await?;
     let brokers: Vec<_> = image.state.brokers().cloned().collect();
     let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
-    Pages::of_list(offset, name, brokers.into_iter())?.respond(queue).await
+    Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
 }
 
 /// Read a broker, even an unregistered one
@@ -229,11 +202,11 @@ pub(super) async fn list<E: Env>(
     responses((status = 200, description = "The broker.", body = BrokerEnvelope), ByIdRefusals)
 )]
 pub(super) async fn by_id<E: Env>(
-    State(node): State<Node<E>>,
+    State(service): State<Service<E>>,
     BrokerPath(broker): BrokerPath,
-    Query(query): Query<Consistency>,
+    Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
-    let image = query.read(&node).await?;
+    let image = query.read(&service).await?;
     let record = image.state.broker(&broker);
     let record = record.ok_or_else(|| {
         let detail = format!("there is no broker {broker}");

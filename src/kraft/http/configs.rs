@@ -1,27 +1,20 @@
 //! The endpoints about the configs of topics and brokers.
 
+use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::Node;
 use super::extract::{Consistency, Query};
-use super::render_queue::RenderQueue;
 use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
-use super::write::{KeyHeader, commit};
+use super::write::{Write, WriteParams, changed};
 use crate::env::Env;
+use crate::http::Problem;
 use crate::http::description::{BODY, refusals};
-use crate::http::idempotency::Keyed;
-use crate::http::{Code, Problem};
-use crate::kraft::api::{AlterConfigsRequest, ConfigAlteration, ConfigOperationType};
-use crate::kraft::metadata::{
-    AlterConfigs, Change, ConfigChange, ConfigDescription, ConfigOperation, ConfigResource,
-    RejectionCode, ResourceName, ResourceType, Timestamp,
-};
-use crate::quote::quoted;
+use crate::kraft::api::AlterConfigsRequest;
+use crate::kraft::metadata::{ConfigDescription, RejectionCode, ResourceType, Timestamp};
+use crate::kraft::service::{Service, config_resource};
 
 refusals! {
     AlterRefusals: BODY, WRITE,
@@ -35,44 +28,6 @@ refusals! {
         rejections([RejectionCode::UnknownTopic, RejectionCode::UnknownBroker]);
 }
 
-/// Converts one entry of a request's `configs`. `index` is used only in the error message.
-fn change(index: usize, config: ConfigAlteration) -> Result<ConfigChange, Problem> {
-    let operation = match (config.operation, config.value) {
-        (ConfigOperationType::Delete, _) => ConfigOperation::Delete,
-        (ConfigOperationType::Set, Some(value)) => ConfigOperation::Set(value),
-        (ConfigOperationType::Append, Some(value)) => ConfigOperation::Append(value),
-        (ConfigOperationType::Subtract, Some(value)) => ConfigOperation::Subtract(value),
-        (_, None) => {
-            let detail =
-                format!("configs[{index}].value: required for every operation except DELETE");
-            return Err(Problem::new(Code::INVALID_FIELD, detail));
-        }
-    };
-    Ok(ConfigChange { name: config.name, operation })
-}
-
-/// The resource with this type and name. An invalid name is reported as an unknown topic or broker.
-fn resource(resource_type: ResourceType, name: String) -> Result<ConfigResource, Problem> {
-    let detail = format!("there is no {} {}", kind(resource_type), quoted(&name));
-    let name = ResourceName { resource_type, resource_name: name };
-    ConfigResource::try_from(name).map_err(|_| unknown(resource_type, detail))
-}
-
-const fn kind(resource_type: ResourceType) -> &'static str {
-    match resource_type {
-        ResourceType::Topic => "topic",
-        ResourceType::Broker => "broker",
-    }
-}
-
-fn unknown(resource_type: ResourceType, detail: String) -> Problem {
-    let code = match resource_type {
-        ResourceType::Topic => RejectionCode::UnknownTopic,
-        ResourceType::Broker => RejectionCode::UnknownBroker,
-    };
-    Problem::new(code.into(), detail)
-}
-
 /// Change configs of a topic or broker
 ///
 /// Either all changes take effect, or none. The answer contains one record: the result for the
@@ -82,7 +37,7 @@ fn unknown(resource_type: ResourceType, detail: String) -> Problem {
     path = "/alter_configs",
     operation_id = "alterConfigs",
     tag = "configs",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(AlterConfigsRequest),
     responses(
         (
@@ -94,15 +49,10 @@ fn unknown(resource_type: ResourceType, detail: String) -> Problem {
     )
 )]
 pub(super) async fn alter<E: Env>(
-    State(node): State<Node<E>>,
-    Keyed { request, idempotency }: Keyed<AlterConfigsRequest>,
+    State(service): State<Service<E>>,
+    Write(request, options): Write<AlterConfigsRequest>,
 ) -> Result<Response, Problem> {
-    let resource = resource(request.resource_type, request.resource_name)?;
-    let changes = request.configs.into_iter().enumerate();
-    let changes = changes.map(|(index, config)| change(index, config));
-    let changes = changes.collect::<Result<_, _>>()?;
-    let change = Change::AlterConfigs(AlterConfigs { resource, changes });
-    commit(&node, change, idempotency, StatusCode::OK).await
+    changed(&service.alter_configs(request, options).await?)
 }
 
 /// The topic or broker whose configs are described.
@@ -152,19 +102,24 @@ pub(super) struct Configs<'a> {
     responses((status = 200, description = "The configs.", body = Configs), DescribeRefusals)
 )]
 pub(super) async fn describe<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Query(DescribeQuery { resource_type, resource_name }): Query<DescribeQuery>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(DescribeQuery { resource_type, resource_name }, query, _): Query<
+        DescribeQuery,
+        Consistency,
+    >,
 ) -> Result<Response, Problem> {
-    let resource = resource(resource_type, resource_name)?;
-    let image = query.read_with_time(&node).await?;
+    let resource = config_resource(resource_type, resource_name)?;
+    let image = query.read_with_time(&service).await?;
     let configs = image.state.describe_configs(&resource);
+    let code = match resource_type {
+        ResourceType::Topic => RejectionCode::UnknownTopic,
+        ResourceType::Broker => RejectionCode::UnknownBroker,
+    };
     let configs =
-        configs.ok_or_else(|| unknown(resource_type, format!("there is no {resource}")))?;
+        configs.ok_or_else(|| Problem::new(code.into(), format!("there is no {resource}")))?;
     let answer = || {
         let configs = configs.collect();
         Json(Configs { offset: image.state.last_stamp(), configs }).into_response()
     };
-    Ok(queue.run(answer).await)
+    Ok(service.queue().run(answer).await)
 }

@@ -1,49 +1,44 @@
 //! Parameters in the path and the query of requests about the metadata.
 
-use std::sync::Arc;
-
 use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
-use serde_json::map::Entry;
-use serde_json::{Map, Value};
 use utoipa::{IntoParams, ToSchema};
 
-use super::Node;
 use super::problems;
-use crate::env::{Env, rt};
+use super::synonyms::SYNONYMS;
+use crate::env::Env;
 use crate::http::extract::{integer, path_text};
-use crate::http::fields;
+use crate::http::fields::names_of;
+use crate::http::query::Parameters;
 use crate::http::{Code, Problem};
-use crate::kraft::metadata::{BrokerRef, RecordOffset, State as Metadata, Timestamp};
-use crate::node::{self, REQUEST_DEADLINE};
+use crate::kraft::metadata::{BrokerRef, Timestamp};
+use crate::kraft::service::{Service, View};
+use crate::node;
 use crate::quote::quoted;
-use crate::raft::AppliedState;
 
-/// The query parameters that are fields of `T`. Other parameters are ignored.
-pub(super) struct Query<T>(pub(super) T);
+/// The whole query of a request, as up to three structs. A handler has only one `Query`, because
+/// any other parameter counts as unknown.
+pub(super) struct Query<A, B = Nothing, C = Nothing>(pub(super) A, pub(super) B, pub(super) C);
 
-impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
+/// A part of a query without parameters.
+#[derive(Deserialize)]
+pub(super) struct Nothing {}
+
+impl<S, A, B, C> FromRequestParts<S> for Query<A, B, C>
+where
+    S: Send + Sync,
+    A: DeserializeOwned,
+    B: DeserializeOwned,
+    C: DeserializeOwned,
+{
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let query = parts.uri.query().unwrap_or_default();
-        let mut parameters = Map::new();
-        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
-            let value = Value::from(value);
-            match parameters.entry(name) {
-                Entry::Vacant(entry) => drop(entry.insert(value)),
-                // A repeated parameter becomes a list, which no field of `T` accepts.
-                Entry::Occupied(mut entry) => {
-                    let first = entry.get_mut();
-                    *first = Value::Array(vec![first.take(), value]);
-                }
-            }
-        }
-        let parameters = Value::Object(parameters);
-        let query = fields::read(&parameters);
-        query.map(Self).map_err(|error| Problem::new(Code::INVALID_QUERY, error.to_string()))
+        let known = [names_of::<A>(), names_of::<B>(), names_of::<C>()].concat();
+        let mut parameters = Parameters::of(parts, &known, SYNONYMS)?;
+        Ok(Self(parameters.take()?, parameters.take()?, parameters.take()?))
     }
 }
 
@@ -68,16 +63,8 @@ enum Level {
     Stale,
 }
 
-/// The metadata at one position of the log.
-type Image<E> = Arc<AppliedState<rt::Instant<E>, Metadata>>;
-
 impl Consistency {
-    /// Whether the request accepts old data.
-    pub(super) const fn is_stale(&self) -> bool {
-        matches!(self.consistency, Level::Stale)
-    }
-
-    fn level(&self) -> node::Consistency {
+    pub(super) const fn level(&self) -> node::Consistency {
         match self.consistency {
             Level::Linearizable => node::Consistency::Linearizable,
             Level::Stale => node::Consistency::Stale,
@@ -85,25 +72,16 @@ impl Consistency {
     }
 
     /// Reads the metadata at the requested consistency level.
-    pub(super) async fn read<E: Env>(&self, node: &Node<E>) -> Result<Image<E>, Problem> {
-        node.read(self.level(), REQUEST_DEADLINE).await.map_err(problems::of_read)
+    pub(super) async fn read<E: Env>(&self, service: &Service<E>) -> Result<View<E>, Problem> {
+        service.read(self.level()).await.map_err(problems::of_read)
     }
 
     /// Like [`read`](Self::read), for answers that report the cluster time as their `offset`.
-    pub(super) async fn read_with_time<E: Env>(&self, node: &Node<E>) -> Result<Image<E>, Problem> {
-        node.read_with_time(self.level(), REQUEST_DEADLINE).await.map_err(problems::of_read)
-    }
-
-    /// Like [`read_with_time`](Self::read_with_time), for answers that depend on the time: see
-    /// [`Node::read_at`](node::Node::read_at).
-    pub(super) async fn read_at<E: Env>(
+    pub(super) async fn read_with_time<E: Env>(
         &self,
-        node: &Node<E>,
-        earlier: Timestamp,
-        agree: impl Fn(Timestamp, Timestamp) -> bool + Send + Sync,
-    ) -> Result<Image<E>, Problem> {
-        let image = node.read_at(self.level(), REQUEST_DEADLINE, earlier, agree).await;
-        image.map_err(problems::of_read)
+        service: &Service<E>,
+    ) -> Result<View<E>, Problem> {
+        service.read_with_time(self.level()).await.map_err(problems::of_read)
     }
 }
 
@@ -132,17 +110,6 @@ fn page_limit<'de, D: Deserializer<'de>>(deserializer: D) -> Result<usize, D::Er
     })
 }
 
-/// Reads a number in a query, where every value is text.
-pub(super) fn number<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
-where
-    D: Deserializer<'de>,
-    T: DeserializeOwned,
-{
-    let text = String::deserialize(deserializer)?;
-    let value = integer(&text).parse().map_or(Value::String(text), |number: u64| number.into());
-    fields::read(&value).map(Some).map_err(D::Error::custom)
-}
-
 /// A broker in a path: its integer id or its internal UUID.
 pub(super) struct BrokerPath(pub(super) BrokerRef);
 
@@ -158,10 +125,10 @@ impl<S: Send + Sync> FromRequestParts<S> for BrokerPath {
     }
 }
 
-/// A topic name in a path. The name is not validated: an invalid name simply matches no topic.
-pub(super) struct TopicPath(pub(super) String);
+/// The parameter of a path, unchecked. An illegal topic name simply matches no topic.
+pub(super) struct PathText(pub(super) String);
 
-impl<S: Send + Sync> FromRequestParts<S> for TopicPath {
+impl<S: Send + Sync> FromRequestParts<S> for PathText {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
@@ -185,29 +152,5 @@ impl<S: Send + Sync> FromRequestParts<S> for OffsetPath {
             );
             Problem::new(Code::INVALID_PATH, detail)
         })
-    }
-}
-
-/// A record offset in a path.
-pub(super) struct OffsetInLog(pub(super) RecordOffset);
-
-impl OffsetInLog {
-    /// The offset that `text` contains.
-    pub(super) fn parse(text: &str) -> Result<RecordOffset, String> {
-        let offset = integer(text).parse().ok().and_then(|n: u64| RecordOffset::try_from(n).ok());
-        offset.ok_or_else(|| {
-            format!("{} is not a record offset (0 to {})", quoted(text), RecordOffset::MAX)
-        })
-    }
-}
-
-impl<S: Send + Sync> FromRequestParts<S> for OffsetInLog {
-    type Rejection = Problem;
-
-    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Problem> {
-        let offset = Self::parse(&path_text(parts, state).await?);
-        offset
-            .map(Self)
-            .map_err(|detail| Problem::new(Code::INVALID_PATH, format!("offset: {detail}")))
     }
 }

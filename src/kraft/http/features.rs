@@ -2,21 +2,19 @@
 
 use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::response::Response;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::Node;
 use super::extract::{Consistency, Query};
 use super::schema::{FeatureEnvelope, READ, WRITE, rejections};
-use super::write::{KeyHeader, commit};
+use super::write::{Write, WriteParams, changed};
 use crate::env::Env;
 use crate::http::Problem;
 use crate::http::description::{BODY, refusals};
-use crate::http::idempotency::Keyed;
 use crate::kraft::api::{FeatureDescription, UpdateFeatureRequest};
-use crate::kraft::metadata::{Change, FEATURES, RejectionCode, Timestamp, UpdateFeature};
+use crate::kraft::metadata::{FEATURES, RejectionCode, Timestamp};
+use crate::kraft::service::Service;
 
 refusals! {
     UpdateRefusals: BODY, WRITE,
@@ -32,7 +30,7 @@ refusals! {
     path = "/update_feature",
     operation_id = "updateFeature",
     tag = "features",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(UpdateFeatureRequest),
     responses(
         (
@@ -44,15 +42,10 @@ refusals! {
     )
 )]
 pub(super) async fn update<E: Env>(
-    State(node): State<Node<E>>,
-    Keyed { request, idempotency }: Keyed<UpdateFeatureRequest>,
+    State(service): State<Service<E>>,
+    Write(request, options): Write<UpdateFeatureRequest>,
 ) -> Result<Response, Problem> {
-    let change = Change::UpdateFeature(UpdateFeature {
-        name: request.name,
-        level: request.feature_level,
-        allow_downgrade: request.allow_downgrade.unwrap_or_default(),
-    });
-    commit(&node, change, idempotency, StatusCode::OK).await
+    changed(&service.update_feature(request, options).await?)
 }
 
 /// The features that this release supports.
@@ -78,10 +71,10 @@ pub(super) struct Features {
     responses((status = 200, description = "The features.", body = Features), ListRefusals)
 )]
 pub(super) async fn list<E: Env>(
-    State(node): State<Node<E>>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
 ) -> Result<Json<Features>, Problem> {
-    let image = query.read_with_time(&node).await?;
+    let image = query.read_with_time(&service).await?;
     let features = FEATURES.iter().map(|feature| FeatureDescription {
         name: feature.name.to_owned(),
         feature_level: image.state.feature_level(feature.name),

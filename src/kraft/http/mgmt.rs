@@ -1,45 +1,26 @@
 //! The endpoints that brokers and clients poll: a snapshot of the metadata, or the changes since
 //! the last answer.
-//!
-//! A poller sends the `offset` of its last answer. If that offset is at most ten minutes old in
-//! cluster time, the new answer is the current snapshot. With `?mode=diff`, it contains only the
-//! changes since the offset. For older offsets, the answer is the complete snapshot. The `offset`
-//! of the new answer is the present cluster time. So `offset − previous_offset` is the age of the
-//! poller's offset. Every later change has a timestamp after the new `offset`.
-//!
-//! The age alone decides, also for an offset from the poller's own clock, from before the cluster
-//! was founded, or from the future. Only `?mode=diff` and `?history=` ask whether this cluster
-//! issued the offset. If it did not, the answer is the complete snapshot. A diff from such an
-//! offset would miss changes: the offset may be in milliseconds, or refer to writes that a restore
-//! has lost.
-//!
-//! The answer's `history` identifies the leadership that issued its `offset`. If a poller sends it
-//! back as `?history=`, the node also recognises offsets of a former cluster on the same addresses.
-//!
-//! With `?wait=SECONDS`, the node holds back an empty diff until a change arrives or the time is
-//! up. So a poller learns of a change immediately, without polling often.
+//! [`Service::poll`] has the rules.
 
 use std::time::Duration;
 
-use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use utoipa::ToSchema;
 
-use super::Node;
 use super::extract::{Consistency, OffsetPath, Query};
 use super::pages::Pages;
-use super::render_queue::RenderQueue;
+use super::problems::of_read;
 use super::schema::{BrokerAnswer, ClientAnswer, READ, snapshot_name};
-use super::waiting_room::WaitingRoom;
-use crate::env::{Env, rt};
+use crate::env::Env;
 use crate::http::description::refusals;
 use crate::http::extract::integer;
 use crate::http::{Code, Problem};
-use crate::kraft::metadata::{Audience, SnapshotKind, State as Metadata, snapshot_kind};
-use crate::machine::{HistoryId, Replicated};
+use crate::kraft::metadata::Audience;
+use crate::kraft::service::{Poll, Polled, Service};
+use crate::machine::HistoryId;
 use crate::quote::quoted;
 
 /// Longest time that an answer waits for a change.
@@ -100,7 +81,7 @@ pub(super) fn history<'de, D: Deserializer<'de>>(
 }
 
 /// The parameters of a poller.
-type Poll = (OffsetPath, Query<Consistency>, Query<PollQuery>);
+type Asked = (OffsetPath, Query<Consistency, PollQuery>);
 
 /// Poll the metadata as a broker
 ///
@@ -125,12 +106,10 @@ type Poll = (OffsetPath, Query<Consistency>, Query<PollQuery>);
     )
 )]
 pub(super) async fn brokers<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Extension(room): Extension<WaitingRoom>,
-    request: Poll,
+    State(service): State<Service<E>>,
+    request: Asked,
 ) -> Result<Response, Problem> {
-    poll(&node, queue, &room, request, Audience::Broker).await
+    poll(&service, request, Audience::Broker).await
 }
 
 /// Poll topics, partitions and brokers as a client
@@ -156,63 +135,30 @@ pub(super) async fn brokers<E: Env>(
     )
 )]
 pub(super) async fn clients<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Extension(room): Extension<WaitingRoom>,
-    request: Poll,
+    State(service): State<Service<E>>,
+    request: Asked,
 ) -> Result<Response, Problem> {
-    poll(&node, queue, &room, request, Audience::Client).await
+    poll(&service, request, Audience::Client).await
 }
 
 async fn poll<E: Env>(
-    node: &Node<E>,
-    queue: RenderQueue,
-    room: &WaitingRoom,
-    (OffsetPath(previous), Query(consistency), Query(query)): Poll,
+    service: &Service<E>,
+    (OffsetPath(previous), Query(consistency, query, _)): Asked,
     audience: Audience,
 ) -> Result<Response, Problem> {
-    let agree = |one, other| snapshot_kind(one, previous) == snapshot_kind(other, previous);
-    let needs_issued_offset = query.mode == Mode::Diff || query.history.is_some();
-    let deadline = rt::now::<E>() + query.wait;
-    let mut image = consistency.read_at(node, previous, agree).await?;
-    let pages = loop {
-        let state = &image.state;
-        let offset = state.last_stamp();
-        if needs_issued_offset && !state.has_issued(previous, query.history) {
-            break snapshot(state, SnapshotKind::Complete, audience);
-        }
-        if query.mode == Mode::Snapshot {
-            break snapshot(state, snapshot_kind(offset, previous), audience);
-        }
-        let Some(diff) = state.diff_since(offset, previous, audience) else {
-            // The offset is too old for a diff.
-            break snapshot(state, SnapshotKind::Complete, audience);
-        };
-        let left = deadline - rt::now::<E>().min(deadline);
-        if diff.is_empty() && !left.is_zero() {
-            let waiter = room.enter();
-            let changed = waiter.next_change(node, state.next_offset());
-            let changed = rt::timeout::<E, _>(left, changed).await;
-            waiter.take_turn().await;
-            if let Some(Some(changed)) = changed {
-                image = changed;
-                continue;
-            }
-        }
-        break Pages::of_diff(offset, state.position(), diff);
+    let mut poll = Poll::new(previous, audience);
+    (poll.history, poll.consistency) = (query.history, consistency.level());
+    poll.diff = (query.mode == Mode::Diff).then_some(query.wait);
+    let (view, polled) = service.poll(poll).await.map_err(of_read)?;
+    let (offset, position) = (view.state.last_stamp(), view.state.position());
+    let pages = match polled {
+        Polled::Diff(diff) => Pages::of_diff(offset, position, diff),
+        Polled::Snapshot(kind) => Pages::of_image(
+            snapshot_name(kind),
+            offset,
+            position,
+            &view.state.image(kind, audience),
+        ),
     };
-    pages?.respond(queue).await
-}
-
-fn snapshot(
-    state: &Replicated<Metadata>,
-    kind: SnapshotKind,
-    audience: Audience,
-) -> Result<Pages, Problem> {
-    Pages::of_image(
-        snapshot_name(kind),
-        state.last_stamp(),
-        state.position(),
-        &state.image(kind, audience),
-    )
+    pages?.respond(service.queue()).await
 }

@@ -1,7 +1,6 @@
 //! The HTTP API of the metadata, with `/metrics` and the description of the API.
 //!
-//! A handler parses a request into a [`Change`](crate::kraft::metadata::Change) or a read, asks the
-//! [`Node`], and renders the answer.
+//! A handler parses a request, calls the [`Service`], and renders the answer.
 //!
 //! | file | endpoints |
 //! |---|---|
@@ -23,19 +22,15 @@
 //! | `openapi` | `/openapi.json` `/docs` |
 //! | `console` | `/` `/console/{file}` |
 
-use std::sync::Arc;
-
+use axum::Router;
 use axum::http::{Method, Uri};
 use axum::routing::{MethodRouter, delete, get, post};
-use axum::{Extension, Router};
 
 use crate::env::Env;
 use crate::http::{Code, Problem, cluster_routes, protect};
-use crate::kraft::controller::Controller;
 use crate::kraft::metadata::State;
+use crate::kraft::service::Service;
 use crate::quote::quoted;
-use render_queue::RenderQueue;
-use waiting_room::WaitingRoom;
 
 mod answer;
 mod broker_work;
@@ -56,13 +51,12 @@ mod placeholder;
 mod problems;
 mod producers;
 mod record;
-mod render_queue;
 mod schema;
 mod sessions;
+mod synonyms;
 mod topics;
-mod waiting_room;
 mod watch;
-mod watch_filter;
+mod watch_query;
 mod write;
 
 pub use openapi::openapi;
@@ -70,8 +64,7 @@ pub use openapi::openapi;
 /// A node that replicates the metadata.
 pub type Node<E> = crate::node::Node<E, State>;
 
-/// Every endpoint, answered by `node`. While `node` leads, it also does the work of a
-/// [`Controller`].
+/// Every endpoint, answered by `node`. This is [`router_of`] a new [`Service`].
 ///
 /// This example serves the metadata's API together with a route of its own:
 ///
@@ -90,23 +83,22 @@ pub type Node<E> = crate::node::Node<E, State>;
 ///
 /// When called twice for one node.
 pub fn router<E: Env>(node: Node<E>) -> Router {
-    node.serve_as_leader(Arc::new(Controller::default()));
-    let empty = Router::new();
-    let router = routes::<E>(&RenderQueue::default())
-        .fold(empty, |router, (path, methods)| router.route(path, methods))
-        .method_not_allowed_fallback(no_such_method)
-        .fallback(no_such_path);
-    protect(node, router)
+    router_of(&Service::new(node))
 }
 
-/// Every path and its methods. A test compares this list with the API's description. Long answers
-/// are rendered in `queue`.
+/// Every endpoint, answered by `service`. Other front ends may share the service.
+pub fn router_of<E: Env>(service: &Service<E>) -> Router {
+    let router = routes(service)
+        .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
+        .method_not_allowed_fallback(no_such_method)
+        .fallback(no_such_path);
+    protect(service.node().clone(), router)
+}
+
+/// Every path and its methods. A test compares this list with the API's description.
 fn routes<E: Env>(
-    queue: &RenderQueue,
+    service: &Service<E>,
 ) -> impl Iterator<Item = (&'static str, MethodRouter<Node<E>>)> {
-    let long = |route: MethodRouter<Node<E>>| route.layer(Extension(queue.clone()));
-    let room = WaitingRoom::default();
-    let waiting = |route: MethodRouter<Node<E>>| long(route).layer(Extension(room.clone()));
     let metadata = [
         ("/register_broker", post(brokers::register::<E>)),
         ("/update_broker", post(brokers::update::<E>).put(brokers::update::<E>)),
@@ -115,43 +107,46 @@ fn routes<E: Env>(
             delete(brokers::unregister::<E>).post(brokers::unregister::<E>),
         ),
         ("/describe_brokers", get(broker_work::describe::<E>)),
-        ("/get_brokers", long(get(brokers::list::<E>))),
-        ("/get_active_brokers", long(get(brokers::active::<E>))),
+        ("/get_brokers", get(brokers::list::<E>)),
+        ("/get_active_brokers", get(brokers::active::<E>)),
         ("/get_broker_by_id/{broker_id}", get(brokers::by_id::<E>)),
         ("/broker_heartbeat", post(sessions::heartbeat::<E>)),
         ("/create_topic", post(topics::create::<E>)),
         ("/get_topic_by_name/{topic_name}", get(topics::by_name::<E>)),
-        ("/get_topics", long(get(topics::list::<E>))),
-        ("/describe_topic/{topic}", long(get(topics::describe::<E>))),
+        ("/get_topics", get(topics::list::<E>)),
+        ("/describe_topic/{topic}", get(topics::describe::<E>)),
         ("/create_partitions", post(topics::add_partitions::<E>)),
         ("/delete_topic/{topic}", delete(topics::delete::<E>).post(topics::delete::<E>)),
-        ("/get_partitions", long(get(partition_list::list::<E>))),
+        ("/get_partitions", get(partition_list::list::<E>)),
         ("/create_partition", post(partitions::create::<E>)),
         ("/alter_partition", post(partitions::alter::<E>)),
         ("/elect_leaders", post(partitions::elect::<E>)),
         ("/reassign_partition", post(partitions::reassign::<E>)),
-        ("/get_reassignments", long(get(partitions::reassignments::<E>))),
+        ("/get_reassignments", get(partitions::reassignments::<E>)),
         ("/alter_configs", post(configs::alter::<E>)),
-        ("/describe_configs", long(get(configs::describe::<E>))),
+        ("/describe_configs", get(configs::describe::<E>)),
         ("/update_feature", post(features::update::<E>)),
         ("/get_features", get(features::list::<E>)),
         ("/register_producer", post(producers::register::<E>)),
         ("/allocate_producer_ids", post(producers::allocate::<E>)),
-        ("/get_producers", long(get(producers::list::<E>))),
-        ("/watch/{offset}", waiting(get(watch::watch::<E>))),
-        ("/broker_mgmt/{previous_offset}", compressed(waiting(get(mgmt::brokers::<E>)))),
-        ("/client_mgmt/{previous_offset}", compressed(waiting(get(mgmt::clients::<E>)))),
+        ("/get_producers", get(producers::list::<E>)),
+        ("/watch/{offset}", get(watch::watch::<E>)),
+        ("/broker_mgmt/{previous_offset}", compressed(get(mgmt::brokers::<E>))),
+        ("/client_mgmt/{previous_offset}", compressed(get(mgmt::clients::<E>))),
+    ];
+    let pages = [
         ("/metrics", get(metrics::metrics::<E>)),
         ("/openapi.json", get(openapi::document)),
         ("/docs", get(openapi::page)),
         ("/", get(console::page::<E>)),
         ("/console/{file}", get(console::file)),
     ];
-    metadata.into_iter().chain(cluster_routes::<E, State>())
+    let metadata = metadata.map(|(path, methods)| (path, methods.with_state(service.clone())));
+    metadata.into_iter().chain(pages).chain(cluster_routes::<E, State>())
 }
 
 /// Compresses the answers of `route` with gzip or zstd, if the `compression` feature is enabled.
-fn compressed<E: Env>(route: MethodRouter<Node<E>>) -> MethodRouter<Node<E>> {
+fn compressed<E: Env>(route: MethodRouter<Service<E>>) -> MethodRouter<Service<E>> {
     #[cfg(feature = "compression")]
     let route = route.layer(compression::layer());
     route

@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 use axum::http::header;
 use axum::response::{Html, IntoResponse};
 use utoipa::OpenApi;
+use utoipa::openapi::RefOr;
 
 use super::{
     broker_work, brokers, configs, console, features, metrics, mgmt, partition_list, partitions,
@@ -32,6 +33,10 @@ refusals! {
             again.\n\
             - Errors are problem details (RFC 9457) with a stable `code`. A path that is not in this \
             document is answered with 404 `unknown_endpoint`.\n\
+            - A field or parameter in another style (`broker_id`), or with Kafka's name, is understood. One \
+            that only resembles a known one is refused. Any other is ignored, and named in a `Warning` \
+            header.\n\
+            - Numbers and booleans may come as strings, and config values as numbers or booleans.\n\
             - Every GET endpoint also takes HEAD.",
         license(name = "Apache-2.0 OR MIT", identifier = "Apache-2.0 OR MIT")
     ),
@@ -96,6 +101,14 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
         let item = document.paths.paths.get_mut(path).expect("the path is in the list above");
         let operation = if item.put.is_some() { &mut item.put } else { &mut item.post };
         operation.as_mut().expect("it takes the method").operation_id = Some(second.to_owned());
+    }
+    let writes = document.paths.paths.values_mut().filter_map(|item| item.post.as_mut());
+    for answers in writes.map(|write| &mut write.responses.responses) {
+        if let Some(RefOr::T(mut checked)) = answers.get("201").cloned() {
+            "The record that the request would create, after `validateOnly`."
+                .clone_into(&mut checked.description);
+            answers.insert("200".to_owned(), checked.into());
+        }
     }
     description::text(&document, &problems::codes(), &KEYS)
 });
@@ -186,9 +199,10 @@ mod tests {
 
     #[tokio::test]
     async fn exactly_the_routers_paths_and_methods_are_documented() {
-        let served: BTreeSet<_> = routes::<TokioEnv>(&super::super::RenderQueue::default())
-            .map(|(path, _)| path.to_owned())
-            .collect();
+        let served: BTreeSet<_> =
+            routes::<TokioEnv>(&crate::kraft::service::Service::new(idle_node()))
+                .map(|(path, _)| path.to_owned())
+                .collect();
         assert_eq!(documented().into_keys().collect::<BTreeSet<_>>(), served);
         for (path, methods) in documented() {
             let path = path.replace(['{', '}'], "");

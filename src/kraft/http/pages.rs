@@ -13,9 +13,9 @@ use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::render_queue::RenderQueue;
 use crate::http::Problem;
 use crate::kraft::metadata::{Deleted, Deletions, Diff, Image, Record, Records, Timestamp};
+use crate::kraft::service::WorkQueue;
 use crate::machine::Position;
 
 /// A page ends as soon as it has at least this many bytes. Records are never split.
@@ -141,18 +141,18 @@ impl Pages {
     }
 
     /// The answer to a request. Each page waits in `queue` for its turn.
-    pub(super) async fn respond(self, queue: RenderQueue) -> Result<Response, Problem> {
+    pub(super) async fn respond(self, queue: &WorkQueue) -> Result<Response, Problem> {
         let body = self.body(queue).await.map_err(|_| Problem::internal())?;
         let json = HeaderValue::from_static("application/json");
         Ok(([(header::CONTENT_TYPE, json)], body).into_response())
     }
 
-    async fn body(mut self, queue: RenderQueue) -> Result<Body, serde_json::Error> {
+    async fn body(mut self, queue: &WorkQueue) -> Result<Body, serde_json::Error> {
         let first = queue.run(|| self.next()).await.transpose()?.unwrap_or_default();
         if self.over {
             return Ok(first.into());
         }
-        let rest = stream::unfold((self, queue), |(mut pages, queue)| async {
+        let rest = stream::unfold((self, queue.clone()), |(mut pages, queue)| async {
             let page = queue.run(|| pages.next()).await?;
             Some((page, (pages, queue)))
         });

@@ -1,32 +1,23 @@
 //! The list of the partitions of all topics.
 
-use std::collections::BTreeMap;
-
-use axum::Extension;
 use axum::extract::State;
 use axum::response::Response;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use super::Node;
 use super::extract::{Consistency, PageLimit, Query};
 use super::pages::Pages;
-use super::render_queue::RenderQueue;
+use super::problems::of_read;
 use super::schema::{PartitionPage, READ};
 use crate::env::Env;
 use crate::http::Problem;
 use crate::http::description::refusals;
 use crate::kraft::metadata::{
-    Fields, PartitionHealth, PartitionId, PartitionRecord, Record, Records, TopicRecord,
+    Fields, PartitionHealth, PartitionId, PartitionRecord, Records, TopicRecord,
 };
+use crate::kraft::service::{PartitionQuery, Service};
 use crate::quote::quoted;
-
-/// Largest number of partitions that one request examines. This takes some milliseconds.
-const EXAMINED_MAX: usize = 100_000;
-
-/// Number of partitions that are examined before other tasks run.
-const EXAMINED_AT_ONCE: usize = 5_000;
 
 refusals! {
     ListRefusals: READ;
@@ -77,44 +68,18 @@ fn after<'de, D: Deserializer<'de>>(
     )
 )]
 pub(super) async fn list<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Query(ListQuery { prefix, health, after }): Query<ListQuery>,
-    Query(PageLimit { limit }): Query<PageLimit>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(asked, PageLimit { limit }, consistency): Query<ListQuery, PageLimit, Consistency>,
 ) -> Result<Response, Problem> {
-    let image = query.read_with_time(&node).await?;
-    let prefix = prefix.unwrap_or_default();
-    let after = after.as_ref().map(|(topic, id)| (topic.as_str(), *id));
-    let mut listed = image.state.partitions_after(after, &prefix, health).peekable();
-    let (mut topics, mut page) = (BTreeMap::new(), Vec::new());
-    let (mut last, mut examined) = (None, 0);
-    while page.len() < limit && examined < EXAMINED_MAX && listed.peek().is_some() {
-        let examine = || {
-            for partition in listed.by_ref().take(EXAMINED_AT_ONCE) {
-                let name = partition.topic.fields.name.as_str();
-                last = Some((name, partition.id));
-                if let Some(record) = partition.record {
-                    topics.insert(name, partition.topic.clone());
-                    page.push(record);
-                }
-                if page.len() == limit {
-                    return;
-                }
-            }
-        };
-        queue.run(examine).await;
-        examined += EXAMINED_AT_ONCE;
-    }
-    let last = last.filter(|_| listed.peek().is_some());
-    let next = last.map_or(Value::Null, |(name, id)| format!("{name}/{}", id.get()).into());
+    let mut query = PartitionQuery::default();
+    (query.prefix, query.health, query.after) =
+        (asked.prefix.unwrap_or_default(), asked.health, asked.after);
+    let page =
+        service.list_partitions(&query, limit, consistency.level()).await.map_err(of_read)?;
+    let next = page.next.map_or(Value::Null, |(name, id)| format!("{name}/{id}").into());
     let lists: Vec<(_, Records)> = vec![
-        (
-            TopicRecord::NAME,
-            Box::new(topics.into_values().map(Record::from).collect::<Vec<_>>().into_iter()),
-        ),
-        (PartitionRecord::NAME, Box::new(page.into_iter().map(Record::from))),
+        (TopicRecord::NAME, Box::new(page.topics.into_iter())),
+        (PartitionRecord::NAME, Box::new(page.partitions.into_iter())),
     ];
-    let pages = Pages::of_lists(image.state.last_stamp(), next, lists);
-    pages.map_err(|_| Problem::internal())?.respond(queue).await
+    Pages::of_lists(page.time, next, lists)?.respond(service.queue()).await
 }

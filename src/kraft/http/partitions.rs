@@ -1,30 +1,25 @@
 //! The endpoints about partitions: creation, ISR changes, elections and reassignments.
 
-use axum::Extension;
-use axum::extract::State;
-use axum::http::StatusCode;
+use axum::extract::{Request, State};
 use axum::response::Response;
 
-use super::Node;
+use super::answer::answer;
 use super::extract::{Consistency, Query};
 use super::pages::Pages;
 use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
-use super::render_queue::RenderQueue;
 use super::schema::{PartitionEnvelope, PartitionList, READ, WRITE, rejections};
-use super::write::{KeyHeader, commit};
+use super::write::{Incoming, Write, WriteParams, changed, creation};
 use crate::env::Env;
 use crate::http::description::{BODY, refusals};
-use crate::http::idempotency::Keyed;
+use crate::http::fields::names_of;
 use crate::http::{Code, Problem};
 use crate::kraft::api::{
-    AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
-    ElectionType, ReassignPartitionRequest,
+    AlterPartitionRequest, CreatePartitionRequest, ElectLeadersRequest, ReassignPartitionRequest,
 };
-use crate::kraft::metadata::{
-    AlterPartition, Change, CreatePartition, ElectLeaders, Election, Fields, IsrMember,
-    PartitionRecord, ReassignPartition, RejectionCode,
-};
+use crate::kraft::metadata::{Fields, PartitionRecord, RejectionCode};
+use crate::kraft::service::Service;
+use crate::quote::quoted;
 
 refusals! {
     CreateRefusals: BODY, [WRONG_RECORD], WRITE,
@@ -82,7 +77,7 @@ type PartitionBody = Body<CreatePartitionRequest>;
     path = "/create_partition",
     operation_id = "createPartition",
     tag = "partitions",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(PartitionBody),
     responses(
         (
@@ -94,19 +89,11 @@ type PartitionBody = Body<CreatePartitionRequest>;
     )
 )]
 pub(super) async fn create<E: Env>(
-    State(node): State<Node<E>>,
-    Body { request, idempotency }: PartitionBody,
+    State(service): State<Service<E>>,
+    Body(request, options): PartitionBody,
 ) -> Result<Response, Problem> {
-    let change = Change::CreatePartition(CreatePartition {
-        topic: request.topic,
-        partition_id: request.partition_id,
-        replicas: request.replicas.unwrap_or_default().0,
-        isr: request.isr.map(|isr| isr.0),
-        removing: request.removing_replicas.unwrap_or_default().0,
-        adding: request.adding_replicas.unwrap_or_default().0,
-        leader: request.leader,
-    });
-    commit(&node, change, idempotency, StatusCode::CREATED).await
+    let status = creation(&options);
+    answer(status, &service.create_partition(request, options).await?)
 }
 
 /// Change the ISR of a partition
@@ -118,7 +105,7 @@ pub(super) async fn create<E: Env>(
     path = "/alter_partition",
     operation_id = "alterPartition",
     tag = "partitions",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(AlterPartitionRequest),
     responses(
         (
@@ -130,21 +117,10 @@ pub(super) async fn create<E: Env>(
     )
 )]
 pub(super) async fn alter<E: Env>(
-    State(node): State<Node<E>>,
-    Keyed { request, idempotency }: Keyed<AlterPartitionRequest>,
+    State(service): State<Service<E>>,
+    Write(request, options): Write<AlterPartitionRequest>,
 ) -> Result<Response, Problem> {
-    let isr = request.isr.0.into_iter();
-    let change = Change::AlterPartition(AlterPartition {
-        topic: request.topic,
-        partition_id: request.partition_id,
-        leader: request.broker_id,
-        broker_epoch: request.broker_epoch,
-        leader_epoch: request.leader_epoch,
-        partition_epoch: request.partition_epoch,
-        isr: isr.map(|broker| IsrMember { broker, broker_epoch: None }).collect(),
-        recovering: request.recovering.unwrap_or_default(),
-    });
-    commit(&node, change, idempotency, StatusCode::OK).await
+    changed(&service.alter_partition(request, options).await?)
 }
 
 /// Elect leaders of partitions
@@ -157,7 +133,7 @@ pub(super) async fn alter<E: Env>(
     path = "/elect_leaders",
     operation_id = "electLeaders",
     tag = "partitions",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(ElectLeadersRequest),
     responses(
         (
@@ -169,24 +145,10 @@ pub(super) async fn alter<E: Env>(
     )
 )]
 pub(super) async fn elect<E: Env>(
-    State(node): State<Node<E>>,
-    Keyed { request, idempotency }: Keyed<ElectLeadersRequest>,
+    State(service): State<Service<E>>,
+    Write(request, options): Write<ElectLeadersRequest>,
 ) -> Result<Response, Problem> {
-    let count = request.partitions.len();
-    if !(1..=ELECTIONS_MAX).contains(&count) {
-        let detail =
-            format!("partitions: {count} partitions, but 1 to {ELECTIONS_MAX} are allowed");
-        return Err(Problem::new(Code::INVALID_FIELD, detail));
-    }
-    let partitions = request.partitions.iter();
-    let change = Change::ElectLeaders(ElectLeaders {
-        partitions: partitions.map(|name| (name.topic, name.partition_id)).collect(),
-        election: match request.election_type {
-            ElectionType::Preferred => Election::Preferred,
-            ElectionType::Unclean => Election::Unclean,
-        },
-    });
-    commit(&node, change, idempotency, StatusCode::OK).await
+    changed(&service.elect_leaders(request, options).await?)
 }
 
 /// Move a partition to other brokers
@@ -197,7 +159,7 @@ pub(super) async fn elect<E: Env>(
     path = "/reassign_partition",
     operation_id = "reassignPartition",
     tag = "partitions",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(ReassignPartitionRequest),
     responses(
         (
@@ -209,15 +171,25 @@ pub(super) async fn elect<E: Env>(
     )
 )]
 pub(super) async fn reassign<E: Env>(
-    State(node): State<Node<E>>,
-    Keyed { request, idempotency }: Keyed<ReassignPartitionRequest>,
+    State(service): State<Service<E>>,
+    request: Request,
 ) -> Result<Response, Problem> {
-    let change = Change::ReassignPartition(ReassignPartition {
-        topic: request.topic,
-        partition_id: request.partition_id,
-        replicas: request.replicas.map(|replicas| replicas.0),
-    });
-    commit(&node, change, idempotency, StatusCode::OK).await
+    let mut write = Incoming::read::<E>(request).await?;
+    let known = names_of::<ReassignPartitionRequest>();
+    write.take_validation(known)?;
+    write.reading.respell(&mut write.members, known)?;
+    // Without `replicas`, the request cancels. So any other field may be meant as the replicas.
+    if !write.members.contains_key("replicas")
+        && let Some(other) = write.members.keys().find(|name| !known.contains(&name.as_str()))
+    {
+        let other = quoted(other);
+        let detail = format!(
+            "{other} is unknown; did you mean replicas? To cancel a move, send replicas as null"
+        );
+        return Err(Problem::new(Code::INVALID_FIELD, detail));
+    }
+    let (request, options) = write.finish()?;
+    changed(&service.reassign_partition(request, options).await?)
 }
 
 /// List the partitions that are being moved
@@ -233,11 +205,10 @@ pub(super) async fn reassign<E: Env>(
     )
 )]
 pub(super) async fn reassignments<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
 ) -> Result<Response, Problem> {
-    let image = query.read_with_time(&node).await?;
+    let image = query.read_with_time(&service).await?;
     let (offset, partitions) = (image.state.last_stamp(), image.state.reassigned_partitions());
-    Pages::of_list(offset, PartitionRecord::NAME, partitions)?.respond(queue).await
+    Pages::of_list(offset, PartitionRecord::NAME, partitions)?.respond(service.queue()).await
 }

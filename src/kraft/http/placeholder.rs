@@ -30,6 +30,7 @@ impl ServerField {
             (Self::Uuid, Value::String(text)) => Uuid::try_parse(text).is_err(),
             (Self::Uuid | Self::Ignored, _) => true,
             (Self::Choice, _) => is_blank(value),
+            (Self::Number, Value::String(text)) if text == "0" => is_template,
             (Self::Number, Value::String(text)) => !text.contains(|c: char| c.is_ascii_digit()),
             (Self::Number, _) => is_template && is_blank(value),
         }

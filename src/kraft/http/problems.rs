@@ -4,6 +4,7 @@ use axum::http::StatusCode;
 
 use crate::http::{Code, Problem};
 use crate::kraft::metadata::{Rejection, RejectionCode, RejectionKind};
+use crate::kraft::service::ServiceError;
 use crate::node::ReadError;
 
 pub(super) const WRONG_RECORD: Code = Code::new(
@@ -28,6 +29,17 @@ pub(super) fn of_read(error: ReadError) -> Problem {
     let detail = "no leader could be reached; try again later, or read this node's own data with \
                   ?consistency=stale";
     Problem::new(Code::NO_LEADER, detail)
+}
+
+impl From<ServiceError> for Problem {
+    fn from(error: ServiceError) -> Self {
+        match error {
+            ServiceError::Invalid(reason) => Self::new(Code::INVALID_FIELD, reason),
+            ServiceError::Rejected(rejection) => rejection.into(),
+            ServiceError::Propose(error) => error.into(),
+            ServiceError::Read(error) => error.into(),
+        }
+    }
 }
 
 impl From<Rejection> for Problem {

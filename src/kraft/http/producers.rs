@@ -1,32 +1,28 @@
 //! The endpoints about producer ids.
 
-use axum::Extension;
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::response::Response;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::Node;
+use super::answer::answer;
 use super::extract::{Consistency, PageLimit, Query};
 use super::pages::Pages;
 use super::placeholder::ServerField;
 use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
-use super::render_queue::RenderQueue;
 use super::schema::{
     ProducerEnvelope, ProducerIdBlockEnvelope, ProducerPage, READ, WRITE, rejections,
 };
-use super::write::{KeyHeader, commit};
+use super::write::{Write, WriteParams, creation};
 use crate::env::Env;
 use crate::http::Problem;
 use crate::http::description::{BODY, refusals};
-use crate::http::idempotency::Keyed;
 use crate::kraft::api::{AllocateProducerIdsRequest, RegisterProducerRequest};
 use crate::kraft::metadata::{
-    AllocateProducerIds, Change, Fields, Incarnation, ProducerId, ProducerIdBlockRecord,
-    ProducerIdsRecord, Record, Records, RegisterProducer, RejectionCode,
+    Fields, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, Record, Records, RejectionCode,
 };
+use crate::kraft::service::Service;
 
 refusals! {
     RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
@@ -55,7 +51,7 @@ type RegistrationBody = Body<RegisterProducerRequest>;
     path = "/register_producer",
     operation_id = "registerProducer",
     tag = "producers",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(RegistrationBody),
     responses(
         (
@@ -67,14 +63,11 @@ type RegistrationBody = Body<RegisterProducerRequest>;
     )
 )]
 pub(super) async fn register<E: Env>(
-    State(node): State<Node<E>>,
-    Body { request, idempotency }: RegistrationBody,
+    State(service): State<Service<E>>,
+    Body(request, options): RegistrationBody,
 ) -> Result<Response, Problem> {
-    let change = Change::RegisterProducer(RegisterProducer {
-        broker: request.broker_id,
-        producer_id: request.producer_id,
-    });
-    commit(&node, change, idempotency, StatusCode::CREATED).await
+    let status = creation(&options);
+    answer(status, &service.register_producer(request, options).await?)
 }
 
 /// Give a broker a block of 1000 producer ids
@@ -85,7 +78,7 @@ pub(super) async fn register<E: Env>(
     path = "/allocate_producer_ids",
     operation_id = "allocateProducerIds",
     tag = "producers",
-    params(KeyHeader),
+    params(WriteParams),
     request_body = inline(AllocateProducerIdsRequest),
     responses(
         (
@@ -97,13 +90,11 @@ pub(super) async fn register<E: Env>(
     )
 )]
 pub(super) async fn allocate<E: Env>(
-    State(node): State<Node<E>>,
-    Keyed { request, idempotency }: Keyed<AllocateProducerIdsRequest>,
+    State(service): State<Service<E>>,
+    Write(request, options): Write<AllocateProducerIdsRequest>,
 ) -> Result<Response, Problem> {
-    let AllocateProducerIdsRequest { broker_id, broker_epoch } = request;
-    let broker = Incarnation { broker_id, broker_epoch };
-    let change = Change::AllocateProducerIds(AllocateProducerIds { broker });
-    commit(&node, change, idempotency, StatusCode::CREATED).await
+    let status = creation(&options);
+    answer(status, &service.allocate_producer_ids(request, options).await?)
 }
 
 /// The producers to list.
@@ -112,7 +103,6 @@ pub(super) async fn allocate<E: Env>(
 pub(super) struct ListQuery {
     /// Lists only producers with higher ids: the `next` of the last answer.
     #[param(value_type = Option<ProducerId>)]
-    #[serde(default, deserialize_with = "super::extract::number")]
     after: Option<ProducerId>,
 }
 
@@ -129,13 +119,14 @@ pub(super) struct ListQuery {
     responses((status = 200, description = "The producers.", body = ProducerPage), ListRefusals)
 )]
 pub(super) async fn list<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Query(ListQuery { after }): Query<ListQuery>,
-    Query(PageLimit { limit }): Query<PageLimit>,
-    Query(query): Query<Consistency>,
+    State(service): State<Service<E>>,
+    Query(ListQuery { after }, PageLimit { limit }, query): Query<
+        ListQuery,
+        PageLimit,
+        Consistency,
+    >,
 ) -> Result<Response, Problem> {
-    let image = query.read_with_time(&node).await?;
+    let image = query.read_with_time(&service).await?;
     let mut producers = image.state.producers_after(after);
     let page: Vec<_> = producers.by_ref().take(limit).cloned().collect();
     let last = page.last().filter(|_| producers.next().is_some());
@@ -146,5 +137,5 @@ pub(super) async fn list<E: Env>(
         (ProducerIdBlockRecord::NAME, Box::new(block.into_iter().map(Record::from))),
     ];
     let pages = Pages::of_lists(image.state.last_stamp(), next, lists);
-    pages.map_err(|_| Problem::internal())?.respond(queue).await
+    pages.map_err(|_| Problem::internal())?.respond(service.queue()).await
 }

@@ -2,66 +2,112 @@
 
 use axum::extract::{FromRequest, Request};
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 use utoipa::openapi::RefOr;
 use utoipa::openapi::extensions::Extensions;
 use utoipa::openapi::schema::{AnyOfBuilder, Object, ObjectBuilder, Schema, SchemaType, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-use super::Node;
 use super::placeholder::{self, ServerField};
 use super::problems::WRONG_RECORD;
+use super::write::Incoming;
 use crate::env::Env;
-use crate::http::body::parse;
-use crate::http::idempotency::read_keyed;
+use crate::http::fields::{Reading, names_of};
 use crate::http::{Code, Problem};
 use crate::kraft::metadata::Fields;
-use crate::machine::IdempotencyKey;
+use crate::kraft::service::{Service, WriteOptions};
 use crate::quote::quoted;
 
 /// A request that contains fields of a record. A client may send back a whole record that it read:
 /// fields that only the server sets are ignored.
 pub(super) trait RecordRequest: DeserializeOwned + ToSchema {
     /// The record whose fields the request contains. They may be in the record's envelope.
-    type Record: Fields;
+    type Record: Fields + DeserializeOwned;
 
     /// The request needs at least one of these fields. Empty if there is no such rule.
     const ONE_OF: &'static [&'static str] = &[];
 
     /// The fields in which a [`placeholder`] lets the server choose.
     const SERVER_FIELDS: &'static [(&'static str, ServerField)] = &[];
-}
 
-/// The body of a [`RecordRequest`].
-pub(super) struct Body<T> {
-    pub(super) request: T,
-    /// The idempotency key, if the request has one.
-    pub(super) idempotency: Option<IdempotencyKey>,
-}
-
-impl<E: Env, T: RecordRequest> FromRequest<Node<E>> for Body<T> {
-    type Rejection = Problem;
-
-    async fn from_request(request: Request, _node: &Node<E>) -> Result<Self, Problem> {
-        let (mut body, idempotency) = read_keyed::<E>(request).await?;
-        let timestamp = body.get_mut("timestamp").map(Value::take);
-        if let Some(fields) = body.get_mut("fields").map(Value::take) {
-            check_name::<T::Record>(&body)?;
-            if !fields.is_object() {
-                let detail = "fields: expected an object with the fields of the record";
-                return Err(Problem::new(Code::INVALID_FIELD, detail));
-            }
-            body = fields;
-        }
-        if let Some(fields) = body.as_object_mut() {
-            placeholder::remove(fields, T::SERVER_FIELDS, timestamp.as_ref());
-        }
-        Ok(Self { request: parse(&body)?, idempotency })
+    /// The fields of another record that clients send here. They are ignored, with a warning.
+    fn related() -> &'static [&'static str] {
+        &[]
     }
 }
 
+/// The members of an envelope.
+const ENVELOPE: [&str; 4] = ["type", "name", "fields", "timestamp"];
+
+/// A write whose body is a [`RecordRequest`].
+pub(super) struct Body<T>(pub(super) T, pub(super) WriteOptions);
+
+impl<E: Env, T: RecordRequest> FromRequest<Service<E>> for Body<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _: &Service<E>) -> Result<Self, Problem> {
+        let mut write = Incoming::read::<E>(request).await?;
+        let known = names_of::<T>();
+        let mut timestamp = None;
+        if !write.members.keys().all(|name| known.contains(&name.as_str())) {
+            timestamp = open_envelope::<T>(&mut write)?;
+            remove_other_fields::<T>(&mut write);
+            write.reading.respell(&mut write.members, known)?;
+        }
+        placeholder::remove(&mut write.members, T::SERVER_FIELDS, timestamp.as_ref());
+        let (request, options) = write.finish()?;
+        Ok(Self(request, options))
+    }
+}
+
+/// If the body is an envelope, replaces it with its fields. Returns the timestamp of either form.
+fn open_envelope<T: RecordRequest>(write: &mut Incoming) -> Result<Option<Value>, Problem> {
+    let timestamp = write.members.remove("timestamp");
+    // Another object beside the record's name is meant as its fields.
+    let is_named = write.members.get("name").is_some_and(|name| name == T::Record::NAME);
+    if is_named && write.members.values().any(Value::is_object) {
+        Reading::default().respell(&mut write.members, &["fields"])?;
+    }
+    let Some(fields) = write.members.remove("fields") else { return Ok(timestamp) };
+    check_name::<T::Record>(&write.members)?;
+    let Value::Object(fields) = fields else {
+        let detail = "fields: expected an object with the fields of the record";
+        return Err(Problem::new(Code::INVALID_FIELD, detail));
+    };
+    write.take_validation(&ENVELOPE)?;
+    let mut beside = std::mem::replace(&mut write.members, fields);
+    beside.retain(|name, _| !ENVELOPE.contains(&name.as_str()));
+    write.reading.respell(&mut beside, names_of::<T>())?;
+    for (name, value) in beside {
+        if !names_of::<T>().contains(&name.as_str()) {
+            write.reading.ignore(&name);
+        } else if write.members.get(&name) != Some(&value) {
+            let detail = format!("{name}: in an envelope, this field belongs into `fields`");
+            return Err(Problem::new(Code::INVALID_FIELD, detail));
+        }
+    }
+    Ok(timestamp)
+}
+
+/// Removes the fields of records that the request does not have. Some of them resemble its fields.
+fn remove_other_fields<T: RecordRequest>(write: &mut Incoming) {
+    let Incoming { members, reading, .. } = write;
+    members.retain(|name, _| {
+        let name = name.as_str();
+        if names_of::<T>().contains(&name) {
+            return true;
+        }
+        let is_the_servers = names_of::<T::Record>().contains(&name);
+        let is_related = !is_the_servers && T::related().contains(&name);
+        if is_related {
+            reading.ignore(name);
+        }
+        !is_the_servers && !is_related
+    });
+}
+
 /// Checks the name in an envelope, if it has one.
-fn check_name<R: Fields>(envelope: &Value) -> Result<(), Problem> {
+fn check_name<R: Fields>(envelope: &Map<String, Value>) -> Result<(), Problem> {
     let shown = match envelope.get("name") {
         None => return Ok(()),
         Some(Value::String(name)) if name == R::NAME => return Ok(()),

@@ -37,7 +37,9 @@ pub(super) type ConfigEnvelope = Stamped<ConfigRecord>;
 pub(super) type FeatureEnvelope = Stamped<FeatureLevelRecord>;
 
 /// Errors of every change of the metadata.
-pub(super) const WRITE: [Code; 6] = [
+pub(super) const WRITE: [Code; 8] = [
+    Code::INVALID_QUERY,
+    Code::STARTING,
     Code::INVALID_IDEMPOTENCY_KEY,
     Code::IDEMPOTENCY_KEY_REUSED,
     Code::INTERNAL,

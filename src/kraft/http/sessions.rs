@@ -1,49 +1,21 @@
-//! Broker sessions: building the session for a registration, and handling heartbeats.
-
-use std::collections::BTreeMap;
+//! The endpoint for the heartbeats of brokers.
 
 use axum::Json;
 use axum::extract::State;
 
-use super::Node;
 use super::schema::rejections;
-use crate::env::{Env, rt};
-use crate::http::body::Plain;
+use super::write::Write;
+use crate::env::Env;
 use crate::http::description::{BODY, refusals};
+use crate::http::validation::Validation;
 use crate::http::{Code, Problem};
-use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest};
-use crate::kraft::controller::{self, HeartbeatError};
-use crate::kraft::metadata::{FEATURES, FeatureName, FeatureRange, RejectionCode, Session};
-use crate::node::REQUEST_DEADLINE;
+use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest};
+use crate::kraft::metadata::RejectionCode;
+use crate::kraft::service::Service;
 
 refusals! {
-    HeartbeatRefusals: BODY, [Code::INTERNAL, Code::NO_LEADER, Code::STARTING],
+    HeartbeatRefusals: BODY, [Code::INVALID_QUERY, Code::INVALID_IDEMPOTENCY_KEY, Code::INTERNAL, Code::NO_LEADER, Code::STARTING],
         rejections([RejectionCode::StaleBrokerEpoch]);
-}
-
-/// The session that a broker registers. `None` for a broker without heartbeats. Asks the leader
-/// whether an earlier incarnation of the broker may be replaced.
-pub(super) async fn session<E: Env>(
-    node: &Node<E>,
-    request: &RegisterBrokerRequest,
-) -> Result<Option<Session>, Problem> {
-    let Some(timeout) = request.session_timeout_ms else { return Ok(None) };
-    Ok(Some(Session {
-        timeout,
-        listeners: request.listeners.clone().unwrap_or_default(),
-        log_dirs: request.log_dirs.clone().unwrap_or_else(|| vec![rt::random_uuid::<E>()]),
-        features: request.features.clone().unwrap_or_else(all_features),
-        replaces: controller::expired_session(node, request.broker_id, REQUEST_DEADLINE).await?,
-    }))
-}
-
-/// Every level of every feature.
-fn all_features() -> BTreeMap<FeatureName, FeatureRange> {
-    let features = FEATURES.iter().filter_map(|feature| {
-        let range = FeatureRange::new(feature.level_min, feature.level_max).ok()?;
-        Some((feature.name.parse().ok()?, range))
-    });
-    features.collect()
 }
 
 /// Renew a broker's session
@@ -56,6 +28,7 @@ fn all_features() -> BTreeMap<FeatureName, FeatureRange> {
     path = "/broker_heartbeat",
     operation_id = "brokerHeartbeat",
     tag = "brokers",
+    params(Validation),
     request_body = inline(HeartbeatRequest),
     responses(
         (status = 200, description = "The state of the broker.", body = HeartbeatAnswer),
@@ -63,12 +36,8 @@ fn all_features() -> BTreeMap<FeatureName, FeatureRange> {
     )
 )]
 pub(super) async fn heartbeat<E: Env>(
-    State(node): State<Node<E>>,
-    Plain(request): Plain<HeartbeatRequest>,
+    State(service): State<Service<E>>,
+    Write(request, options): Write<HeartbeatRequest>,
 ) -> Result<Json<HeartbeatAnswer>, Problem> {
-    match controller::heartbeat(&node, request, REQUEST_DEADLINE).await {
-        Ok(answer) => Ok(Json(answer)),
-        Err(HeartbeatError::Refused(rejection)) => Err(rejection.into()),
-        Err(HeartbeatError::NoAnswer(error)) => Err(error.into()),
-    }
+    Ok(Json(service.heartbeat(request, options).await?))
 }

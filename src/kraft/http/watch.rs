@@ -10,10 +10,8 @@
 //! | `end` | | `{"reason":…}`: the stream ends, and the watcher may connect again |
 //! | `incomplete` | | the beginning of a `batch` that was cut off: the watcher ignores it |
 //!
-//! A watcher that connects again sends its last `id`, and continues there. A node keeps only the
-//! latest records. If those after the watcher's offset are gone, the watcher gets a snapshot of the
-//! present objects instead. The same happens if the watcher also sends its last `history`, and the
-//! cluster was rebuilt or restored since then.
+//! A watcher that connects again sends its last `id`, and continues there. The [`Feed`] decides
+//! whether it can, or needs a snapshot.
 //!
 //! The `id` is the last line of an event. So if a large batch is cut off, the watcher keeps its
 //! former offset.
@@ -23,35 +21,30 @@
 //! All watchers share the records. A node renders only a few pieces of [`PIECE_BYTES`] ahead of
 //! each watcher. A watcher that reads nothing for [`STALL_LIMIT`] is disconnected. So is a watcher
 //! that reads too slowly to catch up: see [`HOLD_LIMIT`]. While many changes arrive, a watcher gets
-//! them in groups, every [`GROUP_PAUSE`]. So a write does not wake thousands of watchers. The
-//! [`WaitingRoom`] wakes waiting watchers a few at a time.
+//! them in groups, every [`GROUP_PAUSE`]. So a write does not wake thousands of watchers.
 
 use std::borrow::Borrow;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use axum::Extension;
 use axum::body::{Body, Bytes};
 use axum::extract::State;
-use axum::http::{HeaderMap, HeaderValue, header};
-use axum::response::{IntoResponse, Response};
+use axum::http::HeaderMap;
+use axum::response::Response;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
 use tokio::sync::{mpsc, oneshot};
 use utoipa::ToSchema;
 
-use super::Node;
-use super::extract::{OffsetInLog, Query};
-use super::render_queue::RenderQueue;
+use super::extract::{PathText, Query};
 use super::schema::READ;
-use super::waiting_room::{Waiter, WaitingRoom};
-use super::watch_filter::Filter;
+use super::watch_query::{EventId, WatchQuery};
 use crate::env::{Env, rt};
 use crate::http::description::refusals;
-use crate::http::{Code, Problem};
+use crate::http::{Code, Problem, events};
 use crate::kraft::metadata::{Batch, Record, RecordOffset, State as Metadata};
+use crate::kraft::service::{Feed, FeedEnd, News, Selection, Service, history_before};
 use crate::machine::Replicated;
-use crate::node::{Consistency, REQUEST_DEADLINE};
 use crate::probe::buggify;
 
 /// A watcher is disconnected if it does not accept the next piece of text within this time.
@@ -107,7 +100,9 @@ struct ServerSentEvent {
 /// The answer is an endless stream of Server-Sent Events. Each `batch` has the records of one
 /// command. If the records after the offset are no longer kept, the stream begins with a snapshot:
 /// the events `snapshot`, `objects` and `ready`. The `id` of an event is the offset to continue
-/// from. Send it in the path or in the `Last-Event-ID` header.
+/// from. Send it in the path or in the `Last-Event-ID` header. A node that loses contact with the
+/// cluster ends the stream within five seconds. With `Accept: text/event-stream`, a stream with only
+/// an `end` event takes the place of each 503, so that a browser connects again.
 #[utoipa::path(
     get,
     path = "/watch/{offset}",
@@ -122,7 +117,7 @@ struct ServerSentEvent {
             "Last-Event-ID" = Option<RecordOffset>, Header,
             description = "Replaces the offset in the path. Browsers send it when they reconnect."
         ),
-        Filter,
+        WatchQuery,
     ),
     responses(
         (
@@ -135,43 +130,25 @@ struct ServerSentEvent {
     )
 )]
 pub(super) async fn watch<E: Env>(
-    State(node): State<Node<E>>,
-    Extension(queue): Extension<RenderQueue>,
-    Extension(room): Extension<WaitingRoom>,
-    OffsetInLog(offset): OffsetInLog,
+    State(service): State<Service<E>>,
+    PathText(offset): PathText,
     headers: HeaderMap,
-    Query(filter): Query<Filter>,
+    Query(query, ..): Query<WatchQuery>,
 ) -> Result<Response, Problem> {
-    let continued = match headers.get("last-event-id") {
-        Some(id) => {
-            let id = OffsetInLog::parse(&String::from_utf8_lossy(id.as_bytes()));
-            let invalid = |detail| format!("Last-Event-ID: {detail}");
-            Some(id.map_err(|detail| Problem::new(Code::INVALID_PATH, invalid(detail)))?)
-        }
-        None => None,
+    let id = |name: &str, text: &str| {
+        text.parse().map_err(|reason| Problem::new(Code::INVALID_PATH, format!("{name}: {reason}")))
     };
-    // The watcher may have switched from a node that is further ahead. A linearizable read waits
-    // until this node has caught up.
-    let image = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-    let offset = match (continued, filter.since) {
-        (Some(offset), _) => offset,
-        (None, Some(since)) => image.state.offset_after(since),
-        (None, None) => offset,
+    let last = headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()));
+    let last = last.map(|last| id("Last-Event-ID", &last)).transpose()?;
+    let feed = match service.feed(query.start(id("offset", &offset)?, last)).await {
+        Ok(feed) => feed,
+        Err(error) => return Ok(events::refusal(&headers, error.into())),
     };
-    // A browser that reconnects repeats the query, so its `history` is older than its last event.
-    let history = filter.history.filter(|_| continued.is_none());
-    let is_foreign = history.is_some_and(|history| {
-        let stamp = image.state.stamp_before(offset);
-        stamp.is_some_and(|stamp| !image.state.has_issued(stamp, Some(history)))
-    });
-    // An offset from another history becomes `MAX`, which no record has. This forces a snapshot.
-    let offset = if is_foreign { RecordOffset::MAX } else { offset };
-    drop(image);
     let (pieces, taken) = mpsc::channel(1);
     let (end, ended) = oneshot::channel();
-    let told = (offset, rt::now::<E>());
-    let waiter = room.enter();
-    let watcher = Watcher { node, queue, waiter, filter, offset, told, held: None, pieces };
+    let told = (feed.offset(), rt::now::<E>());
+    let (full_ids, filter) = (query.full_ids == Some(true), query.into_selection());
+    let watcher = Watcher { service, feed, filter, full_ids, told, held: None, pieces };
     rt::detach::<E>(async move {
         let cut = match watcher.run().await {
             Err(End::Gone) => return,
@@ -191,12 +168,7 @@ pub(super) async fn watch<E: Env>(
         let end = event("end", None, &json!({ "reason": reason }));
         Some(Bytes::from([cut.as_bytes(), &*end].concat()))
     });
-    let body = Body::from_stream(pieces.chain(last).map(Ok::<_, Infallible>));
-    let head = [
-        (header::CONTENT_TYPE, HeaderValue::from_static("text/event-stream")),
-        (header::CACHE_CONTROL, HeaderValue::from_static("no-store")),
-    ];
-    Ok((head, body).into_response())
+    Ok(events::stream(Body::from_stream(pieces.chain(last).map(Ok::<_, Infallible>))))
 }
 
 /// The end of a stream.
@@ -204,9 +176,15 @@ enum End {
     /// The client is gone.
     Gone,
     /// The node ends the stream, and sends this reason to the client.
-    Because(&'static str),
+    Because(String),
     /// Like `Because`, but part of a batch was already sent.
-    InBatch(&'static str),
+    InBatch(String),
+}
+
+impl From<FeedEnd> for End {
+    fn from(end: FeedEnd) -> Self {
+        Self::Because(end.to_string())
+    }
 }
 
 impl End {
@@ -217,14 +195,13 @@ impl End {
 }
 
 struct Watcher<E: Env> {
-    node: Node<E>,
-    queue: RenderQueue,
-    waiter: Waiter,
-    filter: Filter,
-    /// The offset of the next record that the client needs.
-    offset: RecordOffset,
+    service: Service<E>,
+    feed: Feed<E>,
+    filter: Selection,
+    /// Whether ids contain the history.
+    full_ids: bool,
     /// The last offset that the client received, and when it was sent.
-    told: (RecordOffset, rt::Instant<E>),
+    told: (Option<RecordOffset>, rt::Instant<E>),
     /// The next offset of the version that is being sent, and when the sending began.
     held: Option<(RecordOffset, rt::Instant<E>)>,
     pieces: mpsc::Sender<Bytes>,
@@ -233,39 +210,47 @@ struct Watcher<E: Env> {
 impl<E: Env> Watcher<E> {
     async fn run(mut self) -> Result<Infallible, End> {
         loop {
-            let (offset, (told, at)) = (self.offset, self.told);
-            let limit = if told == offset { SILENCE_MAX } else { UNTOLD_MAX };
+            let (told, at) = self.told;
+            let limit = if told == self.feed.offset() { SILENCE_MAX } else { UNTOLD_MAX };
             let left = limit.saturating_sub(rt::now::<E>() - at);
-            let has_news = self.waiter.next_change(&self.node, offset);
-            let news = rt::timeout::<E, _>(left, has_news).await.filter(|_| !left.is_zero());
-            self.waiter.take_turn().await;
-            let Some(image) = news else {
-                let history = self.node.image().and_then(|image| history_of(&image.state, offset));
-                let progress = json!({ "history": history });
-                self.send(event("progress", Some(offset), &progress)).await?;
-                self.told = (offset, rt::now::<E>());
-                continue;
-            };
-            let image = image.ok_or(End::Because("the node stops"))?;
-            self.held = Some((image.state.next_offset(), rt::now::<E>()));
-            match image.state.batches_from(offset) {
-                Some(batches) => {
+            let news = if left.is_zero() { None } else { self.feed.next(left).await? };
+            self.held = self.feed.offset().map(|next| (next, rt::now::<E>()));
+            match news {
+                None => {
+                    self.send_progress().await?;
+                    continue;
+                }
+                Some(News::Reset) => self.send_snapshot(&Replicated::default()).await?,
+                Some(News::Snapshot(view)) => self.send_snapshot(&view.state).await?,
+                Some(News::Batches(view, offset)) => {
                     let mut examined = 0;
-                    for batch in batches {
+                    for batch in view.state.batches_from(offset).into_iter().flatten() {
                         // Let other tasks run: a filter may skip thousands of small batches.
                         if examined >= EXAMINED_MAX {
-                            self.queue.run(|| examined = 0).await;
+                            self.service.queue().run(|| examined = 0).await;
                         }
                         examined += batch.record_count();
-                        self.send_batch(&image.state, batch).await?;
+                        self.send_batch(&view.state, batch).await?;
                     }
                 }
-                None => self.send_snapshot(&image.state).await?,
             }
-            self.held = None;
-            drop(image);
             rt::sleep::<E>(GROUP_PAUSE).await;
         }
+    }
+
+    /// The `id` and the `history` of an event after which the client needs `next`.
+    fn place(&self, state: &Replicated<Metadata>, next: RecordOffset) -> (EventId, Option<String>) {
+        let history = history_before(state, next);
+        (EventId(next, history.filter(|_| self.full_ids)), history.map(|it| it.to_string()))
+    }
+
+    async fn send_progress(&mut self) -> Result<(), End> {
+        let place = self.feed.offset().zip(self.service.node().image());
+        if let Some((id, history)) = place.map(|(next, view)| self.place(&view.state, next)) {
+            self.send(event("progress", Some(id), &json!({ "history": history }))).await?;
+        }
+        self.told = (self.feed.offset(), rt::now::<E>());
+        Ok(())
     }
 
     /// Sends the records of `batch` that match the filter.
@@ -274,14 +259,14 @@ impl<E: Env> Watcher<E> {
         // Most batches are small. Checking them here is faster than waiting in the render queue.
         let wants = |record: &Record| self.filter.wants(state, record);
         if batch.record_count() <= EXAMINED_MAX && !batch.records().any(wants) {
-            self.offset = next;
             return Ok(());
         }
         let offset = batch.offset;
         let mut records = batch.records();
         let (mut text, mut may_have_more) = self.wanted(state, &mut records).await?;
         if !text.is_empty() {
-            let (term, history) = (json!(term), json!(history_of(state, next)));
+            let (id, history) = self.place(state, next);
+            let (term, history) = (json!(term), json!(history));
             let head = format!(
                 "event: batch\ndata: {{\"offset\":{offset},\"term\":{term},\"history\":{history},\"records\":["
             );
@@ -302,11 +287,10 @@ impl<E: Env> Watcher<E> {
                 sent.map_err(|end| within(end, has_begun))?;
                 has_begun = true;
             }
-            piece.extend_from_slice(format!("]}}\nid: {next}\n\n").as_bytes());
+            piece.extend_from_slice(format!("]}}\nid: {id}\n\n").as_bytes());
             self.send(piece).await.map_err(|end| within(end, has_begun))?;
-            self.told = (next, rt::now::<E>());
+            self.told = (Some(next), rt::now::<E>());
         }
-        self.offset = next;
         Ok(())
     }
 
@@ -317,7 +301,7 @@ impl<E: Env> Watcher<E> {
         // This event makes the watcher discard all objects, so its id is 0. If the stream ends
         // before `ready`, the watcher must not continue from its former offset. (Found by
         // simulation: fleet, seed 83000000079.)
-        self.send(event("snapshot", Some(RecordOffset::ZERO), &offset)).await?;
+        self.send(event("snapshot", Some(EventId(RecordOffset::ZERO, None)), &offset)).await?;
         let mut objects = self.filter.candidates(state);
         loop {
             let (text, _) = self.wanted(state, &mut objects).await?;
@@ -333,10 +317,9 @@ impl<E: Env> Watcher<E> {
                 rt::sleep::<E>(SLOW_READ).await;
             }
         }
-        self.offset = next;
-        self.told = (next, rt::now::<E>());
-        let ready = json!({ "offset": next, "history": history_of(state, next) });
-        self.send(event("ready", Some(next), &ready)).await
+        self.told = (Some(next), rt::now::<E>());
+        let (id, history) = self.place(state, next);
+        self.send(event("ready", Some(id), &json!({ "offset": next, "history": history }))).await
     }
 
     /// Renders the next piece: matching records as JSON, separated by commas. The piece is empty if
@@ -354,7 +337,8 @@ impl<E: Env> Watcher<E> {
             if self.pieces.is_closed() {
                 return Err(End::Gone);
             }
-            let may_have_more = self.queue.run(|| append(&mut text, size, records, wants)).await;
+            let may_have_more =
+                self.service.queue().run(|| append(&mut text, size, records, wants)).await;
             if !may_have_more || text.len() >= size {
                 return Ok((text, may_have_more));
             }
@@ -363,14 +347,14 @@ impl<E: Env> Watcher<E> {
 
     /// Waits until the client has taken the last piece, and gives it the next one.
     async fn send(&self, piece: Vec<u8>) -> Result<(), End> {
-        const TOO_SLOW: End = End::Because("the client reads too slowly");
+        let too_slow = || End::Because("the client reads too slowly".to_owned());
         if self.has_fallen_behind() {
-            return Err(TOO_SLOW);
+            return Err(too_slow());
         }
         match rt::timeout::<E, _>(STALL_LIMIT, self.pieces.send(piece.into())).await {
             Some(Ok(())) => Ok(()),
             Some(Err(_)) => Err(End::Gone),
-            None => Err(TOO_SLOW),
+            None => Err(too_slow()),
         }
     }
 
@@ -378,7 +362,11 @@ impl<E: Env> Watcher<E> {
     fn has_fallen_behind(&self) -> bool {
         self.held.is_some_and(|(end, since)| {
             rt::now::<E>() - since > HOLD_LIMIT
-                && self.node.image().is_some_and(|latest| latest.state.batches_from(end).is_none())
+                && self
+                    .service
+                    .node()
+                    .image()
+                    .is_some_and(|latest| latest.state.batches_from(end).is_none())
         })
     }
 }
@@ -409,13 +397,7 @@ fn append(
     true
 }
 
-fn event(name: &str, id: Option<RecordOffset>, data: &serde_json::Value) -> Vec<u8> {
+fn event(name: &str, id: Option<EventId>, data: &serde_json::Value) -> Vec<u8> {
     let id = id.map_or_else(String::new, |id| format!("id: {id}\n"));
     format!("event: {name}\ndata: {data}\n{id}\n").into_bytes()
-}
-
-/// The history in which the last record before `offset` was written, if the record is kept.
-fn history_of(state: &Replicated<Metadata>, offset: RecordOffset) -> Option<String> {
-    let stamp = state.stamp_before(offset)?;
-    state.history_at(stamp).map(|history| history.to_string())
 }

@@ -1,24 +1,32 @@
-//! Sends a change to the cluster, and answers with the resulting record.
+//! The parts of a write: its body, its `Idempotency-Key` and `validateOnly`.
 
+use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::Response;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
 use utoipa::IntoParams;
 use utoipa::openapi::Required;
 use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 
-use super::Node;
 use super::answer::answer;
-use crate::env::{Env, rt};
-use crate::http::Problem;
-use crate::kraft::metadata::Change;
-use crate::machine::{IDEMPOTENCY_KEY_BYTES_MAX, IdempotencyKey};
-use crate::node::REQUEST_DEADLINE;
+use super::synonyms::SYNONYMS;
+use crate::env::Env;
+use crate::http::body::{parse_with, read_json};
+use crate::http::fields::{Reading, names_of};
+use crate::http::idempotency::key_of;
+use crate::http::validation::{self, Validation};
+use crate::http::{Code, Problem, warn_of_ignored};
+use crate::kraft::metadata::Record;
+use crate::kraft::service::{Service, WriteOptions};
+use crate::machine::IDEMPOTENCY_KEY_BYTES_MAX;
 
-/// The description of the header `Idempotency-Key`.
-pub(super) struct KeyHeader;
+/// The description of the header `Idempotency-Key` and the parameter `validateOnly`.
+pub(super) struct WriteParams;
 
-impl IntoParams for KeyHeader {
+impl IntoParams for WriteParams {
     fn into_params(_: impl Fn() -> Option<ParameterIn>) -> Vec<Parameter> {
         let schema = ObjectBuilder::new()
             .schema_type(Type::String)
@@ -36,30 +44,80 @@ impl IntoParams for KeyHeader {
             ))
             .required(Required::False)
             .schema(Some(schema));
-        vec![parameter.build()]
+        [vec![parameter.build()], Validation::into_params(|| None)].concat()
     }
 }
 
-/// Proposes `change`, and answers with its record.
-pub(super) async fn commit<E: Env>(
-    node: &Node<E>,
-    change: Change,
-    idempotency: Option<IdempotencyKey>,
-    success: StatusCode,
-) -> Result<Response, Problem> {
-    commit_since(rt::now::<E>(), node, change, idempotency, success).await
+/// A write whose body is being read.
+pub(super) struct Incoming {
+    head: Parts,
+    /// The members of the body that are not read yet.
+    pub(super) members: Map<String, Value>,
+    pub(super) reading: Reading,
+    options: WriteOptions,
 }
 
-/// Like [`commit`], for a request that has already done other work. The deadline counts from
-/// `begun`, the start of that work.
-pub(super) async fn commit_since<E: Env>(
-    begun: rt::Instant<E>,
-    node: &Node<E>,
-    change: Change,
-    idempotency: Option<IdempotencyKey>,
-    success: StatusCode,
-) -> Result<Response, Problem> {
-    let left = REQUEST_DEADLINE.saturating_sub(rt::now::<E>() - begun);
-    let record = node.propose(&change, idempotency, left).await??;
-    answer(success, &record)
+impl Incoming {
+    pub(super) async fn read<E: Env>(request: Request) -> Result<Self, Problem> {
+        let (head, body) = request.into_parts();
+        let body = read_json::<E>(&head.headers, body).await?;
+        let mut options = WriteOptions::default();
+        options.idempotency = key_of(&head, &body)?;
+        options.validate_only = validation::in_query(&head)?;
+        let Value::Object(members) = body else {
+            return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
+        };
+        Ok(Self { head, members, reading: Reading::new(SYNONYMS), options })
+    }
+
+    /// Removes `validateOnly` from the members. The `known` names are those of other members.
+    pub(super) fn take_validation(&mut self, known: &[&str]) -> Result<(), Problem> {
+        self.options.validate_only |= validation::take_from(&mut self.members, known)?;
+        Ok(())
+    }
+
+    /// Reads the members as a `T`.
+    pub(super) fn finish<T: DeserializeOwned>(mut self) -> Result<(T, WriteOptions), Problem> {
+        self.take_validation(names_of::<T>())?;
+        let request = parse_with(&Value::Object(self.members), &mut self.reading)?;
+        warn_of_ignored(&self.head.extensions, self.reading.ignored());
+        Ok((request, self.options))
+    }
+}
+
+/// A write whose body has the fields of a `T`.
+pub(super) struct Write<T>(pub(super) T, pub(super) WriteOptions);
+
+impl<E: Env, T: DeserializeOwned> FromRequest<Service<E>> for Write<T> {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _: &Service<E>) -> Result<Self, Problem> {
+        let (request, options) = Incoming::read::<E>(request).await?.finish()?;
+        Ok(Self(request, options))
+    }
+}
+
+/// A write that needs no body.
+pub(super) struct Bare(pub(super) WriteOptions);
+
+impl<E: Env> FromRequest<Service<E>> for Bare {
+    type Rejection = Problem;
+
+    async fn from_request(request: Request, _: &Service<E>) -> Result<Self, Problem> {
+        let (head, validate_only) = validation::without_body::<E>(request).await?;
+        let mut options = WriteOptions::default();
+        (options.idempotency, options.validate_only) =
+            (key_of(&head, &Value::Null)?, validate_only);
+        Ok(Self(options))
+    }
+}
+
+/// The status of a write that creates an object. A check creates nothing.
+pub(super) const fn creation(options: &WriteOptions) -> StatusCode {
+    if options.validate_only { StatusCode::OK } else { StatusCode::CREATED }
+}
+
+/// The answer to a write that changes an object.
+pub(super) fn changed(record: &Record) -> Result<Response, Problem> {
+    answer(StatusCode::OK, record)
 }

@@ -19,7 +19,8 @@ pub struct Rejection {
 }
 
 impl Rejection {
-    pub(super) fn new(code: RejectionCode, message: impl Into<String>) -> Self {
+    /// A rejection for the reason `code`. People read its `message`.
+    pub fn new(code: RejectionCode, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
     }
 

@@ -27,7 +27,7 @@ fn a_body_that_is_no_json_object_is_refused() {
         "{} {}",
         "'{}'",
         "{\"a\":NaN}",
-        "\u{feff}{}",
+        "\u{feff}",
         &nested,
         &deep,
     ];

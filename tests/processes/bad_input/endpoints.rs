@@ -84,7 +84,7 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
 /// The endpoints that take a record.
 fn record_endpoints() -> Vec<Endpoint> {
     let mut broker_refs = bad_ids();
-    broker_refs.push(json!("1"));
+    broker_refs.push(json!("1x"));
     let protocols = vec![json!(1), json!(""), json!("a b"), json!("p".repeat(65)), json!({})];
     let update = |method| Endpoint {
         method,
@@ -98,7 +98,7 @@ fn record_endpoints() -> Vec<Endpoint> {
             ("brokerPort", bad_ports()),
             ("securityProtocol", protocols.clone()),
             ("brokerStatus", vec![json!("alive"), json!("GONE"), json!(" "), json!(1), json!([])]),
-            ("epoch", vec![json!(-1), json!("0"), json!(1.5), json!(1_u64 << 53), json!([])]),
+            ("epoch", vec![json!(-1), json!("0x"), json!(1.5), json!(1_u64 << 53), json!([])]),
         ],
     };
     vec![
@@ -109,12 +109,12 @@ fn record_endpoints() -> Vec<Endpoint> {
             good: registration(),
             required: &["brokerId", "brokerHost", "brokerPort"],
             bad: vec![
-                ("brokerId", [bad_ids(), vec![json!(null), json!("1"), json!(UNKNOWN)]].concat()),
+                ("brokerId", [bad_ids(), vec![json!(null), json!("-1"), json!(UNKNOWN)]].concat()),
                 ("brokerHost", [bad_hosts(), vec![json!(null)]].concat()),
                 ("brokerPort", [bad_ports(), vec![json!(null)]].concat()),
                 ("securityProtocol", protocols.clone()),
                 ("rackId", vec![json!(1), json!([]), json!("a\nb"), json!("r".repeat(256))]),
-                ("sessionTimeoutMs", vec![json!(0), json!(499), json!(3_600_001), json!("9000")]),
+                ("sessionTimeoutMs", vec![json!(0), json!(499), json!(3_600_001), json!("9 s")]),
                 ("listeners", vec![json!(1), json!([1]), json!([{}])]),
                 ("logDirs", vec![json!(1), json!(["x"]), json!({})]),
                 ("features", vec![json!(1), json!({"a": 1}), json!({"a": {"min": 2, "max": 1}})]),
@@ -148,8 +148,8 @@ fn record_endpoints() -> Vec<Endpoint> {
                 ("partitions", bad_numbers(u64::from(u32::MAX))),
                 ("replicationFactor", bad_numbers(u64::from(u16::MAX))),
                 ("assignments", vec![json!(1), json!([1]), json!([["x"]]), json!({})]),
-                ("configs", vec![json!(1), json!([]), json!({"retention.ms": 1})]),
-                ("validateOnly", vec![json!(1), json!("true"), json!([])]),
+                ("configs", vec![json!(1), json!([]), json!({"retention.ms": []})]),
+                ("validateOnly", vec![json!(1), json!("yes"), json!([])]),
             ],
         },
         Endpoint {
@@ -159,7 +159,7 @@ fn record_endpoints() -> Vec<Endpoint> {
             good: json!({"partitionId": 0, "topicUUID": UNKNOWN}),
             required: &["partitionId", "topicUUID"],
             bad: vec![
-                ("partitionId", [bad_ids(), vec![json!(null), json!("1")]].concat()),
+                ("partitionId", [bad_ids(), vec![json!(null), json!("1.5")]].concat()),
                 ("topicUUID", bad_uuids()),
                 ("replicas", bad_lists()),
                 ("ISR", bad_lists()),
@@ -198,7 +198,7 @@ fn bad_offsets() -> Vec<Value> {
 }
 
 fn bad_flags() -> Vec<Value> {
-    vec![json!(1), json!("true"), json!([])]
+    vec![json!(1), json!("yes"), json!([])]
 }
 
 /// The endpoints of brokers with sessions, and of partitions.
@@ -273,7 +273,7 @@ fn setting_endpoints() -> Vec<Endpoint> {
             &["resourceType", "resourceName", "configs"],
             vec![
                 ("resourceType", vec![json!("topic"), json!(1), json!(null)]),
-                ("resourceName", vec![json!(1), json!(null), json!([])]),
+                ("resourceName", vec![json!(null), json!([])]),
                 (
                     "configs",
                     vec![

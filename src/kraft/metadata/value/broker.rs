@@ -161,7 +161,7 @@ impl<'de> Deserialize<'de> for BrokerRef {
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<BrokerRef, E> {
                 let unexpected = |_| E::invalid_value(de::Unexpected::Str(text), &self);
-                Uuid::try_parse(text).map(BrokerRef::Uuid).map_err(unexpected)
+                text.trim().parse().map_err(unexpected)
             }
         }
 
@@ -188,7 +188,7 @@ mod tests {
             let bytes = encode_versioned(&broker);
             assert_eq!(decode_versioned::<BrokerRef>(&bytes).unwrap(), broker);
         }
-        for bad in ["-1", "2147483648", "\"1\"", "\"\"", "null", "1.5", "{}"] {
+        for bad in ["-1", "2147483648", "\"-1\"", "\"\"", "null", "1.5", "{}"] {
             assert!(serde_json::from_str::<BrokerRef>(bad).is_err(), "{bad}");
         }
         for bad in ["", "+1", "-1", "2147483648", "x", " 1"] {

@@ -61,7 +61,7 @@ macro_rules! number {
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
                 if deserializer.is_human_readable() {
-                    return deserializer.deserialize_any(NumberVisitor(PhantomData));
+                    return deserializer.deserialize_u64(NumberVisitor(PhantomData));
                 }
                 Self::try_from(<$int>::deserialize(deserializer)?).map_err(serde::de::Error::custom)
             }

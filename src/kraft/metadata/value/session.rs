@@ -54,7 +54,7 @@ impl From<SessionTimeout> for u32 {
 impl<'de> Deserialize<'de> for SessionTimeout {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         if deserializer.is_human_readable() {
-            return deserializer.deserialize_any(NumberVisitor(PhantomData));
+            return deserializer.deserialize_u64(NumberVisitor(PhantomData));
         }
         Self::try_from(u32::deserialize(deserializer)?).map_err(serde::de::Error::custom)
     }

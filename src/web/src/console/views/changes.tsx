@@ -40,7 +40,10 @@ interface Item {
 
 const pathOf = (next: number | null, since: number, kind: string) => {
   const parameters = new URLSearchParams();
-  if (next === null) parameters.set("since", since.toFixed(3));
+  if (next === null) {
+    parameters.set("since", since.toFixed(3));
+    parameters.set("allowGap", "true");
+  }
   if (kind) parameters.set("kinds", kind);
   const query = parameters.size ? `?${parameters}`.replaceAll("%2C", ",") : "";
   return `/watch/${next ?? 0}${query}`;

@@ -7,18 +7,18 @@ use serde::{Deserialize, Deserializer};
 use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 
 use super::mgmt::history;
+use crate::http::extract::integer;
 use crate::kraft::api::uuids;
-use crate::kraft::metadata::{
-    Audience, ConfigResource, Fields, PartitionId, PartitionRecord, Record, SnapshotKind,
-    State as Metadata, Timestamp, Uuid,
-};
+use crate::kraft::metadata::{Record, RecordOffset, Timestamp, Uuid};
+use crate::kraft::service::{FeedStart, Selection};
 use crate::machine::HistoryId;
 use crate::quote::quoted;
 
 /// The records that a watcher wants. Other records are skipped, but counted in the offsets.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
-pub(super) struct Filter {
+#[serde(rename_all = "camelCase")]
+pub(super) struct WatchQuery {
     /// The names of records, separated by commas, such as `PartitionRecord,TopicRecord`. By
     /// default, all records.
     #[param(schema_with = names_schema)]
@@ -30,15 +30,23 @@ pub(super) struct Filter {
     topic: Option<Uuid>,
     /// Begins with the first record after this time, given in seconds like the `offset` of a poll.
     /// The offset in the path is then ignored. If the node no longer has all records since that
-    /// time, it begins with the oldest one that it has.
+    /// time, or if the time is not from this cluster's history, it begins with a snapshot.
     #[param(value_type = Option<f64>)]
     #[serde(default, deserialize_with = "since")]
-    pub(super) since: Option<Timestamp>,
+    since: Option<Timestamp>,
     /// The last `history` that the watcher received. If its offset comes from another cluster, or
     /// from before a backup was restored, it gets a snapshot.
     #[param(value_type = Option<String>, pattern = "^[0-9a-fA-F]{16}$")]
     #[serde(default, deserialize_with = "history")]
-    pub(super) history: Option<HistoryId>,
+    history: Option<HistoryId>,
+    /// With `since`: begins with the oldest record that the node has, instead of a snapshot. This
+    /// suits a viewer of recent changes, but not a watcher that keeps a copy.
+    #[param(nullable = false)]
+    allow_gap: Option<bool>,
+    /// Whether each `id` has the form `OFFSET-HISTORY`. A browser that connects again sends only
+    /// the `id`, so it needs this form to notice that the cluster was rebuilt.
+    #[param(nullable = false)]
+    pub(super) full_ids: Option<bool>,
 }
 
 fn since<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
@@ -67,51 +75,45 @@ fn names_schema() -> Schema {
     ObjectBuilder::new().schema_type(Type::String).pattern(Some(pattern)).build().into()
 }
 
-impl Filter {
-    /// Whether `record` matches the filter.
-    pub(super) fn wants(&self, state: &Metadata, record: &Record) -> bool {
-        self.wants_kind(record.name())
-            && self.topic.as_ref().is_none_or(|topic| belongs_to(state, record, topic))
-    }
+/// The `id` of an event: an offset, and perhaps its history.
+#[derive(Clone, Copy)]
+pub(super) struct EventId(pub(super) RecordOffset, pub(super) Option<HistoryId>);
 
-    /// The current objects that may match the filter. Skips unwanted kinds and the partitions of
-    /// other topics. After a large change, all watchers need a snapshot, and each would otherwise
-    /// examine every partition.
-    pub(super) fn candidates<'a>(
-        &self,
-        state: &'a Metadata,
-    ) -> impl Iterator<Item = Record> + use<'a> {
-        let mut lists: Vec<Box<dyn Iterator<Item = Record> + Send + 'a>> = Vec::new();
-        let all = state.image(SnapshotKind::Current, Audience::Broker).lists().into_iter();
-        for (kind, list) in all.filter(|(kind, _)| self.wants_kind(kind)) {
-            lists.push(match &self.topic {
-                Some(topic) if kind == PartitionRecord::NAME => {
-                    Box::new(state.partitions_of(topic, PartitionId::MIN).map(Record::from))
-                }
-                _ => list,
-            });
-        }
-        lists.into_iter().flatten()
-    }
+impl std::str::FromStr for EventId {
+    type Err = String;
 
-    fn wants_kind(&self, kind: &str) -> bool {
-        self.kinds.as_ref().is_none_or(|kinds| kinds.contains(kind))
+    fn from_str(text: &str) -> Result<Self, String> {
+        let full = text.split_once('-').and_then(|(offset, it)| Some((offset, it.parse().ok()?)));
+        let offset = integer(full.map_or(text, |(offset, _)| offset)).parse::<u64>().ok();
+        let offset = offset.and_then(|offset| offset.try_into().ok()).ok_or_else(|| {
+            format!("{} is not a record offset (0 to {})", quoted(text), RecordOffset::MAX)
+        })?;
+        Ok(Self(offset, full.map(|(_, history)| history)))
     }
 }
 
-/// Whether `record` is about the topic with this UUID.
-fn belongs_to(state: &Metadata, record: &Record, uuid: &Uuid) -> bool {
-    match record {
-        Record::Topic(topic) => topic.fields.uuid == *uuid,
-        Record::Partition(partition) => partition.fields.topic == *uuid,
-        Record::RemoveTopic(topic) => topic.fields.uuid == *uuid,
-        Record::Config(config) => match &config.fields.resource {
-            // An earlier topic may have had the same name. Its configs are older than this topic.
-            ConfigResource::Topic(name) => state.topic(uuid).is_some_and(|topic| {
-                topic.fields.name == *name && topic.timestamp <= config.timestamp
-            }),
-            ConfigResource::Broker(_) => false,
-        },
-        _ => false,
+impl std::fmt::Display for EventId {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.fmt(f)?;
+        self.1.map_or(Ok(()), |history| write!(f, "-{history}"))
+    }
+}
+
+impl WatchQuery {
+    /// The start of a stream with the id `path` in its path, and `last` in `Last-Event-ID`.
+    pub(super) fn start(&self, path: EventId, last: Option<EventId>) -> FeedStart {
+        match (last, self.since) {
+            // A browser that reconnects repeats the query, which is older than its last event.
+            (Some(EventId(offset, history)), _) => FeedStart::Offset(offset, history),
+            (None, Some(since)) if self.allow_gap == Some(true) => FeedStart::Recent(since),
+            (None, Some(since)) => FeedStart::After(since, self.history),
+            (None, None) => FeedStart::Offset(path.0, path.1.or(self.history)),
+        }
+    }
+
+    pub(super) fn into_selection(self) -> Selection {
+        let mut selection = Selection::default();
+        (selection.kinds, selection.topic) = (self.kinds, self.topic);
+        selection
     }
 }

@@ -6,24 +6,24 @@ use tokio::sync::Semaphore;
 
 use crate::env::rt::yield_now;
 
-/// Allows one request at a time to render a part of a long answer. Clones share the queue.
+/// Allows one request at a time to do a part of a long work, such as rendering an answer. Clones share the queue.
 ///
 /// All tasks of a node share one thread. If many requests rendered 250 kB each at the same time,
-/// every step of handling a heartbeat would wait behind all of them. Before this queue existed, 500
-/// connections that read 1,000 brokers in a loop caused elections.
+/// every step of handling a heartbeat would wait behind all of them. Without this queue, 500
+/// connections that read 1,000 brokers in a loop cause elections.
 #[derive(Clone, Debug)]
-pub(super) struct RenderQueue(Arc<Semaphore>);
+pub struct WorkQueue(Arc<Semaphore>);
 
-impl Default for RenderQueue {
+impl Default for WorkQueue {
     fn default() -> Self {
         Self(Arc::new(Semaphore::new(1)))
     }
 }
 
-impl RenderQueue {
+impl WorkQueue {
     /// Runs `work`, which should take about a millisecond. Then yields, so that other tasks can run
     /// before the next request gets its turn.
-    pub(super) async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub async fn run<T>(&self, work: impl FnOnce() -> T) -> T {
         // The semaphore is never closed, so `acquire` cannot fail.
         let _permit = self.0.acquire().await;
         let done = work();
@@ -38,11 +38,11 @@ mod tests {
 
     use futures_util::poll;
 
-    use super::RenderQueue;
+    use super::WorkQueue;
 
     #[tokio::test]
     async fn other_tasks_run_between_two_works() {
-        let (queue, done) = (RenderQueue::default(), Cell::new(0));
+        let (queue, done) = (WorkQueue::default(), Cell::new(0));
         let work = || done.set(done.get() + 1);
         let mut first = Box::pin(queue.run(work));
         let mut second = Box::pin(queue.run(work));
@@ -55,7 +55,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_that_is_dropped_leaves_the_queue() {
-        let queue = RenderQueue::default();
+        let queue = WorkQueue::default();
         let mut first = Box::pin(queue.run(|| ()));
         assert!(poll!(&mut first).is_pending());
         drop(first);

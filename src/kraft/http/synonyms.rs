@@ -1,0 +1,42 @@
+//! The names that Kafka and its tools have for the fields and parameters of this API.
+
+use crate::http::fields::Synonyms;
+
+/// A synonym applies only where the request has its field, and no field with the synonym's name.
+pub(super) const SYNONYMS: Synonyms = &[
+    ("nodeId", "brokerId"),
+    ("host", "brokerHost"),
+    ("port", "brokerPort"),
+    ("rack", "rackId"),
+    ("brokerRack", "rackId"),
+    ("incarnationId", "internalUUID"),
+    ("endPoints", "listeners"),
+    ("topic", "name"),
+    ("topicName", "name"),
+    ("topicId", "topicUUID"),
+    ("numPartitions", "partitions"),
+    ("partitionCount", "partitions"),
+    ("count", "partitions"),
+    ("totalCount", "partitions"),
+    ("replicas", "replicationFactor"),
+    ("defaultReplicationFactor", "replicationFactor"),
+    ("rf", "replicationFactor"),
+    ("replicaAssignment", "assignments"),
+    ("replicasAssignments", "assignments"),
+    ("config", "configs"),
+    ("partition", "partitionId"),
+    ("partitionIndex", "partitionId"),
+    ("newIsr", "ISR"),
+    ("isrNodes", "ISR"),
+    ("inSyncReplicas", "ISR"),
+    ("replicaNodes", "replicas"),
+    ("leaderId", "leader"),
+    ("leaderRecoveryState", "recovering"),
+    ("configOperation", "operation"),
+    ("opType", "operation"),
+    ("entityName", "resourceName"),
+    ("feature", "name"),
+    ("maxVersionLevel", "featureLevel"),
+    ("upgradeType", "allowDowngrade"),
+    ("stale", "consistency"),
+];

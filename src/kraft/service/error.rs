@@ -1,0 +1,32 @@
+//! The errors of operations.
+
+use crate::kraft::controller::HeartbeatError;
+use crate::kraft::metadata::Rejection;
+use crate::node::{ProposeError, ReadError};
+
+/// The reason why an operation has no result. Only [`ProposeError::Unknown`] may follow a change.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ServiceError {
+    /// The request contradicts itself. The text begins with the name of the field.
+    #[error("{0}")]
+    Invalid(String),
+    /// The request contradicts the metadata or one of its rules.
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    /// The cluster did not confirm the change.
+    #[error(transparent)]
+    Propose(#[from] ProposeError),
+    /// The metadata could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+impl From<HeartbeatError> for ServiceError {
+    fn from(error: HeartbeatError) -> Self {
+        match error {
+            HeartbeatError::Refused(rejection) => rejection.into(),
+            HeartbeatError::NoAnswer(error) => error.into(),
+        }
+    }
+}

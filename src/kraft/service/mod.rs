@@ -1,0 +1,122 @@
+//! The operations of the metadata, for every front end. This module knows no protocol.
+//!
+//! A front end parses a request, calls one method of [`Service`], and renders the result.
+//!
+//! ```no_run
+//! use yakt::api::CreateTopicRequest;
+//! use yakt::env::TokioEnv;
+//! use yakt::kraft::service::{Service, WriteOptions};
+//!
+//! async fn create(service: &Service<TokioEnv>) -> Result<(), Box<dyn std::error::Error>> {
+//!     let request = CreateTopicRequest::new("orders".parse()?);
+//!     println!("{:?}", service.create_topic(request, WriteOptions::default()).await?);
+//!     Ok(())
+//! }
+//! ```
+//!
+//! | file | operations |
+//! |---|---|
+//! | `brokers`, `topics`, `partitions`, `settings` | the operations on these objects |
+//! | `write` | the way of every change into the log |
+//! | `poll` | snapshots and diffs by cluster time |
+//! | `feed`, `selection` | every record, in order |
+//! | `contact`, `waiting_room`, `work_queue` | what waiting and long requests share |
+
+use std::sync::Arc;
+
+use self::contact::Contact;
+use self::waiting_room::WaitingRoom;
+use crate::env::{Env, rt};
+use crate::kraft::controller::Controller;
+use crate::kraft::metadata::State;
+use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
+use crate::raft::AppliedState;
+
+mod brokers;
+mod contact;
+mod error;
+mod feed;
+mod partitions;
+mod poll;
+mod selection;
+mod settings;
+mod topics;
+mod waiting_room;
+mod work_queue;
+mod write;
+
+pub use self::brokers::BrokerLoad;
+pub use self::error::ServiceError;
+pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
+pub use self::partitions::{PartitionPage, PartitionQuery};
+pub use self::poll::{Poll, Polled};
+pub use self::selection::Selection;
+pub use self::settings::config_resource;
+pub use self::topics::find_topic;
+pub use self::work_queue::WorkQueue;
+pub use self::write::WriteOptions;
+
+/// A node that replicates the metadata.
+pub type Node<E> = crate::node::Node<E, State>;
+
+/// The metadata at one position of the log.
+pub type View<E> = Arc<AppliedState<rt::Instant<E>, State>>;
+
+/// The metadata service of one node. Every method works on every node, and ends within
+/// [`REQUEST_DEADLINE`] unless it waits for a change. Clones refer to the same service.
+#[derive(Clone)]
+pub struct Service<E: Env>(Arc<Parts<E>>);
+
+struct Parts<E: Env> {
+    node: Node<E>,
+    queue: WorkQueue,
+    room: WaitingRoom,
+    contact: Contact,
+}
+
+impl<E: Env> std::fmt::Debug for Service<E> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("Service").field(self.node()).finish()
+    }
+}
+
+impl<E: Env> Service<E> {
+    /// The service of `node`. While `node` leads, it also does the work of a [`Controller`].
+    ///
+    /// # Panics
+    ///
+    /// When called twice for one node.
+    pub fn new(node: Node<E>) -> Self {
+        node.serve_as_leader(Arc::new(Controller::default()));
+        let (queue, room, contact) = Default::default();
+        Self(Arc::new(Parts { node, queue, room, contact }))
+    }
+
+    /// The node.
+    pub fn node(&self) -> &Node<E> {
+        &self.0.node
+    }
+
+    /// The queue in which all front ends of the node render long answers.
+    pub fn queue(&self) -> &WorkQueue {
+        &self.0.queue
+    }
+
+    /// The metadata. [`State`] has the lookups and lists.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReadError`].
+    pub async fn read(&self, consistency: Consistency) -> Result<View<E>, ReadError> {
+        self.node().read(consistency, REQUEST_DEADLINE).await
+    }
+
+    /// Like [`read`](Self::read), for answers that report the cluster time.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReadError`].
+    pub async fn read_with_time(&self, consistency: Consistency) -> Result<View<E>, ReadError> {
+        self.node().read_with_time(consistency, REQUEST_DEADLINE).await
+    }
+}

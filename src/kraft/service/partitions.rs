@@ -1,0 +1,179 @@
+//! The operations on partitions.
+
+use std::collections::BTreeMap;
+
+use super::{Service, ServiceError, WriteOptions};
+use crate::env::Env;
+use crate::kraft::api::{
+    AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
+    ElectionType, ReassignPartitionRequest,
+};
+use crate::kraft::metadata::{
+    AlterPartition, Change, CreatePartition, ElectLeaders, Election, IsrMember, PartitionHealth,
+    PartitionId, ReassignPartition, Record, Timestamp,
+};
+use crate::node::{Consistency, ReadError};
+
+/// Largest number of partitions that one request examines. This takes some milliseconds.
+const EXAMINED_MAX: usize = 100_000;
+
+/// Number of partitions that are examined before other tasks run.
+const EXAMINED_AT_ONCE: usize = 5_000;
+
+/// The partitions to list.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct PartitionQuery {
+    /// The beginning of their topics' names.
+    pub prefix: String,
+    /// Their condition.
+    pub health: Option<PartitionHealth>,
+    /// The [`PartitionPage::next`] of the last page.
+    pub after: Option<(String, PartitionId)>,
+}
+
+/// A part of the list of partitions.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct PartitionPage {
+    /// The cluster time of the page.
+    pub time: Timestamp,
+    /// The topics of the partitions, by name.
+    pub topics: Vec<Record>,
+    /// The partitions, by the name of their topic, then by number.
+    pub partitions: Vec<Record>,
+    /// The last partition that was examined, if more follow.
+    pub next: Option<(String, PartitionId)>,
+}
+
+impl<E: Env> Service<E> {
+    /// Creates one partition on the brokers that the request names.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn create_partition(
+        &self,
+        request: CreatePartitionRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let change = Change::CreatePartition(CreatePartition {
+            topic: request.topic,
+            partition_id: request.partition_id,
+            replicas: request.replicas.unwrap_or_default().0,
+            isr: request.isr.map(|isr| isr.0),
+            removing: request.removing_replicas.unwrap_or_default().0,
+            adding: request.adding_replicas.unwrap_or_default().0,
+            leader: request.leader,
+        });
+        self.write(change, options).await
+    }
+
+    /// Changes the ISR of a partition, for its leader.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn alter_partition(
+        &self,
+        request: AlterPartitionRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let isr = request.isr.0.into_iter();
+        let change = Change::AlterPartition(AlterPartition {
+            topic: request.topic,
+            partition_id: request.partition_id,
+            leader: request.broker_id,
+            broker_epoch: request.broker_epoch,
+            leader_epoch: request.leader_epoch,
+            partition_epoch: request.partition_epoch,
+            isr: isr.map(|broker| IsrMember { broker, broker_epoch: None }).collect(),
+            recovering: request.recovering.unwrap_or_default(),
+        });
+        self.write(change, options).await
+    }
+
+    /// Elects leaders of partitions. Returns the first partition that changed.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn elect_leaders(
+        &self,
+        request: ElectLeadersRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let count = request.partitions.len();
+        if !(1..=ELECTIONS_MAX).contains(&count) {
+            let reason =
+                format!("partitions: {count} partitions, but 1 to {ELECTIONS_MAX} are allowed");
+            return Err(ServiceError::Invalid(reason));
+        }
+        let partitions = request.partitions.iter();
+        let change = Change::ElectLeaders(ElectLeaders {
+            partitions: partitions.map(|name| (name.topic, name.partition_id)).collect(),
+            election: match request.election_type {
+                ElectionType::Preferred => Election::Preferred,
+                ElectionType::Unclean => Election::Unclean,
+            },
+        });
+        self.write(change, options).await
+    }
+
+    /// Begins to move a partition, or cancels its move.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn reassign_partition(
+        &self,
+        request: ReassignPartitionRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let change = Change::ReassignPartition(ReassignPartition {
+            topic: request.topic,
+            partition_id: request.partition_id,
+            replicas: request.replicas.map(|replicas| replicas.0),
+        });
+        self.write(change, options).await
+    }
+
+    /// At most `limit` partitions of all topics. The page has fewer, or even none, if very many
+    /// partitions had to be examined.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReadError`].
+    pub async fn list_partitions(
+        &self,
+        query: &PartitionQuery,
+        limit: usize,
+        consistency: Consistency,
+    ) -> Result<PartitionPage, ReadError> {
+        let state = &self.read_with_time(consistency).await?.state;
+        let after = query.after.as_ref().map(|(topic, id)| (topic.as_str(), *id));
+        let mut listed = state.partitions_after(after, &query.prefix, query.health).peekable();
+        let (mut topics, mut partitions) = (BTreeMap::new(), Vec::new());
+        let (mut last, mut examined) = (None, 0);
+        while partitions.len() < limit && examined < EXAMINED_MAX && listed.peek().is_some() {
+            let examine = || {
+                for partition in listed.by_ref().take(EXAMINED_AT_ONCE) {
+                    let name = partition.topic.fields.name.as_str();
+                    last = Some((name, partition.id));
+                    if let Some(record) = partition.record {
+                        topics.insert(name, partition.topic.clone());
+                        partitions.push(Record::from(record));
+                    }
+                    if partitions.len() == limit {
+                        return;
+                    }
+                }
+            };
+            self.queue().run(examine).await;
+            examined += EXAMINED_AT_ONCE;
+        }
+        let next = last.filter(|_| listed.peek().is_some()).map(|(name, id)| (name.to_owned(), id));
+        let topics = topics.into_values().map(Record::from).collect();
+        Ok(PartitionPage { time: state.last_stamp(), topics, partitions, next })
+    }
+}

@@ -1,0 +1,114 @@
+//! The operations on configs, features and producer ids.
+
+use super::{Service, ServiceError, WriteOptions};
+use crate::env::Env;
+use crate::kraft::api::{
+    AllocateProducerIdsRequest, AlterConfigsRequest, ConfigAlteration, ConfigOperationType,
+    RegisterProducerRequest, UpdateFeatureRequest,
+};
+use crate::kraft::metadata::{
+    AllocateProducerIds, AlterConfigs, Change, ConfigChange, ConfigOperation, ConfigResource,
+    Incarnation, Record, RegisterProducer, Rejection, RejectionCode, ResourceName, ResourceType,
+    UpdateFeature,
+};
+use crate::quote::quoted;
+
+/// The topic or broker with this name.
+///
+/// # Errors
+///
+/// An illegal name is reported as an unknown topic or broker.
+pub fn config_resource(
+    resource_type: ResourceType,
+    name: String,
+) -> Result<ConfigResource, Rejection> {
+    let (kind, code) = match resource_type {
+        ResourceType::Topic => ("topic", RejectionCode::UnknownTopic),
+        ResourceType::Broker => ("broker", RejectionCode::UnknownBroker),
+    };
+    let message = format!("there is no {kind} {}", quoted(&name));
+    let name = ResourceName { resource_type, resource_name: name };
+    ConfigResource::try_from(name).map_err(|_| Rejection::new(code, message))
+}
+
+/// Converts one entry of a request's `configs`. `index` is used only in the error message.
+fn change((index, config): (usize, ConfigAlteration)) -> Result<ConfigChange, ServiceError> {
+    let operation = match (config.operation, config.value) {
+        (ConfigOperationType::Delete, _) => ConfigOperation::Delete,
+        (ConfigOperationType::Set, Some(value)) => ConfigOperation::Set(value),
+        (ConfigOperationType::Append, Some(value)) => ConfigOperation::Append(value),
+        (ConfigOperationType::Subtract, Some(value)) => ConfigOperation::Subtract(value),
+        (_, None) => {
+            let reason =
+                format!("configs[{index}].value: required for every operation except DELETE");
+            return Err(ServiceError::Invalid(reason));
+        }
+    };
+    Ok(ConfigChange { name: config.name, operation })
+}
+
+impl<E: Env> Service<E> {
+    /// Changes configs of a topic or broker: all of them, or none. Returns the first config.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn alter_configs(
+        &self,
+        request: AlterConfigsRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let resource = config_resource(request.resource_type, request.resource_name)?;
+        let changes =
+            request.configs.into_iter().enumerate().map(change).collect::<Result<_, _>>()?;
+        self.write(Change::AlterConfigs(AlterConfigs { resource, changes }), options).await
+    }
+
+    /// Sets the level of a feature.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn update_feature(
+        &self,
+        request: UpdateFeatureRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let change = Change::UpdateFeature(UpdateFeature {
+            name: request.name,
+            level: request.feature_level,
+            allow_downgrade: request.allow_downgrade.unwrap_or_default(),
+        });
+        self.write(change, options).await
+    }
+
+    /// Gives a broker one producer id.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn register_producer(
+        &self,
+        request: RegisterProducerRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let producer =
+            RegisterProducer { broker: request.broker_id, producer_id: request.producer_id };
+        self.write(Change::RegisterProducer(producer), options).await
+    }
+
+    /// Gives a broker a block of producer ids.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn allocate_producer_ids(
+        &self,
+        request: AllocateProducerIdsRequest,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let AllocateProducerIdsRequest { broker_id, broker_epoch } = request;
+        let broker = Incarnation { broker_id, broker_epoch };
+        self.write(Change::AllocateProducerIds(AllocateProducerIds { broker }), options).await
+    }
+}

@@ -1,0 +1,94 @@
+//! The way of every change into the log.
+
+use std::time::Duration;
+
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::{Service, ServiceError};
+use crate::env::{Env, rt};
+use crate::kraft::metadata::{Change, Record, RejectionCode};
+use crate::machine::IdempotencyKey;
+use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
+
+/// The way in which a change is made.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct WriteOptions {
+    /// With a key, a repeated request has the result of the first one, and no second effect.
+    pub idempotency: Option<IdempotencyKey>,
+    /// Whether to return the result that the change would have, and change nothing. The key is then
+    /// ignored.
+    pub validate_only: bool,
+}
+
+/// The time by which an operation of several steps must end.
+pub(super) struct Deadline<E: Env>(rt::Instant<E>);
+
+impl<E: Env> Deadline<E> {
+    pub(super) fn from_now() -> Self {
+        Self(rt::now::<E>() + REQUEST_DEADLINE)
+    }
+
+    pub(super) fn left(&self) -> Duration {
+        self.0 - rt::now::<E>().min(self.0)
+    }
+}
+
+impl<E: Env> Service<E> {
+    /// Makes `change`, or only checks it.
+    pub(super) async fn write(
+        &self,
+        change: Change,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        self.write_by(&Deadline::from_now(), &change, options).await
+    }
+
+    pub(super) async fn write_by(
+        &self,
+        deadline: &Deadline<E>,
+        change: &Change,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let node = self.node();
+        if options.validate_only {
+            let view = Box::pin(node.read(Consistency::Linearizable, deadline.left())).await?;
+            return Ok(view.state.preview(view.state.last_stamp(), change)?);
+        }
+        Ok(node.propose(change, options.idempotency, deadline.left()).await??)
+    }
+
+    /// Makes a `change` that leaves the choice of brokers to the cluster.
+    ///
+    /// This node chooses, and the log gets explicit assignments. So a release can place better
+    /// without a new version of the machine. The machine places by itself if the assignments fit
+    /// into no command, or if the brokers have changed before the command is applied.
+    pub(super) async fn place_and_write(
+        &self,
+        change: Change,
+        seed: u64,
+        mut options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        let deadline = Deadline::from_now();
+        let placed = match self.node().read(Consistency::Linearizable, deadline.left()).await {
+            Ok(view) => self.queue().run(|| view.state.placed(&change, seed)).await,
+            // A proposal waits for the start.
+            Err(ReadError::Starting) => None,
+            Err(error) => return Err(error.into()),
+        };
+        // A retry may find that an earlier attempt was placed here, although this one is not.
+        match self.write_by(&deadline, placed.as_ref().unwrap_or(&change), options.clone()).await {
+            Err(ServiceError::Rejected(it)) if it.code == RejectionCode::InvalidAssignment => {
+                options.idempotency = options.idempotency.as_ref().and_then(second_key);
+                self.write_by(&deadline, &change, options).await
+            }
+            result => result,
+        }
+    }
+}
+
+/// The key for the second command of one request. The cluster remembers a refusal for `first`.
+fn second_key(first: &IdempotencyKey) -> Option<IdempotencyKey> {
+    let key = format!("placed again {:032x}", xxh3_128(first.key().as_bytes()));
+    IdempotencyKey::new(key, first.fingerprint()).ok()
+}

@@ -1,0 +1,139 @@
+//! A watcher is up to date, or is told that it is not.
+
+use std::io::{BufRead, BufReader, Write};
+use std::net::{SocketAddr, TcpStream};
+
+use serde_json::{Value, json};
+
+use crate::client::Request;
+use crate::cluster::{Cluster, PATIENCE};
+
+/// An open stream of events.
+struct Stream {
+    head: String,
+    lines: std::io::Lines<BufReader<TcpStream>>,
+}
+
+struct Event {
+    name: String,
+    id: String,
+    data: Value,
+}
+
+impl Stream {
+    /// Uses HTTP/1.0, so that the body has no chunks.
+    fn open(addr: SocketAddr, path: &str, headers: &str) -> Self {
+        let mut socket = TcpStream::connect(addr).expect("the node listens");
+        socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
+        write!(socket, "GET {path} HTTP/1.0\r\n{headers}\r\n").expect("the node reads");
+        let mut stream = Self { head: String::new(), lines: BufReader::new(socket).lines() };
+        stream.head = stream.paragraph().join("\n");
+        stream
+    }
+
+    fn paragraph(&mut self) -> Vec<String> {
+        let lines = self.lines.by_ref().map(|line| line.expect("a line arrives"));
+        lines.take_while(|line| !line.is_empty()).collect()
+    }
+
+    fn next(&mut self) -> Event {
+        let lines = self.paragraph();
+        let field =
+            |name| lines.iter().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
+        let data = serde_json::from_str(field("data: ")).expect("an event with JSON");
+        Event { name: field("event: ").to_owned(), id: field("id: ").to_owned(), data }
+    }
+}
+
+fn start(size: u64) -> Cluster {
+    Cluster::start(crate::yakt(), crate::scratch_dir(), size)
+}
+
+fn create(cluster: &Cluster, name: &str) {
+    Request::post("/create_topic", &json!({ "name": name })).ask(cluster.node(1).http).expect(201);
+}
+
+fn poll(cluster: &Cluster) -> Value {
+    Request::get("/client_mgmt/0").ask(cluster.node(1).http).expect(200)
+}
+
+#[test]
+fn a_node_that_is_cut_off_tells_its_watchers_and_pollers() {
+    let mut cluster = start(3);
+    let addr = cluster.node(1).http;
+    create(&cluster, "a");
+    let mut stream = Stream::open(addr, "/watch/0", "");
+    assert_eq!(stream.next().name, "batch");
+    let path = format!("/client_mgmt/{}?mode=diff&wait=60", poll(&cluster)["offset"]);
+    let polling = std::thread::spawn(move || Request::get(&path).limit(PATIENCE).ask(addr).status);
+    cluster.kill(2);
+    cluster.kill(3);
+    let end = stream.next();
+    assert_eq!(
+        (&*end.name, &end.data["reason"]),
+        ("end", &json!("the node has lost contact with the leader"))
+    );
+    assert_eq!(polling.join().expect("an answer"), 503);
+
+    // A browser would never try again after a 503.
+    let mut browser = Stream::open(addr, "/watch/0", "Accept: text/event-stream\r\n");
+    assert!(browser.head.starts_with("HTTP/1.0 200"), "{}", browser.head);
+    assert_eq!(browser.next().data["code"], "no_leader");
+    assert!(Stream::open(addr, "/watch/0", "").head.starts_with("HTTP/1.0 503"));
+}
+
+#[test]
+fn a_change_that_a_restart_has_forgotten_is_not_skipped() {
+    let mut cluster = start(1);
+    let addr = cluster.node(1).http;
+    create(&cluster, "a");
+    let since = poll(&cluster)["offset"].clone();
+    create(&cluster, "b");
+    let path = format!("/watch/0?since={since}");
+    assert_eq!(Stream::open(addr, &path, "").next().data["records"][0]["fields"]["name"], "b");
+    assert_eq!(Request::new("POST", "/cluster/snapshot").ask(addr).status, 204);
+    assert!(cluster.terminate(1).success());
+    cluster.restart(1);
+    cluster.wait_until_ready(1);
+    create(&cluster, "c");
+
+    let mut stream = Stream::open(addr, &path, "");
+    assert_eq!(stream.next().name, "snapshot");
+    assert_eq!(stream.next().data["records"].as_array().map(Vec::len), Some(3));
+    let recent = Stream::open(addr, &format!("{path}&allowGap=true"), "").next();
+    assert_eq!(recent.data["records"][0]["fields"]["name"], "c");
+}
+
+#[test]
+fn every_place_from_another_cluster_gives_a_snapshot() {
+    let (former, present) = (start(1), start(1));
+    create(&present, "x");
+    create(&former, "a");
+    let event = Stream::open(former.node(1).http, "/watch/0?fullIds=true", "").next();
+    let history = event.data["history"].as_str().expect("a history");
+    assert_eq!(event.id, format!("1-{history}"));
+    let polled = poll(&former);
+    create(&present, "y");
+
+    let polled_history = polled["history"].as_str().expect("a history");
+    for (path, headers) in [
+        (format!("/watch/1?history={history}"), String::new()),
+        (format!("/watch/{}", event.id), String::new()),
+        ("/watch/0?fullIds=true".to_owned(), format!("Last-Event-ID: {}\r\n", event.id)),
+        (format!("/watch/0?since={}&history={polled_history}", polled["offset"]), String::new()),
+        ("/watch/0?since=1700000000".to_owned(), String::new()),
+        ("/watch/3".to_owned(), String::new()),
+    ] {
+        let first = Stream::open(present.node(1).http, &path, &headers).next();
+        assert_eq!(first.name, "snapshot", "{path} {headers}");
+    }
+}
+
+#[test]
+fn streams_tell_proxies_not_to_buffer() {
+    let cluster = start(1);
+    for path in ["/watch/0", "/cluster/watch"] {
+        let head = Stream::open(cluster.node(1).http, path, "").head;
+        assert!(head.contains("x-accel-buffering: no"), "{head}");
+    }
+}
