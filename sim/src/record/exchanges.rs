@@ -75,6 +75,12 @@ impl Exchange {
     /// The known effect of the request.
     #[must_use]
     pub fn effect(&self) -> Effect<'_> {
+        // An operator's check must change nothing, whatever the answer is.
+        if self.request.path.starts_with("/cluster/")
+            && self.request.path.ends_with("validateOnly=true")
+        {
+            return Effect::None;
+        }
         match &self.answer {
             Some(Ok(answer)) => Effect::of(answer),
             Some(Err(NoAnswer::NotSent)) => Effect::None,

@@ -39,7 +39,8 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Name prefixes of the points that only the scenario `fleet` reaches.
+/// Name prefixes of the points that only the scenario `fleet` reaches. It also sends every
+/// `validateOnly`.
 pub const FLEET: &[&str] = &[
     "POST /broker_heartbeat",
     "POST /alter_partition",
@@ -68,10 +69,12 @@ pub const FLEET: &[&str] = &[
     "POST /register_broker answers 409 unsupported_version",
     "POST /create_topic with partitions",
     "POST /create_topic with replicationFactor",
-    "POST /create_topic with validateOnly",
     "POST /create_topic with assignments",
     "POST /create_topic with configs",
     "POST /create_topic answers 200",
+    "POST /create_partition answers 200",
+    "POST /register_broker answers 200",
+    "POST /register_producer answers 200",
     "GET /broker_mgmt/{previous_offset} with wait",
     "GET /client_mgmt/{previous_offset} with wait",
     "POST /create_topic answers 409 colliding_topic_name",

@@ -255,6 +255,7 @@ impl Operation {
             let Some(allowed) = self.query.get(parameter) else { continue };
             let number = match value.parse::<u64>() {
                 Ok(number) if allowed.contains("integer") => Some(Value::from(number)),
+                _ if allowed.contains("boolean") => value.parse::<bool>().ok().map(Value::from),
                 _ if allowed.contains("number") => value.parse::<f64>().ok().map(Value::from),
                 _ => None,
             };
@@ -340,7 +341,7 @@ pub fn due_in_fleet(seeds: u64) -> Vec<String> {
 }
 
 fn is_of_fleet(point: &str) -> bool {
-    FLEET.iter().any(|start| point.starts_with(start))
+    point.contains(" with validateOnly") || FLEET.iter().any(|start| point.starts_with(start))
 }
 
 /// The chosen points, without the [`EXCEPTIONS`].

@@ -38,7 +38,7 @@ enum Expected {
 }
 
 impl Call {
-    const fn new(request: Request) -> Self {
+    pub(super) const fn new(request: Request) -> Self {
         Self { request, expected: None }
     }
 

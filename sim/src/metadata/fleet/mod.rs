@@ -57,6 +57,7 @@ mod end;
 mod forged;
 mod judge;
 mod log;
+mod manners;
 mod partition;
 mod plan;
 mod polls;

@@ -16,7 +16,7 @@ use yakt::metadata::{
 
 use super::plan::{Action, PARTITIONS, Planned, SCRATCH};
 use super::wire::{self, Answer, Key, Request};
-use super::{BROKERS, Fleet, Seen, Topic, broker, calls, disruptions, tap};
+use super::{BROKERS, Fleet, Seen, Topic, broker, calls, disruptions, manners, tap};
 use crate::check::judge::machine;
 use crate::cluster::service::Pinned;
 use crate::load::operation::Operation;
@@ -217,8 +217,19 @@ impl Player {
             let Some(state) = self.fleet.cluster.latest_state() else { return };
             let state = machine::<State>(state.as_ref());
             let disrupts = self.fleet.is_mixed && number >> 31 == 1;
-            let mut calls = if disrupts { disruptions::of(state) } else { calls::of(state) };
-            calls.swap_remove(number as usize % calls.len())
+            let manner = (number >> 24) % 16;
+            let mut calls = match manner {
+                1 | 2 => manners::only_to_validate(state),
+                _ if disrupts => disruptions::of(state),
+                _ => calls::of(state),
+            };
+            let mut call = calls.swap_remove(number as usize % calls.len());
+            match manner {
+                1..=4 => manners::validate_only(&mut call.request),
+                5 | 6 => manners::respell(&mut call.request),
+                _ => {}
+            }
+            call
         };
         let node = u64::from(number >> 16) % self.fleet.cluster.size() + 1;
         let Ok(answer) = self.raw.send(&http(node), &call.request).await else { return };
@@ -230,9 +241,17 @@ impl Player {
         }
     }
 
-    async fn watch(&self, topic: u32) {
-        let Some((topic, _)) = self.key(topic, 0) else { return };
-        let filter = format!("kinds=PartitionRecord&topicUUID={topic}&since=0.5");
+    /// Watches a topic since some time. `number` selects the topic and the time.
+    async fn watch(&self, number: u32) {
+        let Some((topic, _)) = self.key(number, 0) else { return };
+        let recent =
+            self.fleet.cluster.latest_state().map_or(0.0, |state| state.last_stamp().seconds_f64());
+        let since = match rt::random_uuid::<SimEnv>().as_bytes()[0] % 8 {
+            0 => "0.5".to_owned(),
+            1 => "0.5&allowGap=true".to_owned(),
+            back => format!("{:.6}&fullIds=true", (recent - f64::from(back - 2)).max(0.0)),
+        };
+        let filter = format!("kinds=PartitionRecord&topicUUID={topic}&since={since}");
         let mut watch = self.client.watch(RecordOffset::ZERO, &filter);
         rt::timeout::<SimEnv, _>(WATCH_LIMIT, watch.next()).await;
     }

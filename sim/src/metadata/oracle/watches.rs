@@ -2,6 +2,7 @@
 //! A snapshot in it has the selected objects of one state.
 
 use serde_json::{Value, json};
+use yakt::machine::Timestamp;
 
 use super::{Checked, Claim, Logged, Oracle, flatten, items, parameter, same, same_items};
 use crate::record::exchanges::Exchange;
@@ -70,10 +71,16 @@ impl Oracle {
         answer: &Answer,
     ) -> Result<Vec<Claim<'a>>, String> {
         let filter = self.filter(exchange);
-        // The offset of the first record that the watcher lacks. With `since`, a stream may begin
-        // with the oldest record that the node has kept.
-        let mut next = exchange.path().rsplit('/').next().and_then(|it| it.parse::<u64>().ok());
-        next.take_if(|_| parameter(exchange, "since").is_some());
+        // The offset of the first record that the watcher lacks.
+        let mut next = match parameter(exchange, "since").and_then(|it| it.parse::<f64>().ok()) {
+            None => exchange.path().rsplit('/').next().and_then(|it| it.parse::<u64>().ok()),
+            Some(_) if parameter(exchange, "allowGap") == Some("true") => None,
+            Some(since) => {
+                let is_known =
+                    |it: &&Logged| Timestamp::from_micros(it.stamp).seconds_f64() <= since;
+                Some(self.log.iter().take_while(is_known).last().map_or(0, Logged::end))
+            }
+        };
         let (mut objects, mut claims) = (Vec::new(), Vec::new());
         for (name, id, data) in events(answer.body.as_str().unwrap_or_default()) {
             match (name, id) {
