@@ -20,6 +20,7 @@ use super::code::Code;
 use super::description::{BODY, refusals};
 use super::dry_run;
 use super::extract::{Member, MemberPath};
+use super::fields::Reading;
 use super::instance::{Instance, instance};
 use super::problem::Problem;
 use super::validation::{self, Validation, WITHOUT_BODY};
@@ -170,7 +171,7 @@ async fn transfer<E: Env, M: Machine>(
     let mut body = read_json::<E>(&head.headers, body).await?;
     let in_body = body.as_object_mut().map(|body| validation::take_from(body, &[])).transpose()?;
     let next: NextLeader = parse_and_warn(&body, &head.extensions)?;
-    if validation::in_query(&head)? || in_body == Some(true) {
+    if validation::in_query(&head, &["node"], &Reading::default())? || in_body == Some(true) {
         dry_run::transfer(&node, next.node.0).await?;
     } else {
         node.transfer_leader(next.node.0).await?;

@@ -6,7 +6,7 @@ use serde_json::map::Entry;
 use serde_json::{Map, Value};
 
 use super::code::Code;
-use super::fields::{FieldError, Reading, Synonyms, names_of, read};
+use super::fields::{FieldError, Reading, names_of, read};
 use super::problem::Problem;
 use super::warning::warn_of_ignored;
 
@@ -17,7 +17,7 @@ pub struct Parameters(Map<String, Value>);
 impl Parameters {
     /// Reads the query in `head`. `known` must list all parameters of the endpoint, because the
     /// answer names the others in a `Warning` header.
-    pub fn of(head: &Parts, known: &[&'static str], synonyms: Synonyms) -> Result<Self, Problem> {
+    pub fn of(head: &Parts, known: &[&'static str], reading: &Reading) -> Result<Self, Problem> {
         let mut parameters = Map::new();
         for (name, value) in form_urlencoded::parse(head.uri.query().unwrap_or_default().as_bytes())
         {
@@ -34,10 +34,15 @@ impl Parameters {
                 }
             }
         }
-        Reading::new(synonyms).respell(&mut parameters, known).map_err(|error| invalid(&error))?;
+        reading.respell(&mut parameters, known).map_err(|error| invalid(&error))?;
         let ignored = parameters.keys().filter(|name| !known.contains(&name.as_str()));
         warn_of_ignored(&head.extensions, &ignored.cloned().collect::<Vec<_>>());
         Ok(Self(parameters))
+    }
+
+    /// The names of the parameters that are not taken yet.
+    pub fn names(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
     }
 
     /// Removes the parameters that are fields of `T`, and reads them.

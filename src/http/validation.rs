@@ -10,11 +10,12 @@ use utoipa::IntoParams;
 
 use super::body::{json_in, read_bytes};
 use super::code::Code;
-use super::fields::{self, Reading, VALIDATE_ONLY};
+use super::fields::{Reading, VALIDATE_ONLY, resembles_validate_only};
 use super::problem::Problem;
 use super::query::Parameters;
 use super::warning::warn_of_ignored;
 use crate::env::Env;
+use crate::quote::quoted;
 
 /// Errors of [`without_body`].
 pub const WITHOUT_BODY: [Code; 7] = [
@@ -39,21 +40,34 @@ pub struct Validation {
     validate_only: Option<bool>,
 }
 
-/// Whether the query in `head` asks for a check. It is the only parameter of a write.
-pub fn in_query(head: &Parts) -> Result<bool, Problem> {
+/// Whether the query in `head` asks for a check. It is the only parameter of a write. A parameter
+/// that stands for one of the body's `fields` is refused, because it would have no effect.
+pub fn in_query(head: &Parts, fields: &[&'static str], reading: &Reading) -> Result<bool, Problem> {
     if head.uri.query().is_none() {
         return Ok(false);
     }
-    let query: Validation = Parameters::of(head, &[VALIDATE_ONLY], &[])?.take()?;
+    let mut parameters = Parameters::of(head, &[&[VALIDATE_ONLY], fields].concat(), reading)?;
+    let query: Validation = parameters.take()?;
+    if let Some(name) = parameters.names().find(|name| fields.contains(name)) {
+        let detail = format!("{name}: send this field in the body, not in the query");
+        return Err(Problem::new(Code::INVALID_QUERY, detail));
+    }
     Ok(query.validate_only == Some(true))
 }
 
 /// Whether a member of `object` asks for a check. Removes that member. Members with `known` names
 /// are other fields of the request.
 pub fn take_from(object: &mut Map<String, Value>, known: &[&str]) -> Result<bool, Problem> {
-    let names = object.keys().filter(|name| !known.contains(&name.as_str()));
-    let names = names.filter(|name| fields::resembles_validate_only(name));
-    let names: Vec<_> = names.cloned().collect();
+    let others = || object.iter().filter(|(name, _)| !known.contains(&name.as_str()));
+    let hides_it = |value: &Value| {
+        value.as_object().is_some_and(|it| it.keys().any(|name| resembles_validate_only(name)))
+    };
+    if let Some((name, _)) = others().find(|(_, value)| hides_it(value)) {
+        let detail = format!("{} is unknown; send validateOnly beside it, not in it", quoted(name));
+        return Err(Problem::new(Code::INVALID_FIELD, detail));
+    }
+    let names = others().filter(|(name, _)| resembles_validate_only(name));
+    let names: Vec<_> = names.map(|(name, _)| name.clone()).collect();
     if names.is_empty() {
         return Ok(false);
     }
@@ -66,7 +80,7 @@ pub fn take_from(object: &mut Map<String, Value>, known: &[&str]) -> Result<bool
 /// that does not speak of a check is ignored, whatever its form.
 pub async fn without_body<E: Env>(request: Request) -> Result<(Parts, bool), Problem> {
     let (head, body) = request.into_parts();
-    let in_query = in_query(&head)?;
+    let in_query = in_query(&head, &[], &Reading::default())?;
     let bytes = read_bytes::<E>(&head.headers, body).await?;
     let in_body = match json_in(&bytes) {
         Ok(Value::Object(mut object)) => {

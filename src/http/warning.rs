@@ -44,7 +44,7 @@ fn header_value(names: &[String]) -> Option<HeaderValue> {
         }
         if shown.len() < NAMES_MAX { shown.push(name) } else { more += 1 }
     }
-    let mut text = format!("299 - \"ignored because unknown: {}", shown.join(", "));
+    let mut text = format!("299 - \"this endpoint ignores: {}", shown.join(", "));
     if more > 0 {
         write!(text, " and {more} more").ok()?;
     }
@@ -99,7 +99,7 @@ mod tests {
     #[test]
     fn a_clients_text_stays_text_in_the_header() {
         let names = ["note", "a\"\r\nSet-Cookie: ü", "note"].map(str::to_owned);
-        let expected = "299 - \"ignored because unknown: note, a???Set-Cookie? ?\"";
+        let expected = "299 - \"this endpoint ignores: note, a???Set-Cookie? ?\"";
         assert_eq!(header_value(&names).unwrap(), expected);
         let many: Vec<_> = (0..5_000).map(|n| format!("{n}{}", "x".repeat(99))).collect();
         let value = header_value(&many).unwrap();

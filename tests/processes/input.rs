@@ -73,6 +73,14 @@ fn a_doubtful_name_is_refused_and_changes_nothing() {
     for name in ["replica", "targetReplicas", "brokers"] {
         assert!(detail(&reassign(name)).contains("did you mean replicas?"), "{name}");
     }
+    let cancel = json!({"topicUUID": uuid, "partitionId": 0, "replicas": null});
+    assert!(detail(&post(addr, "/reassign_partition?replicas=4", &cancel)).contains("in the body"));
+    let both = json!({"topicUUID": uuid, "partitionId": 0, "replicas": null, "newReplicas": [4]});
+    assert!(detail(&post(addr, "/reassign_partition", &both)).contains("did you mean replicas?"));
+    assert!(
+        detail(&post(addr, "/reassign_partition", &json!({"fields": both})))
+            .contains("no envelope")
+    );
     assert_eq!(partitions(addr, "t")[0]["addingReplicas"], json!([2, 3]));
     for (path, known) in
         [("/get_partitions?helth=leaderless", "health"), ("/watch/0?kind=TopicRecord", "kinds")]
@@ -83,12 +91,22 @@ fn a_doubtful_name_is_refused_and_changes_nothing() {
         (json!({"name": "x", "partitons": 2}), "did you mean partitions?"),
         (json!({"name": "x", "partitions": 2, "numPartitions": 3}), "a second value"),
         (json!({"name": "x", "validateOnyl": true}), "did you mean validateOnly?"),
+        (json!({"name": "x", "checkOnly": true}), "did you mean validateOnly?"),
+        (json!({"name": "x", "options": {"validateOnly": true}}), "beside it"),
+        (json!({"name": "x", "retention.ms": 5}), "send it in `configs`"),
         (json!({"fields": {"name": "x"}, "partitions": 2}), "belongs into `fields`"),
     ] {
         let detail = detail(&post(addr, "/create_topic", &body));
         assert!(detail.contains(cause), "{body}: {detail}");
     }
     Request::get("/get_topic_by_name/x").ask(addr).expect(404);
+    let rack = post(addr, "/update_broker", &json!({"brokerId": 1, "rackId": "z"}));
+    assert!(detail(&rack).contains("only a new registration"));
+    let body = json!({
+        "brokerId": 9, "brokerHost": "h", "brokerPort": 1, "sessionTimeoutMs": 9_000,
+        "incarnationId": "f1Fhy34CSfSUfQZRFtf4Zw",
+    });
+    assert!(detail(&post(addr, "/register_broker", &body)).contains("is not a UUID"));
 }
 
 #[test]
@@ -97,9 +115,9 @@ fn another_name_is_ignored_with_a_warning() {
     let answer =
         post(addr, "/create_topic?trace=1", &json!({"name": "x", "topicUUID": "", "owner": "me"}));
     assert_eq!(answer.status, 201);
-    assert_eq!(answer.header("warning"), Some("299 - \"ignored because unknown: trace, owner\""));
+    assert_eq!(answer.header("warning"), Some("299 - \"this endpoint ignores: trace, owner\""));
     let answer = Request::get("/get_topics?_=17&limit=1").ask(addr);
-    assert_eq!(answer.header("warning"), Some("299 - \"ignored because unknown: _\""));
+    assert_eq!(answer.header("warning"), Some("299 - \"this endpoint ignores: _\""));
     // A client may send a whole broker back.
     let broker = Request::get("/get_broker_by_id/1").ask(addr).expect(200);
     post(addr, "/update_broker", &broker["fields"]).expect(200);

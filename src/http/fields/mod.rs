@@ -51,13 +51,21 @@ pub fn read<'a, T: Deserialize<'a>>(value: &'a Value) -> Result<T, FieldError> {
 #[derive(Debug, Default)]
 pub struct Reading {
     synonyms: Synonyms,
+    doubts: Synonyms,
     ignored: Vec<String>,
 }
 
 impl Reading {
     /// A reading that also understands `synonyms`.
     pub const fn new(synonyms: Synonyms) -> Self {
-        Self { synonyms, ignored: Vec::new() }
+        Self { synonyms, doubts: &[], ignored: Vec::new() }
+    }
+
+    /// Also refuses the names in `doubts`. People use them for a field, but with other values.
+    #[must_use]
+    pub const fn doubting(mut self, doubts: Synonyms) -> Self {
+        self.doubts = doubts;
+        self
     }
 
     /// Reads a `T` from `value`.
@@ -102,14 +110,14 @@ impl Reading {
         let (mut fields, mut others): (Vec<_>, Vec<_>) =
             members.partition(|(name, _)| known.contains(name));
         for (name, value) in std::mem::take(&mut others) {
-            let Some(field) = names::meaning(name, object, known, self.synonyms)? else {
+            let Some(field) = names::meaning(name, object, known, self)? else {
                 others.push((name, value));
                 continue;
             };
             match fields.iter_mut().find(|(other, _)| *other == field) {
                 None => fields.push((field, value)),
                 Some((_, given)) if given.is_null() => *given = value,
-                Some((_, given)) if value.is_null() || *given == value => {}
+                Some((_, given)) if value.is_null() || text_of(given) == text_of(value) => {}
                 Some(_) => {
                     let reason = format!("{} gives it a second value; send only one", quoted(name));
                     return Err(FieldError::new(reason).inside(field));
@@ -119,6 +127,11 @@ impl Reading {
         fields.append(&mut others);
         Ok(fields)
     }
+}
+
+/// A value without the quotes of a string, so that `3` and `"3"` are equal.
+fn text_of(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// The field that could not be read, and the reason.

@@ -3,7 +3,7 @@
 use serde::de::{Deserialize, Deserializer, Visitor};
 use serde_json::{Map, Value};
 
-use super::FieldError;
+use super::{FieldError, Reading};
 use crate::quote::quoted;
 
 /// Other names of fields, each with the field that it stands for. A name may stand for several
@@ -15,6 +15,17 @@ pub(in crate::http) const VALIDATE_ONLY: &str = "validateOnly";
 
 /// The name that many other APIs have for [`VALIDATE_ONLY`].
 const DRY_RUN: &str = "dryRun";
+
+/// Names that people try when they mean [`VALIDATE_ONLY`].
+const LIKE_A_CHECK: Synonyms = &[
+    ("check", VALIDATE_ONLY),
+    ("checkOnly", VALIDATE_ONLY),
+    ("dry", VALIDATE_ONLY),
+    ("noop", VALIDATE_ONLY),
+    ("preview", VALIDATE_ONLY),
+    ("simulate", VALIDATE_ONLY),
+    ("whatIf", VALIDATE_ONLY),
+];
 
 /// No known name is longer, so a longer one is no typo.
 const NAME_BYTES_MAX: usize = 64;
@@ -63,13 +74,13 @@ pub(super) fn meaning(
     name: &str,
     object: &Map<String, Value>,
     known: &[&'static str],
-    synonyms: Synonyms,
+    reading: &Reading,
 ) -> Result<Option<&'static str>, FieldError> {
     if name.len() > NAME_BYTES_MAX {
         return Ok(None);
     }
     let plain = folded(name);
-    let others = synonyms.iter().chain(&[(DRY_RUN, VALIDATE_ONLY)]);
+    let others = reading.synonyms.iter().chain(&[(DRY_RUN, VALIDATE_ONLY)]);
     let spellings: Vec<_> = (known.iter().map(|field| (*field, *field)))
         .chain(others.copied().filter(|(_, field)| known.contains(field)))
         .map(|(spelling, field)| (folded(spelling), field))
@@ -81,12 +92,20 @@ pub(super) fn meaning(
     let telling =
         spellings.iter().enumerate().filter(|(i, (it, _))| *i < known.len() || it.len() > 5);
     let nearest = telling.filter_map(|(_, (it, field))| Some((typos(&plain, it)?, *field)));
-    let doubted = nearest.min_by_key(|(typos, _)| *typos).map(|(_, field)| field).or_else(|| {
+    let is_given = |field: &str| {
+        object.iter().any(|(key, value)| !value.is_null() && folded(key) == folded(field))
+    };
+    let listed = || {
+        let mut doubts = reading.doubts.iter().chain(LIKE_A_CHECK);
+        doubts.find(|(it, field)| known.contains(field) && folded(it) == plain).map(|it| it.1)
+    };
+    let related = || {
         let mut related = known.iter().copied().filter(|field| shares_words(name, field));
-        let is_given = |field: &str| object.keys().any(|key| folded(key) == folded(field));
         // `displayName` beside `name` is another field, and not another way to write it.
         related.clone().all(|field| !is_given(field)).then(|| related.next())?
-    });
+    };
+    let nearest = nearest.min_by_key(|(typos, _)| *typos).map(|(_, field)| field);
+    let doubted = nearest.or_else(listed).or_else(related);
     doubted.map_or(Ok(None), |field| {
         Err(FieldError::new(format_args!("{} is unknown; did you mean {field}?", quoted(name))))
     })
@@ -94,7 +113,7 @@ pub(super) fn meaning(
 
 /// Whether `name` asks for a check instead of a change, in any spelling.
 pub(in crate::http) fn resembles_validate_only(name: &str) -> bool {
-    !matches!(meaning(name, &Map::new(), &[VALIDATE_ONLY], &[]), Ok(None))
+    !matches!(meaning(name, &Map::new(), &[VALIDATE_ONLY], &Reading::default()), Ok(None))
 }
 
 /// `name` without its case, and without the marks between its words.
@@ -161,7 +180,8 @@ mod tests {
 
     fn meant(name: &str) -> Result<Option<&'static str>, String> {
         let object = json!({ "brokerId": 1, "name": "a", name: 1 });
-        meaning(name, object.as_object().unwrap(), KNOWN, &[("rf", "replicationFactor")])
+        let reading = Reading::new(&[("rf", "replicationFactor")]).doubting(&[("label", "name")]);
+        meaning(name, object.as_object().unwrap(), KNOWN, &reading)
             .map_err(|error| error.to_string())
     }
 
@@ -183,6 +203,7 @@ mod tests {
             ("replication", "replicationFactor"),
             ("port", "brokerPort"),
             ("nmae", "name"),
+            ("Label", "name"),
         ] {
             assert_eq!(meant(name), Err(format!("{name:?} is unknown; did you mean {field}?")));
         }

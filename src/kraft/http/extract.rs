@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer};
 use utoipa::{IntoParams, ToSchema};
 
 use super::problems;
-use super::synonyms::SYNONYMS;
+use super::synonyms::reading;
 use crate::env::Env;
 use crate::http::extract::{integer, path_text};
 use crate::http::fields::names_of;
@@ -37,7 +37,7 @@ where
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
         let known = [names_of::<A>(), names_of::<B>(), names_of::<C>()].concat();
-        let mut parameters = Parameters::of(parts, &known, SYNONYMS)?;
+        let mut parameters = Parameters::of(parts, &known, &reading())?;
         Ok(Self(parameters.take()?, parameters.take()?, parameters.take()?))
     }
 }

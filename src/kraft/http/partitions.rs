@@ -90,7 +90,7 @@ type PartitionBody = Body<CreatePartitionRequest>;
 )]
 pub(super) async fn create<E: Env>(
     State(service): State<Service<E>>,
-    Body(request, options): PartitionBody,
+    Body(request, options, _): PartitionBody,
 ) -> Result<Response, Problem> {
     let status = creation(&options);
     answer(status, &service.create_partition(request, options).await?)
@@ -180,6 +180,7 @@ pub(super) async fn reassign<E: Env>(
     write.reading.respell(&mut write.members, known)?;
     // Without `replicas`, the request cancels. So any other field may be meant as the replicas.
     if !write.members.contains_key("replicas")
+        && !write.members.contains_key("fields")
         && let Some(other) = write.members.keys().find(|name| !known.contains(&name.as_str()))
     {
         let other = quoted(other);

@@ -61,11 +61,20 @@ pub(super) fn remove(
     let others = server_fields.iter().filter(|(_, field)| *field != ServerField::Number);
     let is_template =
         others.filter_map(|(name, _)| fields.get(*name)).chain(timestamp).any(is_blank);
+    // A broker with a session relies on its own id, for safe retries.
+    let has_session = fields.get("sessionTimeoutMs").is_some_and(|it| !it.is_null());
+    let is_meant = |value: &Value| has_session && value.as_str().is_some_and(resembles_an_id);
     for (name, field) in server_fields {
-        if fields.get(*name).is_some_and(|value| field.is_placeholder(value, is_template)) {
+        let is_placeholder = |value| field.is_placeholder(value, is_template) && !is_meant(value);
+        if fields.get(*name).is_some_and(is_placeholder) {
             fields.remove(*name);
         }
     }
+}
+
+/// Whether `text` looks like a damaged UUID, or like one in Kafka's form of 22 characters.
+fn resembles_an_id(text: &str) -> bool {
+    text.len() >= 20 && text.contains(|c: char| c.is_ascii_digit() || c.is_ascii_uppercase())
 }
 
 fn is_blank(value: &Value) -> bool {

@@ -1,11 +1,17 @@
 //! The names that Kafka and its tools have for the fields and parameters of this API.
 
-use crate::http::fields::Synonyms;
+use crate::http::fields::{Reading, Synonyms};
+
+/// The reading of one request.
+pub(super) const fn reading() -> Reading {
+    Reading::new(SYNONYMS).doubting(DOUBTS)
+}
 
 /// A synonym applies only where the request has its field, and no field with the synonym's name.
-pub(super) const SYNONYMS: Synonyms = &[
+const SYNONYMS: Synonyms = &[
     ("nodeId", "brokerId"),
     ("host", "brokerHost"),
+    ("hostname", "brokerHost"),
     ("port", "brokerPort"),
     ("rack", "rackId"),
     ("brokerRack", "rackId"),
@@ -31,12 +37,33 @@ pub(super) const SYNONYMS: Synonyms = &[
     ("inSyncReplicas", "ISR"),
     ("replicaNodes", "replicas"),
     ("leaderId", "leader"),
-    ("leaderRecoveryState", "recovering"),
     ("configOperation", "operation"),
     ("opType", "operation"),
     ("entityName", "resourceName"),
     ("feature", "name"),
     ("maxVersionLevel", "featureLevel"),
-    ("upgradeType", "allowDowngrade"),
+];
+
+/// Names that are meant as a field, but whose values may mean something else. They are refused.
+const DOUBTS: Synonyms = &[
+    ("after", "first"),
+    ("brokerId", "resourceName"),
+    ("cancel", "replicas"),
+    ("configEntries", "configs"),
+    ("fenced", "brokerStatus"),
+    ("id", "producerId"),
+    ("leaderRecoveryState", "recovering"),
+    ("name", "prefix"),
+    ("next", "after"),
+    ("next", "first"),
+    ("replicas", "assignments"),
+    ("replicationFactor", "assignments"),
+    ("shutDown", "wantShutDown"),
     ("stale", "consistency"),
+    ("state", "brokerStatus"),
+    ("state", "health"),
+    ("status", "health"),
+    ("topic", "prefix"),
+    ("topic", "resourceName"),
+    ("upgradeType", "allowDowngrade"),
 ];

@@ -12,7 +12,7 @@ use utoipa::openapi::path::{Parameter, ParameterBuilder, ParameterIn};
 use utoipa::openapi::schema::{ObjectBuilder, Type};
 
 use super::answer::answer;
-use super::synonyms::SYNONYMS;
+use super::synonyms::reading;
 use crate::env::Env;
 use crate::http::body::{parse_with, read_json};
 use crate::http::fields::{Reading, names_of};
@@ -22,6 +22,7 @@ use crate::http::{Code, Problem, warn_of_ignored};
 use crate::kraft::metadata::Record;
 use crate::kraft::service::{Service, WriteOptions};
 use crate::machine::IDEMPOTENCY_KEY_BYTES_MAX;
+use crate::quote::quoted;
 
 /// The description of the header `Idempotency-Key` and the parameter `validateOnly`.
 pub(super) struct WriteParams;
@@ -63,11 +64,10 @@ impl Incoming {
         let body = read_json::<E>(&head.headers, body).await?;
         let mut options = WriteOptions::default();
         options.idempotency = key_of(&head, &body)?;
-        options.validate_only = validation::in_query(&head)?;
         let Value::Object(members) = body else {
             return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
         };
-        Ok(Self { head, members, reading: Reading::new(SYNONYMS), options })
+        Ok(Self { head, members, reading: reading(), options })
     }
 
     /// Removes `validateOnly` from the members. The `known` names are those of other members.
@@ -78,11 +78,28 @@ impl Incoming {
 
     /// Reads the members as a `T`.
     pub(super) fn finish<T: DeserializeOwned>(mut self) -> Result<(T, WriteOptions), Problem> {
-        self.take_validation(names_of::<T>())?;
+        let known = names_of::<T>();
+        if self.members.get("fields").is_some_and(Value::is_object) {
+            let detail = "fields: this endpoint takes no envelope; send its fields alone";
+            return Err(Problem::new(Code::INVALID_FIELD, detail));
+        }
+        self.options.validate_only |= validation::in_query(&self.head, known, &self.reading)?;
+        self.take_validation(known)?;
         let request = parse_with(&Value::Object(self.members), &mut self.reading)?;
+        if known.contains(&"configs")
+            && let Some(config) = self.reading.ignored().iter().find(|name| is_config(name))
+        {
+            let detail = format!("{} is a config; send it in `configs`", quoted(config));
+            return Err(Problem::new(Code::INVALID_FIELD, detail));
+        }
         warn_of_ignored(&self.head.extensions, self.reading.ignored());
         Ok((request, self.options))
     }
+}
+
+/// Whether `name` is written like a config, such as `retention.ms`.
+fn is_config(name: &str) -> bool {
+    name.contains('.') && name.chars().all(|c| c.is_ascii_lowercase() || c == '.')
 }
 
 /// A write whose body has the fields of a `T`.

@@ -31,6 +31,8 @@ pub(super) enum Rule {
     PeriodicElections,
     /// After a restore or a recovery, no record offset is used again.
     SkippedOffsets,
+    /// Refusals name their remedy. Their texts are replicated, for retries.
+    HelpfulRefusals,
 }
 
 impl Rule {
@@ -45,7 +47,8 @@ impl Rule {
             | Self::ChosenFeatures
             | Self::CountedElections
             | Self::PeriodicElections
-            | Self::SkippedOffsets => 2,
+            | Self::SkippedOffsets
+            | Self::HelpfulRefusals => 2,
         }
     }
 }

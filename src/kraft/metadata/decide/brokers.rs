@@ -45,8 +45,13 @@ impl Decider<'_> {
             let replaces = change.session.as_ref().and_then(|session| session.replaces);
             let is_over = is_fenced && replaces == Some(live.fields.broker_epoch);
             if live.fields.session_timeout_ms.is_none() || !is_over {
-                let message =
-                    format!("broker {id} already exists, with the UUID {}", live.fields.uuid);
+                let remedy = match live.fields.session_timeout_ms {
+                    _ if !self.state.rules.has(Rule::HelpfulRefusals) => "",
+                    Some(_) if change.session.is_some() => "; try again when its session is over",
+                    _ => "; unregister it first",
+                };
+                let uuid = live.fields.uuid;
+                let message = format!("broker {id} already exists, with the UUID {uuid}{remedy}");
                 return Err(Rejection::new(RejectionCode::DuplicateBroker, message));
             }
         }

@@ -73,7 +73,12 @@ impl Decider<'_> {
         let present = self.state.feature_level(name.as_str());
         let lossy = feature.is_downgrade_lossy && !self.may_choose_features();
         if *level < present && (lossy || !allow_downgrade) {
-            let reason = if lossy { "could lose data" } else { "needs allow_downgrade" };
+            let reason = match (lossy, self.state.rules.has(Rule::HelpfulRefusals)) {
+                (true, true) => "could lose data, because the cluster has had brokers or topics",
+                (true, false) => "could lose data",
+                (false, true) => "needs allowDowngrade",
+                (false, false) => "needs allow_downgrade",
+            };
             let message = format!("{name} is at level {present}; lowering it {reason}");
             return Err(Rejection::new(RejectionCode::LossyDowngrade, message));
         }
