@@ -38,6 +38,7 @@ mod bench;
 mod limits;
 mod log;
 mod members;
+mod memory;
 mod metadata;
 mod node;
 mod print;

@@ -124,7 +124,11 @@ fn options(args: Args) -> Result<(NodeOptions, String), Failure> {
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    let spared = super::memory::spare_address_space();
     let log = Log::start(LOG_FILTER)?;
+    if let Err(error) = spared {
+        tracing::warn!(%error, "cannot save address space; set MALLOC_ARENA_MAX=1");
+    }
     let (stop_with_stdin, quota) = (args.stop_with_stdin, args.quota);
     let (mut options, http) = options(args)?;
     options.connections = super::limits::connections(options.connections);

@@ -1,7 +1,5 @@
 //! The flag `--quota`, and the quota that fits into the memory of this process.
 
-use std::path::{Path, PathBuf};
-
 use yakt::node::QUOTA_BYTES;
 
 /// Memory for everything but the state: the program, the log, connections and threads.
@@ -48,7 +46,7 @@ fn bytes(text: &str) -> Option<u64> {
 
 /// The quota of this node: `wanted`, or a default that fits into the memory of this process.
 pub(super) fn choose(wanted: Option<u64>) -> u64 {
-    let Some(memory) = memory_limit() else { return wanted.unwrap_or(QUOTA_BYTES) };
+    let Some(memory) = super::memory::limit() else { return wanted.unwrap_or(QUOTA_BYTES) };
     let safe = fit(memory);
     match wanted {
         Some(quota) if quota > safe => {
@@ -72,50 +70,6 @@ fn fit(memory: u64) -> u64 {
     (memory.saturating_sub(RESERVE_BYTES) / COPIES).max(memory / SHARE_MIN)
 }
 
-/// The lowest limit of the process, its control groups and the machine, in bytes. Only Linux has
-/// these files, and a missing file means that there is no such limit.
-fn memory_limit() -> Option<u64> {
-    let limits = read(Path::new("/proc/self/limits"));
-    let process = ["Max address space", "Max data size"].map(|name| number_after(&limits, name));
-    let machine = number_after(&read(Path::new("/proc/meminfo")), "MemTotal:");
-    let groups = group_files(&read(Path::new("/proc/self/cgroup")));
-    let groups = groups.iter().map(|file| number_after(&read(file), ""));
-    groups.chain(process).chain([machine.map(|kib| kib.saturating_mul(1_024))]).flatten().min()
-}
-
-fn read(file: &Path) -> String {
-    std::fs::read_to_string(file).unwrap_or_else(|error| {
-        if error.kind() != std::io::ErrorKind::NotFound {
-            tracing::warn!(%error, file = %file.display(), "cannot read a memory limit");
-        }
-        String::new()
-    })
-}
-
-/// The first word after `label`, which begins a line. `None` for words such as `unlimited`.
-fn number_after(text: &str, label: &str) -> Option<u64> {
-    text.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?.parse().ok()
-}
-
-/// The files with the memory limits of the groups in `/proc/self/cgroup`, and of their ancestors.
-fn group_files(groups: &str) -> Vec<PathBuf> {
-    let mut files = Vec::new();
-    for line in groups.lines() {
-        let mut fields = line.splitn(3, ':').skip(1);
-        let (Some(controllers), Some(group)) = (fields.next(), fields.next()) else { continue };
-        let (root, name) = if controllers.is_empty() {
-            ("/sys/fs/cgroup", "memory.max")
-        } else if controllers.split(',').any(|controller| controller == "memory") {
-            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
-        } else {
-            continue;
-        };
-        let groups = Path::new(group.trim_start_matches('/')).ancestors();
-        files.extend(groups.map(|group| Path::new(root).join(group).join(name)));
-    }
-    files
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -137,22 +91,6 @@ mod tests {
         for text in ["", "0", "M", "-1G", "1,5G", "1.2.3G", "1e9", "5 X", "1GG", "99999999999T"] {
             assert!(size(text).is_err(), "{text}");
         }
-    }
-
-    #[test]
-    fn the_limits_of_the_process_and_of_all_its_groups_are_found() {
-        let limits = "Max data size   unlimited  unlimited  bytes\n\
-                      Max address space   512000000  unlimited  bytes\n";
-        assert_eq!(number_after(limits, "Max address space"), Some(512_000_000));
-        assert_eq!(number_after(limits, "Max data size"), None);
-        assert_eq!([number_after("max\n", ""), number_after("42\n", "")], [None, Some(42)]);
-        let expected = [
-            "/sys/fs/cgroup/memory/memory.limit_in_bytes",
-            "/sys/fs/cgroup/a/b/memory.max",
-            "/sys/fs/cgroup/a/memory.max",
-            "/sys/fs/cgroup/memory.max",
-        ];
-        assert_eq!(group_files("5:cpu:/c\n4:memory:/\n0::/a/b\n"), expected.map(PathBuf::from));
     }
 
     #[test]
