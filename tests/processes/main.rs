@@ -12,6 +12,7 @@
 //! | `bad_input` | refused requests, and bytes that must not harm a node |
 //! | `large` | answers that a node renders and sends in several pieces |
 //! | `connections` | connections that use up descriptors, slots or memory |
+//! | `limits` | the quota, clean stops under load, host names of browsers |
 //! | `failures` | killed, stopped and restarted nodes |
 //! | `members` | removed, replaced and moved nodes; transferred leadership |
 //! | `peers` | unreachable peers, and peers that are known by name |
@@ -53,6 +54,7 @@ mod histories;
 mod identity;
 mod input;
 mod large;
+mod limits;
 mod machines;
 mod members;
 mod name_server;
