@@ -8,19 +8,41 @@ use std::process::Command;
 /// The variable that limits the arenas of glibc's allocator.
 const ARENAS: &str = "MALLOC_ARENA_MAX";
 
+/// The runtime may start one thread for blocking work for each this many bytes of address space.
+const THREAD_SHARE_BYTES: u64 = 256 << 20;
+
+/// Enough threads for standard input, a snapshot, a backup and a name lookup at the same time.
+const THREADS_MIN: usize = 4;
+
+/// tokio's default.
+const THREADS_MAX: usize = 512;
+
+/// The number of threads for blocking work that fit under `ulimit -v`.
+///
+/// mimalloc reserves 32 MiB of address space for each thread. The runtime starts another thread
+/// whenever none is idle, and a busy machine needs a dozen just to read the rows of a snapshot.
+pub(super) fn blocking_threads() -> usize {
+    let threads = address_space().and_then(|bytes| (bytes / THREAD_SHARE_BYTES).try_into().ok());
+    threads.unwrap_or(THREADS_MAX).clamp(THREADS_MIN, THREADS_MAX)
+}
+
 /// Under `ulimit -v`, replaces this process with the same command line and one arena.
 ///
 /// glibc reserves 64 MiB of address space for each thread, although the node allocates through
 /// mimalloc. An idle node would use up a limit of 500 MB. glibc reads its setting only at the start
 /// of a program.
 pub(super) fn spare_address_space() -> io::Result<()> {
-    let limits = read(Path::new("/proc/self/limits"));
-    if number_after(&limits, "Max address space").is_none() || std::env::var_os(ARENAS).is_some() {
+    if address_space().is_none() || std::env::var_os(ARENAS).is_some() {
         return Ok(());
     }
     let mut args = std::env::args_os();
     let mut command = Command::new(std::env::current_exe()?);
     Err(command.arg0(args.next().unwrap_or_default()).args(args).env(ARENAS, "1").exec())
+}
+
+/// The limit of `ulimit -v`, in bytes.
+fn address_space() -> Option<u64> {
+    number_after(&read(Path::new("/proc/self/limits")), "Max address space")
 }
 
 /// The lowest limit of the process, its control groups and the machine, in bytes. Only Linux has

@@ -131,7 +131,11 @@ pub(crate) fn main() -> ExitCode {
         // On one thread, this costs almost nothing. Between threads, each wake-up is a system call
         // and a context switch, and these were most of the cost of a write. Long work runs in
         // separate threads (`Env::worker`, `Env::blocking`). See docs/decisions/0008.
-        _ => Builder::new_current_thread().enable_all().on_thread_start(give_way).build(),
+        _ => Builder::new_current_thread()
+            .enable_all()
+            .on_thread_start(give_way)
+            .max_blocking_threads(memory::blocking_threads())
+            .build(),
     };
     let runtime = match runtime {
         Ok(runtime) => runtime,
