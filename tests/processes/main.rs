@@ -26,6 +26,7 @@
 //! | `identity` | copied directories, moved addresses, a first node that lost its directory |
 //! | `fleet` | brokers with sessions, their partitions, and watchers |
 //! | `watches` | watchers of a cut-off node, and places from another history |
+//! | `replicas` | placement, moves, elections, repeated registrations and shutdowns |
 //! | `machines` | networks that drop packets, and wrong clocks; needs root |
 //! | `readme` | the commands of the README |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
@@ -64,6 +65,7 @@ mod procedure;
 mod readme;
 mod recovery;
 mod releases;
+mod replicas;
 mod scratch;
 mod shared;
 #[path = "../manual/shell.rs"]
