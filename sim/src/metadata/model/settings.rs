@@ -20,6 +20,44 @@ const CLUSTER_WIDE: [&str; 4] = [
     "unclean.leader.election.enable",
 ];
 
+/// The configs that only a single broker can have.
+const PER_BROKER: [&str; 4] = [
+    "ssl.client.auth",
+    "ssl.enabled.protocols",
+    "ssl.endpoint.identification.algorithm",
+    "ssl.protocol",
+];
+
+/// The configs that exist only in a broker's file, beside the other `ssl.` configs.
+const IN_FILES: [&str; 13] = [
+    "advertised.listeners",
+    "auto.create.topics.enable",
+    "broker.heartbeat.interval.ms",
+    "broker.session.timeout.ms",
+    "connections.max.idle.ms",
+    "controlled.shutdown.enable",
+    "listener.security.protocol.map",
+    "listeners",
+    "metric.reporters",
+    "offsets.topic.replication.factor",
+    "principal.builder.class",
+    "replica.lag.time.max.ms",
+    "transactional.id.expiration.ms",
+];
+
+fn is_in_files(name: &str) -> bool {
+    IN_FILES.contains(&name) || (name.starts_with("ssl.") && !PER_BROKER.contains(&name))
+}
+
+/// Whether a value of the config `name` has an effect on `resource`.
+fn has_effect(resource: &ConfigResource, name: &str) -> bool {
+    match resource {
+        ConfigResource::Topic(_) => true,
+        ConfigResource::Broker(Some(_)) => !is_in_files(name) && !CLUSTER_WIDE.contains(&name),
+        ConfigResource::Broker(None) => !is_in_files(name) && !PER_BROKER.contains(&name),
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Config {
     resource: ConfigResource,
@@ -151,10 +189,7 @@ impl Model {
         let mut list = items(&present);
         match operation {
             ConfigOperation::Delete => return Ok(None),
-            _ if self.has_kafka_configs()
-                && matches!(resource, ConfigResource::Broker(Some(_)))
-                && CLUSTER_WIDE.contains(&definition.name) =>
-            {
+            _ if self.has_kafka_configs() && !has_effect(resource, definition.name) => {
                 return Err("invalid_config");
             }
             ConfigOperation::Set(value) => return Ok(Some(value.to_string())),
@@ -199,8 +234,13 @@ impl Model {
             ConfigResource::Broker(Some(_)) => ("BROKER", Some(definition.name)),
             ConfigResource::Broker(None) => ("CLUSTER_DEFAULT", None),
         };
-        let inherited = inherited.and_then(|name| self.value(&ConfigResource::Broker(None), name));
-        match (self.value(resource, definition.name), inherited) {
+        let value = |resource: &ConfigResource, name: &str| {
+            let is_ignored = name == "delete.topic.enable" && !self.has_kafka_configs();
+            self.value(resource, name).filter(|_| has_effect(resource, name) && !is_ignored)
+        };
+        let inherited = inherited.and_then(|name| value(&ConfigResource::Broker(None), name));
+        match (value(resource, definition.name), inherited) {
+            _ if is_in_files(definition.name) => (None, "BUILT_IN"),
             (Some(value), _) => (Some(value), own),
             (None, Some(value)) => (Some(value), "CLUSTER_DEFAULT"),
             (None, None) => (definition.default.map(str::to_owned), "BUILT_IN"),
