@@ -46,6 +46,10 @@ const START_MILLIS: u64 = 2_000;
 /// The number of writes that a node misses, if it is to need a snapshot.
 const MISSED_WRITES: u64 = 12;
 
+/// The longest time for which a node stays down while it waits for that snapshot. The request for
+/// the snapshot waits for the replacement of a lost node, which may need this node for a majority.
+const SNAPSHOT_WAIT: Duration = Duration::from_secs(10);
+
 /// Makes the logs of `schedule` short, so that snapshots pass between the programs.
 pub(crate) fn shorten_logs(schedule: &mut Schedule) {
     schedule.settings.log_entries_kept = schedule.settings.log_entries_kept.min(MISSED_WRITES / 3);
@@ -189,14 +193,20 @@ impl Upgrader {
             _ => Fault::Stop { target, down },
         };
         Box::pin(stage.inject(restart)).await;
-        if self.one_in(3) {
-            let writes =
-                Fault::Write { target: Target::Leader, count: MISSED_WRITES, gap: 0, reader: None };
-            Box::pin(stage.inject(writes)).await;
-            stage.wait(RETRY_MILLIS).await;
-            Box::pin(stage.inject(Fault::Snapshot { target: Target::Leader })).await;
+        if !self.one_in(3) {
+            stage.cluster.release(id);
+            return;
         }
+        let writes =
+            Fault::Write { target: Target::Leader, count: MISSED_WRITES, gap: 0, reader: None };
+        Box::pin(stage.inject(writes)).await;
+        stage.wait(RETRY_MILLIS).await;
+        let mut snapshot = Box::pin(stage.inject(Fault::Snapshot { target: Target::Leader }));
+        let is_done = rt::timeout::<SimEnv, _>(SNAPSHOT_WAIT, &mut snapshot).await.is_some();
         stage.cluster.release(id);
+        if !is_done {
+            snapshot.await;
+        }
     }
 
     /// Starts to replace a node. Its successor may have the earlier program for a while.
