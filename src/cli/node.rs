@@ -52,8 +52,8 @@ pub(crate) struct Args {
     /// [default: the host of -a, and the Raft port + 1]
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<Bind>,
-    /// A further host name under which browsers may reach this node, such as that of a proxy; may be
-    /// repeated
+    /// A further host name under which browsers may reach this node, such as that of a proxy; may
+    /// be repeated
     #[arg(long, value_name = "NAME", value_parser = super::addr::name)]
     http_name: Vec<String>,
     /// The data directory [default: yakt-data/node-ID]

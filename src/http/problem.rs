@@ -68,7 +68,7 @@ impl Problem {
         serde_json::to_vec(self).unwrap_or_default()
     }
 
-    /// The bytes of a whole answer that ends its connection, for a request that hyper does not serve.
+    /// The bytes of a whole answer that ends its connection, for use without hyper.
     pub(super) fn to_last_answer(&self) -> Vec<u8> {
         let (Self { status, title, .. }, body) = (self, self.to_json());
         let retry = if *status == StatusCode::SERVICE_UNAVAILABLE {

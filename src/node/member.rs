@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::clock::Clocks;
 use super::coalesce::Coalesce;
-use super::quota::Ledger;
+use super::ledger::Ledger;
 use super::service::ServiceSlot;
 use super::setup::{BACKUPS_MAX, Setup};
 use crate::env::{Env, rt};

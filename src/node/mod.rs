@@ -24,7 +24,7 @@
 //! | `start`, `run` | the life of a node |
 //! | `drain`, `requests` | a clean stop, and the requests that it waits for |
 //! | `propose`, `read` | requests of clients |
-//! | `quota` | the limit on the size of the state |
+//! | `quota`, `ledger` | the limit on the size of the state |
 //! | `periodic` | regular work, most of it the leader's |
 //! | `leadership/` | the leader, the proof of its leadership, stalled leaders, handover |
 //! | `membership/` | founding, joining, moving and removal of nodes |
@@ -50,6 +50,7 @@ mod coalesce;
 mod drain;
 mod error;
 mod leadership;
+mod ledger;
 mod member;
 mod membership;
 mod options;

@@ -8,8 +8,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 
 use super::error::ProposeError;
+use super::ledger::Excess;
 use super::member::Member;
-use super::quota::Excess;
 use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::env::{Env, rt};
@@ -237,7 +237,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let mut proposal = Proposal { clock: self.cluster_time(), key, command };
         let ticket = match self.reserve(&mut proposal, began + limit).await {
             Ok(ticket) => ticket,
-            Err(refused) => return refused,
+            Err(excess) => return excess.map_or(AttemptResult::NotTaken, AttemptResult::OverQuota),
         };
         let write = self.raft.client_write(SharedProposal(proposal.into()));
         let left = limit.saturating_sub(rt::now::<E>() - began);

@@ -1,8 +1,8 @@
 //! The size of the metadata in memory, and the growth that a command can cause, for the quota.
 //!
-//! Each object has a fixed price, which includes its index entries. Long texts and lists cost extra.
-//! Two parts have limits of their own, and do not count: the deleted topics that diffs show, and the
-//! records that are kept for watchers.
+//! Each object has a fixed price, which includes its index entries. Long texts and lists cost
+//! extra. Two parts have limits of their own, and do not count: the deleted topics that diffs show,
+//! and the records that are kept for watchers.
 //!
 //! A command that keeps a full cluster running declares no growth. That includes every change of a
 //! broker's status, and the restart of a broker with a session, although both extend the history.
