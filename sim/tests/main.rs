@@ -9,6 +9,7 @@ mod cluster;
 mod command_line;
 mod env_contract;
 mod layers;
+mod limits;
 mod names;
 mod play;
 mod quiet;
