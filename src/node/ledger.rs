@@ -151,6 +151,7 @@ mod tests {
 
     const QUOTA: u64 = 100;
 
+    #[expect(clippy::needless_pass_by_value, reason = "callers pass a result")]
     fn ticket(verdict: Verdict) -> Ticket {
         let Verdict::Fits(ticket) = verdict else { panic!("{verdict:?}") };
         ticket

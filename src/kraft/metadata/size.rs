@@ -12,7 +12,7 @@ use super::limits::{PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use super::state::State;
 use super::{
     AlterConfigs, BrokerRef, BrokerStatus, Change, ConfigChange, ConfigOperation, ConfigRecord,
-    CreatePartitions, CreateTopic, Layout, Listener, PartitionId, RegisterBroker,
+    CreatePartitions, CreateTopic, FeatureName, Layout, Listener, PartitionId, RegisterBroker,
     RegisterBrokerRecord, UpdateBroker,
 };
 
@@ -57,7 +57,7 @@ fn broker_bytes<'a>(
 }
 
 fn stored_broker_bytes(broker: &RegisterBrokerRecord) -> usize {
-    let features = broker.features.keys().map(|name| name.as_str());
+    let features = broker.features.keys().map(FeatureName::as_str);
     broker_bytes(&broker.listeners, broker.log_dirs.len(), features)
 }
 
@@ -124,7 +124,7 @@ impl State {
         if former.is_some_and(|former| !former.fields.is_closed()) {
             return 0;
         }
-        let features = session.features.keys().map(|name| name.as_str());
+        let features = session.features.keys().map(FeatureName::as_str);
         broker_bytes(&session.listeners, session.log_dirs.len(), features)
     }
 
