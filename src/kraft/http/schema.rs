@@ -37,7 +37,8 @@ pub(super) type ConfigEnvelope = Stamped<ConfigRecord>;
 pub(super) type FeatureEnvelope = Stamped<FeatureLevelRecord>;
 
 /// Errors of every change of the metadata.
-pub(super) const WRITE: [Code; 8] = [
+pub(super) const WRITE: [Code; 9] = [
+    Code::QUOTA_EXCEEDED,
     Code::INVALID_QUERY,
     Code::STARTING,
     Code::INVALID_IDEMPOTENCY_KEY,
