@@ -15,10 +15,12 @@ mod brokers;
 mod configs;
 mod large;
 mod partitions;
+mod placement;
 mod replay;
 mod settings;
 mod snapshots;
 mod topics;
+mod versions;
 
 fn id(id: u32) -> BrokerId {
     BrokerId::try_from(id).unwrap()
@@ -26,6 +28,10 @@ fn id(id: u32) -> BrokerId {
 
 fn nth(partition: u32) -> PartitionId {
     PartitionId::try_from(partition).unwrap()
+}
+
+fn numbers(ids: &[BrokerId]) -> Vec<u32> {
+    ids.iter().map(|id| id.get()).collect()
 }
 
 fn refs(ids: &[u32]) -> Vec<BrokerRef> {
@@ -57,6 +63,12 @@ impl Cluster {
         let mut cluster = Self::default();
         (1..=brokers).for_each(|broker| drop(cluster.register(broker, broker.into())));
         cluster
+    }
+
+    /// This cluster under the rules of `version`.
+    fn at_version(mut self, version: u32) -> Self {
+        self.state.upgrade_to(Timestamp::from_micros(self.clock), version);
+        self
     }
 
     #[expect(clippy::needless_pass_by_value, reason = "calls are shorter")]
