@@ -193,7 +193,9 @@ fn elections_are_counted_by_their_kind() {
         cluster.elect("t", Election::Preferred).unwrap();
         // The last in-sync replica leaves and returns. That is neither kind of election.
         cluster.alter("t", &[1]).unwrap();
-        [Fenced, Alive, Fenced].into_iter().for_each(|status| cluster.set(1, status));
+        for status in [Fenced, Alive, Fenced] {
+            cluster.set(1, status);
+        }
         cluster.elect("t", Election::Unclean).unwrap();
         cluster.alter("t", &[2]).unwrap();
         let state = restored(&cluster.state, cluster.state.last_change()).unwrap();
