@@ -250,7 +250,7 @@ impl<E: Env> Controller<E> {
         // A heartbeat may have arrived while the leadership was being confirmed.
         for (broker, timeout) in silent {
             let now = rt::now::<E>();
-            if self.sessions(term, |sessions| sessions.is_over(broker, timeout, now)) {
+            if self.sessions(term, |sessions| sessions.lapse(broker, timeout, now)) {
                 let fence = Change::FenceBroker(broker);
                 // The next search repeats a failed change.
                 if node.propose_in(term, &fence, CHANGE_LIMIT).await.is_ok() {
@@ -341,7 +341,13 @@ impl<E: Env> Controller<E> {
             }
             self.sessions(term, |sessions| sessions.renew(broker, now, heartbeat.metadata_offset));
             let may_leave = || self.may_leave(&image.state, term, broker);
-            let step = Step::next(registered, &heartbeat, is_caught_up, may_leave);
+            // A fencing that is under way would follow the answer, while the broker counts on a
+            // whole session. So the fencing comes first, and the next iteration can undo it.
+            let step = if self.sessions(term, |all| all.awaits_fencing(broker, is_fenced, now)) {
+                Step::Fence
+            } else {
+                Step::next(registered, &heartbeat, is_caught_up, may_leave)
+            };
             let change = match step {
                 Step::Stay => {
                     let answer =

@@ -31,6 +31,9 @@ struct Session<I> {
     heard: Option<I>,
     /// Whether the broker has sent a heartbeat to this leader.
     has_beaten: bool,
+    /// Whether the leader has proposed to fence the broker for its silence, and no heartbeat has
+    /// found it fenced since.
+    is_lapsed: bool,
     /// The offset after the last record that the broker has applied, if its last heartbeat
     /// reported one.
     applied: Option<RecordOffset>,
@@ -44,6 +47,7 @@ impl<I: openraft::Instant> Sessions<I> {
             epoch: broker.broker_epoch,
             heard: Some(now),
             has_beaten: false,
+            is_lapsed: false,
             applied: None,
             leaves_at: None,
         };
@@ -68,6 +72,20 @@ impl<I: openraft::Instant> Sessions<I> {
     pub(super) fn is_over(&mut self, broker: Incarnation, timeout: Duration, now: I) -> bool {
         let heard = self.session(broker, now).heard;
         heard.is_none_or(|heard| now.saturating_duration_since(heard) >= timeout)
+    }
+
+    /// Like [`is_over`](Self::is_over), for a caller that then proposes to fence the broker.
+    pub(super) fn lapse(&mut self, broker: Incarnation, timeout: Duration, now: I) -> bool {
+        let is_over = self.is_over(broker, timeout, now);
+        self.session(broker, now).is_lapsed |= is_over;
+        is_over
+    }
+
+    /// Whether a proposed fencing may still take effect. `is_fenced` is the broker's status now.
+    pub(super) fn awaits_fencing(&mut self, broker: Incarnation, is_fenced: bool, now: I) -> bool {
+        let session = self.session(broker, now);
+        session.is_lapsed &= !is_fenced;
+        session.is_lapsed
     }
 
     /// Returns the `brokers` whose sessions are over, with their timeouts. `brokers` comes from
@@ -245,6 +263,19 @@ mod tests {
         assert_eq!(sessions.leaves_at(broker(1, 5), now, offset(9)), offset(8));
         sessions.begin_shutdown(broker(1, 5), now);
         assert_eq!(sessions.leaves_at(broker(1, 5), now, offset(9)), offset(9));
+    }
+
+    #[tokio::test]
+    async fn a_late_heartbeat_does_not_take_back_a_proposed_fencing() {
+        let (begun, one) = (rt::now::<TokioEnv>(), broker(1, 5));
+        let late = begun + TIMEOUT;
+        let mut sessions = Sessions::default();
+        assert!(!sessions.lapse(one, TIMEOUT, begun));
+        assert!(!sessions.awaits_fencing(one, false, begun));
+        assert!(sessions.lapse(one, TIMEOUT, late));
+        sessions.renew(one, late, None);
+        let awaits = [false, true, false].map(|fenced| sessions.awaits_fencing(one, fenced, late));
+        assert_eq!(awaits, [true, false, false]);
     }
 
     #[tokio::test]
