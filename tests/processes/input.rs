@@ -101,7 +101,7 @@ fn a_doubtful_name_is_refused_and_changes_nothing() {
     }
     Request::get("/get_topic_by_name/x").ask(addr).expect(404);
     let rack = post(addr, "/update_broker", &json!({"brokerId": 1, "rackId": "z"}));
-    assert!(detail(&rack).contains("only a new registration"));
+    assert_eq!(rack.header("warning"), Some("299 - \"this endpoint ignores: rackId\""));
     let body = json!({
         "brokerId": 9, "brokerHost": "h", "brokerPort": 1, "sessionTimeoutMs": 9_000,
         "incarnationId": "f1Fhy34CSfSUfQZRFtf4Zw",

@@ -76,9 +76,7 @@ impl Exchange {
     #[must_use]
     pub fn effect(&self) -> Effect<'_> {
         // An operator's check must change nothing, whatever the answer is.
-        if self.request.path.starts_with("/cluster/")
-            && self.request.path.ends_with("validateOnly=true")
-        {
+        if self.request.path.starts_with("/cluster/") && self.only_validates() {
             return Effect::None;
         }
         match &self.answer {
@@ -112,6 +110,13 @@ impl Exchange {
     #[must_use]
     pub fn path(&self) -> &str {
         self.request.path.split('?').next().unwrap_or_default()
+    }
+
+    /// Whether the request asks for a check of a write, which must change nothing.
+    pub(crate) fn only_validates(&self) -> bool {
+        let fields = self.request.body.as_ref().map(|body| body.get("fields").unwrap_or(body));
+        fields.is_some_and(|fields| fields["validateOnly"] == true)
+            || self.request.path.contains("validateOnly=true")
     }
 
     /// Whether the request asks for a stale read.

@@ -3,7 +3,6 @@
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::Response;
-use serde_json::{Value, json};
 
 use super::answer::answer;
 use super::extract::{BrokerPath, Consistency, Query};
@@ -25,7 +24,6 @@ use crate::kraft::metadata::{
     BrokerRef, Fields, RegisterBrokerRecord, RegistrationChangeBrokerRecord, RejectionCode,
 };
 use crate::kraft::service::Service;
-use crate::node;
 
 refusals! {
     RegisterRefusals: BODY, [WRONG_RECORD], WRITE,
@@ -75,7 +73,7 @@ type RegistrationBody = Body<RegisterBrokerRequest>;
 )]
 pub(super) async fn register<E: Env>(
     State(service): State<Service<E>>,
-    Body(request, options, _): RegistrationBody,
+    Body(request, options): RegistrationBody,
 ) -> Result<Response, Problem> {
     let status = creation(&options);
     answer(status, &service.register_broker(request, options).await?)
@@ -118,30 +116,9 @@ type UpdateBody = Body<UpdateBrokerRequest>;
 )]
 pub(super) async fn update<E: Env>(
     State(service): State<Service<E>>,
-    Body(request, options, mut fixed): UpdateBody,
+    Body(request, options): UpdateBody,
 ) -> Result<Response, Problem> {
-    fixed.retain(|name, value| FIXED.contains(&name.as_str()) && !is_empty(value));
-    let broker = request.broker_id.or(request.uuid.map(BrokerRef::Uuid));
-    if let Some(broker) = broker.filter(|_| !fixed.is_empty()) {
-        let view = service.read(node::Consistency::Linearizable).await?;
-        let present = view.state.broker(&broker).map(|broker| json!(broker.fields));
-        let differs = |name: &&String| present.as_ref().is_some_and(|it| it[name] != fixed[*name]);
-        if let Some(name) = fixed.keys().find(differs) {
-            let detail = format!(
-                "{name}: the broker has another value, which only a new registration can change"
-            );
-            return Err(Problem::new(Code::INVALID_FIELD, detail));
-        }
-    }
     changed(&service.update_broker(request, options).await?)
-}
-
-/// The fields of a broker that `/update_broker` cannot change. A client may repeat their values.
-const FIXED: [&str; 6] =
-    ["rackId", "brokerEpoch", "sessionTimeoutMs", "listeners", "logDirs", "features"];
-
-fn is_empty(value: &Value) -> bool {
-    [json!(null), json!(""), json!(0), json!([]), json!({})].contains(value)
 }
 
 /// Unregister a broker

@@ -90,7 +90,7 @@ type PartitionBody = Body<CreatePartitionRequest>;
 )]
 pub(super) async fn create<E: Env>(
     State(service): State<Service<E>>,
-    Body(request, options, _): PartitionBody,
+    Body(request, options): PartitionBody,
 ) -> Result<Response, Problem> {
     let status = creation(&options);
     answer(status, &service.create_partition(request, options).await?)

@@ -64,7 +64,7 @@ type RegistrationBody = Body<RegisterProducerRequest>;
 )]
 pub(super) async fn register<E: Env>(
     State(service): State<Service<E>>,
-    Body(request, options, _): RegistrationBody,
+    Body(request, options): RegistrationBody,
 ) -> Result<Response, Problem> {
     let status = creation(&options);
     answer(status, &service.register_producer(request, options).await?)

@@ -30,7 +30,7 @@ pub(super) trait RecordRequest: DeserializeOwned + ToSchema {
     /// The fields in which a [`placeholder`] lets the server choose.
     const SERVER_FIELDS: &'static [(&'static str, ServerField)] = &[];
 
-    /// The fields of another record that clients send here. They change nothing.
+    /// The fields of another record that clients send here. They are ignored, with a warning.
     fn related() -> &'static [&'static str] {
         &[]
     }
@@ -39,8 +39,8 @@ pub(super) trait RecordRequest: DeserializeOwned + ToSchema {
 /// The members of an envelope.
 const ENVELOPE: [&str; 4] = ["type", "name", "fields", "timestamp"];
 
-/// A write whose body is a [`RecordRequest`], and its [related](RecordRequest::related) fields.
-pub(super) struct Body<T>(pub(super) T, pub(super) WriteOptions, pub(super) Map<String, Value>);
+/// A write whose body is a [`RecordRequest`].
+pub(super) struct Body<T>(pub(super) T, pub(super) WriteOptions);
 
 impl<E: Env, T: RecordRequest> FromRequest<Service<E>> for Body<T> {
     type Rejection = Problem;
@@ -48,15 +48,15 @@ impl<E: Env, T: RecordRequest> FromRequest<Service<E>> for Body<T> {
     async fn from_request(request: Request, _: &Service<E>) -> Result<Self, Problem> {
         let mut write = Incoming::read::<E>(request).await?;
         let known = names_of::<T>();
-        let (mut timestamp, mut related) = (None, Map::new());
+        let mut timestamp = None;
         if !write.members.keys().all(|name| known.contains(&name.as_str())) {
             timestamp = open_envelope::<T>(&mut write)?;
-            related = remove_other_fields::<T>(&mut write);
+            remove_other_fields::<T>(&mut write);
             write.reading.respell(&mut write.members, known)?;
         }
         placeholder::remove(&mut write.members, T::SERVER_FIELDS, timestamp.as_ref());
         let (request, options) = write.finish()?;
-        Ok(Self(request, options, related))
+        Ok(Self(request, options))
     }
 }
 
@@ -90,10 +90,9 @@ fn open_envelope<T: RecordRequest>(write: &mut Incoming) -> Result<Option<Value>
 }
 
 /// Removes the fields of records that the request does not have. Some of them resemble its fields.
-/// Returns the related ones.
-fn remove_other_fields<T: RecordRequest>(write: &mut Incoming) -> Map<String, Value> {
-    let mut related = Map::new();
-    write.members.retain(|name, value| {
+fn remove_other_fields<T: RecordRequest>(write: &mut Incoming) {
+    let Incoming { members, reading, .. } = write;
+    members.retain(|name, _| {
         let name = name.as_str();
         if names_of::<T>().contains(&name) {
             return true;
@@ -101,11 +100,10 @@ fn remove_other_fields<T: RecordRequest>(write: &mut Incoming) -> Map<String, Va
         let is_the_servers = names_of::<T::Record>().contains(&name);
         let is_related = !is_the_servers && T::related().contains(&name);
         if is_related {
-            related.insert(name.to_owned(), value.take());
+            reading.ignore(name);
         }
         !is_the_servers && !is_related
     });
-    related
 }
 
 /// Checks the name in an envelope, if it has one.

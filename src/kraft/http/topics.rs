@@ -76,7 +76,7 @@ type TopicBody = Body<CreateTopicRequest>;
 )]
 pub(super) async fn create<E: Env>(
     State(service): State<Service<E>>,
-    Body(request, mut options, _): TopicBody,
+    Body(request, mut options): TopicBody,
 ) -> Result<Response, Problem> {
     options.validate_only |= request.validate_only == Some(true);
     let status = creation(&options);

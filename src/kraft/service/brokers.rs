@@ -14,7 +14,7 @@ use crate::kraft::api::{
 use crate::kraft::controller;
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, BrokerStatus, Change, FEATURES, FeatureName, FeatureRange, Record,
-    RegisterBroker, Session, Timestamp, UnregisterBroker, UpdateBroker, Uuid,
+    RegisterBroker, Session, Timestamp, UnregisterBroker, UpdateBroker,
 };
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -54,7 +54,7 @@ impl<E: Env> Service<E> {
             Some(timeout) => Some(Session {
                 timeout,
                 listeners: request.listeners.unwrap_or_default(),
-                log_dirs: request.log_dirs.unwrap_or_else(|| vec![default_log_dir(uuid)]),
+                log_dirs: request.log_dirs.unwrap_or_else(|| vec![Session::default_log_dir(uuid)]),
                 features: request.features.unwrap_or_else(all_features),
                 replaces: controller::expired_session(
                     self.node(),
@@ -168,13 +168,6 @@ impl<E: Env> Service<E> {
         });
         Ok((state.last_stamp(), loads.collect()))
     }
-}
-
-/// The log directory of a broker that names none. It follows from the incarnation, so that a
-/// repeated registration changes nothing.
-fn default_log_dir(incarnation: Uuid) -> Uuid {
-    let hash = xxhash_rust::xxh3::xxh3_128(incarnation.as_bytes());
-    uuid::Builder::from_random_bytes(hash.to_be_bytes()).into_uuid()
 }
 
 /// Every level of every feature.

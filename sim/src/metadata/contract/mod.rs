@@ -318,7 +318,11 @@ pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
             continue;
         };
         let answered = format!("{} answers {}", operation.name, answer.status.as_str());
-        if answer.status.is_success() && !POINTS.points.contains(&answered) {
+        // An operation that creates answers 200 only to a check.
+        let creates = POINTS.points.contains(&format!("{} answers 201", operation.name));
+        let is_listed = POINTS.points.contains(&answered)
+            && (!creates || (answer.status == 200) == exchange.only_validates());
+        if answer.status.is_success() && !is_listed {
             return Err((
                 number,
                 format!("{answered}, but the contract does not list this status"),

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hyper::StatusCode;
 use yakt::env::rt;
 use yakt::metadata::{
     BrokerStatus, ConfigResource, PartitionRecord, RegisterBrokerRecord, State, Uuid,
@@ -27,6 +28,7 @@ use crate::check::judge::machine;
 use crate::record::Violation;
 use crate::record::exchanges::Exchange;
 use crate::record::hosts::host;
+use crate::record::request::Answer;
 use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 
@@ -253,7 +255,10 @@ fn check_deleted(deleted: &BTreeSet<Uuid>, state: &State) -> Result<(), String> 
 fn check_producer_ids(exchanges: &[Exchange]) -> Result<(), String> {
     let mut issued: Vec<(u64, u64)> = Vec::new();
     for exchange in exchanges {
-        let Some(Ok(answer)) = &exchange.answer else { continue };
+        // The answer to `validateOnly` is 200, and issues nothing.
+        let Some(Ok(answer @ Answer { status: StatusCode::CREATED, .. })) = &exchange.answer else {
+            continue;
+        };
         let id = |name: &str| answer.body["fields"][name].as_u64();
         issued.extend(match exchange.path() {
             "/allocate_producer_ids" => id("firstProducerId").zip(id("nextProducerId")),

@@ -7,19 +7,14 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::metadata::{BrokerRef, Change, CreatePartitions, CreateTopic, Layout, Uuid};
+use yakt::metadata::{BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, Uuid};
 
-use super::{Checked, Claim, Logged, Oracle, intent, parameter, same};
+use super::{Checked, Claim, Logged, Oracle, intent, same};
 use crate::check::linear::brief;
 use crate::metadata::model::Model;
 use crate::record::Blame;
 use crate::record::exchanges::{Effect, Exchange};
 use crate::record::request::Answer;
-
-fn only_validates(exchange: &Exchange) -> bool {
-    intent::fields(exchange)["validateOnly"] == true
-        || parameter(exchange, "validateOnly") == Some("true")
-}
 
 impl Logged {
     fn has_answer(&self, answer: &Answer) -> bool {
@@ -57,7 +52,7 @@ impl Oracle {
                 Ok(claim_of_placement(&asked, logged, states))
             }
             Some(_) => Ok(None),
-            None if answer.status.is_success() && !only_validates(exchange) => {
+            None if answer.status.is_success() && !exchange.only_validates() => {
                 Err(format!("no command in the log explains the answer {}", brief(&answer.body)))
             }
             None => Ok(Some(Claim::new(states, move |model| check_preview(model, &asked, answer)))),
@@ -74,7 +69,8 @@ impl Oracle {
                 Effect::None => false,
                 Effect::Unknown => true,
             };
-            keys.entry(key).or_insert((number, false)).1 |= may_change && !only_validates(exchange);
+            keys.entry(key).or_insert((number, false)).1 |=
+                may_change && !exchange.only_validates();
         }
         let changes = self.log.iter().filter(|logged| !logged.records.is_empty());
         let mut used = changes.filter_map(|logged| keys.get(logged.command.key.as_ref()?.key()));
@@ -104,7 +100,12 @@ fn claim_of_deletion<'a>(
     }
     Some(Claim::new(states, move |model| match model.topic(topic) {
         None => same("the error code", &answer.body["code"], &json!("unknown_topic")),
-        Some(_) if !is_logged && !only_validates(exchange) => {
+        Some(topic) if exchange.only_validates() => {
+            let uuid = topic["fields"]["topicUUID"].as_str().and_then(|it| it.parse().ok());
+            let asked = Change::DeleteTopic(DeleteTopic { topic: uuid.unwrap_or_default() });
+            check_preview(model, &asked, answer)
+        }
+        Some(_) if !is_logged => {
             Err(format!("no command in the log explains the answer {}", brief(&answer.body)))
         }
         Some(topic) => {

@@ -23,6 +23,7 @@ mod configs;
 mod elections;
 mod partitions;
 mod placement;
+mod proposer;
 mod reassignments;
 mod settings;
 mod step;
