@@ -158,9 +158,8 @@ impl<E: Env> Watch<E> {
                 Select2::First(body) => body,
                 Select2::Second(_) => continue,
             };
-            match body.map(|body| {
-                self.open = Some(Open { asked, body, buffer: Buffer::default(), moves })
-            }) {
+            let open = body.map(|body| Open { asked, body, buffer: Buffer::default(), moves });
+            match open.map(|open| self.open = Some(open)) {
                 // The last snapshot was interrupted, so the caller must discard its objects. The
                 // node might not send another `snapshot` event: if it still has all records, it
                 // replays them instead.

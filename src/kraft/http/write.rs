@@ -62,8 +62,7 @@ impl Incoming {
     pub(super) async fn read<E: Env>(request: Request) -> Result<Self, Problem> {
         let (head, body) = request.into_parts();
         let body = read_json::<E>(&head.headers, body).await?;
-        let mut options = WriteOptions::default();
-        options.idempotency = key_of(&head, &body)?;
+        let options = WriteOptions::new(key_of(&head, &body)?, false);
         let Value::Object(members) = body else {
             return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
         };
@@ -122,10 +121,7 @@ impl<E: Env> FromRequest<Service<E>> for Bare {
 
     async fn from_request(request: Request, _: &Service<E>) -> Result<Self, Problem> {
         let (head, validate_only) = validation::without_body::<E>(request).await?;
-        let mut options = WriteOptions::default();
-        (options.idempotency, options.validate_only) =
-            (key_of(&head, &Value::Null)?, validate_only);
-        Ok(Self(options))
+        Ok(Self(WriteOptions::new(key_of(&head, &Value::Null)?, validate_only)))
     }
 }
 

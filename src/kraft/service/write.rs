@@ -21,6 +21,13 @@ pub struct WriteOptions {
     pub validate_only: bool,
 }
 
+impl WriteOptions {
+    /// Options with these values.
+    pub const fn new(idempotency: Option<IdempotencyKey>, validate_only: bool) -> Self {
+        Self { idempotency, validate_only }
+    }
+}
+
 /// The time by which an operation of several steps must end.
 pub(super) struct Deadline<E: Env>(rt::Instant<E>);
 
