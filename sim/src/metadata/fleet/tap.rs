@@ -74,10 +74,14 @@ pub(super) fn believe(belief: Belief) {
 }
 
 /// Removes and returns the records of this run, and counts the covered points of the contract.
-/// `sent` has the requests that clients have recorded. Only these say which are bad on purpose.
+/// `sent` has the requests that clients have recorded. Only these say which are bad on purpose,
+/// and what a request in another spelling means.
 pub(super) fn take(sent: &[Exchange]) -> (Vec<Exchange>, Vec<(u64, Belief)>) {
     let bad = sent.iter().map(|exchange| &exchange.request).filter(|it| it.refusal.is_some());
     let bad: Vec<_> = bad.collect();
+    let respelled = sent.iter().map(|exchange| &exchange.request).filter(|it| it.refusal.is_none());
+    let respelled: Vec<_> =
+        respelled.filter_map(|it| it.raw.as_ref().zip(it.body.as_ref())).collect();
     let exchange = |served: &Served| {
         let mut exchange = served.exchange();
         let seen = &mut exchange.request;
@@ -87,6 +91,9 @@ pub(super) fn take(sent: &[Exchange]) -> (Vec<Exchange>, Vec<(u64, Belief)>) {
                 && bad.raw.as_ref().map_or(bad.body == seen.body, has_body)
         };
         seen.refusal = bad.iter().find(is_same).and_then(|bad| bad.refusal);
+        if let Some((_, plain)) = respelled.iter().find(|(raw, _)| raw.bytes == served.bodies[0]) {
+            seen.body = Some((*plain).clone());
+        }
         exchange
     };
     let exchanges: Vec<_> = SERVED.take().iter().map(exchange).collect();

@@ -7,7 +7,9 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::metadata::{BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, Uuid};
+use yakt::metadata::{
+    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, RegisterBroker, Uuid,
+};
 
 use super::{Checked, Claim, Logged, Oracle, intent, same};
 use crate::check::linear::brief;
@@ -142,6 +144,20 @@ fn claim_of_placement<'a>(
 }
 
 fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
+    compare_preview(model, asked, answer).or_else(|wrong| {
+        // Only the leader's memory tells whether the session of a fenced broker is over.
+        let mut replacing = asked.clone();
+        let Change::RegisterBroker(RegisterBroker { broker_id, session: Some(session), .. }) =
+            &mut replacing
+        else {
+            return Err(wrong);
+        };
+        session.replaces = model.broker_epoch(broker_id.get()).and_then(|it| it.try_into().ok());
+        compare_preview(model, &replacing, answer)
+    })
+}
+
+fn compare_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
     let mut expected = match model.preview(asked) {
         Ok(record) => record.unwrap_or_default(),
         Err(code) => return same("the error code", &answer.body["code"], &json!(code)),
