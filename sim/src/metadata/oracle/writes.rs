@@ -8,7 +8,8 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
 use yakt::metadata::{
-    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, RegisterBroker, Uuid,
+    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, RegisterBroker, Session,
+    Uuid,
 };
 
 use super::{Checked, Claim, Logged, Oracle, intent, same};
@@ -144,17 +145,23 @@ fn claim_of_placement<'a>(
 }
 
 fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
-    compare_preview(model, asked, answer).or_else(|wrong| {
-        // Only the leader's memory tells whether the session of a fenced broker is over.
-        let mut replacing = asked.clone();
-        let Change::RegisterBroker(RegisterBroker { broker_id, session: Some(session), .. }) =
-            &mut replacing
-        else {
-            return Err(wrong);
-        };
-        session.replaces = model.broker_epoch(broker_id.get()).and_then(|it| it.try_into().ok());
-        compare_preview(model, &replacing, answer)
-    })
+    let Change::RegisterBroker(registration @ RegisterBroker { session: Some(session), .. }) =
+        asked
+    else {
+        return compare_preview(model, asked, answer);
+    };
+    // The proposer chooses the default directory. Only the leader's memory tells whether the session
+    // of a fenced broker is over.
+    let chosen = serde_json::from_value(answer.body["fields"]["logDirs"].clone()).ok();
+    let chosen = chosen.filter(|_| session.log_dirs == [Uuid::nil()]);
+    let log_dirs: Vec<Uuid> = chosen.unwrap_or_else(|| session.log_dirs.clone());
+    let over = model.broker_epoch(registration.broker_id.get()).and_then(|it| it.try_into().ok());
+    let mut compare = |replaces| {
+        let session = Some(Session { replaces, log_dirs: log_dirs.clone(), ..session.clone() });
+        let asked = Change::RegisterBroker(RegisterBroker { session, ..registration.clone() });
+        compare_preview(model, &asked, answer)
+    };
+    compare(None).or_else(|_| compare(over))
 }
 
 fn compare_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
