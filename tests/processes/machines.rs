@@ -1,17 +1,12 @@
 //! Faults of networks and clocks that need separate machines. Nodes run in network namespaces,
 //! behind firewalls, and with wrong clocks.
 //!
-//! These tests need root, `ip`, `nft` and `faketime`, so they are ignored by default. This command
-//! runs them in separate namespaces, so that they do not change the machine:
-//!
-//! ```sh
-//! unshare --net --mount --propagation private \
-//!     sh -c 'ip link set lo up && cargo test --test processes machines -- --ignored'
-//! ```
+//! These tests need root, `ip`, `nft` and `faketime`, so they are ignored by default. Run them with
+//! `cargo test --test processes machines -- --ignored`. A test that mounts or adds a device first
+//! enters namespaces of its own, so it does not change the machine.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
-use std::sync::Once;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::json;
@@ -20,6 +15,7 @@ use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
 #[cfg(target_os = "linux")]
 use crate::name_server::NameServer;
+use crate::namespaces::Namespaces;
 #[cfg(target_os = "linux")]
 use crate::peers::{THREADS_MAX, named, threads};
 use crate::{scratch_dir, yakt};
@@ -51,12 +47,11 @@ struct Lan {
 }
 
 impl Lan {
-    fn new(number: u8, size: u8) -> Self {
-        static MOUNTED: Once = Once::new();
+    fn new(_: &Namespaces, number: u8, size: u8) -> Self {
         let lan = Self { number, size };
-        // `ip netns` keeps names below /run/netns. The new /run exists only in the tests' own mount
+        // `ip netns` keeps names below /run/netns. The new /run exists only in the test's own mount
         // namespace.
-        MOUNTED.call_once(|| run("mount", &["-t", "tmpfs", "tmpfs", "/run"]));
+        run("mount", &["-t", "tmpfs", "tmpfs", "/run"]);
         let switch = format!("switch{number}");
         run("ip", &["link", "add", &switch, "type", "bridge"]);
         run("ip", &["addr", "add", &format!("10.77.{number}.254/24"), "dev", &switch]);
@@ -144,7 +139,8 @@ fn narrow(id: u64) -> u8 {
 #[test]
 #[ignore = "needs root: see the module"]
 fn a_leader_behind_a_black_hole_for_large_packets_gives_way() {
-    let lan = Lan::new(1, 5);
+    let Some(inside) = Namespaces::enter() else { return };
+    let lan = Lan::new(&inside, 1, 5);
     let cluster = lan.cluster();
     let leader = cluster.leader();
     let raft = format!("tcp dport {RAFT_PORT} meta length > {BLACK_HOLE_BYTES}");
@@ -177,7 +173,8 @@ fn a_leader_behind_a_black_hole_for_large_packets_gives_way() {
 #[test]
 #[ignore = "needs root: see the module"]
 fn a_follower_that_does_not_reach_its_leader_is_not_ready() {
-    let lan = Lan::new(2, 3);
+    let Some(inside) = Namespaces::enter() else { return };
+    let lan = Lan::new(&inside, 2, 3);
     let mut cluster = lan.cluster();
     let (leader, follower) = (cluster.leader(), cluster.follower().id);
     let to_leader = format!("ip daddr {} tcp dport {RAFT_PORT}", lan.addr(narrow(leader)));
@@ -198,8 +195,9 @@ fn a_follower_that_does_not_reach_its_leader_is_not_ready() {
 #[cfg(target_os = "linux")]
 #[ignore = "needs root: see the module"]
 fn an_election_succeeds_while_no_name_resolves() {
+    let Some(inside) = Namespaces::enter() else { return };
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 3);
-    let names = NameServer::start(cluster.directory.path());
+    let names = NameServer::start(&inside, cluster.directory.path());
     let host = |id| format!("node-{id}.yakt.test");
     for id in 1..=3 {
         let command = named(&cluster, id, host);

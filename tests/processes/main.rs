@@ -59,6 +59,7 @@ mod limits;
 mod machines;
 mod members;
 mod name_server;
+mod namespaces;
 mod operation;
 mod peers;
 mod procedure;

@@ -6,6 +6,8 @@ use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use crate::namespaces::Namespaces;
+
 /// Bytes before the question of a DNS message (RFC 1035 §4.1.1).
 const HEADER_BYTES: usize = 12;
 
@@ -21,7 +23,7 @@ pub(crate) struct NameServer {
 impl NameServer {
     /// Starts the server, and makes it the only name server in this mount namespace. Its thread
     /// ends with the process.
-    pub(crate) fn start(directory: &Path) -> Self {
+    pub(crate) fn start(_: &Namespaces, directory: &Path) -> Self {
         let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).expect("port 53");
         let server = Self { silent: Arc::default(), questions: Arc::default() };
         let (silent, questions) = (Arc::clone(&server.silent), Arc::clone(&server.questions));
