@@ -47,6 +47,13 @@ impl Oracle {
             return Ok(claim_of_deletion(exchange, topic, answer, is_logged, states));
         }
         let Some(asked) = intent::of(exchange) else { return Ok(None) };
+        if exchange.only_validates() && answer.status.is_success() {
+            // A check may return a record of the log only if it has found that record in the state.
+            let written =
+                during.iter().position(|it| it.has_answer(answer) && !it.records.is_empty());
+            let states = states.start() + written.map_or(0, |place| place + 1)..=*states.end();
+            return Ok(Some(Claim::new(states, move |model| check_preview(model, &asked, answer))));
+        }
         let logged = answering
             .filter_map(|logged| logged.command.change.as_ref())
             .find(|logged| intent::is_meant(&asked, logged));
@@ -55,7 +62,7 @@ impl Oracle {
                 Ok(claim_of_placement(&asked, logged, states))
             }
             Some(_) => Ok(None),
-            None if answer.status.is_success() && !exchange.only_validates() => {
+            None if answer.status.is_success() => {
                 Err(format!("no command in the log explains the answer {}", brief(&answer.body)))
             }
             None => Ok(Some(Claim::new(states, move |model| check_preview(model, &asked, answer)))),
