@@ -3,7 +3,7 @@
 //! | first byte | content |
 //! |---|---|
 //! | 4 | a command or an output of the machine, in the form of its version 1 |
-//! | 5 | a [`Label`]; after [`Label::Machine`], a command or an output |
+//! | 5 | a [`Label`], then the command, output or extension that it announces |
 //!
 //! A value is labelled with the latest version whose fields it contains, and not with the active
 //! version. So a value without new fields has the same bytes in every version.
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::since::in_form;
-use super::{Machine, Proposal, Version, Versions, predecessor};
+use super::{Extension, Machine, Proposal, Version, Versions, predecessor};
 use crate::codec::{self, DecodeError, Parts};
 
 /// The first byte of a labelled value.
@@ -31,6 +31,8 @@ pub(crate) enum Label {
     Resume { permanent_id: Uuid },
     /// A member reports its versions to another one, and asks for theirs. This is never in the log.
     Probe { directory: Uuid, versions: Versions },
+    /// An [`Extension`] follows, in the form of this version of the machine.
+    Extension(u32),
 }
 
 impl Label {
@@ -49,7 +51,7 @@ impl Label {
         match self {
             Self::Activate { version, .. } => active.raised_to(version),
             Self::Resume { .. } => active.raised_to(Version::new(LABELLED, active.machine)),
-            Self::Machine(_) | Self::Probe { .. } => active,
+            Self::Machine(_) | Self::Probe { .. } | Self::Extension(_) => active,
         }
     }
 }
@@ -58,18 +60,39 @@ impl Label {
 pub(crate) enum Instruction<M: Machine> {
     Tick,
     Command(M::Command),
+    Extension(Box<dyn Extension<M>>),
     /// [`Label::Activate`] or [`Label::Resume`].
     Library(Label),
 }
 
 impl<M: Machine> Instruction<M> {
     pub(crate) fn of(proposal: &Proposal) -> Result<Self, DecodeError> {
-        let Some(bytes) = &proposal.command else { return Ok(Self::Tick) };
+        proposal.command.as_deref().map_or(Ok(Self::Tick), Self::decode)
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         match Label::of(bytes) {
             Some(label @ (Label::Activate { .. } | Label::Resume { .. })) => {
                 Ok(Self::Library(label))
             }
+            Some(label @ Label::Extension(version)) => {
+                Versions::of::<M>().check(Version::new(LABELLED, version.max(M::VERSION)))?;
+                let mut parts = Parts::of_format(LABELLED, bytes)
+                    .ok_or_else(|| DecodeError::corrupt(format!("{label:?} has no format")))?;
+                parts.take::<Label>()?;
+                let extension = in_form(version, || M::read_extension(&mut parts)).0?;
+                parts.end().map(|()| Self::Extension(extension))
+            }
             _ => decode::<M, _>(bytes).map(Self::Command),
+        }
+    }
+
+    /// See [`Machine::growth_bytes`].
+    pub(crate) fn growth_bytes(&self, machine: &M) -> u64 {
+        match self {
+            Self::Command(command) => machine.growth_bytes(command),
+            Self::Extension(extension) => extension.growth_bytes(machine),
+            Self::Tick | Self::Library(_) => 0,
         }
     }
 
@@ -78,7 +101,7 @@ impl<M: Machine> Instruction<M> {
         match self {
             Self::Tick => true,
             Self::Command(command) => machine.is_brief(command),
-            Self::Library(_) => false,
+            Self::Extension(_) | Self::Library(_) => false,
         }
     }
 }
@@ -93,6 +116,23 @@ pub(crate) fn encode_command<M: Machine>(command: &M::Command, active: u32) -> R
     let (bytes, lost) = encode(command, active, introduced);
     let needed = lost.unwrap_or(1).max(introduced);
     if needed > active { Err(needed) } else { Ok(bytes) }
+}
+
+/// Like [`encode_command`], for an extension.
+pub(crate) fn encode_extension<M: Machine>(
+    extension: &(impl Extension<M> + Serialize),
+    active: u32,
+) -> Result<Bytes, u32> {
+    let (plain, form) = in_form(active, || codec::encode_versioned(extension));
+    // Version 1 may be stored in format 4, which has no labels.
+    let introduced = extension.version().max(2);
+    match form.lost.unwrap_or(1).max(introduced) {
+        needed if needed > active => Err(needed),
+        _ => {
+            let label = Label::Extension(form.written.max(introduced));
+            Ok([&label.encode(), &plain[1..]].concat().into())
+        }
+    }
 }
 
 /// Encodes `value` without the fields of versions after `active`. Its label is `oldest` or later.

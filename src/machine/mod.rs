@@ -58,6 +58,7 @@ use crate::codec::{DecodeError, Parts};
 
 mod active;
 pub(crate) mod command;
+mod extension;
 mod history;
 mod idempotency;
 #[doc(hidden)]
@@ -72,6 +73,7 @@ mod time;
 
 pub use crate::codec::{UnsupportedVersion, Version, Versions};
 pub(crate) use active::Active;
+pub use extension::Extension;
 pub use history::{HistoryId, InvalidHistoryId, Position};
 pub use idempotency::{
     IDEMPOTENCY_ENTRIES_MAX, IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION, IdempotencyKey,
@@ -187,6 +189,16 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     fn version_of(command: &Self::Command) -> u32 {
         let _ = command;
         1
+    }
+
+    /// Decodes an [`Extension`], if this machine has any.
+    ///
+    /// # Errors
+    ///
+    /// When the bytes encode none.
+    fn read_extension(parts: &mut Parts<'_>) -> Result<Box<dyn Extension<Self>>, DecodeError> {
+        let _ = parts;
+        Err(DecodeError::corrupt("this machine has no extensions"))
     }
 
     /// Converts the state from the previous version to `version`, at the log entry that activates

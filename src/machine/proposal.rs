@@ -38,8 +38,8 @@ impl Proposal {
         Self { clock, key, command: Some(command) }
     }
 
-    /// The command for the machine `M`. `None` for a tick, and for an entry of the library itself,
-    /// such as an upgrade.
+    /// The command for the machine `M`. `None` for a tick, an extension, and an entry of the
+    /// library itself, such as an upgrade.
     ///
     /// # Errors
     ///
@@ -47,7 +47,7 @@ impl Proposal {
     pub fn decode<M: Machine>(&self) -> Result<Option<M::Command>, DecodeError> {
         Ok(match command::Instruction::<M>::of(self)? {
             command::Instruction::Command(command) => Some(command),
-            command::Instruction::Tick | command::Instruction::Library(_) => None,
+            _ => None,
         })
     }
 

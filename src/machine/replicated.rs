@@ -155,25 +155,25 @@ impl<M: Machine> Replicated<M> {
         let stamp = self.advance(proposal.clock);
         self.answered.prune(stamp);
         let done = |outcome| Applying::Done(Applied { stamp, outcome });
-        let command = match instruction {
-            Instruction::Command(command) => command,
-            Instruction::Tick => return done(Outcome::Ticked),
-            Instruction::Library(label) => {
+        let recalled = proposal.key.as_ref().map(|key| self.answered.recall(stamp, key));
+        let progress = match (instruction, recalled) {
+            (Instruction::Tick, _) => return done(Outcome::Ticked),
+            (Instruction::Library(label), _) => {
                 self.obey(label, stamp, is_first);
                 return done(Outcome::Ticked);
             }
+            (_, Some(Recall::Known(output))) => return done(Outcome::Output(output)),
+            (_, Some(Recall::Reused)) => return done(Outcome::KeyReused),
+            (Instruction::Command(command), _) => begin(&mut self.machine, stamp, &command),
+            (Instruction::Extension(extension), _) => extension.begin(&mut self.machine, stamp),
         };
-        match proposal.key.as_ref().map(|key| self.answered.recall(stamp, key)) {
-            Some(Recall::Known(output)) => done(Outcome::Output(output)),
-            Some(Recall::Reused) => done(Outcome::KeyReused),
-            Some(Recall::Unknown) | None => match begin(&mut self.machine, stamp, &command) {
-                Progress::Done(output) => {
-                    Applying::Done(self.answer(stamp, proposal.key.as_ref(), &output))
-                }
-                Progress::More(work) => {
-                    Applying::More(Unfinished { stamp, key: proposal.key.clone(), work })
-                }
-            },
+        match progress {
+            Progress::Done(output) => {
+                Applying::Done(self.answer(stamp, proposal.key.as_ref(), &output))
+            }
+            Progress::More(work) => {
+                Applying::More(Unfinished { stamp, key: proposal.key.clone(), work })
+            }
         }
     }
 

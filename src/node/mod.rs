@@ -41,7 +41,8 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::env::{Env, rt};
-use crate::machine::{IdempotencyKey, Machine, Timestamp, Version};
+use crate::machine::command::{encode_command, encode_extension};
+use crate::machine::{Extension, IdempotencyKey, Machine, Timestamp, Version};
 use crate::raft::NodeId;
 
 mod backup;
@@ -258,6 +259,29 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub async fn propose(
         &self,
         command: &M::Command,
+        key: Option<IdempotencyKey>,
+        limit: Duration,
+    ) -> Result<M::Output, ProposeError> {
+        self.submit(&|active| encode_command::<M>(command, active), key, limit).await
+    }
+
+    /// Like [`propose`](Self::propose), for an [`Extension`].
+    ///
+    /// # Errors
+    ///
+    /// See [`ProposeError`].
+    pub async fn propose_extension(
+        &self,
+        extension: &(impl Extension<M> + serde::Serialize),
+        key: Option<IdempotencyKey>,
+        limit: Duration,
+    ) -> Result<M::Output, ProposeError> {
+        self.submit(&|active| encode_extension(extension, active), key, limit).await
+    }
+
+    async fn submit(
+        &self,
+        command: propose::Encoder<'_>,
         key: Option<IdempotencyKey>,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {

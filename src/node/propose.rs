@@ -13,7 +13,7 @@ use super::member::Member;
 use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::env::{Env, rt};
-use crate::machine::command::{decode, encode_command};
+use crate::machine::command::Instruction;
 use crate::machine::{
     Applied, COMMAND_BYTES_MAX, IdempotencyKey, Machine, Outcome, Proposal, Timestamp,
 };
@@ -31,10 +31,12 @@ pub(super) enum AttemptResult {
     Unknown,
 }
 
-/// Encodes `command` for the log of a cluster whose machine has the version `active`.
-fn encode<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, ProposeError> {
-    let command = encode_command::<M>(command, active);
-    let command = command.map_err(|needed| ProposeError::TooNew { needed, active })?;
+/// Encodes a command for a version of the machine, or returns the later version that it needs.
+pub(super) type Encoder<'a> = &'a (dyn Fn(u32) -> Result<Bytes, u32> + Sync);
+
+/// Encodes a command for the log of a cluster whose machine has the version `active`.
+fn encode<M: Machine>(command: Encoder<'_>, active: u32) -> Result<Bytes, ProposeError> {
+    let command = command(active).map_err(|needed| ProposeError::TooNew { needed, active })?;
     check::<M>(&command).map_err(ProposeError::Invalid)?;
     Ok(command)
 }
@@ -48,7 +50,11 @@ fn check<M: Machine>(command: &Bytes) -> Result<(), String> {
             command.len()
         ));
     }
-    decode::<M, M::Command>(command).map(drop).map_err(|error| error.to_string())
+    match Instruction::<M>::decode(command) {
+        Ok(Instruction::Command(_) | Instruction::Extension(_)) => Ok(()),
+        Ok(Instruction::Tick | Instruction::Library(_)) => Err("it is no command".to_owned()),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 /// The machine's output for a command that it has `applied`.
@@ -71,7 +77,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// it learns the version from the leader, because this node may lag behind.
     pub(super) async fn encode(
         &self,
-        command: &M::Command,
+        command: Encoder<'_>,
         deadline: rt::Instant<E>,
     ) -> Result<Bytes, ProposeError> {
         let active = self.images.borrow().state.active_version().machine;
@@ -261,6 +267,11 @@ mod tests {
     use serde::{Deserialize, Serialize};
 
     use super::*;
+    use crate::machine::command::encode_command;
+
+    fn encode<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, ProposeError> {
+        super::encode::<M>(&|active| encode_command::<M>(command, active), active)
+    }
 
     #[derive(Clone, Default, Serialize, Deserialize)]
     struct Names;

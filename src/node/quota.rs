@@ -8,6 +8,7 @@ use super::ledger::{Excess, Ticket, Verdict};
 use super::member::Member;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::env::{Env, rt};
+use crate::machine::command::Instruction;
 use crate::machine::{Machine, Proposal};
 use crate::raft::Term;
 
@@ -21,7 +22,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         proposal: &mut Proposal,
         deadline: rt::Instant<E>,
     ) -> Result<Ticket, Option<Excess>> {
-        let Ok(Some(command)) = proposal.decode::<M>() else {
+        let Ok(command) = Instruction::<M>::of(proposal) else {
             return Ok(self.shared.ledger.lock().issue());
         };
         let (term, mut is_proved) = (self.term(), false);
@@ -60,11 +61,11 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    fn verdict(&self, proposal: &Proposal, command: &M::Command, term: Term) -> Verdict {
+    fn verdict(&self, proposal: &Proposal, command: &Instruction<M>, term: Term) -> Verdict {
         // The state is read under the lock. An older state could lack a settled proposal.
         let mut ledger = self.shared.ledger.lock();
         let image = self.images.borrow();
-        let growth = image.state.growth_bytes(command);
+        let growth = command.growth_bytes(&image.state);
         if growth == 0 {
             return Verdict::Fits(ledger.issue());
         }

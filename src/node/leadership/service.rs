@@ -10,14 +10,15 @@ use openraft::async_runtime::watch::WatchReceiver;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::machine::Machine;
+use crate::machine::command::encode_command;
 use crate::node::error::{ProposeError, ReadError};
 use crate::node::member::Member;
 use crate::node::propose::{AttemptResult, output};
 use crate::node::service::LeaderService;
 use crate::node::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::node::{Node, NodeParts, REQUEST_DEADLINE};
-use crate::raft::Term;
 use crate::raft::network::message::{Request, Response};
+use crate::raft::{NodeId, Term};
 
 impl<E: Env, M: Machine> Node<E, M> {
     /// Sets the service that this node runs while it leads. Call this before [`run`](Self::run).
@@ -66,7 +67,8 @@ impl<E: Env, M: Machine> Node<E, M> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::NoLeader)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
-        let command = member.encode(command, rt::now::<E>() + limit).await?;
+        let encoder = |active| encode_command::<M>(command, active);
+        let command = member.encode(&encoder, rt::now::<E>() + limit).await?;
         if member.leading_term() != Some(term) {
             return Err(ProposeError::NoLeader);
         }
@@ -76,6 +78,24 @@ impl<E: Env, M: Machine> Node<E, M> {
             AttemptResult::OverQuota(excess) => Err(excess.into()),
             AttemptResult::Unknown => Err(ProposeError::Unknown),
         }
+    }
+
+    /// The leader and its term, if this node knows that the leader was alive recently. A majority
+    /// has voted for it. A later leader may exist already.
+    #[must_use]
+    pub fn known_leader(&self) -> Option<(NodeId, Term)> {
+        let member = self.member()?;
+        let metrics = member.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        Some((member.live_leader(&metrics)?, metrics.current_term))
+    }
+
+    /// The term in which this node is the [known leader](Self::known_leader), once it has applied
+    /// everything that earlier leaders committed. `None` while it stops.
+    #[must_use]
+    pub fn leading_term(&self) -> Option<Term> {
+        let member = self.member().filter(|_| !self.parts.setup.is_stopping())?;
+        member.leading_term().filter(|_| member.knows_live_leader())
     }
 
     /// Whether a majority confirms within `limit` that this node still leads in `term`. Then no

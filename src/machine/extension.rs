@@ -1,0 +1,22 @@
+//! Commands that the type of a machine's commands cannot hold.
+
+use super::{Machine, Progress, Timestamp};
+
+/// A command beside [`Machine::Command`]. Most machines need none: they append a variant.
+///
+/// That is impossible if a library has released its commands as an exhaustive enum. Such a machine
+/// puts its later commands into a second type. [`Machine::read_extension`] decodes that type, and
+/// [`Node::propose_extension`](crate::node::Node::propose_extension) proposes it.
+pub trait Extension<M: Machine>: Send + Sync {
+    /// The version of the machine that introduced it, 2 or later.
+    fn version(&self) -> u32;
+
+    /// Applies it, under the rules of [`Machine::begin`].
+    fn begin(&self, machine: &mut M, now: Timestamp) -> Progress<M>;
+
+    /// See [`Machine::growth_bytes`].
+    fn growth_bytes(&self, machine: &M) -> u64 {
+        let _ = machine;
+        0
+    }
+}
