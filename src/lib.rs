@@ -59,7 +59,8 @@
 //! | `http` | [`http`] and [`server`]: an HTTP server for any machine, `/cluster`, `/readyz` | |
 //! | `metadata` | [`kraft`] | `http` |
 //! | `compression` | gzip and zstd for the answers of the metadata's API | `metadata` |
-//! | `cli` | the `yakt` command | `metadata` |
+//! | `kafka` | `kraft::kafka`: a controller listener for Kafka's brokers | `metadata` |
+//! | `cli` | the `yakt` command | `kafka` |
 //!
 //! # Determinism
 //!

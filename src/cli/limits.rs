@@ -17,11 +17,18 @@ const HTTP_MIN: usize = 16;
 const RAFT_MIN: usize = 32;
 
 /// Raises the soft descriptor limit to the hard limit, and returns connection limits that fit
-/// within it. Warns if they are lower than `wanted`.
-pub(super) fn connections(wanted: ConnectionLimits) -> ConnectionLimits {
+/// within it. Warns if they are lower than `wanted`. Lowers the connections of Kafka's brokers to at
+/// most a quarter of the limit.
+pub(super) fn connections(wanted: ConnectionLimits, kafka: Option<&mut usize>) -> ConnectionLimits {
     let Some(descriptors) = raise() else { return wanted };
-    let (limits, needed) = (fit(wanted, descriptors), needed(wanted));
-    if limits != wanted {
+    let kafka_wanted = kafka.as_deref().copied().unwrap_or(0);
+    let kafka_allowed = kafka_wanted.min(descriptors / 4);
+    if let Some(kafka) = kafka {
+        *kafka = kafka_allowed;
+    }
+    let limits = fit(wanted, descriptors - kafka_allowed);
+    let needed = needed(wanted).saturating_add(kafka_wanted);
+    if limits != wanted || kafka_allowed < kafka_wanted {
         tracing::warn!(
             descriptors,
             needed,

@@ -13,6 +13,7 @@
 //! | `yakt bench` | puts load on a cluster and measures it |
 //! | `yakt brokers`, `topics`, `partitions` | shows and changes brokers and topics |
 //! | `yakt configs`, `features` | shows and changes settings |
+//! | `yakt kafka` | shows Kafka mode, turns it on, and prints a broker's settings |
 //! | `yakt watch` | prints every change of the metadata |
 //! | `yakt completions` | prints a script that completes commands in a shell |
 //!
@@ -35,6 +36,7 @@ use yakt::raft::OpenError;
 
 mod addr;
 mod bench;
+mod kafka;
 mod limits;
 mod log;
 mod members;
@@ -94,6 +96,8 @@ enum Command {
     Configs(metadata::Args<metadata::configs::Command>),
     /// Show and set the levels of features
     Features(metadata::Args<metadata::features::Command>),
+    /// Set up Kafka's brokers for this cluster
+    Kafka(metadata::Args<metadata::kafka::Command>),
     /// Print every change of the metadata as a line of JSON
     Watch(metadata::watch::Args),
     /// Print a script that completes commands in a shell
@@ -158,6 +162,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Partitions(args) => runtime.block_on(metadata::partitions::run(args)),
         Command::Configs(args) => runtime.block_on(metadata::configs::run(args)),
         Command::Features(args) => runtime.block_on(metadata::features::run(args)),
+        Command::Kafka(args) => runtime.block_on(metadata::kafka::run(args)),
         Command::Watch(args) => runtime.block_on(metadata::watch::run(args)),
         Command::Completions { shell } => completions(shell),
     };

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use tokio::io::AsyncReadExt;
 use uuid::Uuid;
-use yakt::env::TokioEnv;
-use yakt::node::{HTTP_CONNECTIONS_MAX, Node, NodeOptions};
+use yakt::env::{Env, TokioEnv};
+use yakt::kraft::kafka::KafkaOptions;
+use yakt::node::{HTTP_CONNECTIONS_MAX, Node, NodeOptions, RunError};
 use yakt::raft::NodeId;
 use yakt::raft::config::{HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL_MAX, RaftOptions};
 
@@ -79,6 +80,12 @@ pub(crate) struct Args {
     /// nodes
     #[arg(long, hide = true, value_name = "UUID")]
     instance: Option<Uuid>,
+    /// The address and port for Kafka's brokers, on every node of the cluster; with 0.0.0.0 or [::],
+    /// the node advertises the host of -a
+    #[arg(long, value_name = "HOST:PORT", help_heading = "Kafka")]
+    kafka: Option<Bind>,
+    #[command(flatten)]
+    kafka_flags: super::kafka::Flags,
 }
 
 fn heartbeat_interval(text: &str) -> Result<Duration, String> {
@@ -130,8 +137,15 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         tracing::warn!(%error, "cannot save address space; set MALLOC_ARENA_MAX=1");
     }
     let (stop_with_stdin, quota) = (args.stop_with_stdin, args.quota);
+    let mut kafka = args.kafka.as_ref().map(|bind| {
+        (
+            bind.to_string(),
+            args.kafka_flags.clone().options(bind.advertised(&args.addr.host).to_string()),
+        )
+    });
     let (mut options, http) = options(args)?;
-    options.connections = super::limits::connections(options.connections);
+    let of_brokers = kafka.as_mut().map(|(_, kafka)| &mut kafka.connections);
+    options.connections = super::limits::connections(options.connections, of_brokers);
     options.quota = super::quota::choose(quota);
     tracing::info!(node = options.id, raft = %options.raft_addr, data = %options.data.display(), "starting");
     let node = Node::new(TokioEnv, options);
@@ -157,12 +171,28 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         tracing::info!("stopping");
         stopping.stop();
     });
-    let result = Box::pin(yakt::server::run(node, &http)).await;
+    let result = match kafka {
+        Some((addr, kafka)) => Box::pin(run_with_kafka(node, [&http, &addr], kafka)).await,
+        None => Box::pin(yakt::server::run(node, &http)).await,
+    };
     if result.is_ok() {
         tracing::info!("stopped");
     }
     log.flush();
     Ok(result?)
+}
+
+/// Runs `node`, with its listeners for HTTP and for Kafka's brokers at `addrs`.
+async fn run_with_kafka(
+    node: yakt::http::Node<TokioEnv>,
+    addrs: [&str; 2],
+    options: KafkaOptions,
+) -> Result<(), RunError> {
+    let [http, kafka] = addrs.map(async |addr| {
+        let listener = TokioEnv.listen(addr).await;
+        listener.map_err(|source| RunError::Listen { addr: addr.to_owned(), source })
+    });
+    yakt::kraft::kafka::run(node, http.await?, kafka.await?, options).await
 }
 
 #[cfg(test)]

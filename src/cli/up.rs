@@ -15,6 +15,7 @@ use hyper::body::Bytes;
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
+use yakt::api::KafkaStatus;
 use yakt::client::Connection;
 use yakt::env::{TokioEnv, rt};
 use yakt::http::INSTANCE_HEADER;
@@ -68,6 +69,11 @@ pub(crate) struct Args {
     /// A further host name under which browsers may reach the nodes; may be repeated
     #[arg(long, value_name = "NAME", value_parser = super::addr::name)]
     http_name: Vec<String>,
+    /// Serve Kafka's brokers, on each node's Raft port + 2
+    #[arg(long, help_heading = "Kafka")]
+    kafka: bool,
+    #[command(flatten)]
+    kafka_flags: super::kafka::Flags,
 }
 
 /// One node's process.
@@ -75,6 +81,8 @@ struct Process {
     id: u16,
     raft: String,
     http: String,
+    /// The address for Kafka's brokers.
+    kafka: Option<String>,
     data: PathBuf,
     log: PathBuf,
     /// The other nodes' Raft addresses and data directories.
@@ -103,6 +111,7 @@ impl Process {
         if !ensemble.is_empty() {
             args.extend(["-e".to_owned(), ensemble.join(",")]);
         }
+        args.extend(self.kafka.iter().map(|addr| format!("--kafka={addr}")));
         args.extend_from_slice(&self.flags);
         args
     }
@@ -220,7 +229,7 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
         .into());
     }
     let port = |id: u16| u32::from(args.port) + 10 * u32::from(id - 1);
-    let last = port(args.nodes) + 1;
+    let last = port(args.nodes) + 1 + u32::from(args.kafka);
     if last > u32::from(u16::MAX) {
         return Err(format!(
             "{} nodes from port {} on need the ports up to {last}, and the highest port is 65535: \
@@ -233,11 +242,12 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
     let data = |id: u16| args.data.join(format!("node-{id}"));
     let quota = args.quota.iter().map(|quota| format!("--quota={quota}"));
     let names = args.http_name.iter().map(|name| format!("--http-name={name}"));
-    let flags: Vec<_> = quota.chain(names).collect();
+    let flags: Vec<_> = quota.chain(names).chain(args.kafka_flags.words()).collect();
     let node = |id: u16| Process {
         id,
         raft: raft(id),
         http: format!("127.0.0.1:{}", port(id) + 1),
+        kafka: args.kafka.then(|| format!("127.0.0.1:{}", port(id) + 2)),
         data: data(id),
         log: args.data.join(format!("node-{id}.log")),
         // The cluster may have had more nodes than are started now.
@@ -280,6 +290,29 @@ async fn check_one_cluster(nodes: &[Process]) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Waits briefly until the running nodes are known as controllers. Returns the next step for the
+/// user, or `None` without `--kafka`.
+async fn kafka_line(nodes: &[Process]) -> Option<String> {
+    let running: Vec<_> =
+        nodes.iter().filter(|it| it.kafka.is_some() && it.child.is_some()).collect();
+    let first = running.first()?;
+    let announced = async {
+        loop {
+            let status = first.get("/describe_kafka").await;
+            let status = status.and_then(|it| serde_json::from_slice::<KafkaStatus>(&it).ok());
+            if status.is_some_and(|status| status.controllers.len() >= running.len()) {
+                return;
+            }
+            sleep(WATCH_INTERVAL).await;
+        }
+    };
+    let (purpose, command) = match timeout(ANSWER_LIMIT, announced).await {
+        Ok(()) => ("a Kafka broker's settings", "config"),
+        Err(_) => ("Kafka's brokers are not served yet; see", "status"),
+    };
+    Some(format!("{purpose}: yakt kafka {command} --addr {}", first.http))
+}
+
 async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> {
     let is_new = !nodes.iter().any(|node| is_claimed(&node.data));
     for node in nodes.iter_mut() {
@@ -288,6 +321,7 @@ async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> 
     let started = Instant::now();
     wait_until_ready(nodes, started, is_new).await?;
     check_one_cluster(nodes).await?;
+    let kafka = kafka_line(nodes).await;
     let ready: Vec<_> = nodes.iter().filter(|node| node.child.is_some()).collect();
     print::news(format_args!(
         "{} nodes are ready after {:.1} s",
@@ -307,6 +341,9 @@ async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> 
     }
     if let Some(console) = console {
         print::news(format_args!("console: {console}"));
+    }
+    if let Some(kafka) = kafka {
+        print::news(kafka);
     }
     print::news("Ctrl-C stops all nodes; to see a failover, kill -9 the leader's pid");
     let mut shown = String::new();

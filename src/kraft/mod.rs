@@ -6,6 +6,7 @@
 //! |---|---|
 //! | [`client`] | a client of the HTTP API |
 //! | [`http`] | the HTTP front end: it parses a request, calls the service, and renders the answer |
+//! | `kafka` | the same for Kafka's protocol, with the feature `kafka` |
 //! | [`service`] | the operations and the feed of records, for every front end |
 //! | [`controller`] | the leader's duties: broker sessions and elections |
 //! | [`api`] | the requests of the operations |
@@ -15,6 +16,8 @@ pub mod api;
 pub mod client;
 pub mod controller;
 pub mod http;
+#[cfg(feature = "kafka")]
+pub mod kafka;
 pub mod metadata;
 mod server;
 pub mod service;

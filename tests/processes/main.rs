@@ -27,6 +27,7 @@
 //! | `fleet` | brokers with sessions, their partitions, and watchers |
 //! | `watches` | watchers of a cut-off node, and places from another history |
 //! | `replicas` | placement, moves, elections, repeated registrations and shutdowns |
+//! | `kafka` | Kafka mode, and bad frames on its listener |
 //! | `machines` | networks that drop packets, and wrong clocks; needs root |
 //! | `readme` | the commands of the README |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
@@ -54,6 +55,7 @@ mod growth;
 mod histories;
 mod identity;
 mod input;
+mod kafka;
 mod large;
 mod limits;
 mod machines;

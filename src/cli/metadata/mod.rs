@@ -13,6 +13,7 @@ use super::{Failure, addr, print, table};
 pub(super) mod brokers;
 pub(super) mod configs;
 pub(super) mod features;
+pub(super) mod kafka;
 pub(super) mod partitions;
 pub(super) mod topics;
 pub(super) mod watch;

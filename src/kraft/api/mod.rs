@@ -17,6 +17,7 @@
 //! ```
 
 mod broker;
+mod kafka;
 mod partition;
 mod replicas;
 mod scalars;
@@ -27,6 +28,7 @@ pub(crate) mod uuids;
 pub use self::broker::{
     HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
 };
+pub use self::kafka::KafkaStatus;
 pub use self::partition::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
     ElectionType, PartitionName, ReassignPartitionRequest,

@@ -10,8 +10,8 @@ use crate::env::Env;
 use crate::kraft::api::{
     AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionRequest, CreatePartitionRequest,
     CreatePartitionsRequest, CreateTopicRequest, ElectLeadersRequest, FeatureDescription,
-    HeartbeatAnswer, HeartbeatRequest, ReassignPartitionRequest, RegisterBrokerRequest,
-    RegisterProducerRequest, UpdateBrokerRequest, UpdateFeatureRequest,
+    HeartbeatAnswer, HeartbeatRequest, KafkaStatus, ReassignPartitionRequest,
+    RegisterBrokerRequest, RegisterProducerRequest, UpdateBrokerRequest, UpdateFeatureRequest,
 };
 use crate::kraft::metadata::{
     BrokerRef, ConfigRecord, ConfigResource, FeatureLevelRecord, PartitionId, PartitionRecord,
@@ -248,6 +248,24 @@ impl<E: Env> Client<E> {
             features: Vec<FeatureDescription>,
         }
         Ok(self.get::<Features>("/get_features").await?.features)
+    }
+
+    /// Whether and how the cluster serves Kafka's brokers.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn kafka_status(&self) -> Result<KafkaStatus, ClientError> {
+        self.get("/describe_kafka").await
+    }
+
+    /// Turns Kafka mode on for good.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn enable_kafka(&self) -> Answer<FeatureLevelRecord> {
+        self.change("/enable_kafka", &json!({})).await
     }
 
     /// The configs of a topic or broker, as JSON: see `/docs`.

@@ -76,6 +76,8 @@ enum Request {
     Heartbeat(HeartbeatRequest),
     ExpiredSession(BrokerId),
     Silences,
+    /// Exists only in Kafka mode.
+    KafkaHeartbeat(HeartbeatRequest),
 }
 
 /// The answer of the leader's controller.
@@ -112,7 +114,31 @@ pub async fn heartbeat<E: Env>(
     heartbeat: HeartbeatRequest,
     limit: Duration,
 ) -> Result<HeartbeatAnswer, HeartbeatError> {
-    match ask(node, &Request::Heartbeat(heartbeat), limit).await? {
+    beat(node, &Request::Heartbeat(heartbeat), limit).await
+}
+
+/// Like [`heartbeat`], for a heartbeat that came through Kafka's protocol.
+pub(crate) async fn kafka_heartbeat<E: Env>(
+    node: &Node<E, State>,
+    heartbeat: HeartbeatRequest,
+    limit: Duration,
+) -> Result<HeartbeatAnswer, HeartbeatError> {
+    beat(node, &Request::KafkaHeartbeat(heartbeat), limit).await
+}
+
+/// Refuses other heartbeats in Kafka mode. They could keep a dead broker in the ISRs.
+pub(crate) fn check_http_heartbeat(state: &State) -> Result<(), Rejection> {
+    let message = "the cluster serves Kafka's brokers: only a broker itself may send its heartbeat, \
+                   through Kafka's protocol";
+    state.kafka().map_or(Ok(()), |_| Err(Rejection::new(RejectionCode::HarmsKafka, message)))
+}
+
+async fn beat<E: Env>(
+    node: &Node<E, State>,
+    request: &Request,
+    limit: Duration,
+) -> Result<HeartbeatAnswer, HeartbeatError> {
+    match ask(node, request, limit).await? {
         Answer::Heartbeat(answer) => Ok(answer),
         Answer::Refused(rejection) => Err(rejection.into()),
         _ => Err(ReadError::NoLeader.into()),
@@ -187,7 +213,15 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
     ) -> ServiceFuture<'a, Bytes> {
         Box::pin(async move {
             let answer = match decode_versioned(&request) {
-                Ok(Request::Heartbeat(heartbeat)) => self.heartbeat(node, term, heartbeat).await,
+                Ok(Request::Heartbeat(_))
+                    if let Some(Err(refusal)) =
+                        node.image().map(|it| check_http_heartbeat(&it.state)) =>
+                {
+                    Answer::Refused(refusal)
+                }
+                Ok(Request::Heartbeat(beat) | Request::KafkaHeartbeat(beat)) => {
+                    self.heartbeat(node, term, beat).await
+                }
                 Ok(Request::ExpiredSession(broker)) => self.expired_session(node, term, broker),
                 Ok(Request::Silences) => self.silences(node, term),
                 Err(_) => Answer::Failed,
@@ -268,7 +302,11 @@ impl<E: Env> Controller<E> {
         let unfenced = image.state.brokers().filter_map(|broker| {
             let broker = &broker.fields;
             let timeout = broker.session_timeout_ms?.get();
-            (broker.broker_status != BrokerStatus::Fenced).then(|| (session_of(broker), timeout))
+            // After a restore, the order in which brokers return decides which of them stay in sync.
+            let is_awaited =
+                image.state.kafka().is_some_and(|it| broker.broker_epoch < it.first_offset());
+            let may_expire = broker.broker_status != BrokerStatus::Fenced && !is_awaited;
+            may_expire.then(|| (session_of(broker), timeout))
         });
         self.sessions(term, |sessions| sessions.expired(image.state.next_offset(), unfenced, now))
     }

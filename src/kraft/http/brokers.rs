@@ -32,6 +32,7 @@ refusals! {
             RejectionCode::DuplicateUuid,
             RejectionCode::InvalidRegistration,
             RejectionCode::UnsupportedVersion,
+            RejectionCode::HarmsKafka,
         ]);
     UpdateRefusals: BODY, [WRONG_RECORD], WRITE,
         rejections([
@@ -39,9 +40,14 @@ refusals! {
             RejectionCode::BrokerClosed,
             RejectionCode::StaleEpoch,
             RejectionCode::IllegalStatus,
+            RejectionCode::HarmsKafka,
         ]);
     UnregisterRefusals: [Code::INVALID_PATH], WITHOUT_BODY, WRITE,
-        rejections([RejectionCode::UnknownBroker, RejectionCode::BrokerClosed]);
+        rejections([
+            RejectionCode::UnknownBroker,
+            RejectionCode::BrokerClosed,
+            RejectionCode::HarmsKafka,
+        ]);
     ActiveRefusals: READ;
     ByIdRefusals: READ, [Code::INVALID_PATH], rejections([RejectionCode::UnknownBroker]);
 }

@@ -13,7 +13,7 @@ use crate::env::Env;
 use crate::http::Problem;
 use crate::http::description::{BODY, refusals};
 use crate::kraft::api::{FeatureDescription, UpdateFeatureRequest};
-use crate::kraft::metadata::{FEATURES, RejectionCode, Timestamp};
+use crate::kraft::metadata::{RejectionCode, Timestamp};
 use crate::kraft::service::Service;
 
 refusals! {
@@ -75,7 +75,7 @@ pub(super) async fn list<E: Env>(
     Query(query, ..): Query<Consistency>,
 ) -> Result<Json<Features>, Problem> {
     let image = query.read_with_time(&service).await?;
-    let features = FEATURES.iter().map(|feature| FeatureDescription {
+    let features = image.state.known_features().iter().map(|feature| FeatureDescription {
         name: feature.name.to_owned(),
         feature_level: image.state.feature_level(feature.name),
         min: feature.level_min,

@@ -15,6 +15,7 @@
 //! | `partition_list` | `/get_partitions` |
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
+//! | `kafka` | `/describe_kafka` `/enable_kafka` |
 //! | `producers` | `/register_producer` `/allocate_producer_ids` `/get_producers` |
 //! | `mgmt` | `/broker_mgmt/{offset}` `/client_mgmt/{offset}` |
 //! | `watch` | `/watch/{offset}` |
@@ -41,6 +42,7 @@ mod configs;
 mod console;
 mod extract;
 mod features;
+mod kafka;
 mod metrics;
 mod mgmt;
 mod openapi;
@@ -127,6 +129,8 @@ fn routes<E: Env>(
         ("/describe_configs", get(configs::describe::<E>)),
         ("/update_feature", post(features::update::<E>)),
         ("/get_features", get(features::list::<E>)),
+        ("/describe_kafka", get(kafka::describe::<E>)),
+        ("/enable_kafka", post(kafka::enable::<E>)),
         ("/register_producer", post(producers::register::<E>)),
         ("/allocate_producer_ids", post(producers::allocate::<E>)),
         ("/get_producers", get(producers::list::<E>)),

@@ -11,8 +11,8 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, metrics, mgmt, partition_list, partitions,
-    problems, producers, sessions, topics, watch,
+    broker_work, brokers, configs, console, features, kafka, metrics, mgmt, partition_list,
+    partitions, problems, producers, sessions, topics, watch,
 };
 use crate::http::description::{self, refusals};
 use crate::http::{Code, cluster_description};
@@ -65,6 +65,8 @@ refusals! {
         configs::describe,
         features::update,
         features::list,
+        kafka::describe,
+        kafka::enable,
         producers::register,
         producers::allocate,
         producers::list,
@@ -83,6 +85,7 @@ refusals! {
         (name = "partitions"),
         (name = "configs", description = "Settings of topics and brokers."),
         (name = "features", description = "Protocol levels that all brokers support."),
+        (name = "kafka", description = "Serving Kafka's own brokers."),
         (name = "producers"),
         (name = "polling", description = "The requests that brokers and clients repeat.")
     )

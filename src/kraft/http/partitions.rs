@@ -33,6 +33,7 @@ refusals! {
             RejectionCode::DuplicatePartition,
             RejectionCode::BrokerClosed,
             RejectionCode::BrokerFenced,
+            RejectionCode::HarmsKafka,
         ]);
     AlterRefusals: BODY, WRITE,
         rejections([
@@ -45,6 +46,7 @@ refusals! {
             RejectionCode::StalePartitionEpoch,
             RejectionCode::InvalidIsr,
             RejectionCode::IneligibleReplica,
+            RejectionCode::HarmsKafka,
         ]);
     ElectRefusals: BODY, WRITE,
         rejections([

@@ -15,7 +15,7 @@ use crate::kraft::service::Service;
 
 refusals! {
     HeartbeatRefusals: BODY, [Code::INVALID_QUERY, Code::INVALID_IDEMPOTENCY_KEY, Code::INTERNAL, Code::NO_LEADER, Code::STARTING],
-        rejections([RejectionCode::StaleBrokerEpoch]);
+        rejections([RejectionCode::StaleBrokerEpoch, RejectionCode::HarmsKafka]);
 }
 
 /// Renew a broker's session

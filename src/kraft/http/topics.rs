@@ -43,6 +43,7 @@ refusals! {
             RejectionCode::DuplicateUuid,
             RejectionCode::CollidingTopicName,
             RejectionCode::InvalidConfig,
+            RejectionCode::HarmsKafka,
         ]);
     ByNameRefusals: READ, [Code::INVALID_PATH], rejections([RejectionCode::UnknownTopic]);
     ListRefusals: READ;

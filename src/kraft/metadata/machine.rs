@@ -1,12 +1,12 @@
 //! The metadata as a replicated state machine.
 
-use super::decide::{Decision, PART_PARTITIONS, decide};
+use super::decide::{Decision, PART_PARTITIONS, decide, decide_for_kafka};
 use super::rules::{Rules, VERSION};
 use super::state::State;
-use super::{Change, Layout, Record, Rejection, Timestamp};
-use crate::codec::DecodeError;
+use super::{Change, KafkaChange, Layout, Record, Rejection, Timestamp};
+use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
-use crate::machine::{Machine, Progress};
+use crate::machine::{Extension, Machine, Progress};
 use crate::probe::buggify;
 
 /// The answer to a command: its main record, or the reason for its refusal.
@@ -25,6 +25,46 @@ impl State {
     /// When the command would be refused.
     pub fn preview(&self, now: Timestamp, change: &Change) -> Outcome {
         decide(self, now, change).map(Decision::into_answer)
+    }
+
+    /// Like [`preview`](Self::preview), for a command of Kafka mode.
+    pub(crate) fn preview_for_kafka(&self, now: Timestamp, change: &KafkaChange) -> Outcome {
+        decide_for_kafka(self, now, change).map(Decision::into_answer)
+    }
+
+    /// Applies the first part of a decision.
+    fn carry_out(
+        &mut self,
+        now: Timestamp,
+        decided: Result<Decision, Rejection>,
+    ) -> Progress<Self> {
+        let mut decision = match decided {
+            Ok(decision) => decision,
+            Err(rejection) => return Progress::Done(Err(rejection)),
+        };
+        // Simulated commands are small, so only a tiny part splits them. Each node may choose its
+        // own size, because the size must not change the result.
+        let part = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
+        match decision.take_part(self, now, part) {
+            Some(answer) => Progress::Done(Ok(answer)),
+            None => {
+                Progress::More(Box::new(move |state| decision.take_part(state, now, part).map(Ok)))
+            }
+        }
+    }
+}
+
+impl Extension<State> for KafkaChange {
+    fn version(&self) -> u32 {
+        2
+    }
+
+    fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
+        state.carry_out(now, decide_for_kafka(state, now, self))
+    }
+
+    fn growth_bytes(&self, state: &State) -> u64 {
+        state.estimated_kafka_growth(self) as u64
     }
 }
 
@@ -45,19 +85,7 @@ impl Machine for State {
     }
 
     fn begin(&mut self, now: Timestamp, change: &Change) -> Progress<Self> {
-        let mut decision = match decide(self, now, change) {
-            Ok(decision) => decision,
-            Err(rejection) => return Progress::Done(Err(rejection)),
-        };
-        // Simulated commands are small, so only a tiny part splits them. Each node may choose its
-        // own size, because the size must not change the result.
-        let part = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
-        match decision.take_part(self, now, part) {
-            Some(answer) => Progress::Done(Ok(answer)),
-            None => {
-                Progress::More(Box::new(move |state| decision.take_part(state, now, part).map(Ok)))
-            }
-        }
+        self.carry_out(now, decide(self, now, change))
     }
 
     fn is_brief(&self, change: &Change) -> bool {
@@ -77,12 +105,17 @@ impl Machine for State {
         is_brief && !buggify!("a brief command is applied to a clone")
     }
 
+    fn read_extension(parts: &mut Parts<'_>) -> Result<Box<dyn Extension<Self>>, DecodeError> {
+        Ok(Box::new(parts.take::<KafkaChange>()?))
+    }
+
     fn upgrade_to(&mut self, _now: Timestamp, version: u32) {
         self.rules = Rules(version);
     }
 
     fn resume_after_loss(&mut self, now: Timestamp) {
         self.skip_offsets(now);
+        self.resume_kafka(now);
     }
 
     fn predecessor(snapshot: Option<&[u8]>) -> Result<Box<dyn Predecessor>, DecodeError> {

@@ -17,8 +17,8 @@
 //! 2. [`State::replay`] applies each record. Every change of the state is described by a record.
 //! 3. The answer is the main record, such as the record of a new topic.
 //!
-//! Records have consecutive offsets. Only a restore or a recovery leaves a gap. The records of one
-//! command are a [`Batch`].
+//! Records have consecutive offsets. Only a restore, a recovery and the start of [`KafkaMode`] leave
+//! a gap. The records of one command are a [`Batch`].
 //!
 //! ```
 //! use yakt::machine::{Machine, Timestamp};
@@ -82,24 +82,28 @@ pub use self::command::{
     Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
     RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
+pub(crate) use self::command::{KafkaChange, KafkaResource, ReplicaDirectory};
+pub(crate) use self::config::check_metrics_request;
 pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
     config_definitions,
 };
 pub use self::feature::{FEATURES, Feature};
+pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION};
 pub use self::machine::Outcome;
+pub(crate) use self::record::{ClientConfig, KafkaRecord};
 pub use self::record::{
-    ConfigRecord, FeatureLevelRecord, Fields, PartitionRange, PartitionRecord,
-    ProducerIdBlockRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
+    ClientResource, ConfigRecord, FeatureLevelRecord, Fields, KafkaController, PartitionRange,
+    PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
     RegistrationChangeBrokerRecord, RemoveTopicRecord, Stamped, TopicRecord,
 };
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
-pub use self::state::State;
+pub use self::state::{KafkaMode, State};
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
-    FeatureRange, Host, InvalidValue, LeaderEpoch, Listener, ListenerName, PartitionEpoch,
-    PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceName, ResourceType,
-    SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, snapshot_kind,
+    FeatureRange, Host, InvalidValue, KafkaClusterId, LeaderEpoch, Listener, ListenerName,
+    PartitionEpoch, PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceName,
+    ResourceType, SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, snapshot_kind,
 };
 pub use self::view::{
     Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,

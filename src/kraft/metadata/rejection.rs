@@ -156,6 +156,10 @@ codes! {
     InvalidConfig = "invalid_config", Invalid, 40;
     /// The config `delete.topic.enable` is false.
     TopicDeletionDisabled = "topic_deletion_disabled", Conflict, 73;
+    /// The cluster serves Kafka's brokers, and the change would harm them or their clients.
+    HarmsKafka = "harms_kafka", Conflict, 42;
+    /// Kafka mode is off, or cannot be turned on yet.
+    KafkaModeOff = "kafka_mode_off", Conflict, 42;
 }
 
 impl fmt::Display for RejectionCode {

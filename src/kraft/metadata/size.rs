@@ -12,8 +12,8 @@ use super::limits::{PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use super::state::State;
 use super::{
     AlterConfigs, BrokerRef, BrokerStatus, Change, ConfigChange, ConfigOperation, ConfigRecord,
-    CreatePartitions, CreateTopic, FeatureName, Layout, Listener, PartitionId, RegisterBroker,
-    RegisterBrokerRecord, UpdateBroker,
+    CreatePartitions, CreateTopic, FeatureName, KafkaChange, KafkaResource, Layout, Listener,
+    PartitionId, RegisterBroker, RegisterBrokerRecord, UpdateBroker,
 };
 
 /// A partition with up to [`USUAL_REPLICAS`] replicas.
@@ -31,6 +31,8 @@ const BROKER_BYTES: usize = 1_024;
 /// A listener or a feature of a broker, without its texts.
 const ITEM_BYTES: usize = 128;
 const LOG_DIR_BYTES: usize = 64;
+/// A replica outside the usual directory of its broker.
+const MOVED_REPLICA_BYTES: usize = 48;
 /// A change of a broker's registration.
 const BROKER_CHANGE_BYTES: usize = 256;
 /// A config without its value. A resource with a single config has a map of its own.
@@ -88,6 +90,41 @@ impl State {
             + brokers.all().map(|broker| stored_broker_bytes(&broker.fields)).sum::<usize>()
             + brokers.changes().len() * BROKER_CHANGE_BYTES
             + configs.all().map(|config| stored_config_bytes(&config.fields)).sum::<usize>()
+            + self.kafka().map_or(0, |kafka| {
+                let texts =
+                    kafka.client_configs().map(|(of, _, it)| of.name().len() + it.as_str().len());
+                kafka.directories.moved_count() * MOVED_REPLICA_BYTES
+                    + texts.map(config_bytes).sum::<usize>()
+            })
+    }
+
+    /// Like [`estimated_growth`](Self::estimated_growth), for a command of Kafka mode.
+    pub(super) fn estimated_kafka_growth(&self, change: &KafkaChange) -> usize {
+        match change {
+            KafkaChange::Trusted(change) => self.estimated_growth(change),
+            KafkaChange::ReassignEqually(change) => {
+                self.estimated_growth(&Change::ReassignPartition(change.clone()))
+            }
+            KafkaChange::AlterConfigs { resource: KafkaResource::Cluster(of), changes, .. } => self
+                .configs_growth(&AlterConfigs { resource: of.clone(), changes: changes.clone() }),
+            KafkaChange::AlterConfigs { resource: KafkaResource::Client(of), changes, .. } => {
+                let growth = |change: &ConfigChange| match &change.operation {
+                    ConfigOperation::Delete => 0,
+                    ConfigOperation::Set(text)
+                    | ConfigOperation::Append(text)
+                    | ConfigOperation::Subtract(text) => {
+                        config_bytes(of.name().len() + text.as_str().len())
+                    }
+                };
+                changes.iter().map(growth).sum()
+            }
+            KafkaChange::Enable { .. }
+            | KafkaChange::Announce(_)
+            | KafkaChange::Retire(_)
+            | KafkaChange::FailDirectories { .. }
+            | KafkaChange::AssignDirectories { .. }
+            | KafkaChange::UpdateFeatures(_) => 0,
+        }
     }
 
     /// The most that `change` adds to [`estimated_bytes`](Self::estimated_bytes).

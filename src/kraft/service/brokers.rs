@@ -130,6 +130,7 @@ impl<E: Env> Service<E> {
             return Ok(controller::heartbeat(self.node(), request, REQUEST_DEADLINE).await?);
         }
         let state = &self.read(Consistency::Linearizable).await?.state;
+        controller::check_http_heartbeat(state)?;
         state.preview(state.last_stamp(), &Change::FenceBroker(request.session()))?;
         let broker = state.broker(&request.broker_id.into());
         Ok(HeartbeatAnswer {

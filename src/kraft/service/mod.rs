@@ -17,6 +17,7 @@
 //! | file | operations |
 //! |---|---|
 //! | `brokers`, `topics`, `partitions`, `settings` | the operations on these objects |
+//! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
 //! | `write` | the way of every change into the log |
 //! | `poll` | snapshots and diffs by cluster time |
 //! | `feed`, `selection` | every record, in order |
@@ -25,17 +26,21 @@
 use std::sync::Arc;
 
 use self::contact::Contact;
+use self::kafka::KafkaListener;
 use self::waiting_room::WaitingRoom;
 use crate::env::{Env, rt};
 use crate::kraft::controller::Controller;
 use crate::kraft::metadata::State;
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use crate::raft::AppliedState;
+use crate::sync::Mutex;
 
 mod brokers;
 mod contact;
 mod error;
 mod feed;
+#[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls most of it"))]
+mod kafka;
 mod partitions;
 mod poll;
 mod selection;
@@ -72,6 +77,7 @@ struct Parts<E: Env> {
     queue: WorkQueue,
     room: WaitingRoom,
     contact: Contact,
+    kafka_listener: Mutex<Option<KafkaListener>>,
 }
 
 impl<E: Env> std::fmt::Debug for Service<E> {
@@ -88,8 +94,8 @@ impl<E: Env> Service<E> {
     /// When called twice for one node.
     pub fn new(node: Node<E>) -> Self {
         node.serve_as_leader(Arc::new(Controller::default()));
-        let (queue, room, contact) = Default::default();
-        Self(Arc::new(Parts { node, queue, room, contact }))
+        let (queue, room, contact, kafka_listener) = Default::default();
+        Self(Arc::new(Parts { node, queue, room, contact, kafka_listener }))
     }
 
     /// The node.

@@ -77,7 +77,11 @@ impl<E: Env> Service<E> {
         mut options: WriteOptions,
     ) -> Result<Record, ServiceError> {
         let deadline = Deadline::from_now();
-        let placed = match self.node().read(Consistency::Linearizable, deadline.left()).await {
+        // A leader has applied every acknowledged change. Kafka's tools always ask the leader.
+        let is_kafka = self.node().image().is_some_and(|image| image.state.kafka().is_some());
+        let is_current = is_kafka && self.node().leading_term().is_some();
+        let consistency = if is_current { Consistency::Stale } else { Consistency::Linearizable };
+        let placed = match self.node().read(consistency, deadline.left()).await {
             Ok(view) => self.queue().run(|| view.state.placed(&change, seed)).await,
             // A proposal waits for the start.
             Err(ReadError::Starting) => None,

@@ -8,11 +8,13 @@
 use serde::{Deserialize, Serialize};
 
 mod broker;
+mod kafka;
 mod partition;
 mod setting;
 mod topic;
 
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
+pub(crate) use self::kafka::{KafkaChange, KafkaResource, ReplicaDirectory};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,
     ReassignPartition,

@@ -1,5 +1,7 @@
 //! The definition of a config, and the validation of its values.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 /// One config of a topic or a broker.
@@ -108,6 +110,24 @@ fn is_ratio(text: &str) -> bool {
     let are_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     let is_zero = |text: &str| text.bytes().all(|b| b == b'0');
     are_digits(fraction) && (whole == "0" || (whole == "1" && is_zero(fraction)))
+}
+
+/// The list `present` with the items of `changed` appended, or without them.
+pub(in crate::kraft::metadata) fn edit_list(
+    present: &str,
+    changed: &str,
+    is_added: bool,
+) -> String {
+    let mut list: Vec<_> = items(present).collect();
+    // Use sets for the lookups, because each list can have thousands of items.
+    if is_added {
+        let mut known: BTreeSet<_> = list.iter().copied().collect();
+        list.extend(items(changed).filter(|item| known.insert(item)));
+    } else {
+        let removed: BTreeSet<_> = items(changed).collect();
+        list.retain(|item| !removed.contains(item));
+    }
+    list.join(",")
 }
 
 #[cfg(test)]

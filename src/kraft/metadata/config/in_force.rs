@@ -89,7 +89,7 @@ impl State {
     }
 
     /// The value of a config, and its source. Skips values without effect, which version 1 stored.
-    pub(in crate::kraft::metadata) fn value_in_force(
+    pub(crate) fn value_in_force(
         &self,
         resource: &ConfigResource,
         definition: &ConfigDefinition,
@@ -127,14 +127,14 @@ impl State {
     }
 
     /// Whether topics may be deleted. Always true in version 1.
-    pub(in crate::kraft::metadata) fn deletes_topics(&self) -> bool {
+    pub(crate) fn deletes_topics(&self) -> bool {
         let value = self.configs.value(&ConfigResource::Broker(None), DELETION);
         !self.rules.has(Rule::KafkaConfigs) || value != Some("false")
     }
 
     /// The cluster-wide value of an integer config. Parsing it always succeeds, because a value is
     /// checked when it is set.
-    pub(in crate::kraft::metadata) fn default_count(&self, name: &str) -> u32 {
+    pub(crate) fn default_count(&self, name: &str) -> u32 {
         let definition = config_definition(ResourceType::Broker, name);
         let resource = ConfigResource::Broker(None);
         let value = definition.and_then(|d| self.value_in_force(&resource, d).0);

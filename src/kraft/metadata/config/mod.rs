@@ -14,15 +14,19 @@ mod broker;
 mod combinations;
 mod definition;
 mod in_force;
+mod kafka;
 mod scope;
 mod topic;
 mod values;
 
 pub(super) use self::combinations::Proposed;
-pub(super) use self::definition::items;
+pub(super) use self::definition::edit_list;
+use self::definition::items;
 pub use self::definition::{ConfigDefinition, ConfigType};
 pub use self::in_force::{ConfigDescription, ConfigSource};
-pub(super) use self::scope::check_scope;
+pub(crate) use self::kafka::check_metrics_request;
+pub(super) use self::kafka::{check_client_configs, check_readable, is_list, is_secret};
+pub(super) use self::scope::{check_scope, is_in_file};
 pub(super) use self::values::plain_value;
 use super::ResourceType;
 

@@ -77,6 +77,11 @@ impl Scope {
     }
 }
 
+/// Whether the table of broker configs leaves the config `name` to the brokers.
+pub(in crate::kraft::metadata) fn is_in_file(name: &str) -> bool {
+    matches!(Scope::of(&ConfigResource::Broker(None), name), Scope::File(_))
+}
+
 /// Checks that the config `name` can be set for `resource`.
 pub(in crate::kraft::metadata) fn check_scope(
     resource: &ConfigResource,

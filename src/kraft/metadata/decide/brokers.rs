@@ -10,7 +10,7 @@
 
 use super::step::Step;
 use super::{Decider, Decision};
-use crate::kraft::metadata::feature::{FEATURES, Feature};
+use crate::kraft::metadata::feature::Feature;
 use crate::kraft::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{BrokerEntry, Slot};
@@ -84,7 +84,9 @@ impl Decider<'_> {
         let record = Record::from(Stamped { timestamp: self.now, fields });
         records.push(record.clone());
         let mut decision = Decision { answer: record, ..Decision::records(records) };
-        if former.is_some() && self.state.rules.has(Rule::RenewedPartitions) {
+        // Kafka's brokers name the epochs of ISR members, so their requests become stale anyway.
+        let names_ids = self.state.kafka.is_none();
+        if former.is_some() && names_ids && self.state.rules.has(Rule::RenewedPartitions) {
             decision
                 .steps
                 .push_back(Step::Renew { broker: id, rest: self.state.partitions.all_slots() });
@@ -143,7 +145,7 @@ impl Decider<'_> {
         if let Some(owner) = owners.into_iter().find(|owner| *owner != id) {
             return invalid(&format!("logDirs: a log directory belongs to broker {owner}"));
         }
-        for Feature { name, .. } in FEATURES {
+        for Feature { name, .. } in self.state.known_features() {
             let level = self.state.feature_level(name);
             if level != 0 && !features.get(*name).is_some_and(|range| range.contains(level)) {
                 let message =
@@ -241,13 +243,14 @@ impl Decider<'_> {
 
     /// Replaces a broker's record, and updates its partitions. Returns the decision and the record
     /// of the change.
-    fn change_broker(
+    pub(super) fn change_broker(
         &self,
         before: &BrokerEntry,
         next: RegisterBrokerRecord,
     ) -> (Decision, Record) {
         let id = next.broker_id;
         let (was_active, is_active) = (before.fields.is_active(), next.is_active());
+        let has_other_dirs = self.state.kafka.is_some() && next.log_dirs != before.fields.log_dirs;
         let records = records_of(next, self.now);
         let change = records[1].clone();
         let mut decision = Decision::records(records.into());
@@ -255,6 +258,9 @@ impl Decider<'_> {
             decision.steps.push_front(Step::Leave { broker: id, from: Slot::MIN });
         } else if is_active && !was_active {
             decision.steps.extend(self.returning(id));
+        } else if has_other_dirs {
+            let slots: Vec<_> = self.state.partitions.in_sync(id, Slot::MIN).collect();
+            decision.steps.push_back(Step::LeaveOffline { broker: id, slots: slots.into_iter() });
         }
         (decision, change)
     }

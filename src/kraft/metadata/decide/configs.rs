@@ -1,10 +1,9 @@
 //! The rules for changing configs.
 
-use std::collections::BTreeSet;
-
 use super::{Decider, Decision};
 use crate::kraft::metadata::config::{
-    ConfigDefinition, ConfigType, Proposed, check_scope, config_definition, items, plain_value,
+    ConfigDefinition, ConfigType, Proposed, check_readable, check_scope, config_definition,
+    edit_list, plain_value,
 };
 use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX};
 use crate::kraft::metadata::rules::Rule;
@@ -13,7 +12,7 @@ use crate::kraft::metadata::{
     Rejection, RejectionCode, Stamped,
 };
 
-fn invalid_config(message: String) -> Rejection {
+pub(super) fn invalid_config(message: String) -> Rejection {
     Rejection::new(RejectionCode::InvalidConfig, message)
 }
 
@@ -69,8 +68,14 @@ impl Decider<'_> {
                      in the files of the brokers"
                 )));
             }
+            if self.state.rules.has(Rule::KafkaConfigs) && *operation != ConfigOperation::Delete {
+                check_scope(resource, definition.name).map_err(invalid_config)?;
+            }
             let before = self.state.configs.get(resource, name.as_str());
             let value = self.changed_value(resource, definition, operation)?;
+            if self.state.kafka.is_some() {
+                check_readable(name, value.as_ref()).map_err(invalid_config)?;
+            }
             let is_same = before.map_or(value.is_none(), |before| before.fields.value == value);
             if !is_same {
                 proposed.change(definition.name, value.clone());
@@ -92,7 +97,7 @@ impl Decider<'_> {
     ///
     /// APPEND and SUBTRACT start from the value in force. Kafka skips the cluster's default there,
     /// which can turn on the deletion of a compacted topic's records.
-    fn changed_value(
+    pub(super) fn changed_value(
         &self,
         resource: &ConfigResource,
         definition: &ConfigDefinition,
@@ -100,9 +105,6 @@ impl Decider<'_> {
     ) -> Result<Option<ConfigValue>, Rejection> {
         let name = definition.name;
         let is_like_kafka = self.state.rules.has(Rule::KafkaConfigs);
-        if is_like_kafka && *operation != ConfigOperation::Delete {
-            check_scope(resource, name).map_err(invalid_config)?;
-        }
         let value = match operation {
             ConfigOperation::Delete => return Ok(None),
             ConfigOperation::Set(value) => value.clone(),
@@ -117,16 +119,9 @@ impl Decider<'_> {
                 } else {
                     self.state.configs.value(resource, name).or(definition.default)
                 };
-                let mut list: Vec<_> = items(present.unwrap_or_default()).collect();
-                // Use sets for the lookups, because each list can have thousands of items.
-                if matches!(operation, ConfigOperation::Subtract(_)) {
-                    let removed: BTreeSet<_> = items(changed.as_str()).collect();
-                    list.retain(|item| !removed.contains(item));
-                } else {
-                    let mut known: BTreeSet<_> = list.iter().copied().collect();
-                    list.extend(items(changed.as_str()).filter(|item| known.insert(item)));
-                }
-                config_value(name, &list.join(","))?
+                let is_added = matches!(operation, ConfigOperation::Append(_));
+                let list = edit_list(present.unwrap_or_default(), changed.as_str(), is_added);
+                config_value(name, &list)?
             }
         };
         let illegal =

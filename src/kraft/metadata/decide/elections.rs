@@ -58,7 +58,7 @@ impl Decider<'_> {
         let row = self.state.partitions.row(slot);
         let mut next = row.lists().to_replicas();
         next.isr.retain(|id| *id != broker);
-        self.elect(&mut next, row.topic(), |id| id != broker && self.state.brokers.is_active(id));
+        self.elect(&mut next, row.topic(), |id| id != broker && self.state.can_lead(row, id));
         if next.isr.is_empty() {
             next.isr.push(broker);
         }
@@ -69,7 +69,7 @@ impl Decider<'_> {
     pub(super) fn partition_with_leader(&self, slot: Slot) -> Option<Row> {
         let row = self.state.partitions.row(slot);
         let mut next = row.lists().to_replicas();
-        self.elect(&mut next, row.topic(), |id| self.state.brokers.is_active(id));
+        self.elect(&mut next, row.topic(), |id| self.state.can_lead(row, id));
         self.next_row(row, &next)
     }
 

@@ -21,6 +21,7 @@ use super::{Change, Record, Rejection, Timestamp};
 mod brokers;
 mod configs;
 mod elections;
+mod kafka;
 mod partitions;
 mod placement;
 mod proposer;
@@ -29,6 +30,7 @@ mod settings;
 mod step;
 mod topics;
 
+pub(super) use self::kafka::decide_for_kafka;
 use self::step::Step;
 
 /// Largest number of partitions that one part of a decision changes. A part takes about 1 ms. No
@@ -96,25 +98,10 @@ pub(super) fn decide(
     change: &Change,
 ) -> Result<Decision, Rejection> {
     let decider = Decider { state, now };
-    match change {
-        Change::RegisterBroker(change) => decider.register_broker(change),
-        Change::UpdateBroker(change) => decider.update_broker(change),
-        Change::UnregisterBroker(change) => decider.unregister_broker(change),
-        Change::FenceBroker(broker) => decider.fence_broker(*broker),
-        Change::UnfenceBroker(broker) => decider.unfence_broker(*broker),
-        Change::BeginShutdown(broker) => decider.begin_shutdown(*broker),
-        Change::CreateTopic(change) => decider.create_topic(change),
-        Change::CreatePartitions(change) => decider.create_partitions(change),
-        Change::DeleteTopic(change) => decider.delete_topic(change),
-        Change::CreatePartition(change) => decider.create_partition(change),
-        Change::AlterPartition(change) => decider.alter_partition(change),
-        Change::ElectLeaders(change) => decider.elect_leaders(change),
-        Change::ReassignPartition(change) => decider.reassign_partition(change),
-        Change::RegisterProducer(change) => decider.register_producer(change),
-        Change::AllocateProducerIds(change) => decider.allocate_producer_ids(change),
-        Change::AlterConfigs(change) => decider.alter_configs(change),
-        Change::UpdateFeature(change) => decider.update_feature(change),
+    if state.kafka.is_some() {
+        decider.check_harmless(change)?;
     }
+    decider.decide(change)
 }
 
 /// Applies the rules. Contains the state before a command or a step, and the command's stamp.
@@ -122,4 +109,28 @@ pub(super) fn decide(
 struct Decider<'a> {
     state: &'a State,
     now: Timestamp,
+}
+
+impl Decider<'_> {
+    fn decide(&self, change: &Change) -> Result<Decision, Rejection> {
+        match change {
+            Change::RegisterBroker(change) => self.register_broker(change),
+            Change::UpdateBroker(change) => self.update_broker(change),
+            Change::UnregisterBroker(change) => self.unregister_broker(change),
+            Change::FenceBroker(broker) => self.fence_broker(*broker),
+            Change::UnfenceBroker(broker) => self.unfence_broker(*broker),
+            Change::BeginShutdown(broker) => self.begin_shutdown(*broker),
+            Change::CreateTopic(change) => self.create_topic(change),
+            Change::CreatePartitions(change) => self.create_partitions(change),
+            Change::DeleteTopic(change) => self.delete_topic(change),
+            Change::CreatePartition(change) => self.create_partition(change),
+            Change::AlterPartition(change) => self.alter_partition(change),
+            Change::ElectLeaders(change) => self.elect_leaders(change),
+            Change::ReassignPartition(change) => self.reassign_partition(change),
+            Change::RegisterProducer(change) => self.register_producer(change),
+            Change::AllocateProducerIds(change) => self.allocate_producer_ids(change),
+            Change::AlterConfigs(change) => self.alter_configs(change),
+            Change::UpdateFeature(change) => self.update_feature(change),
+        }
+    }
 }

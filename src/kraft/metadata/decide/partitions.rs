@@ -156,8 +156,8 @@ impl Decider<'_> {
         next.isr = next.all.iter().copied().filter(|id| isr.contains(id)).collect();
         next.recovering = change.recovering;
         next.complete_reassignment();
-        let topic = self.state.partitions.row(slot).topic();
-        self.elect(&mut next, topic, |id| self.state.brokers.is_active(id));
+        let row = self.state.partitions.row(slot);
+        self.elect(&mut next, row.topic(), |id| self.state.can_lead(row, id));
         Ok(self.changed(slot, &next))
     }
 
@@ -288,7 +288,7 @@ impl Decider<'_> {
             let message = "the partition already has a leader that the election would keep";
             return Err(Rejection::new(RejectionCode::ElectionNotNeeded, message));
         }
-        let is_active = |id| self.state.brokers.is_active(id);
+        let is_active = |id| self.state.can_lead(self.state.partitions.row(slot), id);
         let (code, message) = match election {
             Election::Preferred => {
                 if preferred.is_some_and(|id| next.isr.contains(&id) && is_active(id)) {

@@ -45,18 +45,19 @@ impl Decider<'_> {
         let lists = self.state.partitions.row(slot).lists();
         let origin = self.state.partitions.origins().of(slot, &lists);
         let mut next = lists.to_replicas();
+        let can_lead = |id| self.state.can_lead(self.state.partitions.row(slot), id);
         match &change.replicas {
             Some(target) => {
                 let target = self.assignment(target, None)?;
                 begin(&mut next, &origin, target)?;
                 next.complete_reassignment();
-                next.elect(|id| self.state.brokers.is_active(id));
+                next.elect(can_lead);
             }
             None => {
                 let number = self.state.partitions.row(slot).topic();
                 let topic = &self.state.topics[number].fields.name;
                 cancel(&mut next, origin, self.state.allows_unclean_leaders(topic))?;
-                self.elect(&mut next, number, |id| self.state.brokers.is_active(id));
+                self.elect(&mut next, number, can_lead);
             }
         }
         Ok(self.changed(slot, &next))

@@ -1,7 +1,7 @@
 //! The rules for producer ids and features.
 
 use super::{Decider, Decision};
-use crate::kraft::metadata::feature::Feature;
+use crate::kraft::metadata::feature::{KRAFT_VERSION, METADATA_VERSION};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     AllocateProducerIds, FeatureLevelRecord, ProducerIdBlockRecord, ProducerIdsRecord,
@@ -62,12 +62,18 @@ impl Decider<'_> {
         let UpdateFeature { name, level, allow_downgrade } = change;
         let unsupported =
             |message: String| Rejection::new(RejectionCode::UnsupportedVersion, message);
-        let feature = Feature::named(name.as_str());
+        let feature = self.state.known_features().iter().find(|it| it.name == name.as_str());
         let feature = feature.ok_or_else(|| unsupported(format!("there is no feature {name}")))?;
         if !feature.supports(*level) {
             let (min, max) = (feature.level_min, feature.level_max);
             return Err(unsupported(format!(
                 "level {level} of {name} is not supported (0, or {min} to {max})"
+            )));
+        }
+        let is_needed = [KRAFT_VERSION, METADATA_VERSION].contains(&feature.name);
+        if *level == 0 && is_needed && self.state.kafka.is_some() {
+            return Err(unsupported(format!(
+                "Kafka's brokers need {name}; it cannot be turned off"
             )));
         }
         let present = self.state.feature_level(name.as_str());

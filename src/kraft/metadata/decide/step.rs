@@ -1,12 +1,16 @@
 //! The steps of a decision.
 
 use std::iter::Peekable;
+use std::sync::Arc;
 use std::vec;
 
 use super::Decider;
 use super::placement::Placement;
+use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{Row, Slot, Slots, State, TopicNumber};
-use crate::kraft::metadata::{BrokerId, PartitionId, Record, Timestamp, Uuid};
+use crate::kraft::metadata::{
+    BrokerId, ClientConfig, KafkaClusterId, PartitionId, Record, Timestamp, Uuid,
+};
 
 /// Examining this many partitions takes about as long as changing one.
 const EXAMINED_PER_CHANGE: usize = 16;
@@ -24,6 +28,16 @@ pub(super) enum Step {
     /// Increments the epochs of the partitions whose leader may have asked to add an earlier
     /// incarnation of `broker` to the ISR. `rest` contains the slots that are not examined yet.
     Renew { broker: BrokerId, rest: Slots },
+    /// Like `Leave`, but only for the replicas whose log directories have failed.
+    LeaveOffline { broker: BrokerId, slots: vec::IntoIter<Slot> },
+    /// Moves replicas of a broker to these directories.
+    Assign { broker: BrokerId, replicas: vec::IntoIter<(Slot, Uuid)> },
+    /// Turns Kafka mode on.
+    Enable(KafkaClusterId),
+    /// Replaces the controllers.
+    Controllers(Controllers),
+    /// Sets a config of a group or subscription.
+    ClientConfig(Arc<ClientConfig>),
     /// Creates partitions of a topic, with consecutive numbers from `next`. Each takes `cost` from
     /// the budget.
     Create { topic: Uuid, next: PartitionId, placement: Peekable<Placement>, cost: usize },
@@ -64,6 +78,31 @@ impl Step {
                     }
                 }
                 rest.len() == 0
+            }
+            Self::LeaveOffline { broker, slots } => {
+                replay_some(slots, state, now, left, |decider, slot| {
+                    decider.partition_without_offline(slot, *broker)
+                })
+            }
+            Self::Assign { broker, replicas } => {
+                for (slot, directory) in replicas.by_ref().take(*left) {
+                    *left -= 1;
+                    state.assign_directory(slot, *broker, directory);
+                    state.replay_row(Decider { state, now }.partition_assigned(slot, *broker));
+                }
+                replicas.len() == 0
+            }
+            Self::Enable(cluster_id) => {
+                state.enable_kafka(now, *cluster_id);
+                true
+            }
+            Self::Controllers(controllers) => {
+                state.replay_controllers(now, Arc::clone(controllers));
+                true
+            }
+            Self::ClientConfig(config) => {
+                state.replay_client_config(now, Arc::clone(config));
+                true
             }
             Self::Create { topic, next, placement, cost } => {
                 // The topic may be new, so its number is unknown until the earlier steps have run.

@@ -23,10 +23,13 @@ use utoipa::{PartialSchema, ToSchema};
 use super::Timestamp;
 
 mod broker;
+mod kafka;
 mod setting;
 mod topic;
 
 pub use self::broker::{RegisterBrokerRecord, RegistrationChangeBrokerRecord};
+pub(crate) use self::kafka::{ClientConfig, Controllers, KafkaRecord};
+pub use self::kafka::{ClientResource, KafkaController};
 pub use self::setting::{
     ConfigRecord, FeatureLevelRecord, ProducerIdBlockRecord, ProducerIdsRecord,
 };

@@ -74,7 +74,8 @@ impl State {
                 format!("partition {} of {:?}: {reason}", row.partition_id(), row.topic())
             })?;
         }
-        self.check_origins()
+        self.check_origins()?;
+        self.check_kafka()
     }
 
     fn check_origins(&self) -> Check {

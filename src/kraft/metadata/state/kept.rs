@@ -73,7 +73,7 @@ impl KeptRecords {
 
 /// A rough estimate of the memory that a record takes, in bytes. Most records are small. Only a few
 /// kinds contain long texts or lists.
-fn weight(record: &Record) -> usize {
+pub(super) fn weight(record: &Record) -> usize {
     const FIELDS: usize = 128;
     FIELDS
         + match record {

@@ -28,6 +28,7 @@
 //! | `brokers`, `topics`, `partitions`, `producers`, `settings` | the objects and their indexes |
 //! | `recent` | the changes of the last ten minutes, for diffs |
 //! | `kept` | the latest records, for watchers |
+//! | `kafka` | the state for Kafka's brokers |
 //! | `chunked` | a list that is cheap to append to |
 //! | `snapshot`, `invariants` | writing, reading and checking the whole state |
 
@@ -40,6 +41,7 @@ mod brokers;
 mod bulk_load;
 mod chunked;
 mod invariants;
+mod kafka;
 mod kept;
 mod partitions;
 mod producers;
@@ -50,6 +52,8 @@ mod topics;
 
 pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::chunked::ChunkedList;
+pub use self::kafka::KafkaMode;
+pub(super) use self::kafka::{Content, placeholder};
 use self::kept::KeptRecords;
 pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Row, Slot, Slots};
 pub(super) use self::producers::Producers;
@@ -76,6 +80,7 @@ pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 /// - If an ISR has several members, all of them are active. The last member stays in the ISR when
 ///   it is fenced or closed, because it is known to have all data.
 /// - The leader of a partition is active and in the ISR.
+/// - In Kafka mode, no leader is in a failed directory, and no live broker has a controller's id.
 /// - No record has a later stamp than the last change.
 #[derive(Clone, Debug)]
 pub struct State {
@@ -90,6 +95,7 @@ pub struct State {
     pub(super) producers: Producers,
     pub(super) configs: Configs,
     pub(super) features: Features,
+    pub(super) kafka: Option<KafkaMode>,
     /// Not part of snapshots and digests.
     kept: KeptRecords,
 }
@@ -106,6 +112,7 @@ impl Default for State {
             producers: Producers::default(),
             configs: Configs::default(),
             features: Features::default(),
+            kafka: None,
             kept: KeptRecords::default(),
         }
     }
@@ -145,6 +152,9 @@ impl State {
     /// When the record contradicts the state, for example because it names an unknown topic.
     pub fn replay(&mut self, record: &Record) {
         self.advance(record.timestamp());
+        if !matches!(record, Record::Partition(_)) {
+            self.note_record(record);
+        }
         match record {
             Record::RegisterBroker(broker) => self.brokers.replay(broker),
             Record::RegistrationChange(change) => self.brokers.replay_change(change.clone()),
@@ -176,6 +186,7 @@ impl State {
         if !self.kept.skips(stamp) {
             self.kept.push(self.partition_record(&row).into());
         }
+        self.note_row(&row);
         self.partitions.replay(row, self.rules);
     }
 
@@ -211,7 +222,9 @@ impl State {
                 panic!("the leader {uuid} of partition {partition_id} is unknown or replaced")
             })
         });
-        self.partitions.replay(Row::of(topic, leader, partition), self.rules);
+        let row = Row::of(topic, leader, partition);
+        self.note_row(&row);
+        self.partitions.replay(row, self.rules);
     }
 
     /// The latest records and the offset of the first one.

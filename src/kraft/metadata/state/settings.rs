@@ -88,6 +88,15 @@ impl Configs {
         value.map(ConfigValue::as_str)
     }
 
+    /// The configs of `resource` that have a value, sorted by name.
+    pub(in crate::kraft::metadata) fn of(
+        &self,
+        resource: &ConfigResource,
+    ) -> impl Iterator<Item = (&ConfigName, &ConfigValue)> {
+        let configs = self.entries.get(resource).into_iter().flatten();
+        configs.filter_map(|(name, config)| Some((name, config.fields.value.as_ref()?)))
+    }
+
     /// All entries, ordered by resource and name.
     pub(in crate::kraft::metadata) fn all(&self) -> impl Iterator<Item = &ConfigEntry> {
         self.entries.values().flat_map(OrdMap::values)

@@ -11,6 +11,7 @@ use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::brokers::{BrokerChangeEntry, BrokerEntry, Brokers};
+use super::kafka::{KafkaMode, WrittenKafkaMode};
 use super::partitions::{ElectionCounts, Lists, Origins, Partitions, Row, WrittenOrigins};
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
@@ -45,6 +46,8 @@ struct Written<'a> {
     origins: WrittenOrigins,
     #[serde(with = "Since::<2>")]
     elections: ElectionCounts,
+    #[serde(with = "Since::<2>")]
+    kafka: Option<WrittenKafkaMode>,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
 }
@@ -70,6 +73,8 @@ struct ReadHead {
     origins: WrittenOrigins,
     #[serde(with = "Since::<2>")]
     elections: ElectionCounts,
+    #[serde(with = "Since::<2>")]
+    kafka: Option<WrittenKafkaMode>,
     /// The number of slots. The content of each slot follows.
     partitions: u64,
 }
@@ -183,6 +188,7 @@ impl Snapshot for State {
             features: self.features.all().collect(),
             origins: self.partitions.origins().written(),
             elections: self.partitions.elections(),
+            kafka: self.kafka.as_ref().map(KafkaMode::written),
             partitions: &self.partitions,
         }
     }
@@ -204,6 +210,7 @@ impl Snapshot for State {
             producers: Producers::restore(last, head.producers, head.producer_id_block),
             configs: Configs::restore(last, head.configs),
             features: Features::restore(head.features),
+            kafka: head.kafka.map(KafkaMode::restore),
             kept: KeptRecords::default(),
         };
         state.check_last_change(now).map_err(DecodeError::corrupt)?;

@@ -1,6 +1,7 @@
 //! Types whose values are checked when they are parsed, and are valid from then on.
 
 mod broker;
+mod cluster_id;
 mod config_resource;
 mod id;
 mod limited;
@@ -9,6 +10,7 @@ mod snapshot_kind;
 mod text;
 
 pub use self::broker::{BrokerRef, BrokerStatus};
+pub use self::cluster_id::KafkaClusterId;
 pub use self::config_resource::{ConfigResource, ResourceName, ResourceType};
 pub use self::id::{
     BrokerId, Epoch, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, RecordOffset,

@@ -8,6 +8,7 @@
 mod batches;
 mod diff;
 mod image;
+mod kafka;
 mod objects;
 mod partition_list;
 

@@ -135,7 +135,7 @@ impl State {
             let preferred = *lists.all.first()?;
             let could_lead = lists.leader != Some(preferred)
                 && lists.isr.contains(&preferred)
-                && self.brokers.is_active(preferred);
+                && self.can_lead(row, preferred);
             could_lead.then(|| self.key_of(slot))
         })
     }
@@ -149,7 +149,7 @@ impl State {
             self.partitions.leaderless_of(id).map(move |slot| {
                 let row = self.partitions.row(slot);
                 // A partition with several active replicas is found only through the first one.
-                let first = row.lists().all.iter().find(|id| self.brokers.is_active(**id));
+                let first = row.lists().all.iter().find(|id| self.can_lead(row, **id));
                 let topic = &self.topics[row.topic()].fields.name;
                 (first == Some(&id) && self.allows_unclean_leaders(topic))
                     .then(|| self.key_of(slot))

@@ -202,6 +202,18 @@ impl Row {
         Self { stamp, partition_epoch, leader_epoch, packed, ..*self }
     }
 
+    /// This partition at `stamp`, with both epochs `by` higher.
+    pub(in crate::kraft::metadata) fn with_epochs_raised(&self, stamp: Timestamp, by: u32) -> Self {
+        let partition_epoch = self.partition_epoch.get().saturating_add(by).try_into();
+        let leader_epoch = self.leader_epoch.get().saturating_add(by).try_into();
+        Self {
+            stamp,
+            partition_epoch: partition_epoch.unwrap_or(PartitionEpoch::MAX),
+            leader_epoch: leader_epoch.unwrap_or(LeaderEpoch::MAX),
+            ..self.clone()
+        }
+    }
+
     pub(in crate::kraft::metadata) const fn topic(&self) -> TopicNumber {
         self.topic
     }

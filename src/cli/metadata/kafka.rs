@@ -1,0 +1,84 @@
+//! `yakt kafka`.
+
+use clap::Subcommand;
+use yakt::api::KafkaStatus;
+use yakt::metadata::{BrokerId, KafkaController};
+
+use super::{Args, Failure, print, table};
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// Show the cluster id and the controllers, or the obstacles to Kafka mode
+    Status,
+    /// Turn Kafka mode on for good, in a cluster that has had brokers or topics
+    Enable,
+    /// Print the lines for a broker's server.properties, and the command that formats its storage
+    Config {
+        /// The broker's node.id
+        #[arg(long, value_name = "ID", default_value_t = 1, value_parser = clap::value_parser!(u32).range(..=i64::from(BrokerId::MAX.get())))]
+        broker_id: u32,
+    },
+}
+
+pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
+    let client = common.client();
+    let mut status = client.kafka_status().await?;
+    match command {
+        Command::Status => common.print_change(&status, described(&status)),
+        Command::Enable if !status.obstacles.is_empty() => Err(described(&status).into()),
+        Command::Enable => {
+            client.enable_kafka().await?;
+            status = client.kafka_status().await?;
+            common.print_change(
+                &status,
+                "Kafka mode is on; `yakt kafka config` prints a broker's settings",
+            )
+        }
+        Command::Config { .. } if common.json => {
+            print::result(serde_json::to_string_pretty(&status)?)
+        }
+        Command::Config { broker_id } => print::result(properties(&status, broker_id)?),
+    }
+}
+
+/// The `HOST:PORT` of a controller.
+fn addr(KafkaController { host, port, .. }: &KafkaController) -> String {
+    if host.as_str().contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+fn described(status: &KafkaStatus) -> String {
+    let Some(id) = status.cluster_id else {
+        if status.obstacles.is_empty() {
+            return "Kafka mode is off; start every node with --kafka, and run `yakt kafka enable`"
+                .into();
+        }
+        return format!(
+            "Kafka mode is off. Repair these first:\n- {}",
+            status.obstacles.join("\n- ")
+        );
+    };
+    let rows = (status.controllers.iter())
+        .map(|it| [it.node.to_string(), it.id.to_string(), it.listener_name.to_string(), addr(it)]);
+    format!("cluster id {id}\n{}", table::table(["node", "kafka id", "listener", "address"], rows))
+}
+
+fn properties(status: &KafkaStatus, broker_id: u32) -> Result<String, Failure> {
+    let id = status.cluster_id.ok_or_else(|| described(status))?;
+    let first = status.controllers.first().ok_or("no node runs with --kafka")?;
+    if let Some(owner) = status.controllers.iter().find(|it| it.id.get() == broker_id) {
+        return Err(
+            format!("--broker-id: {broker_id} is the Kafka id of node {}", owner.node).into()
+        );
+    }
+    let servers: Vec<_> = status.controllers.iter().map(addr).collect();
+    Ok(format!(
+        "# Add `listeners` and `log.dirs`. Then format the storage, once:\n\
+         #   kafka-storage.sh format --cluster-id={id} --config server.properties\n\
+         process.roles=broker\n\
+         node.id={broker_id}\n\
+         controller.listener.names={}\n\
+         controller.quorum.bootstrap.servers={}",
+        first.listener_name,
+        servers.join(",")
+    ))
+}

@@ -1,0 +1,63 @@
+//! The endpoints about Kafka mode.
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::Response;
+
+use super::extract::{Consistency, Query};
+use super::problems::of_read;
+use super::schema::{FeatureEnvelope, READ, WRITE, rejections};
+use super::write::{Bare, WriteParams, changed};
+use crate::env::Env;
+use crate::http::description::refusals;
+use crate::http::validation::WITHOUT_BODY;
+use crate::http::{Code, Problem};
+use crate::kraft::api::KafkaStatus;
+use crate::kraft::metadata::RejectionCode;
+use crate::kraft::service::Service;
+
+refusals! {
+    DescribeRefusals: READ;
+    EnableRefusals: WITHOUT_BODY, WRITE, [Code::UPGRADE_NEEDED], rejections([RejectionCode::KafkaModeOff]);
+}
+
+/// Show whether and how the cluster serves Kafka's brokers
+#[utoipa::path(
+    get,
+    path = "/describe_kafka",
+    operation_id = "describeKafka",
+    tag = "kafka",
+    params(Consistency),
+    responses((status = 200, description = "Kafka mode.", body = KafkaStatus), DescribeRefusals)
+)]
+pub(super) async fn describe<E: Env>(
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
+) -> Result<Json<KafkaStatus>, Problem> {
+    service.kafka_status(query.level()).await.map(Json).map_err(of_read)
+}
+
+/// Turn Kafka mode on for good
+///
+/// The asked node must run with `--kafka`. `/describe_kafka` lists the obstacles in the metadata.
+#[utoipa::path(
+    post,
+    path = "/enable_kafka",
+    operation_id = "enableKafka",
+    tag = "kafka",
+    params(WriteParams),
+    responses(
+        (
+            status = 200,
+            description = "The feature `kraft.version`. A majority has the change on disk.",
+            body = FeatureEnvelope
+        ),
+        EnableRefusals,
+    )
+)]
+pub(super) async fn enable<E: Env>(
+    State(service): State<Service<E>>,
+    Bare(options): Bare,
+) -> Result<Response, Problem> {
+    changed(&service.enable_kafka(options).await?)
+}

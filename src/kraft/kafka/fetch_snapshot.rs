@@ -1,0 +1,78 @@
+//! `FetchSnapshot`: a snapshot in chunks (KIP-630).
+
+use super::front::Front;
+use super::number::{int, long};
+use super::protocol::quorum::{
+    Chunk, ChunkTopic, FetchSnapshotRequest, FetchSnapshotResponse, Leader, NodeEndpoint,
+    SnapshotPartition,
+};
+use super::protocol::{METADATA_TOPIC, code};
+use crate::env::Env;
+use crate::probe::buggify;
+
+/// Largest size of one chunk.
+const CHUNK_BYTES_MAX: usize = 4 << 20;
+
+/// The size of a chunk that a simulated node sometimes sends.
+const SMALL_CHUNK_BYTES: usize = 200;
+
+impl<E: Env> Front<E> {
+    pub(super) async fn fetch_snapshot(
+        &self,
+        request: FetchSnapshotRequest,
+        _: i16,
+    ) -> FetchSnapshotResponse {
+        let refused = |error| FetchSnapshotResponse { error, ..FetchSnapshotResponse::default() };
+        if self.is_foreign(request.replica_id, request.cluster_id.as_deref()) {
+            return refused(code::INCONSISTENT_CLUSTER_ID);
+        }
+        let [topic] = &request.topics[..] else { return refused(code::INVALID_REQUEST) };
+        let [asked] = &topic.partitions[..] else { return refused(code::INVALID_REQUEST) };
+        let (refusal, current, leader) = match self.leadership() {
+            Some(now) => (now.refusal(asked.leader_epoch), now.current(), now.leader),
+            None => (
+                Some(code::NOT_LEADER_OR_FOLLOWER),
+                Leader { id: -1, epoch: asked.leader_epoch },
+                None,
+            ),
+        };
+        let chunk = match refusal {
+            _ if topic.name != METADATA_TOPIC || asked.index != 0 => {
+                Err(code::UNKNOWN_TOPIC_OR_PARTITION)
+            }
+            Some(error) => Err(error),
+            None => self.chunk(asked, request.max_bytes).await,
+        };
+        let chunk = chunk.unwrap_or_else(|error| Chunk { error, ..Chunk::default() });
+        let chunk = Chunk {
+            index: asked.index,
+            snapshot: asked.snapshot.clone(),
+            leader: current,
+            ..chunk
+        };
+        let endpoints = leader.into_iter().map(|leader| NodeEndpoint {
+            id: int(leader.id),
+            host: leader.host.to_string(),
+            port: leader.port.get(),
+        });
+        let topics = vec![ChunkTopic { name: topic.name.clone(), partitions: vec![chunk] }];
+        FetchSnapshotResponse { topics, endpoints: endpoints.collect(), ..refused(code::NONE) }
+    }
+
+    async fn chunk(&self, asked: &SnapshotPartition, max_bytes: i32) -> Result<Chunk, i16> {
+        let all = self.snapshots.bytes(self.service.node().env(), &asked.snapshot).await;
+        let all = all.ok_or(code::SNAPSHOT_NOT_FOUND)?;
+        let start = usize::try_from(asked.position).ok().filter(|start| *start < all.len());
+        let start = start.ok_or(code::POSITION_OUT_OF_RANGE)?;
+        let is_small = buggify!("a Kafka broker gets a snapshot in small chunks");
+        let max = if is_small { SMALL_CHUNK_BYTES } else { CHUNK_BYTES_MAX };
+        let length = usize::try_from(max_bytes).unwrap_or(0).clamp(1, max);
+        let bytes = all.slice(start..all.len().min(start + length));
+        Ok(Chunk {
+            size: long(all.len() as u64),
+            position: asked.position,
+            bytes,
+            ..Chunk::default()
+        })
+    }
+}

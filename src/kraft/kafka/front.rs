@@ -1,0 +1,100 @@
+//! The state that all connections of a listener share, and the steps that all handlers share.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::Future;
+
+use futures_util::StreamExt;
+
+use super::KafkaOptions;
+use super::fault::Fault;
+use super::leadership::Leadership;
+use super::observers::Observers;
+use super::snapshots::Snapshots;
+use crate::env::{Env, rt};
+use crate::kraft::metadata::{KafkaChange, KafkaController, Record};
+use crate::kraft::service::{Service, View, WriteOptions};
+use crate::node::Consistency;
+use crate::quiet::Quiet;
+use crate::sync::Mutex;
+
+/// The number of items of one request that are proposed at the same time.
+const ITEMS_IN_FLIGHT: usize = 128;
+
+/// A cause of warnings. Each has its own rate limit, so that one cannot hide another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Trouble {
+    Accept,
+    Frame,
+    Mode,
+    Leader,
+    Fetch,
+    Registration,
+    Heartbeat,
+}
+
+/// The listener of one node. Each file of this folder adds the methods for one subject.
+pub(super) struct Front<E: Env> {
+    pub(super) service: Service<E>,
+    pub(super) options: KafkaOptions,
+    /// This node, as its options describe it.
+    pub(super) own: KafkaController,
+    pub(super) observers: Observers<E>,
+    pub(super) snapshots: Snapshots<E>,
+    warnings: Mutex<BTreeMap<Trouble, Quiet<rt::Instant<E>>>>,
+}
+
+impl<E: Env> Front<E> {
+    pub(super) fn new(service: Service<E>, options: KafkaOptions, own: KafkaController) -> Self {
+        let (observers, snapshots, warnings) = Default::default();
+        Self { service, options, own, observers, snapshots, warnings }
+    }
+
+    /// Logs a warning, unless `trouble` has had one recently.
+    pub(super) fn warn(&self, trouble: Trouble, text: std::fmt::Arguments<'_>) {
+        let noted = self.warnings.lock().entry(trouble).or_default().note(rt::now::<E>());
+        if let Some(omitted_lines) = noted {
+            tracing::warn!(omitted_lines, "{text}");
+        }
+    }
+
+    /// See [`Leadership::of`].
+    pub(super) fn leadership(&self) -> Option<Leadership<E>> {
+        Leadership::of(self.service.node())
+    }
+
+    /// The state of this node, if it is the active controller.
+    pub(super) fn lead(&self) -> Result<View<E>, Fault> {
+        let own = self.leadership().filter(|leadership| leadership.is_own);
+        own.map(|own| own.view).ok_or_else(Fault::not_controller)
+    }
+
+    /// Like [`lead`](Self::lead), with every change that was acknowledged before the call.
+    pub(super) async fn read(&self) -> Result<View<E>, Fault> {
+        self.lead()?;
+        Ok(self.service.read(Consistency::Linearizable).await?)
+    }
+
+    /// Makes `change`, or only checks it.
+    pub(super) async fn write(
+        &self,
+        change: KafkaChange,
+        validate_only: bool,
+    ) -> Result<Record, Fault> {
+        self.lead()?;
+        Ok(self.service.write_for_kafka(&change, WriteOptions::new(None, validate_only)).await?)
+    }
+}
+
+/// The outputs of `work` for all `items`, in order. Several items are under way at the same time.
+pub(super) fn each<T, F: Future>(
+    items: Vec<T>,
+    work: impl FnMut(T) -> F,
+) -> impl Future<Output = Vec<F::Output>> {
+    futures_util::stream::iter(items).map(work).buffered(ITEMS_IN_FLIGHT).collect()
+}
+
+/// The keys that occur more than once.
+pub(super) fn repeated<K: Ord>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
+    let mut seen = BTreeSet::new();
+    keys.filter_map(|key| seen.replace(key)).collect()
+}

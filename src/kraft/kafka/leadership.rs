@@ -1,0 +1,50 @@
+//! The leader and its epoch, as one node tells them to brokers.
+
+use std::cmp::Ordering;
+
+use super::number::int;
+use super::protocol::code;
+use super::protocol::quorum::Leader;
+use crate::env::Env;
+use crate::kraft::metadata::KafkaController;
+use crate::kraft::service::{Node, View};
+
+/// The leader that brokers should know.
+pub(super) struct Leadership<E: Env> {
+    pub(super) view: View<E>,
+    /// The Raft term. Without a leader, it is the term of the last applied entry. A candidate's term
+    /// may never get a leader, and a broker does not return to an earlier epoch.
+    pub(super) epoch: i32,
+    /// `None` also if the leader's listener is unknown, because that would stop a broker.
+    pub(super) leader: Option<KafkaController>,
+    /// Whether this node leads, and `view` has every record that a broker can have.
+    pub(super) is_own: bool,
+}
+
+impl<E: Env> Leadership<E> {
+    /// `None` while the node starts, or while Kafka mode is off.
+    pub(super) fn of(node: &Node<E>) -> Option<Self> {
+        // The term is read first, so that the view is from that term or later.
+        let led = node.leading_term();
+        let view = node.image()?;
+        let known = led.map(|term| (node.id(), term)).or_else(|| node.known_leader());
+        let term = known.map(|(_, term)| term).or(view.last_applied().map(|last| last.term))?;
+        let epoch = i32::try_from(term).ok()?;
+        let is_leader = |it: &&KafkaController| known.is_some_and(|(id, _)| id == it.node);
+        let leader = view.state.kafka()?.controllers().find(is_leader).cloned();
+        Some(Self { epoch, is_own: led.is_some() && leader.is_some(), leader, view })
+    }
+
+    pub(super) fn current(&self) -> Leader {
+        Leader { id: self.leader.as_ref().map_or(-1, |it| int(it.id)), epoch: self.epoch }
+    }
+
+    /// The error for a request in `epoch`, unless this node leads in it.
+    pub(super) fn refusal(&self, epoch: i32) -> Option<i16> {
+        match epoch.cmp(&self.epoch) {
+            Ordering::Less => Some(code::FENCED_LEADER_EPOCH),
+            Ordering::Greater => Some(code::UNKNOWN_LEADER_EPOCH),
+            Ordering::Equal => (!self.is_own).then_some(code::NOT_LEADER_OR_FOLLOWER),
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! The controller listener for Kafka's brokers and tools.
+//!
+//! A handler parses a request, calls the [`Service`], and renders the answer. The rules of the state
+//! are in [`metadata`](super::metadata). `docs/kafka.md` is the manual.
+//!
+//! A broker only observes: it fetches `__cluster_metadata` from the leader, and never votes. The
+//! leader serves applied records only, so a broker never has to truncate its log.
+//!
+//! | file | job |
+//! |---|---|
+//! | `server`, `dispatch` | connections and frames; the choice of a handler |
+//! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
+//! | `brokers`, `topics`, `partitions`, `configs`, `features` | the other requests |
+//! | `presence` | turns Kafka mode on, and keeps the list of controllers current |
+//! | `front`, `leadership`, `observers`, `snapshots` | the state that all connections share |
+//! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
+//! | `protocol` | the bytes |
+
+use std::sync::Arc;
+
+use super::http;
+use super::metadata::{KafkaClusterId, KafkaController, ListenerName, SessionTimeout};
+use super::service::Service;
+use crate::env::Env;
+use crate::env::rt::{self, Select2};
+use crate::node::RunError;
+use crate::server::run_router;
+
+mod brokers;
+mod configs;
+mod dispatch;
+mod fault;
+mod features;
+mod fetch;
+mod fetch_snapshot;
+mod front;
+mod leadership;
+mod number;
+mod observers;
+mod partitions;
+mod presence;
+#[cfg(feature = "inspect")]
+pub mod protocol;
+#[cfg(not(feature = "inspect"))]
+#[allow(dead_code, unreachable_pub, reason = "the simulator also uses a broker's side")]
+mod protocol;
+mod quorum;
+mod render;
+mod server;
+mod snapshots;
+mod topics;
+
+use self::front::Front;
+
+/// Default of [`KafkaOptions::id_offset`].
+pub const ID_OFFSET: u32 = 3_000;
+
+/// Default of [`KafkaOptions::connections`].
+pub const CONNECTIONS_MAX: usize = 1_024;
+
+/// The settings of a node's listener for Kafka's brokers.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct KafkaOptions {
+    /// The `HOST:PORT` at which brokers reach this node.
+    pub addr: String,
+    /// The cluster id, for a cluster that turns Kafka mode on. The node stops if its cluster has
+    /// another one. By default, the cluster derives it from its permanent id.
+    pub cluster_id: Option<KafkaClusterId>,
+    /// Node N has the Kafka id `id_offset + N`. No broker may have that id.
+    pub id_offset: u32,
+    /// The first of the brokers' `controller.listener.names`. Case does not matter.
+    pub listener_name: ListenerName,
+    /// A broker that registers while this node leads is fenced after this time without a heartbeat.
+    pub session_timeout: SessionTimeout,
+    /// Largest number of connections. A broker opens up to six.
+    pub connections: usize,
+}
+
+impl KafkaOptions {
+    /// Kafka's defaults, for a listener that brokers reach at `addr`, a `HOST:PORT`.
+    #[expect(clippy::missing_panics_doc, reason = "the constants are legal")]
+    pub fn new(addr: impl Into<String>) -> Self {
+        Self {
+            addr: addr.into(),
+            cluster_id: None,
+            id_offset: ID_OFFSET,
+            listener_name: "CONTROLLER".parse().expect("a legal name"),
+            session_timeout: 9_000.try_into().expect("a legal timeout"),
+            connections: CONNECTIONS_MAX,
+        }
+    }
+
+    /// Node `node` with these settings, as brokers know it.
+    fn controller(&self, node: crate::raft::NodeId) -> Result<KafkaController, String> {
+        let text = |error: super::metadata::InvalidValue| error.to_string();
+        let (host, port) = self.addr.rsplit_once(':').ok_or("its address needs a port")?;
+        let id = node.checked_add(self.id_offset.into()).and_then(|id| u32::try_from(id).ok());
+        let id = id.and_then(|id| id.try_into().ok());
+        Ok(KafkaController {
+            node,
+            id: id.ok_or_else(|| format!("{} + {node} is too large for an id", self.id_offset))?,
+            listener_name: self
+                .listener_name
+                .as_str()
+                .to_ascii_uppercase()
+                .parse()
+                .map_err(text)?,
+            // Kafka writes an IPv6 address without brackets.
+            host: host.trim_matches(['[', ']']).parse().map_err(text)?,
+            port: port.parse().map_err(text)?,
+        })
+    }
+}
+
+/// Runs `node` with its HTTP API and its listener for Kafka's brokers, until the node stops. A
+/// cluster that has never had a broker or a topic turns Kafka mode on.
+///
+/// ```no_run
+/// use yakt::env::{Env, TokioEnv};
+/// use yakt::kraft::kafka::{self, KafkaOptions};
+/// use yakt::node::{Node, NodeOptions};
+///
+/// async fn found_a_quorum() -> Result<(), Box<dyn std::error::Error>> {
+///     let node = Node::new(TokioEnv, NodeOptions::new(1, "[::1]:5010", "[::1]:5011", "data"));
+///     let (http, brokers) = (TokioEnv.listen("[::1]:5011"), TokioEnv.listen("[::1]:5012"));
+///     Ok(kafka::run(node, http.await?, brokers.await?, KafkaOptions::new("[::1]:5012")).await?)
+/// }
+/// ```
+///
+/// # Errors
+///
+/// See [`RunError`]. The cluster refuses a node whose cluster id or Kafka id does not fit.
+pub async fn run<E: Env>(
+    node: http::Node<E>,
+    http: E::Listener,
+    kafka: E::Listener,
+    options: KafkaOptions,
+) -> Result<(), RunError> {
+    let own = options.controller(node.id()).map_err(|reason| RunError::Listen {
+        addr: options.addr.clone(),
+        source: std::io::Error::new(std::io::ErrorKind::InvalidInput, reason),
+    })?;
+    let service = Service::new(node.clone());
+    service.note_kafka_listener(options.cluster_id);
+    let mut running = Box::pin(run_router(node.clone(), http, http::router_of(&service)));
+    let front = Arc::new(Front::new(service, options, own));
+    let serving = rt::race::<E, _, _>(front.attend(), server::serve(&front, kafka));
+    match rt::race::<E, _, _>(running.as_mut(), serving).await {
+        Select2::First(result) => result,
+        Select2::Second(Select2::First(reason)) => {
+            node.stop();
+            running.await?;
+            Err(RunError::Refused(reason))
+        }
+        Select2::Second(Select2::Second(never)) => match never {},
+    }
+}

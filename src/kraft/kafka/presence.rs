@@ -1,0 +1,86 @@
+//! Makes this node known to brokers.
+//!
+//! A node turns Kafka mode on in an unused cluster, and announces its listener. The leader also
+//! removes the controllers of nodes that have left.
+
+use std::time::Duration;
+
+use super::front::{Front, Trouble};
+use crate::env::{Env, rt};
+use crate::kraft::metadata::{KafkaChange, KafkaMode, State};
+use crate::kraft::service::{ServiceError, WriteOptions};
+
+/// Pause between two looks at the cluster.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// The same while the node starts, because brokers wait for its announcement.
+const FIRST_INTERVAL: Duration = Duration::from_millis(20);
+
+impl<E: Env> Front<E> {
+    /// Runs until the cluster refuses this node's settings, and returns the reason.
+    pub(super) async fn attend(&self) -> String {
+        let (node, mut pause) = (self.service.node(), FIRST_INTERVAL);
+        loop {
+            rt::sleep::<E>(pause).await;
+            self.snapshots.forget_idle();
+            let Some(view) = node.image().filter(|_| node.is_ready()) else { continue };
+            let change = match view.state.kafka() {
+                Some(kafka) => match self.options.cluster_id.filter(|id| *id != kafka.cluster_id())
+                {
+                    Some(id) => {
+                        let actual = kafka.cluster_id();
+                        return format!(
+                            "its Kafka cluster id is {actual}, but --cluster-id is {id}"
+                        );
+                    }
+                    None => self.due_change(kafka),
+                },
+                None => self.first_change(&view.state),
+            };
+            drop(view);
+            pause = INTERVAL;
+            let Some(change) = change else { continue };
+            match (self.service.write_for_kafka(&change, WriteOptions::default()).await, change) {
+                (Ok(_), _) => pause = FIRST_INTERVAL,
+                (Err(ServiceError::Rejected(refusal)), KafkaChange::Announce(_)) => {
+                    return format!("{refusal}; check --kafka-id-offset");
+                }
+                (Err(error), _) => {
+                    self.warn(
+                        Trouble::Mode,
+                        format_args!("cannot serve Kafka's brokers yet: {error}"),
+                    );
+                }
+            }
+        }
+    }
+
+    /// The change that turns Kafka mode on, if a node may do that by itself.
+    fn first_change(&self, state: &State) -> Option<KafkaChange> {
+        if !state.is_unused() || state.kafka_obstacles().next().is_some() {
+            let text = "this cluster has metadata from before --kafka; it serves Kafka's \
+                        brokers after `yakt kafka enable`";
+            self.warn(Trouble::Mode, format_args!("{text}"));
+            return None;
+        }
+        let cluster_id = self.service.wanted_cluster_id().ok()?;
+        Some(KafkaChange::Enable { cluster_id, only_if_unused: true })
+    }
+
+    /// The next change that brings the controllers in line with the members.
+    fn due_change(&self, kafka: &KafkaMode) -> Option<KafkaChange> {
+        if !kafka.controllers().any(|known| *known == self.own) {
+            return Some(KafkaChange::Announce(self.own.clone()));
+        }
+        let status = self.service.node().status();
+        let leader = status.leader?;
+        if kafka.controllers().all(|known| known.node != leader) {
+            let text =
+                format_args!("brokers cannot reach the leader; start node {leader} with --kafka");
+            self.warn(Trouble::Leader, text);
+        }
+        let mut nodes = kafka.controllers().map(|known| known.node);
+        let left = nodes.find(|node| status.nodes.iter().all(|member| member.id != *node));
+        left.filter(|_| leader == status.node).map(KafkaChange::Retire)
+    }
+}

@@ -1,0 +1,200 @@
+//! Record batches of version 2, without compression, timestamps of records, and headers.
+
+use super::records::LogRecord;
+use super::wire::{Field, Form, Malformed, Reader, Writer};
+
+/// The form of a batch's fixed fields.
+const FIXED: Form = Form { version: 0, is_flexible: false };
+
+/// The size of a batch without its records.
+const HEADER_BYTES: usize = 61;
+
+/// A batch's length counts its bytes from this position on.
+const LENGTH_END: usize = 12;
+
+/// A batch's checksum covers its bytes from this position on.
+const CHECKSUM_END: usize = 21;
+
+const MAGIC: i8 = 2;
+
+/// The attribute of a batch of control records.
+const CONTROL: i16 = 0x20;
+
+/// A batch takes no further record from this size on. Brokers accept 8 MiB.
+const BATCH_BYTES: usize = 4 << 20;
+
+/// Writes records with consecutive offsets as batches.
+#[derive(Debug)]
+pub struct BatchWriter {
+    bytes: Vec<u8>,
+    epoch: i32,
+    /// The offset of the open batch, and its position in `bytes`.
+    start: (i64, usize),
+    /// The number of records in the open batch.
+    count: i32,
+    is_control: bool,
+    timestamp_ms: i64,
+    /// Holds one record while its length is unknown.
+    scratch: Vec<u8>,
+    value: Vec<u8>,
+}
+
+/// Writes a signed varint that is not negative.
+fn zigzag(to: &mut Vec<u8>, number: usize) {
+    Writer { bytes: to, form: FIXED }.varint(number as u64 * 2);
+}
+
+impl BatchWriter {
+    pub const fn new(offset: i64, epoch: i32) -> Self {
+        Self {
+            bytes: Vec::new(),
+            epoch,
+            start: (offset, 0),
+            count: 0,
+            is_control: false,
+            timestamp_ms: 0,
+            scratch: Vec::new(),
+            value: Vec::new(),
+        }
+    }
+
+    /// The number of bytes so far.
+    pub const fn size(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// Appends a record. A batch has the timestamp of its last record.
+    pub fn push(&mut self, record: &LogRecord, timestamp_ms: i64) {
+        let control = record.control_type();
+        if control.is_some() != self.is_control || self.bytes.len() - self.start.1 >= BATCH_BYTES {
+            self.close();
+        }
+        if self.count == 0 {
+            self.bytes.resize(self.bytes.len() + HEADER_BYTES, 0);
+        }
+        (self.is_control, self.timestamp_ms) = (control.is_some(), timestamp_ms);
+        let Self { scratch, value, bytes, .. } = self;
+        value.clear();
+        record.write_value(value);
+        scratch.clear();
+        // No attributes, and the timestamp of the batch.
+        scratch.extend([0, 0]);
+        zigzag(scratch, self.count.unsigned_abs() as usize);
+        match control.map(i16::to_be_bytes) {
+            // A key of four bytes: version 0, and the type.
+            Some([high, low]) => scratch.extend([8, 0, 0, high, low]),
+            // The length -1: no key.
+            None => scratch.push(1),
+        }
+        zigzag(scratch, value.len());
+        zigzag(bytes, scratch.len() + value.len() + 1);
+        bytes.extend_from_slice(scratch);
+        bytes.extend_from_slice(value);
+        // No headers.
+        bytes.push(0);
+        self.count += 1;
+    }
+
+    /// Fills in the header of the open batch.
+    fn close(&mut self) {
+        if self.count == 0 {
+            return;
+        }
+        let (offset, position) = self.start;
+        let batch = &mut self.bytes[position..];
+        self.scratch.clear();
+        let to = &mut Writer { bytes: &mut self.scratch, form: FIXED };
+        offset.write(to);
+        i32::try_from(batch.len() - LENGTH_END).unwrap_or(i32::MAX).write(to);
+        self.epoch.write(to);
+        MAGIC.write(to);
+        0_u32.write(to);
+        (if self.is_control { CONTROL } else { 0 }).write(to);
+        (self.count - 1).write(to);
+        self.timestamp_ms.write(to);
+        self.timestamp_ms.write(to);
+        // No producer id, producer epoch and sequence number.
+        to.bytes.extend([0xff; 8 + 2 + 4]);
+        self.count.write(to);
+        batch[..HEADER_BYTES].copy_from_slice(&self.scratch);
+        let checksum = crc32c::crc32c(&batch[CHECKSUM_END..]);
+        batch[CHECKSUM_END - 4..CHECKSUM_END].copy_from_slice(&checksum.to_be_bytes());
+        (self.start, self.count) = ((offset + i64::from(self.count), self.bytes.len()), 0);
+    }
+
+    pub fn finish(mut self) -> Vec<u8> {
+        self.close();
+        self.bytes
+    }
+}
+
+/// A decoded batch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Batch {
+    pub offset: i64,
+    pub epoch: i32,
+    pub records: Vec<LogRecord>,
+}
+
+impl Batch {
+    /// Reads the batches that a [`BatchWriter`] wrote, as a broker does.
+    pub fn read_all(bytes: &[u8]) -> Result<Vec<Self>, Malformed> {
+        let (mut all, from) = (Vec::new(), &mut Reader::new(bytes, FIXED));
+        while !from.rest.is_empty() {
+            let (offset, length) = (i64::read(from)?, u32::read(from)?);
+            all.push(Self::read(offset, &mut Reader::new(from.take(length as usize)?, FIXED))?);
+        }
+        Ok(all)
+    }
+
+    fn read(offset: i64, from: &mut Reader<'_>) -> Result<Self, Malformed> {
+        let (epoch, magic, checksum) = (i32::read(from)?, i8::read(from)?, u32::read(from)?);
+        if magic != MAGIC || checksum != crc32c::crc32c(from.rest) {
+            return Err(Malformed("a batch has a wrong version or checksum"));
+        }
+        let (is_control, last) = (i16::read(from)? == CONTROL, u32::read(from)?);
+        from.take(8 + 8 + 8 + 2 + 4)?;
+        let mut records = Vec::new();
+        for place in 0..u32::read(from)? {
+            let length = from.varint()? / 2;
+            let record = &mut Reader::new(from.take(length as usize)?, FIXED);
+            record.take(2)?;
+            let (delta, key_length) = (record.varint()? / 2, record.varint()?);
+            if delta != place || key_length != if is_control { 8 } else { 1 } {
+                return Err(Malformed("a record has a wrong offset or key"));
+            }
+            let key = is_control.then(|| record.take(2).and_then(|_| i16::read(record)));
+            let length = record.varint()? / 2;
+            records.push(LogRecord::read_value(key.transpose()?, record.take(length as usize)?)?);
+        }
+        if !from.rest.is_empty() || records.len().checked_sub(1) != Some(last as usize) {
+            return Err(Malformed("a batch has a wrong number of records"));
+        }
+        Ok(Self { offset, epoch, records })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::records::{ConfigRecord, NoOpRecord, VotersRecord};
+    use super::*;
+
+    #[test]
+    fn a_control_record_and_a_full_batch_begin_a_new_batch() {
+        let long = ConfigRecord { value: Some("v".repeat(30_000)), ..ConfigRecord::default() };
+        let mut records =
+            vec![LogRecord::NoOp(NoOpRecord {}), LogRecord::Voters(VotersRecord::default())];
+        records.extend(std::iter::repeat_n(LogRecord::Config(long), 150));
+        let mut writer = BatchWriter::new(70, 3);
+        for record in &records {
+            writer.push(record, 5);
+        }
+        let mut bytes = writer.finish();
+        let batches = Batch::read_all(&bytes).unwrap();
+        let starts: Vec<_> = batches.iter().map(|batch| (batch.offset, batch.epoch)).collect();
+        assert_eq!(starts, [(70, 3), (71, 3), (72, 3), (212, 3)]);
+        assert!(batches.into_iter().flat_map(|batch| batch.records).eq(records));
+        bytes[30] ^= 1;
+        assert!(Batch::read_all(&bytes).is_err());
+    }
+}

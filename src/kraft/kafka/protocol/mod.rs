@@ -1,0 +1,212 @@
+//! The bytes of Kafka's protocol: the messages and records that a controller needs.
+//!
+//! Each message is declared once, with the fields of the versions that YAKt serves. The order, the
+//! versions and the tags are those of Kafka's definitions. Frames here lack their length prefix.
+//!
+//! The simulator and the fuzzer use this module. Semantic versioning does not cover it.
+
+#![allow(
+    missing_docs,
+    clippy::missing_errors_doc,
+    reason = "Kafka's protocol guide describes the fields"
+)]
+#![allow(clippy::struct_excessive_bools, reason = "the protocol fixes the fields")]
+
+use std::ops::RangeInclusive;
+
+pub mod admin;
+pub mod batch;
+pub mod brokers;
+pub mod code;
+pub mod quorum;
+pub mod records;
+pub mod wire;
+
+use self::wire::{Field, Form, Malformed, Reader, Writer};
+
+/// The name of the topic that brokers fetch. It has only partition 0.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+
+/// The id of [`METADATA_TOPIC`].
+pub const METADATA_TOPIC_ID: uuid::Uuid = uuid::Uuid::from_u128(1);
+
+/// The names of Kafka's security protocols, by id.
+pub const SECURITY_PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+
+/// The ids of the owners of configs.
+pub mod resource {
+    pub const TOPIC: i8 = 2;
+    pub const BROKER: i8 = 4;
+    pub const BROKER_LOGGER: i8 = 8;
+    pub const CLIENT_METRICS: i8 = 16;
+    pub const GROUP: i8 = 32;
+}
+
+/// One kind of request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Api {
+    pub key: i16,
+    pub name: &'static str,
+    pub versions: RangeInclusive<i16>,
+    first_flexible: i16,
+}
+
+impl Api {
+    pub const fn form(&self, version: i16) -> Form {
+        Form { version, is_flexible: version >= self.first_flexible }
+    }
+
+    /// Whether the header of a response ends with tagged fields. A client must be able to read the
+    /// answer to `ApiVersions` before it knows any version.
+    const fn has_response_tags(&self, version: i16) -> bool {
+        self.form(version).is_flexible && self.key != quorum::ApiVersionsRequest::API.key
+    }
+}
+
+/// The body of a request.
+pub trait Request: Field {
+    const API: Api;
+    type Response: Field;
+}
+
+/// Calls the macro `$then` with every request: its module and type, its response, its key, its
+/// versions, its first flexible version, and the method that answers it.
+macro_rules! with_apis {
+    ($then:ident) => {
+        $then! {
+            quorum::FetchRequest => FetchResponse, 1, 17..=18, 12, fetch;
+            quorum::ApiVersionsRequest => ApiVersionsResponse, 18, 0..=4, 3, api_versions;
+            admin::CreateTopicsRequest => CreateTopicsResponse, 19, 2..=7, 5, create_topics;
+            admin::DeleteTopicsRequest => DeleteTopicsResponse, 20, 1..=6, 4, delete_topics;
+            admin::DescribeConfigsRequest => DescribeConfigsResponse, 32, 1..=4, 4, describe_configs;
+            admin::AlterConfigsRequest => AlterConfigsResponse, 33, 0..=2, 2, replace_configs;
+            admin::CreatePartitionsRequest => CreatePartitionsResponse, 37, 0..=3, 2, grow_topics;
+            admin::ElectLeadersRequest => ElectLeadersResponse, 43, 0..=2, 2, elect_leaders;
+            admin::IncrementalAlterConfigsRequest => AlterConfigsResponse, 44, 0..=1, 1, edit_configs;
+            admin::AlterPartitionReassignmentsRequest
+                => AlterPartitionReassignmentsResponse, 45, 0..=1, 0, move_partitions;
+            admin::ListPartitionReassignmentsRequest
+                => ListPartitionReassignmentsResponse, 46, 0..=0, 0, list_moves;
+            quorum::DescribeQuorumRequest => DescribeQuorumResponse, 55, 0..=2, 0, describe_quorum;
+            brokers::AlterPartitionRequest => AlterPartitionResponse, 56, 2..=3, 0, alter_isrs;
+            admin::UpdateFeaturesRequest => UpdateFeaturesResponse, 57, 0..=2, 0, update_features;
+            quorum::EnvelopeRequest => EnvelopeResponse, 58, 0..=0, 0, open_envelope;
+            quorum::FetchSnapshotRequest => FetchSnapshotResponse, 59, 0..=1, 0, fetch_snapshot;
+            quorum::DescribeClusterRequest => DescribeClusterResponse, 60, 0..=2, 0, describe_cluster;
+            brokers::BrokerRegistrationRequest => BrokerRegistrationResponse, 62, 0..=4, 0, register;
+            brokers::BrokerHeartbeatRequest => BrokerHeartbeatResponse, 63, 0..=1, 0, heartbeat;
+            admin::UnregisterBrokerRequest => UnregisterBrokerResponse, 64, 0..=0, 0, unregister;
+            brokers::AllocateProducerIdsRequest
+                => AllocateProducerIdsResponse, 67, 0..=0, 0, allocate_producer_ids;
+            brokers::AssignReplicasToDirsRequest
+                => AssignReplicasToDirsResponse, 73, 0..=0, 0, assign_directories;
+        }
+    };
+}
+
+pub(super) use with_apis;
+
+macro_rules! apis {
+    ($($module:ident::$request:ident => $response:ident, $key:literal, $versions:expr,
+       $flexible:literal, $method:ident;)*) => {
+        $(impl Request for $module::$request {
+            const API: Api = Api {
+                key: $key,
+                name: stringify!($request),
+                versions: $versions,
+                first_flexible: $flexible,
+            };
+            type Response = $module::$response;
+        })*
+
+        /// Every kind of request, by key.
+        pub const APIS: &[Api] = &[$($module::$request::API),*];
+
+        /// Decodes the request in `frame`, and encodes it again. For the fuzzer.
+        pub fn reencode(frame: &[u8]) -> Result<Vec<u8>, Malformed> {
+            let (header, body) = Header::read(frame)?;
+            match header.key {
+                $($key => Ok(encode_request(&header.body::<$module::$request>(body)?, header.version, 0)),)*
+                _ => Err(Malformed("it has an unknown key")),
+            }
+        }
+    };
+}
+
+with_apis!(apis);
+
+/// The form of the fields that every header has.
+const FIXED: Form = Form { version: 0, is_flexible: false };
+
+/// The start of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Header {
+    pub key: i16,
+    pub version: i16,
+    pub correlation_id: i32,
+}
+
+impl Header {
+    /// Reads the start of `frame`, and returns the rest.
+    pub fn read(frame: &[u8]) -> Result<(Self, &[u8]), Malformed> {
+        let from = &mut Reader::new(frame, FIXED);
+        let (key, version) = (Field::read(from)?, Field::read(from)?);
+        Ok((Self { key, version, correlation_id: Field::read(from)? }, from.rest))
+    }
+
+    /// Reads the request from the `rest` of its frame. Like Kafka, this ignores bytes after it.
+    pub fn body<R: Request>(self, rest: &[u8]) -> Result<R, Malformed> {
+        let from = &mut Reader::new(rest, FIXED);
+        let client_id_bytes = i16::read(from)?;
+        from.take(usize::try_from(client_id_bytes).unwrap_or(0))?;
+        from.form = R::API.form(self.version);
+        if from.form.is_flexible {
+            from.tags(|_, _| Ok(()))?;
+        }
+        R::read(from)
+    }
+
+    /// Appends the response to this request to `bytes`.
+    pub fn respond<R: Request>(self, response: &R::Response, bytes: &mut Vec<u8>) {
+        let to = &mut Writer { bytes, form: R::API.form(self.version) };
+        self.correlation_id.write(to);
+        if R::API.has_response_tags(self.version) {
+            to.varint(0);
+        }
+        response.write(to);
+    }
+}
+
+/// The frame of a request without a client id.
+pub fn encode_request<R: Request>(request: &R, version: i16, correlation_id: i32) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let to = &mut Writer { bytes: &mut bytes, form: FIXED };
+    R::API.key.write(to);
+    version.write(to);
+    correlation_id.write(to);
+    None::<String>.write(to);
+    to.form = R::API.form(version);
+    if to.form.is_flexible {
+        to.varint(0);
+    }
+    request.write(to);
+    bytes
+}
+
+/// The correlation id and the body in the frame of a response.
+pub fn decode_response<R: Request>(
+    frame: &[u8],
+    version: i16,
+) -> Result<(i32, R::Response), Malformed> {
+    let from = &mut Reader::new(frame, R::API.form(version));
+    let correlation_id = i32::read(from)?;
+    if R::API.has_response_tags(version) {
+        from.tags(|_, _| Ok(()))?;
+    }
+    let response = Field::read(from)?;
+    if from.rest.is_empty() {
+        Ok((correlation_id, response))
+    } else {
+        Err(Malformed("it is too long"))
+    }
+}

@@ -1,0 +1,172 @@
+//! Turns the metadata's records into Kafka's, one for one.
+//!
+//! Kafka's own controller writes changes, such as `PartitionChangeRecord`. A broker also accepts the
+//! whole record of an object that it knows. A record that Kafka lacks becomes a `NoOpRecord`.
+
+use uuid::Uuid;
+
+use super::number::{int, ints, long};
+use super::protocol::brokers::BrokerListener;
+use super::protocol::quorum::{Endpoint, FeatureLevels};
+use super::protocol::records::{self, Levels, LogRecord, NoOpRecord, Voter, VotersRecord};
+use super::protocol::{SECURITY_PROTOCOLS, resource};
+use crate::kraft::metadata::{
+    BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, KRAFT_VERSION,
+    KafkaController, KafkaRecord, Record, RegisterBrokerRecord, ResourceName, ResourceType, State,
+};
+
+/// A feature's level for Kafka.
+pub(super) fn level(level: u16) -> i16 {
+    i16::try_from(level).unwrap_or(i16::MAX)
+}
+
+/// Kafka's id of the source of a value.
+pub(super) const fn source_id(source: ConfigSource) -> i8 {
+    match source {
+        ConfigSource::Topic => 1,
+        ConfigSource::Broker => 2,
+        ConfigSource::ClusterDefault => 3,
+        ConfigSource::BuiltIn => 5,
+    }
+}
+
+/// The directory id of a controller. Brokers only show it.
+pub(super) const fn directory(controller: &KafkaController) -> Uuid {
+    Uuid::from_u64_pair(1, controller.node)
+}
+
+pub(super) fn endpoint(controller: &KafkaController) -> Endpoint {
+    Endpoint {
+        name: controller.listener_name.to_string(),
+        host: controller.host.to_string(),
+        port: controller.port.get(),
+    }
+}
+
+pub(super) fn voters<'a>(controllers: impl Iterator<Item = &'a KafkaController>) -> LogRecord {
+    let voters = controllers.map(|controller| Voter {
+        id: int(controller.id),
+        directory: directory(controller),
+        endpoints: vec![endpoint(controller)],
+        kraft_levels: Levels { min: 0, max: 1 },
+    });
+    LogRecord::Voters(VotersRecord { version: 0, voters: voters.collect() })
+}
+
+/// Kafka's form of `record`. `state` is from the same time or later.
+pub(super) fn record(state: &State, record: KafkaRecord) -> LogRecord {
+    match record {
+        KafkaRecord::Plain(record) => plain(state, &record),
+        KafkaRecord::Partition(partition, leader, directories) => {
+            LogRecord::Partition(records::PartitionRecord {
+                index: int(partition.partition_id),
+                topic: partition.topic,
+                replicas: ints(&partition.replicas),
+                isr: ints(&partition.isr),
+                removing: ints(&partition.removing),
+                adding: ints(&partition.adding),
+                leader: leader.map_or(-1, int),
+                recovery_state: partition.recovering.into(),
+                leader_epoch: int(partition.leader_epoch),
+                partition_epoch: int(partition.partition_epoch),
+                directories,
+            })
+        }
+        KafkaRecord::Controllers(controllers) => voters(controllers.values()),
+        KafkaRecord::ClientConfig(config) => {
+            let ClientConfig { resource, name, value } = &*config;
+            LogRecord::Config(records::ConfigRecord {
+                kind: match resource {
+                    ClientResource::Group(_) => resource::GROUP,
+                    ClientResource::Metrics(_) => resource::CLIENT_METRICS,
+                },
+                resource: resource.name().to_owned(),
+                name: name.to_string(),
+                value: value.as_ref().map(ToString::to_string),
+            })
+        }
+    }
+}
+
+fn plain(state: &State, record: &Record) -> LogRecord {
+    match record {
+        Record::RegisterBroker(record) => broker(&record.fields),
+        Record::Topic(topic) => LogRecord::Topic(records::TopicRecord {
+            name: topic.fields.name.to_string(),
+            id: topic.fields.uuid,
+        }),
+        Record::RemoveTopic(topic) => {
+            LogRecord::RemoveTopic(records::RemoveTopicRecord { id: topic.fields.uuid })
+        }
+        Record::Config(record) => config(&record.fields),
+        Record::ProducerIdBlock(block) => {
+            let owner = state.broker(&block.fields.broker.into());
+            LogRecord::ProducerIds(records::ProducerIdsRecord {
+                broker_id: owner.map_or(-1, |owner| int(owner.fields.broker_id)),
+                broker_epoch: long(block.fields.broker_epoch),
+                next_id: long(block.fields.next_producer_id),
+            })
+        }
+        // Brokers learn `kraft.version` from a control record.
+        Record::FeatureLevel(feature) if feature.fields.name.as_str() != KRAFT_VERSION => {
+            LogRecord::FeatureLevel(records::FeatureLevelRecord {
+                name: feature.fields.name.to_string(),
+                level: level(feature.fields.feature_level),
+            })
+        }
+        Record::FeatureLevel(_)
+        | Record::RegistrationChange(_)
+        | Record::ProducerIds(_)
+        | Record::Partition(_) => LogRecord::NoOp(NoOpRecord {}),
+    }
+}
+
+fn broker(broker: &RegisterBrokerRecord) -> LogRecord {
+    let (broker_id, broker_epoch) = (int(broker.broker_id), long(broker.broker_epoch));
+    if broker.is_closed() {
+        return LogRecord::UnregisterBroker(records::UnregisterBrokerRecord {
+            broker_id,
+            broker_epoch,
+        });
+    }
+    let listeners = broker.listeners.iter().map(|listener| {
+        let mut protocols = (0..).zip(SECURITY_PROTOCOLS);
+        let protocol = protocols.find(|(_, name)| *name == listener.security_protocol.as_str());
+        BrokerListener {
+            name: listener.name.to_string(),
+            host: listener.host.to_string(),
+            port: listener.port.get(),
+            protocol: protocol.map_or(0, |(id, _)| id),
+        }
+    });
+    let features = broker.features.iter().map(|(name, range)| FeatureLevels {
+        name: name.to_string(),
+        min: level(range.min()),
+        max: level(range.max()),
+    });
+    LogRecord::RegisterBroker(records::RegisterBrokerRecord {
+        broker_id,
+        is_migrating: false,
+        incarnation: broker.uuid,
+        broker_epoch,
+        listeners: listeners.collect(),
+        features: features.collect(),
+        rack: Some(broker.rack_id.to_string()).filter(|rack| !rack.is_empty()),
+        is_fenced: broker.broker_status == BrokerStatus::Fenced,
+        in_controlled_shutdown: broker.in_controlled_shutdown,
+        log_dirs: broker.log_dirs.clone(),
+    })
+}
+
+fn config(config: &ConfigRecord) -> LogRecord {
+    let ResourceName { resource_type, resource_name } = config.resource.clone().into();
+    LogRecord::Config(records::ConfigRecord {
+        kind: match resource_type {
+            ResourceType::Topic => resource::TOPIC,
+            ResourceType::Broker => resource::BROKER,
+        },
+        resource: resource_name,
+        name: config.name.to_string(),
+        value: config.value.as_ref().map(ToString::to_string),
+    })
+}

@@ -1,0 +1,143 @@
+//! Connections and frames.
+//!
+//! A connection answers one request after another. So the answers keep their order, and the limit on
+//! connections also limits the fetches that wait. A bad frame closes its connection, with a warning.
+
+use std::convert::Infallible;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
+use tokio::sync::{Semaphore, watch};
+
+use super::front::{Front, Trouble};
+use crate::env::{Env, Listener, rt};
+
+/// Largest size of a request. An ISR change of 100,000 partitions takes 6 MB.
+const FRAME_BYTES_MAX: u32 = 16 << 20;
+
+/// A request above this size waits for one of [`LARGE_FRAMES_MAX`] permits.
+const SMALL_FRAME_BYTES: u32 = 64 << 10;
+
+/// Largest number of large requests in memory.
+const LARGE_FRAMES_MAX: usize = 4;
+
+/// Longest time between two requests: Kafka's `connections.max.idle.ms`.
+const IDLE_LIMIT: Duration = Duration::from_mins(10);
+
+/// Longest time for the transfer of one frame.
+const TRANSFER_LIMIT: Duration = Duration::from_secs(30);
+
+/// Pause after a failed accept. The usual cause is a lack of file descriptors.
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
+
+/// The reason why a connection ends early.
+#[derive(Debug, thiserror::Error)]
+enum Closed {
+    #[error(transparent)]
+    Broken(#[from] io::Error),
+    #[error("{0}")]
+    Refused(String),
+}
+
+/// Serves `listener`. Dropping the future closes all connections.
+pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) -> Infallible {
+    if let Ok(addr) = listener.local_addr() {
+        tracing::info!(id = %front.own.id, %addr, "serving Kafka's brokers");
+    }
+    let max = front.options.connections;
+    let slots = Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
+    let large = Arc::new(Semaphore::new(LARGE_FRAMES_MAX));
+    let serving = watch::Sender::new(());
+    loop {
+        let (stream, client) = match listener.accept().await {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                front.warn(
+                    Trouble::Accept,
+                    format_args!("cannot accept a Kafka connection: {error}"),
+                );
+                rt::sleep::<E>(ACCEPT_BACKOFF).await;
+                continue;
+            }
+        };
+        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
+            let text = format_args!("refused {client}: all {max} Kafka connections are in use");
+            front.warn(Trouble::Accept, text);
+            continue;
+        };
+        let (front, large, mut serving) =
+            (Arc::clone(front), Arc::clone(&large), serving.subscribe());
+        rt::detach::<E>(async move {
+            let answering = async {
+                match answer_all(&front, stream, &large).await {
+                    Ok(()) => {}
+                    Err(Closed::Broken(error)) => {
+                        tracing::debug!(%error, "a Kafka connection broke");
+                    }
+                    Err(Closed::Refused(reason)) => {
+                        let text =
+                            format_args!("closed the Kafka connection of {client}: {reason}");
+                        front.warn(Trouble::Frame, text);
+                    }
+                }
+            };
+            rt::race::<E, _, _>(serving.changed(), answering).await;
+            drop(slot);
+        });
+    }
+}
+
+async fn answer_all<E: Env>(
+    front: &Front<E>,
+    stream: E::Stream,
+    large: &Semaphore,
+) -> Result<(), Closed> {
+    let mut stream = BufReader::new(stream);
+    loop {
+        let Some(first) = rt::timeout::<E, _>(IDLE_LIMIT, stream.fill_buf()).await else {
+            return Ok(());
+        };
+        if first?.is_empty() {
+            return Ok(());
+        }
+        let size = checked_size(in_time::<E, _>(stream.read_u32()).await?)?;
+        let _permit = if size > SMALL_FRAME_BYTES { Some(large.acquire().await) } else { None };
+        // The buffer grows with the bytes that arrive.
+        let mut frame = Vec::new();
+        in_time::<E, _>((&mut stream).take(size.into()).read_to_end(&mut frame)).await?;
+        if frame.len() < size as usize {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
+        let mut answer = vec![0; size_of::<u32>()];
+        front.answer(&frame, &mut answer).await.map_err(Closed::Refused)?;
+        let size = u32::try_from(answer.len() - size_of::<u32>()).map_err(io::Error::other)?;
+        answer[..size_of::<u32>()].copy_from_slice(&size.to_be_bytes());
+        in_time::<E, _>(stream.write_all(&answer)).await?;
+    }
+}
+
+async fn in_time<E: Env, T>(
+    transfer: impl Future<Output = io::Result<T>> + Send,
+) -> Result<T, Closed> {
+    let late = || Closed::Refused(format!("a frame took longer than {TRANSFER_LIMIT:?}"));
+    Ok(rt::timeout::<E, _>(TRANSFER_LIMIT, transfer).await.ok_or_else(late)??)
+}
+
+/// Checks the first four bytes of a frame. The start of another protocol reads as a huge size.
+fn checked_size(size: u32) -> Result<u32, Closed> {
+    let reason = match size.to_be_bytes() {
+        _ if size <= FRAME_BYTES_MAX => return Ok(size),
+        [0x16, 0x03, ..] => "it speaks TLS, but this listener is PLAINTEXT; check \
+                             listener.security.protocol.map"
+            .to_owned(),
+        [b'A'..=b'Z', b'A'..=b'Z', b'A'..=b'Z', _] => {
+            "it speaks HTTP, but this is the port for Kafka's brokers".to_owned()
+        }
+        _ => {
+            format!("a request of {size} bytes exceeds {FRAME_BYTES_MAX}; is it Kafka's protocol?")
+        }
+    };
+    Err(Closed::Refused(reason))
+}

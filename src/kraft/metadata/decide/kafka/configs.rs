@@ -1,0 +1,145 @@
+//! Changes of configs through Kafka's protocol.
+//!
+//! A topic's configs follow the usual rules. A broker checks a change of broker configs before it
+//! forwards the change, so any name is accepted here. Each value is written even if it is unchanged,
+//! because that makes a broker read its key stores again.
+
+use std::sync::Arc;
+
+use crate::kraft::metadata::config::{
+    Proposed, check_client_configs, check_readable, config_definition, edit_list, is_in_file,
+    is_list, is_secret,
+};
+use crate::kraft::metadata::decide::configs::invalid_config;
+use crate::kraft::metadata::decide::step::Step;
+use crate::kraft::metadata::decide::{Decider, Decision};
+use crate::kraft::metadata::limits::CONFIG_CHANGES_MAX;
+use crate::kraft::metadata::state::KafkaMode;
+use crate::kraft::metadata::{
+    AlterConfigs, ClientConfig, ClientResource, ConfigChange, ConfigName, ConfigOperation,
+    ConfigRecord, ConfigResource, ConfigValue, KafkaResource, Rejection, RejectionCode,
+    ResourceType, Stamped,
+};
+
+fn not_a_list(name: &ConfigName) -> Rejection {
+    invalid_config(format!("config {name} is not a known list; set its whole value"))
+}
+
+impl Decider<'_> {
+    pub(super) fn alter_any_configs(
+        &self,
+        kafka: &KafkaMode,
+        resource: &KafkaResource,
+        changes: &[ConfigChange],
+        is_whole: bool,
+    ) -> Result<Decision, Rejection> {
+        if changes.len() > CONFIG_CHANGES_MAX {
+            let message = format!("one request changes at most {CONFIG_CHANGES_MAX} configs");
+            return Err(invalid_config(message));
+        }
+        let set: Vec<_> = match resource {
+            KafkaResource::Cluster(it) => {
+                self.state.configs.of(it).map(|(name, _)| name.clone()).collect()
+            }
+            KafkaResource::Client(it) => kafka.configs_of(it).into_keys().collect(),
+        };
+        let has_effect = |change: &&ConfigChange| {
+            change.operation != ConfigOperation::Delete || set.contains(&change.name)
+        };
+        let others = set.iter().filter(|name| is_whole && changes.iter().all(|c| c.name != **name));
+        let reset = |name: &ConfigName| ConfigChange {
+            name: name.clone(),
+            operation: ConfigOperation::Delete,
+        };
+        let changes = changes.iter().filter(has_effect).cloned().chain(others.map(reset)).collect();
+        match resource {
+            KafkaResource::Cluster(resource @ ConfigResource::Topic(_)) => {
+                self.alter_topic(&AlterConfigs { resource: resource.clone(), changes })
+            }
+            KafkaResource::Cluster(resource) => self.alter_brokers(resource, changes),
+            KafkaResource::Client(resource) => self.alter_clients(kafka, resource, changes),
+        }
+    }
+
+    /// As in Kafka, a wrong value is reported before an unknown topic.
+    fn alter_topic(&self, change: &AlterConfigs) -> Result<Decision, Rejection> {
+        self.changed_configs(&change.resource, &change.changes)?;
+        if self.state.describe_configs(&change.resource).is_none() {
+            let message = format!("there is no {}", change.resource);
+            return Err(Rejection::new(RejectionCode::UnknownTopic, message));
+        }
+        if change.changes.is_empty() { Ok(self.nothing()) } else { self.alter_configs(change) }
+    }
+
+    fn alter_brokers(
+        &self,
+        resource: &ConfigResource,
+        changes: Vec<ConfigChange>,
+    ) -> Result<Decision, Rejection> {
+        if let ConfigResource::Broker(Some(id)) = resource {
+            self.live_broker(&(*id).into())?;
+        }
+        let (mut decision, mut proposed) = (self.nothing(), Proposed::new(self.state, resource));
+        for ConfigChange { name, operation } in changes {
+            let definition = config_definition(ResourceType::Broker, name.as_str());
+            let value = match (definition.filter(|it| !is_in_file(it.name)), operation) {
+                (_, ConfigOperation::Set(_)) if is_secret(name.as_str()) => {
+                    return Err(invalid_config(format!(
+                        "config {name} is secret, and every reader of the metadata would see it; \
+                         set it in the files of the brokers"
+                    )));
+                }
+                (Some(definition), operation) => {
+                    let value = self.changed_value(resource, definition, &operation)?;
+                    proposed.change(definition.name, value.clone());
+                    value
+                }
+                (None, ConfigOperation::Set(value)) => Some(value),
+                (None, ConfigOperation::Delete) => None,
+                (None, _) => return Err(not_a_list(&name)),
+            };
+            check_readable(&name, value.as_ref()).map_err(invalid_config)?;
+            let fields = ConfigRecord { resource: resource.clone(), name, value };
+            decision.steps.push_back(Step::Replay(Stamped { timestamp: self.now, fields }.into()));
+        }
+        proposed.check().map_err(invalid_config)?;
+        Ok(decision)
+    }
+
+    fn alter_clients(
+        &self,
+        kafka: &KafkaMode,
+        resource: &ClientResource,
+        changes: Vec<ConfigChange>,
+    ) -> Result<Decision, Rejection> {
+        let (mut decision, mut configs) = (self.nothing(), kafka.configs_of(resource));
+        for ConfigChange { name, operation } in changes {
+            let before = configs.remove(&name);
+            let value = match operation {
+                ConfigOperation::Set(value) => Some(value),
+                ConfigOperation::Delete => None,
+                _ if !is_list(resource, name.as_str()) => return Err(not_a_list(&name)),
+                ConfigOperation::Append(more) => Some(edited(before.as_ref(), &more, true)?),
+                ConfigOperation::Subtract(less) => Some(edited(before.as_ref(), &less, false)?),
+            };
+            configs.extend(value.clone().map(|value| (name.clone(), value)));
+            if value != before {
+                let config = ClientConfig { resource: resource.clone(), name, value };
+                decision.steps.push_back(Step::ClientConfig(Arc::new(config)));
+            }
+        }
+        check_client_configs(resource, &configs).map_err(invalid_config)?;
+        Ok(decision)
+    }
+}
+
+/// `list` with or without the items of `changed`.
+fn edited(
+    list: Option<&ConfigValue>,
+    changed: &ConfigValue,
+    is_added: bool,
+) -> Result<ConfigValue, Rejection> {
+    let present = list.map_or("", ConfigValue::as_str);
+    let text = edit_list(present, changed.as_str(), is_added);
+    text.parse().map_err(|error| invalid_config(format!("the list is too long: {error}")))
+}

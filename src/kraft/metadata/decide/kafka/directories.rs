@@ -1,0 +1,72 @@
+//! The rules for log directories (KIP-858). A replica in a failed directory leaves the ISR as if its
+//! broker were fenced, and cannot be elected.
+
+use std::collections::BTreeMap;
+
+use crate::kraft::metadata::decide::step::Step;
+use crate::kraft::metadata::decide::{Decider, Decision};
+use crate::kraft::metadata::state::{KafkaMode, Row, Slot};
+use crate::kraft::metadata::{BrokerId, Incarnation, Rejection, ReplicaDirectory, Uuid};
+
+impl Decider<'_> {
+    pub(super) fn fail_directories(
+        &self,
+        broker: Incarnation,
+        failed: &[Uuid],
+    ) -> Result<Decision, Rejection> {
+        let before = self.session(broker)?;
+        let mut next = before.fields.clone();
+        next.log_dirs.retain(|directory| !failed.contains(directory));
+        if next == before.fields {
+            return Ok(Decision::unchanged(before.clone()));
+        }
+        next.epoch = next.epoch.next();
+        Ok(self.change_broker(before, next).0)
+    }
+
+    pub(super) fn assign_directories(
+        &self,
+        kafka: &KafkaMode,
+        broker: Incarnation,
+        replicas: &[ReplicaDirectory],
+    ) -> Result<Decision, Rejection> {
+        self.session(broker)?;
+        let broker = broker.broker_id;
+        // A map by slot, so that a partition that is named twice changes only once.
+        let mut moved: BTreeMap<_, _> = (replicas.iter())
+            .filter_map(|it| Some((self.slot(&it.topic, it.partition_id).ok()?, it.directory)))
+            .collect();
+        moved.retain(|slot, directory| {
+            let row = self.state.partitions.row(*slot);
+            row.lists().all.contains(&broker) && kafka.directories.of(row, broker) != *directory
+        });
+        let mut decision = self.nothing();
+        let replicas = moved.into_iter().collect::<Vec<_>>().into_iter();
+        decision.steps.push_back(Step::Assign { broker, replicas });
+        Ok(decision)
+    }
+
+    /// A partition without `broker` in its ISR, if that replica's directory has failed.
+    pub(in crate::kraft::metadata::decide) fn partition_without_offline(
+        &self,
+        slot: Slot,
+        broker: BrokerId,
+    ) -> Option<Row> {
+        let is_online = self.state.is_online(self.state.partitions.row(slot), broker);
+        if is_online { None } else { self.partition_without(slot, broker) }
+    }
+
+    /// A partition whose replica on `broker` has just got another directory.
+    pub(in crate::kraft::metadata::decide) fn partition_assigned(
+        &self,
+        slot: Slot,
+        broker: BrokerId,
+    ) -> Row {
+        let row = self.state.partitions.row(slot);
+        (self.partition_without_offline(slot, broker))
+            .or_else(|| self.partition_with_leader(slot))
+            .unwrap_or_else(|| {
+                row.changed(self.now, row.leader_epoch(), &row.lists().to_replicas())
+            })
+    }
+}

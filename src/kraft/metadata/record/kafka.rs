@@ -1,0 +1,85 @@
+//! The objects that only a cluster in Kafka mode has.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::kraft::metadata::{
+    BrokerId, ConfigName, ConfigValue, Host, ListenerName, PartitionRecord, Port, Record, Uuid,
+};
+use crate::raft::NodeId;
+
+/// A node as Kafka's brokers know it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({
+    "node": 1,
+    "id": 3001,
+    "listenerName": "CONTROLLER",
+    "host": "10.0.0.1",
+    "port": "5012"
+})))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct KafkaController {
+    /// The node.
+    #[schema(value_type = u64)]
+    pub node: NodeId,
+    /// Its id in Kafka. Controllers and brokers share one range of ids.
+    pub id: BrokerId,
+    /// The name of its listener.
+    pub listener_name: ListenerName,
+    /// The host at which brokers reach it.
+    pub host: Host,
+    /// The port of its listener.
+    pub port: Port,
+}
+
+/// All controllers, by node.
+pub(crate) type Controllers = Arc<BTreeMap<NodeId, KafkaController>>;
+
+/// An owner of configs that concerns Kafka's clients.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ClientResource {
+    /// The consumer, share or streams group with this id.
+    Group(String),
+    /// The subscription to client metrics with this name (KIP-714).
+    Metrics(String),
+}
+
+/// The value of one config of a [`ClientResource`]. `None` if the default is in force again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClientConfig {
+    pub(crate) resource: ClientResource,
+    pub(crate) name: ConfigName,
+    pub(crate) value: Option<ConfigValue>,
+}
+
+impl ClientResource {
+    /// The group's id, or the subscription's name.
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Group(name) | Self::Metrics(name) => name,
+        }
+    }
+}
+
+impl ClientConfig {
+    /// The length of its long texts.
+    pub(crate) fn bytes(&self) -> usize {
+        self.resource.name().len() + self.value.as_ref().map_or(0, |value| value.as_str().len())
+    }
+}
+
+/// The content of one offset, with everything that a Kafka broker needs.
+#[derive(Clone, Debug)]
+pub(crate) enum KafkaRecord {
+    /// Any record except that of a partition.
+    Plain(Record),
+    /// A partition, the id of its leader, and the log directory of each replica.
+    Partition(PartitionRecord, Option<BrokerId>, Vec<Uuid>),
+    Controllers(Controllers),
+    ClientConfig(Arc<ClientConfig>),
+}

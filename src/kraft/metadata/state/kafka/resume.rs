@@ -1,0 +1,43 @@
+//! Continues Kafka mode after a restore or a recovery.
+//!
+//! Brokers have written producer ids and leader epochs into their logs, also those of commands that
+//! are now lost. A second use of such a number would mix up different messages. So the counters skip
+//! ahead, by more than the time since the last known command could have used.
+
+use super::Log;
+use crate::kraft::metadata::state::State;
+use crate::kraft::metadata::{ProducerId, ProducerIdBlockRecord, Stamped, Timestamp, Uuid};
+
+/// The epochs of a partition skip this many, and one more for each lost second.
+const EPOCHS_SKIPPED_MIN: u64 = 1_000;
+
+/// They skip at most this many, the seconds of two years. Kafka's epochs have 31 bits.
+const EPOCHS_SKIPPED_MAX: u32 = 1 << 26;
+
+impl State {
+    /// Skips ahead in the counters that brokers have seen. The offsets were skipped already.
+    pub(in crate::kraft::metadata) fn resume_kafka(&mut self, now: Timestamp) {
+        let Some(kafka) = &mut self.kafka else { return };
+        (kafka.first_offset, kafka.log) = (self.next_offset, Log::default());
+        let seconds = now.micros().saturating_sub(self.last_change.micros()) / 1_000_000;
+        let skipped = u32::try_from(EPOCHS_SKIPPED_MIN + seconds).unwrap_or(u32::MAX);
+        self.replay(&super::placeholder(now).into());
+        // A cluster issues less than one producer id per microsecond on average.
+        if let Some(first) = self.producers.next_id()
+            && let Ok(next) = ProducerId::try_from(now.micros().max(first.get() + 1))
+        {
+            let fields = ProducerIdBlockRecord {
+                broker: Uuid::nil(),
+                broker_epoch: self.next_offset,
+                first_producer_id: first,
+                next_producer_id: next,
+            };
+            self.replay(&Stamped { timestamp: now, fields }.into());
+        }
+        for slot in self.partitions.all_slots() {
+            if let Some(row) = self.partitions.get(slot) {
+                self.replay_row(row.with_epochs_raised(now, skipped.min(EPOCHS_SKIPPED_MAX)));
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! The operations of Kafka mode.
+
+use super::write::Deadline;
+use super::{Service, ServiceError, WriteOptions};
+use crate::env::Env;
+use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest, KafkaStatus};
+use crate::kraft::controller;
+use crate::kraft::metadata::{
+    Change, Incarnation, KafkaChange, KafkaClusterId, KafkaMode, Record, RegisterBroker, Rejection,
+    RejectionCode, State, Uuid,
+};
+use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
+
+/// Largest number of obstacles in a [`KafkaStatus`].
+const OBSTACLES_MAX: usize = 100;
+
+/// Whether `broker` registered before the last restore or recovery. Such a process may know records
+/// that are lost.
+fn is_from_lost_history(state: &State, broker: Incarnation) -> bool {
+    state.kafka().is_some_and(|kafka| broker.broker_epoch < kafka.first_offset())
+}
+
+impl<E: Env> Service<E> {
+    /// The state of Kafka mode.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReadError`].
+    pub async fn kafka_status(&self, consistency: Consistency) -> Result<KafkaStatus, ReadError> {
+        let state = &self.read(consistency).await?.state;
+        let obstacles = || state.kafka_obstacles().take(OBSTACLES_MAX).collect();
+        Ok(KafkaStatus {
+            cluster_id: state.kafka().map(KafkaMode::cluster_id),
+            controllers: state.kafka().iter().flat_map(|it| it.controllers()).cloned().collect(),
+            obstacles: self.queue().run(obstacles).await,
+        })
+    }
+
+    /// Turns Kafka mode on for good, with the cluster id of this node's Kafka listener. Changes
+    /// nothing if the mode is on.
+    ///
+    /// # Errors
+    ///
+    /// [`RejectionCode::KafkaModeOff`] if this node has no such listener, or if the metadata has
+    /// [obstacles](State::kafka_obstacles). See also [`ServiceError`].
+    pub async fn enable_kafka(&self, options: WriteOptions) -> Result<Record, ServiceError> {
+        let cluster_id = self.wanted_cluster_id()?;
+        self.write_for_kafka(&KafkaChange::Enable { cluster_id, only_if_unused: false }, options)
+            .await
+    }
+
+    /// Notes that this node has a Kafka listener, and the cluster id that its operator chose.
+    pub(crate) fn note_kafka_listener(&self, cluster_id: Option<KafkaClusterId>) {
+        *self.0.kafka_listener.lock() = Some(KafkaListener { cluster_id });
+    }
+
+    /// The cluster id with which this node would turn Kafka mode on.
+    pub(crate) fn wanted_cluster_id(&self) -> Result<KafkaClusterId, ServiceError> {
+        let Some(KafkaListener { cluster_id }) = *self.0.kafka_listener.lock() else {
+            let message = "this node has no listener for brokers; start every node with --kafka";
+            return Err(Rejection::new(RejectionCode::KafkaModeOff, message).into());
+        };
+        // A new cluster has no permanent id before its first command, and then takes its own id.
+        let status = self.node().status();
+        let chosen = status.permanent_id.or(status.cluster_id).map(KafkaClusterId::of);
+        Ok(cluster_id.or(chosen).ok_or(ReadError::Starting)?)
+    }
+
+    /// Makes `change`, or only checks it.
+    pub(crate) async fn write_for_kafka(
+        &self,
+        change: &KafkaChange,
+        options: WriteOptions,
+    ) -> Result<Record, ServiceError> {
+        if options.validate_only {
+            let state = &self.read(Consistency::Linearizable).await?.state;
+            return Ok(state.preview_for_kafka(state.last_stamp(), change)?);
+        }
+        Ok(self.node().propose_extension(change, options.idempotency, REQUEST_DEADLINE).await??)
+    }
+
+    /// Registers a Kafka broker. It replaces an incarnation whose session is over, or that is from
+    /// before a restore.
+    pub(crate) async fn register_kafka_broker(
+        &self,
+        mut broker: RegisterBroker,
+    ) -> Result<Record, ServiceError> {
+        let (deadline, broker_id) = (Deadline::from_now(), broker.broker_id);
+        let state = &self.read(Consistency::Linearizable).await?.state;
+        let live = state.broker(&broker_id.into()).filter(|live| !live.fields.is_closed());
+        let live = live.map(|it| Incarnation { broker_id, broker_epoch: it.fields.broker_epoch });
+        let replaces = match live.filter(|live| is_from_lost_history(state, *live)) {
+            Some(lost) => {
+                self.write_by(&deadline, &Change::FenceBroker(lost), WriteOptions::default())
+                    .await?;
+                Some(lost.broker_epoch)
+            }
+            None => controller::expired_session(self.node(), broker_id, deadline.left()).await?,
+        };
+        if let Some(session) = &mut broker.session {
+            session.replaces = replaces;
+        }
+        let change = KafkaChange::Trusted(Change::RegisterBroker(broker));
+        self.write_for_kafka(&change, WriteOptions::default()).await
+    }
+
+    /// Renews the session of a Kafka broker, and notes its `failed` log directories.
+    pub(crate) async fn kafka_heartbeat(
+        &self,
+        request: HeartbeatRequest,
+        failed: Vec<Uuid>,
+    ) -> Result<HeartbeatAnswer, ServiceError> {
+        let broker = request.session();
+        let state = &self.read(Consistency::Stale).await?.state;
+        check_history(state, broker)?;
+        let registered = state.broker(&broker.broker_id.into());
+        let is_news = |it: &Uuid| registered.is_some_and(|b| b.fields.log_dirs.contains(it));
+        let directories: Vec<_> = failed.into_iter().filter(is_news).collect();
+        // The directories fail first, so that an unfenced broker is not elected in them.
+        if !directories.is_empty() {
+            let change = KafkaChange::FailDirectories { broker, directories };
+            self.write_for_kafka(&change, WriteOptions::default()).await?;
+            tracing::warn!(broker = %broker.broker_id, "a log directory of a broker has failed");
+        }
+        Ok(controller::kafka_heartbeat(self.node(), request, REQUEST_DEADLINE).await?)
+    }
+
+    /// Checks that `broker` is a registered process of this history.
+    pub(crate) async fn check_kafka_broker(&self, broker: Incarnation) -> Result<(), ServiceError> {
+        let state = &self.read(Consistency::Linearizable).await?.state;
+        state.preview(state.last_stamp(), &Change::FenceBroker(broker))?;
+        Ok(check_history(state, broker)?)
+    }
+}
+
+fn check_history(state: &State, broker: Incarnation) -> Result<(), Rejection> {
+    if !is_from_lost_history(state, broker) {
+        return Ok(());
+    }
+    let message = format!("broker {} registered before a restore or a recovery", broker.broker_id);
+    Err(Rejection::new(RejectionCode::StaleBrokerEpoch, message))
+}
+
+/// The setting of the node's listener for Kafka's brokers that the service needs.
+#[derive(Clone, Copy)]
+pub(super) struct KafkaListener {
+    cluster_id: Option<KafkaClusterId>,
+}
