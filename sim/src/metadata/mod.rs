@@ -1,5 +1,5 @@
 //! YAKt's metadata service as a system under test: its clients, its checkers, scenarios for the
-//! ten-minute rule and for watchers, and a [`fleet`] of brokers.
+//! ten-minute rule and for watchers, a [`fleet`] of brokers, and brokers that speak Kafka's protocol.
 
 use std::sync::Arc;
 
@@ -26,6 +26,7 @@ use crate::world::rng::SeededRng;
 pub mod check;
 pub mod contract;
 pub mod fleet;
+mod kafka;
 #[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
 mod model;
 mod oracle;
@@ -205,6 +206,8 @@ impl System for MetadataService {
             "a hundred readers wait for changes at one node, and one stops reading",
             |run| Box::pin(watchers::play(run)),
         );
-        vec![ten_minutes, watchers, fleet::SCENARIO, fleet::POLLING_SCENARIO, fleet::MIXED_SCENARIO]
+        let fleets = [fleet::SCENARIO, fleet::POLLING_SCENARIO, fleet::MIXED_SCENARIO];
+        [&[ten_minutes, watchers], &fleets[..], &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO]]
+            .concat()
     }
 }

@@ -276,7 +276,7 @@ async fn play_script(run: Run, script: Script) -> Outcome {
 
 /// Runs `schedule`, and then the checks at the end of a run.
 async fn play_schedule(run: Run, schedule: Schedule) -> Result<Run, Violation> {
-    let run = Run { upgrades: schedule.scenario == upgrade::NAME, ..run };
+    let run = Run { upgrades: upgrade::is_upgrade(&schedule.scenario), ..run };
     let (workload, attendants) = stage::play(run.service, &run.cluster, schedule).await?;
     let finished = run.finish(workload).await;
     attendants.dismiss();

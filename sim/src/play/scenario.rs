@@ -108,7 +108,7 @@ impl Scenario {
             Source::Drawn(theme) => {
                 let theme = Theme { nodes: self.system.nodes(), ..theme };
                 let mut schedule = theme.draw(self.system, seed);
-                if theme.name == upgrade::NAME {
+                if upgrade::is_upgrade(theme.name) {
                     upgrade::shorten_logs(&mut schedule);
                 }
                 Some(schedule)

@@ -104,7 +104,7 @@ pub async fn play(
     schedule: Schedule,
 ) -> Result<(Workload, Attendants), Violation> {
     let Schedule { settings, faults, clients, scenario, seed } = schedule;
-    let upgrades = scenario == upgrade::NAME;
+    let upgrades = upgrade::is_upgrade(&scenario);
     for id in 1..=cluster.size() {
         cluster.install(id, upgrades);
         cluster.world().disk(&host(id)).set_latency(micros(settings.disk_micros));

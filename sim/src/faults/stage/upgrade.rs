@@ -31,6 +31,11 @@ use crate::world::rng::SeededRng;
 /// The name of the scenario.
 pub(crate) const NAME: &str = "upgrade";
 
+/// Whether the scenario `name` is this one, or a variant of it.
+pub(crate) fn is_upgrade(name: &str) -> bool {
+    name.ends_with(NAME)
+}
+
 /// The host of the operator.
 const HOST: &str = "upgrader";
 

@@ -31,6 +31,11 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("upgrade_needed", "see above"),
     ("topic_deletion_disabled", "only the scenario `mixed` disables the deletion of topics"),
     ("quota_exceeded", "takes millions of partitions; `sim/tests/limits.rs` simulates the quota"),
+    ("harms_kafka", "only the scenario `kafka` has Kafka mode, and its judge expects this code"),
+    (
+        "kafka_mode_off",
+        "its clusters are unused when the mode begins; a test of processes has the rest",
+    ),
     ("last_voter", "the operator of a run never removes the last voter"),
     ("POST /alter_configs answers 409 broker_closed", "the brokers of the fleet always return"),
     (
@@ -38,6 +43,9 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
         "a learner becomes a voter within milliseconds, before an operator can name it",
     ),
 ];
+
+/// Name prefixes of the points that only the scenario `kafka` reaches. No sweep must reach them.
+pub(super) const KAFKA: &[&str] = &["GET /describe_kafka", "POST /enable_kafka"];
 
 /// Name prefixes of the points that only the scenario `fleet` reaches. It also sends every
 /// `validateOnly`.

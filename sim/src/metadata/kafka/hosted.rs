@@ -1,0 +1,72 @@
+//! A simulated node with its listener for brokers.
+
+use std::sync::Arc;
+
+use yakt::env::Env;
+use yakt::kraft::kafka::{self, KafkaOptions};
+use yakt::metadata::State;
+use yakt::node::{ClusterStatus, Node, NodeOptions, RunError};
+use yakt::raft::NodeId;
+
+use super::link::listener;
+use super::site::CLUSTER_ID;
+use crate::cluster::service::{Applied, Hosted, Metrics, Pinned, Server, ServerMetrics};
+use crate::world::env::SimEnv;
+use crate::world::net::SimListener;
+
+/// The session timeout of brokers. It is short, so that most faults outlast it.
+const SESSION_MILLIS: u32 = 3_000;
+
+pub(super) struct WithKafka(Hosted<State>);
+
+impl WithKafka {
+    pub(super) fn new(env: SimEnv, options: NodeOptions) -> Self {
+        Self(Hosted { node: Node::new(env, options), routes: Arc::new(crate::metadata::router) })
+    }
+}
+
+impl Server for WithKafka {
+    fn id(&self) -> NodeId {
+        self.0.id()
+    }
+
+    fn stop(&self) {
+        self.0.stop();
+    }
+
+    fn is_ready(&self) -> bool {
+        self.0.is_ready()
+    }
+
+    fn status(&self) -> ClusterStatus {
+        self.0.status()
+    }
+
+    fn applied(&self) -> Option<Applied> {
+        self.0.applied()
+    }
+
+    fn metrics(&self) -> Option<Metrics> {
+        self.0.metrics()
+    }
+
+    fn server_metrics(&self) -> Option<ServerMetrics> {
+        self.0.server_metrics()
+    }
+
+    fn run(&self) -> Pinned<'_, Result<(), RunError>> {
+        self.0.run()
+    }
+
+    fn serve(&self, http: SimListener) -> Pinned<'_, Result<(), RunError>> {
+        Box::pin(async move {
+            let (node, addr) = (self.0.node.clone(), listener(self.id()));
+            let mut options = KafkaOptions::new(&addr);
+            options.cluster_id = CLUSTER_ID.parse().ok();
+            options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");
+            let brokers = node.env().listen(&addr).await;
+            let brokers = brokers.map_err(|source| RunError::Listen { addr, source })?;
+            kafka::run(node, http, brokers, options).await
+        })
+    }
+}
