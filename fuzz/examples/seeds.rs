@@ -8,6 +8,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use yakt::codec::encode_versioned;
 use yakt::env::TokioEnv;
+use yakt::kraft::kafka::protocol::APIS;
 use yakt::machine::{IdempotencyKey, Proposal, Replicated, Timestamp};
 use yakt::metadata::{
     Change, CreatePartition, CreateTopic, LeaderChoice, RegisterBroker, SecurityProtocol, State,
@@ -28,8 +29,17 @@ fn main() {
     commands_of_sessions();
     commands_of_elections();
     commands_of_settings();
+    kafka();
     recovery();
     router();
+}
+
+/// For each kind of request: its header in the newest version, and a body of empty lists.
+fn kafka() {
+    for api in APIS {
+        let head = [api.key, *api.versions.end()].map(i16::to_be_bytes);
+        seed("kafka", api.name, [head.as_flattened(), &[0; 7], &[1; 64]].concat());
+    }
 }
 
 fn codec() {
@@ -396,6 +406,7 @@ fn seed(target: &str, name: &str, bytes: Vec<u8>) {
         "codec" => yakt_fuzz::codec::run(&bytes),
         "commands" => yakt_fuzz::commands::run(&bytes),
         "frames" => frames::run(&bytes),
+        "kafka" => yakt_fuzz::kafka::run(&bytes),
         "recovery" => yakt_fuzz::recovery::run(&bytes),
         _ => yakt_fuzz::router::run(&bytes),
     }
