@@ -1,0 +1,223 @@
+"""Nodes, brokers and Kafka's tools as child processes on loopback."""
+
+import functools
+import http.client
+import itertools
+import json
+import os
+import shutil
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+HERE = Path(__file__).parent
+ROOT = HERE.parent.parent
+PROGRAM = os.environ["YAKT_PROGRAM"]
+CLUSTER_ID = "eWFrdC10ZXN0LWNsdXN0ZQ"
+USUAL = "4.3.1"
+TOOLS = "org.apache.kafka.tools."
+# These ports are below the range from which the system chooses.
+PORTS = itertools.count(int(os.environ.get("YAKT_KAFKA_PORT", "19000")), 100)
+
+
+@functools.cache
+def classpath(release):
+    return subprocess.check_output([ROOT / "examples/kafka/classpath", release], text=True, stderr=subprocess.PIPE)
+
+
+def java(release, level):
+    log = f"-Dorg.slf4j.simpleLogger.defaultLogLevel={level}"
+    quick = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+    return ["java", *quick, log, "-Dorg.slf4j.simpleLogger.showDateTime=true", "-cp", classpath(release)]
+
+
+def run(command, check=True):
+    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=180, check=False)
+    if check and done.returncode:
+        raise AssertionError(f"{command[-6:]} failed:\n{done.stdout[-6000:]}{done.stderr[-3000:]}")
+    return done.stdout + done.stderr
+
+
+def tool(main, *words, release=USUAL, check=True):
+    return run([*java(release, "error"), main, *words], check)
+
+
+def until(what, condition, seconds=90):
+    """The first true value of `condition`. A node that does not answer counts as false."""
+    deadline = time.monotonic() + seconds
+    while time.monotonic() < deadline:
+        try:
+            if value := condition():
+                return value
+        except (OSError, http.client.HTTPException):
+            pass
+        time.sleep(0.1)
+    raise AssertionError(f"it never happened that {what}")
+
+
+class Process:
+    def __init__(self, case, name, command):
+        self.command, self.log, self.child = command, case.folder / f"{name}.log", None
+        case.processes.append(self)
+
+    def start(self):
+        with self.log.open("ab") as log:
+            self.begin = log.tell()
+            words = [str(word) for word in self.command]
+            self.child = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=log, stderr=log)
+        return self
+
+    def output(self):
+        """The log since the last start."""
+        return self.log.read_bytes()[self.begin :].decode(errors="replace")
+
+    def runs(self):
+        return self.child is not None and self.child.poll() is None
+
+    def kill(self):
+        if self.child:
+            self.child.kill()
+            self.child.wait()
+            self.child.stdin.close()
+
+
+class Broker(Process):
+    def __init__(self, case, number, release, settings, directories=1):
+        self.release, self.addr = release, f"127.0.0.1:{case.port + 80 + number}"
+        self.directories = [case.folder / f"broker-{number}-{n}" for n in range(directories)]
+        self.file = case.folder / f"broker-{number}.properties"
+        self.file.write_text(f"""{settings}
+            listeners=PLAINTEXT://{self.addr}
+            log.dirs={",".join(map(str, self.directories))}
+            broker.heartbeat.interval.ms=500
+            replica.high.watermark.checkpoint.interval.ms=1000
+            offsets.topic.num.partitions=1
+            offsets.topic.replication.factor=2
+            transaction.state.log.num.partitions=1
+            transaction.state.log.replication.factor=2
+            group.initial.rebalance.delay.ms=0
+            log.cleaner.dedupe.buffer.size=4000000
+        """)
+        tool("kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", self.file, release=release)
+        super().__init__(case, f"broker-{number}", [*java(release, "info"), "kafka.Kafka", self.file])
+
+    def wait(self):
+        until(f"{self.log.stem} starts", lambda: "Kafka Server started" in self.output() or not self.runs())
+        assert self.runs(), self.output()[-2000:]
+
+    def stop(self):
+        self.child.terminate()
+        self.child.wait(60)
+        self.kill()
+
+
+class Case(unittest.TestCase):
+    """A test with its own folder and ports. The folder stays after a failure."""
+
+    def run(self, result=None):
+        self.folder, self.port = Path(tempfile.mkdtemp(prefix="yakt-kafka-")), next(PORTS)
+        self.processes, self.nodes = [], {}
+        faults = len(result.failures) + len(result.errors)
+        try:
+            return super().run(result)
+        finally:
+            for process in self.processes:
+                process.kill()
+            if faults == len(result.failures) + len(result.errors):
+                shutil.rmtree(self.folder)
+            else:
+                print(f"the logs are in {self.folder}")
+
+    def addr(self, node, offset=0):
+        return f"127.0.0.1:{self.port + 10 * node + offset}"
+
+    def start_node(self, node, join=None, session_ms=4000):
+        command = [PROGRAM, "node", "-i", node, "-a", self.addr(node), "--data", self.folder / f"node-{node}"]
+        command += ["--kafka", self.addr(node, 2), "--cluster-id", CLUSTER_ID, "--kafka-session-timeout", session_ms]
+        command += ["-e", f"{join}/{self.addr(join)}"] if join else []
+        self.nodes[node] = Process(self, f"node-{node}", command).start()
+
+    def start_nodes(self, count, session_ms=4000):
+        for node in range(1, count + 1):
+            self.start_node(node, join=1 if node > 1 else None, session_ms=session_ms)
+        self.wait_for_controllers(range(1, count + 1))
+
+    def wait_for_controllers(self, nodes):
+        def are_known():
+            known = [it["node"] for it in self.get("/describe_kafka")["controllers"]]
+            return known == [it["id"] for it in self.get("/cluster")["nodes"] if it["voter"]] == list(nodes)
+
+        until("the nodes are voters and controllers", are_known)
+
+    def running_node(self):
+        return next(node for node, process in self.nodes.items() if process.runs())
+
+    def ask(self, method, path, body=None):
+        connection = http.client.HTTPConnection(self.addr(self.running_node(), 1), timeout=10)
+        try:
+            connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
+            answer = connection.getresponse()
+            return answer.status, json.load(answer)
+        finally:
+            connection.close()
+
+    def get(self, path):
+        return self.post(path, None, "GET")
+
+    def post(self, path, body, method="POST"):
+        status, answer = self.ask(method, path, body)
+        if status >= 300:
+            raise OSError(f"{path}: {status} {answer}")
+        return answer
+
+    def yakt(self, *words):
+        return run([PROGRAM, *words, "--addr", self.addr(self.running_node(), 1)])
+
+    def broker(self, number, release=USUAL, directories=1, has_static_voters=False):
+        settings = self.yakt("kafka", "config", "--broker-id", number)
+        if has_static_voters:
+            voters = ",".join(f"{3000 + node}@{self.addr(node, 2)}" for node in self.nodes)
+            settings = settings.split("controller.quorum.bootstrap")[0] + f"controller.quorum.voters={voters}"
+        return Broker(self, number, release, settings, directories).start()
+
+    def partitions(self, topic):
+        return [it["fields"] for it in self.get(f"/describe_topic/{topic}")["records"]["PartitionRecord"]]
+
+    def wait_in_sync(self, topic):
+        def is_whole(it):
+            return it["leader"] and len(it["ISR"]) == len(it["replicas"]) and not it["removingReplicas"]
+
+        until(f"all replicas of {topic} are in sync", lambda: all(map(is_whole, self.partitions(topic))))
+
+
+class Traffic:
+    """A producer with acks=all that sends until `finish`, and then checks its topic."""
+
+    def __init__(self, case, brokers, topic):
+        servers = ",".join(broker.addr for broker in brokers)
+        self.process = Process(case, f"traffic-{topic}", [*java(USUAL, "error"), HERE / "Traffic.java", servers, topic])
+        self.process.start()
+        self.advance()
+
+    def acknowledged(self):
+        return self.process.output().count("acknowledged")
+
+    def advance(self):
+        """Waits until every partition has acknowledged further messages."""
+        before = self.acknowledged()
+        until("the producer goes on", lambda: self.acknowledged() > before + 1 or not self.process.runs())
+        assert self.process.runs(), self.process.output()[-2000:]
+
+    def order_to(self, order, confirmation):
+        self.process.child.stdin.write(order + b"\n")
+        self.process.child.stdin.flush()
+        until(confirmation, lambda: confirmation in self.process.output() or not self.process.runs())
+        assert confirmation in self.process.output(), self.process.output()[-2000:]
+
+    def pause(self):
+        self.order_to(b"pause", "paused")
+
+    def finish(self):
+        self.order_to(b"finish", "every message was read once")
