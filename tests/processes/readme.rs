@@ -17,8 +17,15 @@ fn lines(name: &str, ports: &Ports) -> Vec<shell::Line> {
 
 #[test]
 fn every_block_has_a_test_or_a_step_of_ci() {
-    let checked =
-        ["test: up", "ci: test", "test: sim", "test: requests", "ci: install", "test: operate"];
+    let checked = [
+        "test: up",
+        "ci: test",
+        "test: sim",
+        "test: requests",
+        "ci: kafka",
+        "ci: install",
+        "test: operate",
+    ];
     assert_eq!(blocks::marks(README), checked);
 }
 
