@@ -57,6 +57,11 @@
 //! brokers. The *complete metadata* also contains the closed brokers and all changes of
 //! registrations. [`snapshot_kind`] decides which view a poller gets.
 
+#![cfg_attr(
+    not(feature = "kafka"),
+    allow(dead_code, unused_imports, reason = "only Kafka's listener uses the other items")
+)]
+
 mod command;
 mod config;
 mod decide;
