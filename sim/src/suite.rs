@@ -288,7 +288,15 @@ mod tests {
     #[test]
     fn every_scenario_of_any_system_has_a_test() {
         let mut names: Vec<_> = play::of(SYSTEM).iter().map(|scenario| scenario.name).collect();
-        let own = ["ten_minutes", "watchers", "fleet", "polling_fleet", "mixed"];
+        let own = [
+            "ten_minutes",
+            "watchers",
+            "fleet",
+            "polling_fleet",
+            "mixed",
+            "kafka",
+            "kafka_upgrade",
+        ];
         names.retain(|name| !own.contains(name));
         assert_eq!(names, crate::tests!(@scenarios names));
     }
