@@ -19,7 +19,14 @@ class Recovery(Case):
         block = self.post("/allocate_producer_ids", {"brokerId": 1, "brokerEpoch": broker["brokerEpoch"]})
         return block["fields"]["firstProducerId"]
 
-    def bring_back(self):
+    def move(self, replicas, left):
+        """Moves partition 1, and waits until a former replica has deleted the folder `left`."""
+        topic = self.partitions("t")[1]["topicUUID"]
+        self.post("/reassign_partition", {"topicUUID": topic, "partitionId": 1, "replicas": replicas})
+        self.wait_in_sync("t")
+        until("the former replica is deleted", lambda: not left.exists())
+
+    def bring_back(self, remedy=lambda: None):
         """Starts node 1 from its directory, and then the brokers as the manual says."""
         self.start_node(1)
         self.wait_for_controllers([1])
@@ -27,17 +34,20 @@ class Recovery(Case):
         for broker in self.brokers:
             broker.kill()
             shutil.rmtree(broker.directories[0] / "__cluster_metadata-0")
+        remedy()
         for broker in self.brokers:
             broker.start().wait()
         self.wait_in_sync("t")
         self.traffic.finish()
 
     def test_a_restore_keeps_the_messages_and_sets_younger_topics_aside(self):
+        first, second = (broker.directories[0] / "t-1" for broker in self.brokers)
+        self.move([1], left=second)
         run([PROGRAM, "backup", self.folder / "backup", "--addr", self.addr(1, 1)])
         self.post("/create_topic", {"name": "younger", "assignments": [[1, 2]]})
         self.brokers[0].stop()
         self.brokers[0].start().wait()
-        self.wait_in_sync("t")
+        self.move([2], left=first)
         self.traffic.advance()
         self.traffic.pause()
         epoch, producer_id = max(it["leaderEpoch"] for it in self.partitions("t")), self.next_producer_id()
@@ -45,7 +55,7 @@ class Recovery(Case):
             process.kill()
             shutil.rmtree(self.folder / f"node-{node}")
         run([PROGRAM, "restore", self.folder / "backup", "-i", 1, "--data", self.folder / "node-1"])
-        self.bring_back()
+        self.bring_back(remedy=lambda: shutil.copytree(second, first))
         self.assertGreater(min(it["leaderEpoch"] for it in self.partitions("t")), epoch)
         self.assertGreater(self.next_producer_id(), producer_id)
         for broker in self.brokers:
