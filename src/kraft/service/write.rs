@@ -6,7 +6,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Service, ServiceError};
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{Change, Record, RejectionCode};
+use crate::kraft::metadata::{Change, CreateTopic, Layout, Record, RejectionCode};
 use crate::machine::IdempotencyKey;
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -82,6 +82,7 @@ impl<E: Env> Service<E> {
         let is_current = is_kafka && self.node().leading_term().is_some();
         let consistency = if is_current { Consistency::Stale } else { Consistency::Linearizable };
         let placed = match self.node().read(consistency, deadline.left()).await {
+            Ok(view) if is_small(&change) => view.state.placed(&change, seed),
             Ok(view) => self.queue().run(|| view.state.placed(&change, seed)).await,
             // A proposal waits for the start.
             Err(ReadError::Starting) => None,
@@ -96,6 +97,13 @@ impl<E: Env> Service<E> {
             result => result,
         }
     }
+}
+
+/// Whether `change` is placed so quickly that it needs no turn in the queue. The queue lets one
+/// request pass at a time, so their commands would not share a batch of the log.
+fn is_small(change: &Change) -> bool {
+    let Change::CreateTopic(CreateTopic { layout, .. }) = change else { return false };
+    matches!(layout, Some(Layout::Counts { partitions: Some(..=8), .. }))
 }
 
 /// The key for the second command of one request. The cluster remembers a refusal for `first`.

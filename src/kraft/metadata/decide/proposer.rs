@@ -12,8 +12,8 @@ use crate::machine::COMMAND_BYTES_MAX;
 /// Largest size of a command with the proposer's placement. The rest is room for its envelope.
 const PLACED_BYTES_MAX: usize = COMMAND_BYTES_MAX - (4 << 10);
 
-/// Largest total [cost](super::placement::Placement::cost) that the proposer takes on, because it cannot pause. This
-/// admits 10,000 partitions with three replicas on 500 brokers.
+/// Largest total [cost](super::placement::Placement::cost) that the proposer takes on, because it
+/// cannot pause. This admits 10,000 partitions with three replicas on 500 brokers.
 const PLACED_COST_MAX: usize = 20_000;
 
 impl State {
