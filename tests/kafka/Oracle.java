@@ -28,9 +28,9 @@ public class Oracle {
     }
     for (int step = 0; step < Integer.parseInt(args[4]); step++) {
       long seed = seeds.nextLong();
-      var before = both.get(0).metadata();
       var answers = new ArrayList<JsonNode>();
-      var story = new StringBuilder("step " + step);
+      // A failed test shows the end of the output, so the difference comes last.
+      var story = new StringBuilder(String.join("\n", both.get(0).metadata()) + "\nstep " + step);
       for (var controller : both) {
         var request = new Requests(seed, controller.image, args[2]).draw();
         var answer = controller.call(request.body(), request.version());
@@ -43,10 +43,9 @@ public class Oracle {
             .forEach(code -> reached.add(answer.apiKey() + ":" + code));
       }
       if (!answers.get(0).equals(answers.get(1))) {
-        throw new AssertionError(
-            "the answers differ in " + story + "\nbefore:\n" + String.join("\n", before));
+        throw new AssertionError(story + "\nthe answers differ");
       }
-      compare(both.get(0), both.get(1), story + "\nbefore:\n" + String.join("\n", before));
+      compare(both.get(0), both.get(1), story.toString());
     }
     var late = new Controller(Integer.parseInt(args[1]));
     late.follow();
@@ -59,7 +58,7 @@ public class Oracle {
     theirs.removeAll(yakt.metadata());
     ours.removeAll(kafka.metadata());
     if (!theirs.isEmpty() || !ours.isEmpty()) {
-      throw new AssertionError("Kafka has " + theirs + "\nYAKt has " + ours + "\nafter " + story);
+      throw new AssertionError(story + "\nKafka has " + theirs + "\nYAKt has " + ours);
     }
   }
 
