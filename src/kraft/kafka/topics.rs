@@ -11,7 +11,7 @@ use super::protocol::admin::{
     CreatedConfig, CreatedTopic, DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic, Growth,
     NamedResult, NewTopic, TopicRef,
 };
-use super::protocol::code;
+use super::protocol::{METADATA_TOPIC, code};
 use super::render::source_id;
 use crate::env::Env;
 use crate::kraft::api::{self, CreateTopicRequest, Replicas};
@@ -141,10 +141,19 @@ impl<E: Env> Front<E> {
         let twice = &repeated(topics.iter().map(|topic| topic.name.clone()));
         let mut seen = BTreeSet::new();
         topics.retain(|topic| !twice.contains(&topic.name) || seen.insert(topic.name.clone()));
+        // As in Kafka, these topics do not count towards the limit of the request.
+        let screened = &|topic: &NewTopic| match topic.name.as_str() {
+            name if twice.contains(name) => Err(named_twice()),
+            METADATA_TOPIC => {
+                let message = format!("Kafka reserves the name {METADATA_TOPIC}");
+                Err(Fault::new(code::INVALID_REQUEST, message))
+            }
+            _ => Ok(()),
+        };
         let admitted = &self.lead().and_then(|view| {
-            let once = topics.iter().filter(|topic| !twice.contains(&topic.name));
+            let counted = topics.iter().filter(|topic| screened(topic).is_ok());
             let total: u64 =
-                once.map(|it| u64::try_from(counts(&view.state, it).0).unwrap_or(0)).sum();
+                counted.map(|it| u64::try_from(counts(&view.state, it).0).unwrap_or(0)).sum();
             let max = PARTITIONS_CREATED_MAX;
             let message = || format!("one request creates at most {max} partitions, not {total}");
             (total <= max as u64)
@@ -152,9 +161,8 @@ impl<E: Env> Front<E> {
                 .ok_or_else(|| Fault::new(code::POLICY_VIOLATION, message()))
         });
         let topics = each(topics, |topic| async move {
-            let created = match admitted {
-                Err(fault) => Err(fault.clone()),
-                Ok(()) if twice.contains(&topic.name) => Err(named_twice()),
+            let created = match admitted.clone().and_then(|()| screened(&topic)) {
+                Err(fault) => Err(fault),
                 Ok(()) => self.create_topic(&topic, validate_only, version).await,
             };
             let (error, message) = verdict(&created);
