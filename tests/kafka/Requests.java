@@ -2,7 +2,10 @@ import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
 import java.util.Random;
+import java.util.TreeMap;
 import java.util.function.Supplier;
 import java.util.stream.Stream;
 import org.apache.kafka.common.Uuid;
@@ -29,6 +32,33 @@ class Requests {
   }
 
   Request draw() {
+    return recovery().orElseGet(this::anyRequest);
+  }
+
+  /**
+   * The report of an unclean leader during a move, which a real broker sends immediately. Without
+   * it, Kafka completes such a move with the next change of any kind, and YAKt waits.
+   */
+  Optional<Request> recovery() {
+    for (var topic : new TreeMap<>(Map.copyOf(image.topics().topicsByName())).values()) {
+      for (var entry : new TreeMap<>(topic.partitions()).entrySet()) {
+        var known = entry.getValue();
+        boolean moves = known.addingReplicas.length + known.removingReplicas.length > 0;
+        if (moves && known.leader >= 0 && known.leaderRecoveryState.value() == 1) {
+          var change =
+              new AlterPartitionRequestData.PartitionData()
+                  .setPartitionIndex(entry.getKey())
+                  .setLeaderEpoch(known.leaderEpoch)
+                  .setPartitionEpoch(known.partitionEpoch)
+                  .setNewIsr(List.of(known.leader));
+          return Optional.of(isrRequest(known.leader, topic.name(), change, 2));
+        }
+      }
+    }
+    return Optional.empty();
+  }
+
+  Request anyRequest() {
     return switch (random.nextInt(24)) {
       case 0, 1 -> register();
       case 2, 3, 4, 5 -> heartbeat();
@@ -291,10 +321,10 @@ class Requests {
             known == null || oneIn(10) ? replicas(2) : Controller.sorted(known.replicas));
     if (known != null && isr.equals(Controller.sorted(known.replicas))) {
       isr.removeIf(id -> id != sender && oneIn(4));
-      // Kafka counts another order of the same members as a change.
-      if (isr.equals(Controller.sorted(known.isr))) {
-        isr = new ArrayList<>(Arrays.stream(known.isr).boxed().toList());
-      }
+    }
+    // Kafka counts another order of the same members as a change.
+    if (known != null && isr.stream().sorted().toList().equals(Controller.sorted(known.isr))) {
+      isr = new ArrayList<>(Arrays.stream(known.isr).boxed().toList());
     }
     var change =
         new AlterPartitionRequestData.PartitionData()
@@ -321,6 +351,11 @@ class Requests {
                   })
               .toList());
     }
+    return isrRequest(sender, name, change, version);
+  }
+
+  Request isrRequest(
+      int sender, String name, AlterPartitionRequestData.PartitionData change, int version) {
     var topic =
         new AlterPartitionRequestData.TopicData()
             .setTopicId(topicId(name))

@@ -59,14 +59,18 @@ fn counts(state: &State, topic: &NewTopic) -> (i32, i16) {
     )
 }
 
-/// The request for the service, without partitions.
+/// The request for the service, without configs and partitions.
 fn creation(state: &State, topic: &NewTopic) -> Result<CreateTopicRequest, Fault> {
     let name = topic.name.parse().map_err(|error| Fault::new(code::INVALID_TOPIC, error))?;
-    let mut request = CreateTopicRequest::new(name);
     if state.topic_by_name(&topic.name).is_some() {
         let message = format!("topic {} already exists", topic.name);
         return Err(Fault::new(code::TOPIC_ALREADY_EXISTS, message));
     }
+    Ok(CreateTopicRequest::new(name))
+}
+
+/// Adds the configs of `topic` to its `request`.
+fn configure(topic: &NewTopic, request: &mut CreateTopicRequest) -> Result<(), Fault> {
     let illegal = |error| Fault::new(code::INVALID_CONFIG, error);
     let configs = topic.configs.iter().map(|config| {
         let missing =
@@ -75,7 +79,7 @@ fn creation(state: &State, topic: &NewTopic) -> Result<CreateTopicRequest, Fault
         Ok((config.name.parse().map_err(illegal)?, value.parse().map_err(illegal)?))
     });
     request.configs = Some(configs.collect::<Result<_, Fault>>()?);
-    Ok(request)
+    Ok(())
 }
 
 /// Adds the partitions of `topic` to its `request`.
@@ -183,8 +187,9 @@ impl<E: Env> Front<E> {
             view = self.read().await?;
         }
         let mut request = creation(&view.state, topic)?;
-        if let Err(fault) = lay_out(&view.state, topic, &mut request) {
-            // As in Kafka, a fault of the name or of a config comes first.
+        let configured = configure(topic, &mut request);
+        if let Err(fault) = configured.and_then(|()| lay_out(&view.state, topic, &mut request)) {
+            // As in Kafka, a fault of the name comes first, and then that of a config.
             request.assignments = Some(Vec::new());
             let checked = self.service.create_topic(request, WriteOptions::new(None, true)).await;
             let earlier = checked.err().map(Fault::from);
