@@ -18,6 +18,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | [`config`] | the flags, environment variables and TOML file of a node, and its log |
 //! | [`kraft`] | the metadata service: its state machine, its operations, their HTTP API, a client |
 //! | [`server`] | a whole server: a node and its HTTP routes |
 //! | [`http`] | HTTP for any machine's service |
@@ -25,6 +26,9 @@
 //! | [`node`] | one member of a cluster: start, membership, writes, reads, leadership |
 //! | [`raft`] | openraft with storage (a journal and a redb file) and a network (framed postcard) |
 //! | [`machine`] | state machines, with cluster time, idempotency and history |
+//! | [`transport`] | accepting and dialling, TLS, and the caller of a connection |
+//! | [`metrics`] | histograms, and the text for Prometheus |
+//! | [`access`] | roles and secrets |
 //! | [`codec`] | the encoding of stored and sent values: a format version and postcard |
 //! | [`env`](mod@env) | the only access to network, clock, disk, randomness and tasks |
 //! | [`probe`] | `sometimes!` and `buggify!`, for simulations of a service |
@@ -48,7 +52,7 @@
 //!
 //! # Features
 //!
-//! These features are on by default. A program that embeds a node needs at most `http`:
+//! These features are on by default. A program that embeds a node usually needs only `http`:
 //!
 //! ```toml
 //! yakt = { version = "0.2", default-features = false, features = ["http"] }
@@ -60,7 +64,10 @@
 //! | `metadata` | [`kraft`] | `http` |
 //! | `compression` | gzip and zstd for the answers of the metadata's API | `metadata` |
 //! | `kafka` | `kraft::kafka`: a controller listener for Kafka's brokers | `metadata` |
-//! | `cli` | the `yakt` command | `kafka` |
+//! | `tls` | TLS for all listeners and clients, with rustls and ring | |
+//! | `authority` | `transport::authority`: a small certificate authority | `tls` |
+//! | `config` | [`config`] | `http`, `tls` |
+//! | `cli` | the `yakt` command | `authority`, `config`, `kafka` |
 //!
 //! # Determinism
 //!
@@ -73,14 +80,18 @@
 )]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
+pub mod access;
 pub mod codec;
 mod compat;
+#[cfg(feature = "config")]
+pub mod config;
 pub mod env;
 #[cfg(feature = "http")]
 pub mod http;
 #[cfg(feature = "metadata")]
 pub mod kraft;
 pub mod machine;
+pub mod metrics;
 pub mod node;
 pub mod probe;
 pub mod quiet;
@@ -91,6 +102,7 @@ pub mod recovery;
 #[cfg(feature = "http")]
 pub mod server;
 pub mod sync;
+pub mod transport;
 
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]

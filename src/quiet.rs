@@ -49,3 +49,32 @@ impl<I: Copy + Sub<I, Output = Duration>> Quiet<I> {
         Some(std::mem::take(&mut self.omitted))
     }
 }
+
+/// Largest number of distinct refusals that are logged within one [`LINE_INTERVAL`].
+#[cfg(feature = "http")]
+const REFUSALS_MAX: usize = 1_024;
+
+/// A [`Quiet`] for each distinct refusal, and one for all those beyond [`REFUSALS_MAX`].
+#[cfg(feature = "http")]
+pub(crate) struct Refusals<I>(
+    crate::sync::Mutex<(std::collections::BTreeMap<String, Quiet<I>>, Quiet<I>)>,
+);
+
+#[cfg(feature = "http")]
+impl<I> Default for Refusals<I> {
+    fn default() -> Self {
+        Self(crate::sync::Mutex::default())
+    }
+}
+
+#[cfg(feature = "http")]
+impl<I: Copy + Sub<I, Output = Duration>> Refusals<I> {
+    /// See [`Quiet::note`].
+    pub(crate) fn note(&self, now: I, refusal: String) -> Option<u64> {
+        let (known, overflow) = &mut *self.0.lock();
+        if known.len() < REFUSALS_MAX || known.contains_key(&refusal) {
+            return known.entry(refusal).or_default().note(now);
+        }
+        overflow.note(now).inspect(|_| known.clear())
+    }
+}

@@ -11,6 +11,7 @@ use crate::env::{Env, Listener};
 use crate::http;
 use crate::machine::Machine;
 use crate::node::{Node, RunError};
+use crate::transport::{TlsMode, is_exposed};
 
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]
@@ -79,11 +80,15 @@ pub async fn run_router<E: Env, M: Machine>(
 ) -> Result<(), RunError> {
     if let Ok(addr) = listener.local_addr() {
         tracing::info!(node = node.id(), %addr, "serving HTTP");
+        warn_if_open(&node, &addr);
     }
+    let router = router.layer(http::access::Gate::new(&node));
     let (stop, stopped) = watch::channel(false);
     let connections_max = node.connection_limits().http;
+    let transport = node.transport().clone();
     let serving =
-        rt::spawn::<E, _>(http::server::serve::<E>(listener, router, connections_max, stopped));
+        http::server::serve_over::<E>(listener, transport, router, connections_max, stopped);
+    let serving = rt::spawn::<E, _>(serving);
     let (mut running, mut serving) = (Box::pin(node.run()), Box::pin(serving));
     let result = match rt::race::<E, _, _>(running.as_mut(), serving.as_mut()).await {
         Select2::First(result) => result,
@@ -99,4 +104,14 @@ pub async fn run_router<E: Env, M: Machine>(
         Select2::First(()) | Select2::Second(_) => {}
     }
     result
+}
+
+/// Warns if other machines reach the HTTP port at `addr`, and it is not protected.
+fn warn_if_open<E: Env, M: Machine>(node: &Node<E, M>, addr: &str) {
+    if is_exposed(addr) && !node.options().authenticates {
+        tracing::warn!(%addr, "the HTTP port has no authentication, so every program that reaches it is an admin; see --auth");
+    }
+    if is_exposed(addr) && node.transport().http_mode() != Some(TlsMode::Require) {
+        tracing::warn!(%addr, "the HTTP port does not require TLS, so the network can read its traffic; see --tls-cert");
+    }
 }

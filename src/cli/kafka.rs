@@ -1,11 +1,16 @@
-//! The flags for the listener for Kafka's brokers, which `yakt node` and `yakt up` share.
+//! The flags for the listener for Kafka's brokers.
 
-use yakt::kraft::kafka::{CONNECTIONS_MAX, ID_OFFSET, KafkaOptions};
+use clap::ArgAction;
+use clap::builder::BoolishValueParser;
+use yakt::config::ConfigError;
+use yakt::kraft::kafka::{Authorizer, CONNECTIONS_MAX, ID_OFFSET, KafkaOptions, PrincipalRules};
 use yakt::metadata::{KafkaClusterId, ListenerName, SessionTimeout};
+use yakt::transport::TlsMode;
 
-/// The command that includes these flags must have a flag `kafka`.
+/// The flags that `yakt node` and `yakt up` share. The command must have a flag `kafka`.
 #[derive(Clone, clap::Args)]
 #[command(next_help_heading = "Kafka")]
+#[group(id = "listener")]
 pub(super) struct Flags {
     /// The cluster id for Kafka's brokers, from `kafka-storage.sh random-uuid` [default: chosen when
     /// Kafka mode begins]
@@ -23,6 +28,64 @@ pub(super) struct Flags {
     /// Connections of brokers and tools to accept; a broker opens up to six
     #[arg(long, value_name = "N", requires = "kafka", default_value_t = CONNECTIONS_MAX)]
     kafka_connections: usize,
+}
+
+/// The flags about the callers of the listener.
+#[derive(clap::Args)]
+#[command(next_help_heading = "Kafka")]
+pub(super) struct Security {
+    /// The use of TLS on the port of --kafka [default: --tls-mode]
+    #[arg(long = "kafka-tls-mode", id = "kafka_tls_mode", value_name = "MODE", requires_all = ["kafka", "tls_cert"], hide_possible_values = true)]
+    tls_mode: Option<TlsMode>,
+    /// Enforce ACLs, as Kafka's own authorizer does
+    #[arg(long = "kafka-authorizer", value_name = "BOOL", requires = "kafka", default_value = "false", num_args = 0..=1,
+          require_equals = true, default_missing_value = "true", action = ArgAction::Set,
+          value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    authorizer: bool,
+    /// Kafka's super.users, such as "User:broker-1;User:admin"
+    #[arg(long = "kafka-super-users", value_name = "USERS", requires = "kafka", value_parser = super_users)]
+    super_users: Option<SuperUsers>,
+    /// Kafka's allow.everyone.if.no.acl.found
+    #[arg(long = "kafka-allow-everyone-if-no-acl-found", value_name = "BOOL", requires = "kafka", default_value = "false",
+          num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set,
+          value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    allows_without_acl: bool,
+    /// Kafka's ssl.principal.mapping.rules
+    #[arg(
+        long = "kafka-ssl-principal-mapping-rules",
+        value_name = "RULES",
+        requires = "kafka",
+        default_value = "DEFAULT"
+    )]
+    principal_rules: PrincipalRules,
+}
+
+type SuperUsers = std::collections::BTreeSet<String>;
+
+/// Semicolons separate the users, because the subject of a certificate contains commas.
+fn super_users(text: &str) -> Result<SuperUsers, String> {
+    let user = |user: &str| match user.strip_prefix("User:") {
+        Some(name) if name.contains("User:") => Err("separate the users by semicolons".to_owned()),
+        Some(name) if !name.is_empty() => Ok(user.to_owned()),
+        _ => Err(format!("expected User:NAME, but got {user:?}")),
+    };
+    text.split(';').map(str::trim).filter(|it| !it.is_empty()).map(user).collect()
+}
+
+impl Security {
+    pub(super) fn apply(&self, mut options: KafkaOptions) -> Result<KafkaOptions, ConfigError> {
+        if !self.authorizer && (self.super_users.is_some() || self.allows_without_acl) {
+            let why = "super users and the rule for missing ACLs have no effect without --kafka-authorizer";
+            return Err(ConfigError::Usage(why.to_owned()));
+        }
+        let mut authorizer = Authorizer::default();
+        authorizer.super_users = self.super_users.clone().unwrap_or_default();
+        authorizer.allows_without_acl = self.allows_without_acl;
+        options.authorizer = self.authorizer.then_some(authorizer);
+        options.tls_mode = self.tls_mode;
+        options.principal_rules = self.principal_rules.clone();
+        Ok(options)
+    }
 }
 
 fn timeout(text: &str) -> Result<SessionTimeout, String> {

@@ -1,8 +1,11 @@
 //! `yakt remove`, `yakt transfer` and `yakt upgrade`: changes of a running cluster.
 
+use yakt::client::Client;
+use yakt::env::TokioEnv;
 use yakt::raft::NodeId;
 
-use super::{Failure, addr, ask_node, needs_newer_node, print, status};
+use super::remote::{Positional, Remote};
+use super::{Failure, needs_newer_node, print, status};
 
 /// Remove a node from its cluster, whether or not it is running.
 ///
@@ -11,15 +14,21 @@ use super::{Failure, addr, ask_node, needs_newer_node, print, status};
 /// is removed. If it is started again on its old directory, it joins again.
 #[derive(clap::Args)]
 pub(crate) struct RemoveArgs {
+    /// The id of the node to remove
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
+    node: NodeId,
     #[command(flatten)]
-    change: MemberArgs,
+    change: Change,
 }
 
 /// Make a node the leader of its cluster.
 #[derive(clap::Args)]
 pub(crate) struct TransferArgs {
+    /// The id of the new leader
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
+    node: NodeId,
     #[command(flatten)]
-    change: MemberArgs,
+    change: Change,
 }
 
 /// Activate the newest version, after every node runs the new program.
@@ -28,42 +37,57 @@ pub(crate) struct TransferArgs {
 /// old program. Afterwards, none can. Every member must answer. `yakt status` shows their versions.
 #[derive(clap::Args)]
 pub(crate) struct UpgradeArgs {
-    /// The HTTP address of any node
-    #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:5011", value_parser = addr::http)]
-    addr: String,
+    #[command(flatten)]
+    change: Change,
 }
 
-/// The node to ask, and the node to change.
 #[derive(clap::Args)]
-struct MemberArgs {
-    /// The HTTP address of any node
-    #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:5011", value_parser = addr::http)]
-    addr: String,
-    /// The id of the node to remove, or to make the leader
-    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
-    node: NodeId,
+struct Change {
+    /// Only check whether the change could be made
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    remote: Positional,
 }
 
-pub(crate) async fn remove(RemoveArgs { change }: RemoveArgs) -> Result<(), Failure> {
-    let MemberArgs { addr, node } = change;
-    let cluster = ask_node(addr).remove_member(node).await?;
+impl Change {
+    async fn node(&self) -> Result<(Remote, Client<TokioEnv>, String), Failure> {
+        let remote = self.remote.open()?;
+        let (node, addr) = remote.first_node().await;
+        let addr = addr.to_owned();
+        Ok((remote, if self.dry_run { super::dry(node).await? } else { node }, addr))
+    }
+}
+
+pub(crate) async fn remove(RemoveArgs { node, change }: RemoveArgs) -> Result<(), Failure> {
+    let (remote, asked, _) = change.node().await?;
+    let cluster = asked.remove_member(node).await?;
+    if change.dry_run {
+        return print::result(format_args!("node {node} could be removed"));
+    }
     print::result(format_args!("node {node} is removed"))?;
-    status::print(&cluster)
+    status::print(&remote, &cluster).await
 }
 
-pub(crate) async fn transfer(TransferArgs { change }: TransferArgs) -> Result<(), Failure> {
-    let MemberArgs { addr, node } = change;
-    let cluster = ask_node(addr).transfer_leader(node).await?;
+pub(crate) async fn transfer(TransferArgs { node, change }: TransferArgs) -> Result<(), Failure> {
+    let (remote, asked, _) = change.node().await?;
+    let cluster = asked.transfer_leader(node).await?;
+    if change.dry_run {
+        return print::result(format_args!("node {node} could lead"));
+    }
     print::result(format_args!("node {node} leads"))?;
-    status::print(&cluster)
+    status::print(&remote, &cluster).await
 }
 
-pub(crate) async fn upgrade(UpgradeArgs { addr }: UpgradeArgs) -> Result<(), Failure> {
-    let node = ask_node(addr.clone());
+pub(crate) async fn upgrade(UpgradeArgs { change }: UpgradeArgs) -> Result<(), Failure> {
+    let (remote, node, addr) = change.node().await?;
     let before = node.cluster().await?.active_version;
     let cluster = node.upgrade().await.map_err(|error| needs_newer_node(error, &addr))?;
+    if change.dry_run {
+        return print::result("the newest version could be activated");
+    }
     let active = cluster.active_version.ok_or("the node reports no active version")?;
     let how = if before == Some(active) { "already has" } else { "now has" };
     print::result(format_args!("the cluster {how} {active}"))?;
-    status::print(&cluster)
+    status::print(&remote, &cluster).await
 }

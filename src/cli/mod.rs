@@ -4,7 +4,10 @@
 //! |---|---|
 //! | `yakt node` | runs one node |
 //! | `yakt up` | runs a whole cluster on this machine |
-//! | `yakt status` | shows what a node knows about its cluster |
+//! | `yakt status` | shows the nodes of a cluster |
+//! | `yakt health` | checks nodes, brokers and partitions |
+//! | `yakt config` | prints the settings of a node |
+//! | `yakt cert`, `tokens` | creates and revokes credentials |
 //! | `yakt remove` | removes a node from its cluster |
 //! | `yakt transfer` | makes a node the leader |
 //! | `yakt upgrade` | activates the newest version |
@@ -12,33 +15,38 @@
 //! | `yakt inspect`, `recover` | verifies a stopped node, and makes it the only voter |
 //! | `yakt bench` | puts load on a cluster and measures it |
 //! | `yakt brokers`, `topics`, `partitions` | shows and changes brokers and topics |
+//! | `yakt rebalance` | evens out replicas and leaders |
 //! | `yakt configs`, `features` | shows and changes settings |
 //! | `yakt kafka` | shows Kafka mode, turns it on, and prints a broker's settings |
 //! | `yakt watch` | prints every change of the metadata |
 //! | `yakt completions` | prints a script that completes commands in a shell |
 //!
-//! `node` runs a node in the current process, and `up` starts one `yakt node` process per node. `restore`,
-//! `inspect` and `recover` work on files. The other commands, except `completions`, are HTTP clients.
+//! `node` runs a node in the current process, and `up` starts one `yakt node` process per node. `config`,
+//! `cert`, `restore`, `inspect` and `recover` work on files. The other commands, except `completions`, are HTTP clients.
 
 #![expect(clippy::disallowed_methods, reason = "the command line is never simulated")]
 
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
+use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 use tokio::runtime::Builder;
 use yakt::client::{Client, ClientError};
+use yakt::config::{ConfigError, Layers, Setting};
 use yakt::env::TokioEnv;
 use yakt::machine::Versions;
 use yakt::metadata::State;
-use yakt::node::RunError;
+use yakt::node::{MemberStatus, RunError};
 use yakt::raft::OpenError;
 
-mod addr;
 mod bench;
+mod cert;
+mod config;
+mod files;
+mod health;
 mod kafka;
 mod limits;
-mod log;
 mod members;
 mod memory;
 mod metadata;
@@ -46,8 +54,10 @@ mod node;
 mod print;
 mod quota;
 mod recovery;
+mod remote;
 mod status;
 mod table;
+mod tokens;
 mod up;
 
 /// The release, and the versions of the data that it supports.
@@ -62,44 +72,41 @@ struct Cli {
     command: Command,
 }
 
+// A comment on a variant would hide the longer help of its arguments.
 #[derive(Subcommand)]
 enum Command {
-    /// Run one node of a cluster
     Node(node::Args),
-    /// Run a whole cluster on this machine, one process per node
+    Config(config::Args),
     Up(up::Args),
-    /// Show what a node knows about its cluster
+    Health(health::Args),
     Status(status::Args),
-    /// Remove a node from its cluster
+    Cert(cert::Args),
+    /// Create, list and revoke tokens
+    Tokens(metadata::Args<tokens::Command>),
     Remove(members::RemoveArgs),
-    /// Make a node the leader of its cluster
     Transfer(members::TransferArgs),
-    /// Activate the newest version, after every node runs the new program
     Upgrade(members::UpgradeArgs),
-    /// Copy the state of a running cluster to a file
     Backup(recovery::backup::Args),
-    /// Write the first node of a new cluster from a backup
     Restore(recovery::restore::Args),
-    /// Make a surviving node the only voter, after a majority is lost for good
     Recover(recovery::recover::Args),
-    /// Verify and describe a backup, or the directory of a stopped node
     Inspect(recovery::inspect::Args),
-    /// Put load on a cluster and measure it
     Bench(bench::Args),
-    /// Show and remove brokers
+    /// Show, drain and remove brokers
     Brokers(metadata::Args<metadata::brokers::Command>),
     /// Show, create and delete topics
     Topics(metadata::Args<metadata::topics::Command>),
-    /// Move partitions, and elect their leaders
+    /// List and move partitions, and elect their leaders
     Partitions(metadata::Args<metadata::partitions::Command>),
+    Rebalance(metadata::moves::Args),
     /// Show and change configs of topics and brokers
     Configs(metadata::Args<metadata::configs::Command>),
     /// Show and set the levels of features
     Features(metadata::Args<metadata::features::Command>),
     /// Set up Kafka's brokers for this cluster
     Kafka(metadata::Args<metadata::kafka::Command>),
-    /// Print every change of the metadata as a line of JSON
     Watch(metadata::watch::Args),
+    #[command(hide = true)]
+    DemoBroker(up::demo::Args),
     /// Print a script that completes commands in a shell
     Completions {
         /// The shell
@@ -127,8 +134,37 @@ const INCOMPATIBLE_STATUS: u8 = 5;
 /// An error that is printed for the user.
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+/// Exit status after wrong flags, as clap has it.
+const USAGE_STATUS: u8 = 2;
+
+/// A failure that the command's result has explained.
+#[derive(Debug, thiserror::Error)]
+#[error("see above")]
+struct Reported;
+
+/// Parses the command line. The options of a node also come from the environment and a file.
+fn parse() -> (Cli, Vec<Setting>) {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    let mut settings = Vec::new();
+    let mut all = Cli::command();
+    let name = words.get(1).filter(|name| *name == "node" || *name == "config");
+    if let Some(command) = name.and_then(|name| all.find_subcommand_mut(name)) {
+        // `yakt config --json` is not an option of a node.
+        let options = command
+            .clone()
+            .mut_args(|arg| if arg.get_id() == "json" { arg.hide(true) } else { arg });
+        let layered = Layers::new(node::VARIABLES).read(&options, &words[1..]);
+        let layered = layered.unwrap_or_else(|error| {
+            clap::Error::raw(ErrorKind::InvalidValue, print::line(&error.to_string()) + "\n").exit()
+        });
+        words.extend(layered.flags.into_iter().map(Into::into));
+        settings = layered.settings;
+    }
+    (Cli::parse_from(words), settings)
+}
+
 pub(crate) fn main() -> ExitCode {
-    let cli = Cli::parse();
+    let (cli, settings) = parse();
     let runtime = match cli.command {
         Command::Bench(_) => Builder::new_multi_thread().enable_all().build(),
         // A write passes through a dozen tasks. Each task does little work, and wakes the next one.
@@ -147,6 +183,12 @@ pub(crate) fn main() -> ExitCode {
     };
     let result = match cli.command {
         Command::Node(args) => runtime.block_on(node::run(args)),
+        Command::Config(args) => config::run(&args, settings),
+        Command::Cert(args) => cert::run(args),
+        Command::Tokens(args) => runtime.block_on(tokens::run(args)),
+        Command::Health(args) => runtime.block_on(health::run(args)),
+        Command::Rebalance(args) => runtime.block_on(metadata::moves::rebalance(args)),
+        Command::DemoBroker(args) => runtime.block_on(up::demo::run(args)),
         Command::Up(args) => runtime.block_on(up::run(args)),
         Command::Status(args) => runtime.block_on(status::run(args)),
         Command::Remove(args) => runtime.block_on(members::remove(args)),
@@ -192,7 +234,20 @@ fn give_way() {
 }
 
 fn failed(error: &Failure) -> ExitCode {
-    print::notice(format_args!("yakt: {error}\n"));
+    if !error.is::<Reported>() {
+        print::notice(format_args!("yakt: {error}\n"));
+    }
+    if let Some(ConfigError::Usage(_)) = error.downcast_ref() {
+        print::notice("For more information, try '--help'.\n");
+        return ExitCode::from(USAGE_STATUS);
+    }
+    match error.downcast_ref().and_then(ClientError::code) {
+        Some("tls_required") => print::notice("Give --tls-ca FILE, or set YAKT_TLS_CA.\n"),
+        Some("unauthenticated") => {
+            print::notice("Give --token-file or --tls-cert, or set YAKT_TOKEN or YAKT_TLS_CERT.\n");
+        }
+        _ => {}
+    }
     if let Some(ClientError::NoAnswer(_) | ClientError::Invalid(_)) = error.downcast_ref() {
         print::notice(
             "Start the node, or give the HTTP address of another one. Unless --http says \
@@ -211,10 +266,21 @@ fn failed(error: &Failure) -> ExitCode {
     }
 }
 
-/// A client for commands about one node. It returns the node's first answer, and does not retry
-/// after a temporary refusal.
-fn ask_node(addr: String) -> Client<TokioEnv> {
-    Client::new(TokioEnv, [addr]).without_retries()
+/// A client that only checks changes. Fails if a node may run a release that would make them.
+async fn dry(client: Client<TokioEnv>) -> Result<Client<TokioEnv>, Failure> {
+    let cluster = client.cluster().await?;
+    let is_old = |node: &&MemberStatus| {
+        node.versions.is_none() && cluster.active_version.is_none_or(|it| it.machine < 2)
+    };
+    if let Some(old) = cluster.nodes.iter().find(is_old) {
+        return Err(format!("node {} may run a release that would ignore --dry-run", old.id).into());
+    }
+    Ok(client.validating_only())
+}
+
+/// `1 topic` or `2 topics`.
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
 /// Explains `error` if the node runs a release without the requested route.

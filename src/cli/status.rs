@@ -1,32 +1,95 @@
 //! `yakt status`: a table of a cluster.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
 use yakt::machine::{Version, Versions};
-use yakt::node::ClusterStatus;
-use yakt::raft::Unreachable;
+use yakt::node::{ClusterStatus, MemberStatus};
+use yakt::raft::{NodeId, Unreachable};
 
-use super::{Failure, addr, ask_node, print, table};
+use super::remote::{Positional, Remote};
+use super::{Failure, print, table};
 
-/// Show what a node knows about its cluster.
+/// Longest time that another member may take to answer.
+const SURVEY_LIMIT: Duration = Duration::from_secs(1);
+
+/// Show the nodes of a cluster, and whether they run.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The HTTP address of any node
-    #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:5011", value_parser = addr::http)]
-    addr: String,
+    #[command(flatten)]
+    remote: Positional,
     /// Print the node's answer as JSON
     #[arg(long)]
     json: bool,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Liveness {
+    Up,
+    /// It answers this command, but not the leader.
+    CutOff,
+    Down,
+}
+
+impl std::fmt::Display for Liveness {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Up => "up",
+            Self::CutOff => "CUT-OFF",
+            Self::Down => "DOWN",
+        })
+    }
+}
+
+/// The best knowledge about a member.
+pub(super) struct Seen {
+    pub(super) liveness: Liveness,
+    matched: Option<u64>,
+    /// A node that cannot reach it, and the failure.
+    failure: Option<(NodeId, Unreachable)>,
+}
+
+/// Asks all members of `cluster`, because a follower does not know whether the others run. A member
+/// whose HTTP port is out of this command's reach is up if the leader reaches it.
+pub(super) async fn survey(remote: &Remote, cluster: &ClusterStatus) -> BTreeMap<NodeId, Seen> {
+    let ask = async |member: &MemberStatus| {
+        if member.id == cluster.node {
+            return Some(cluster.clone());
+        }
+        let answer = remote.node(&member.http).with_limit(SURVEY_LIMIT).cluster().await.ok();
+        answer.filter(|it| (it.node, it.cluster_id) == (member.id, cluster.cluster_id))
+    };
+    let answers: Vec<_> =
+        join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten().collect();
+    let leader = answers.iter().filter(|it| it.leader == Some(it.node)).max_by_key(|it| it.term);
+    let judge = leader.unwrap_or(cluster);
+    let seen = |member: &MemberStatus| {
+        let known = judge.nodes.iter().find(|it| it.id == member.id).unwrap_or(member);
+        let has_answered = answers.iter().any(|it| it.node == member.id);
+        let liveness = match (leader, has_answered, &known.unreachable) {
+            (Some(_), true, Some(_)) => Liveness::CutOff,
+            (Some(_), _, None) | (None, true, _) => Liveness::Up,
+            _ => Liveness::Down,
+        };
+        let failure = known.unreachable.clone().map(|failure| (judge.node, failure));
+        (member.id, Seen { liveness, matched: known.matched, failure })
+    };
+    cluster.nodes.iter().map(seen).collect()
+}
+
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
-    let cluster = ask_node(args.addr).cluster().await?;
+    let remote = args.remote.open()?;
+    let cluster = remote.first_node().await.0.cluster().await?;
     if args.json {
         return print::result(serde_json::to_string_pretty(&cluster)?);
     }
-    print(&cluster)
+    print(&remote, &cluster).await
 }
 
 /// Shows `cluster` as a table.
-pub(super) fn print(cluster: &ClusterStatus) -> Result<(), Failure> {
+pub(super) async fn print(remote: &Remote, cluster: &ClusterStatus) -> Result<(), Failure> {
+    let seen = survey(remote, cluster).await;
     let or_dash =
         |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     let title = match cluster.cluster_id {
@@ -47,24 +110,25 @@ pub(super) fn print(cluster: &ClusterStatus) -> Result<(), Failure> {
         rows.push([
             node.id.to_string(),
             role.as_str().unwrap_or_default().to_owned(),
+            seen[&node.id].liveness.to_string(),
             if node.voter { "yes" } else { "no" }.to_owned(),
-            or_dash(node.matched),
+            or_dash(seen[&node.id].matched),
             node.raft.clone(),
             node.http.clone(),
             range(node.versions, |version| version.format.into()),
             range(node.versions, |version| version.machine),
         ]);
     }
-    let columns = ["node", "role", "voter", "matched", "raft", "http", "format", "machine"];
+    let columns =
+        ["node", "role", "state", "voter", "matched", "raft", "http", "format", "machine"];
     print::result(format_args!("{title}\n{summary}{active}\n{}", table::table(columns, rows)))?;
     if let Some(newest) = available(cluster) {
         print::result(format_args!("every node supports {newest}; `yakt upgrade` activates them"))?;
     }
-    for node in &cluster.nodes {
-        if let Some(Unreachable { seconds, failures, reason, .. }) = &node.unreachable {
+    for (id, Seen { failure, .. }) in &seen {
+        if let Some((from, Unreachable { seconds, failures, reason, .. })) = failure {
             print::result(format_args!(
-                "node {} has been unreachable from node {} for {seconds} s, {failures} calls failed: {reason}",
-                node.id, cluster.node
+                "node {id} has been unreachable from node {from} for {seconds} s, {failures} calls failed: {reason}"
             ))?;
         }
     }

@@ -1,13 +1,23 @@
-//! Tables on the terminal.
+//! Tables: with a border on a terminal, and as plain columns in a pipe.
+
+use std::io::IsTerminal;
 
 use comfy_table::{CellAlignment, Table, presets};
 
-/// A table with a border. A column is aligned to the right if all its cells are numbers.
+use super::print;
+
+/// A table for standard output. An empty cell is shown as `-`.
 pub(super) fn table<const N: usize>(
     columns: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
-) -> Table {
-    let rows: Vec<_> = rows.into_iter().collect();
+) -> String {
+    let cell = |text: String| if text.is_empty() { "-".to_owned() } else { print::line(&text) };
+    let rows: Vec<_> = rows.into_iter().map(|row| row.map(cell)).collect();
+    if std::io::stdout().is_terminal() { framed(columns, rows) } else { plain(columns, rows) }
+}
+
+/// A column is aligned to the right if all its cells are numbers.
+fn framed<const N: usize>(columns: [&str; N], rows: Vec<[String; N]>) -> String {
     let mut table = Table::new();
     table.load_style(presets::UTF8_FULL_CONDENSED).set_header(columns);
     let is_number = |cell: &str| cell == "-" || cell.bytes().all(|byte| byte.is_ascii_digit());
@@ -18,5 +28,19 @@ pub(super) fn table<const N: usize>(
             column.set_cell_alignment(CellAlignment::Right);
         }
     }
-    table
+    table.to_string()
+}
+
+/// One line for each row, with at least two spaces between cells. A heading is one word.
+fn plain<const N: usize>(columns: [&str; N], mut rows: Vec<[String; N]>) -> String {
+    rows.insert(0, columns.map(|name| name.replace([' ', '-'], "_").to_uppercase()));
+    let widths: Vec<_> =
+        (0..N).map(|n| rows.iter().map(|row| row[n].chars().count()).max()).collect();
+    let line = |row: &[String; N]| {
+        let padding = |(cell, width): (&String, &Option<usize>)| {
+            cell.clone() + &" ".repeat(width.unwrap_or(0) + 2 - cell.chars().count())
+        };
+        row.iter().zip(&widths).map(padding).collect::<String>().trim_end().to_owned()
+    };
+    rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }

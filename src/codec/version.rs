@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// | format | release | adds |
 /// |---|---|---|
 /// | 4 | 0.2.0 | |
-/// | 5 | 0.3.0 | versions of the machine, and the permanent id |
+/// | 5 | 0.3.0 | versions of the machine, the permanent id, and tokens |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "http", schema(

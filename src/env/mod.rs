@@ -54,11 +54,15 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 mod caught;
 mod named_file;
+mod text_file;
 mod tokio_env;
+mod usage;
 
 pub use caught::{catch_panic, panic_message, panics_are_caught};
 pub use named_file::NamedFile;
+pub use text_file::read_text;
 pub use tokio_env::TokioEnv;
+pub use usage::Usage;
 
 #[doc(hidden)]
 pub use crate::compat::env::*;
@@ -172,6 +176,11 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
     ///
     /// When the system cannot start another thread.
     fn worker(&self, name: &str) -> io::Result<Self::Worker>;
+
+    /// The resources that this process uses, for metrics. `None` if they are not known.
+    fn usage(&self) -> Option<Usage> {
+        None
+    }
 
     #[doc(hidden)]
     #[deprecated(note = "use `worker`")]

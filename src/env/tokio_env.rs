@@ -194,6 +194,10 @@ impl Env for TokioEnv {
         async move { task.await.map_err(io::Error::other) }
     }
 
+    fn usage(&self) -> Option<super::Usage> {
+        super::usage::read()
+    }
+
     fn worker(&self, name: &str) -> io::Result<ThreadWorker> {
         let (jobs, queue) = mpsc::channel::<Job>();
         let work = move || queue.into_iter().for_each(|job| job());

@@ -23,17 +23,22 @@ use super::extract::{Member, MemberPath};
 use super::fields::Reading;
 use super::instance::{Instance, instance};
 use super::problem::Problem;
+use super::tokens;
 use super::validation::{self, Validation, WITHOUT_BODY};
 use crate::env::Env;
 use crate::machine::Machine;
-use crate::node::{ClusterStatus, Node};
+use crate::node::{ClusterStatus, Node, SeenElection};
 
 /// The description of these endpoints.
 #[derive(OpenApi)]
 #[openapi(
-    paths(status, cluster_watch::watch, remove, transfer, snapshot, upgrade, backup, healthy, ready),
+    paths(status, cluster_watch::watch, remove, transfer, snapshot, upgrade, backup, healthy, ready,
+        elections, tokens::caller, tokens::list, tokens::add, tokens::revoke),
     components(schemas(Problem)),
-    tags((name = "node", description = "The asked node and its cluster.")),
+    tags(
+        (name = "node", description = "The asked node and its cluster."),
+        (name = "access", description = "Tokens and roles.")
+    ),
     servers((url = "/", description = "The asked node."))
 )]
 struct Description;
@@ -63,11 +68,15 @@ pub fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<N
     vec![
         ("/cluster", get(status::<E, M>)),
         ("/cluster/watch", get(cluster_watch::watch::<E, M>)),
+        ("/cluster/elections", get(elections::<E, M>)),
         ("/cluster/nodes/{id}", delete(remove::<E, M>)),
         ("/cluster/leader", post(transfer::<E, M>)),
         ("/cluster/snapshot", post(snapshot::<E, M>)),
         ("/cluster/upgrade", post(upgrade::<E, M>)),
         ("/cluster/backup", get(backup::<E, M>)),
+        ("/cluster/caller", get(tokens::caller::<E, M>)),
+        ("/cluster/tokens", get(tokens::list::<E, M>).post(tokens::add::<E, M>)),
+        ("/cluster/tokens/{name}", delete(tokens::revoke::<E, M>)),
         ("/healthz", get(healthy)),
         ("/readyz", get(ready::<E, M>)),
     ]
@@ -97,6 +106,20 @@ async fn status<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
 ) -> (Instance, Json<ClusterStatus>) {
     (instance(&node), Json(node.status()))
+}
+
+/// List the last elections that this node has seen
+///
+/// A node remembers 64 terms, until it stops.
+#[utoipa::path(
+    get,
+    path = "/cluster/elections",
+    operation_id = "elections",
+    tag = "node",
+    responses((status = 200, description = "The terms, the oldest first.", body = Vec<SeenElection>), AnyPath)
+)]
+async fn elections<E: Env, M: Machine>(State(node): State<Node<E, M>>) -> Json<Vec<SeenElection>> {
+    Json(node.elections())
 }
 
 /// Remove a member
@@ -266,12 +289,13 @@ async fn healthy() -> &'static str {
 }
 
 /// Longest time that `/readyz` waits for the leader to confirm its leadership. It is shorter than
-/// the usual timeout of a probe, 1 s.
+/// the usual timeout of a probe, 1 s. Heartbeats above 150 ms stretch it.
 pub const READY_LIMIT: Duration = Duration::from_millis(900);
 
 /// Check that the node can serve requests
 ///
 /// The node is ready if it reaches a leader that confirms its leadership and can commit entries.
+/// Otherwise, `detail` has the reason.
 #[utoipa::path(
     get,
     path = "/readyz",
@@ -282,10 +306,13 @@ pub const READY_LIMIT: Duration = Duration::from_millis(900);
 async fn ready<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
 ) -> Result<(Instance, &'static str), Problem> {
-    if node.serves(READY_LIMIT).await {
-        return Ok((instance(&node), "ok\n"));
+    match node.check_ready(ready_limit(&node)).await {
+        Ok(()) => Ok((instance(&node), "ok\n")),
+        Err(reason) => Err(Problem::new(Code::NOT_READY, reason)),
     }
-    let detail = "no leader that commits entries has proved its leadership to this node; see \
-                  /cluster";
-    Err(Problem::new(Code::NOT_READY, detail))
+}
+
+/// [`READY_LIMIT`] for the heartbeats of `node`.
+pub(super) fn ready_limit<E: Env, M: Machine>(node: &Node<E, M>) -> Duration {
+    node.options().raft.stretch(READY_LIMIT)
 }

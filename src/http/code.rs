@@ -73,6 +73,19 @@ codes! {
     /// The Idempotency-Key is empty, too long, repeated, or contains characters that are not
     /// allowed.
     INVALID_IDEMPOTENCY_KEY = "invalid_idempotency_key", BAD_REQUEST;
+    /// The port needs HTTPS. Every path may return this code.
+    TLS_REQUIRED = "tls_required", BAD_REQUEST;
+    /// The node needs a token or a client certificate. Every path that is not open may return this
+    /// code.
+    UNAUTHENTICATED = "unauthenticated", UNAUTHORIZED;
+    /// The token is unknown, expired or revoked. Every path that is not open may return this code.
+    INVALID_TOKEN = "invalid_token", UNAUTHORIZED;
+    /// The client certificate is expired, revoked, or of another authority. Every path that is not
+    /// open may return this code.
+    INVALID_CERTIFICATE = "invalid_certificate", UNAUTHORIZED;
+    /// The caller's role does not allow the request. Every path that is not open may return this
+    /// code.
+    FORBIDDEN = "forbidden", FORBIDDEN;
     /// The change came from a web page of another origin. Every endpoint that makes a change may
     /// return this code.
     CROSS_ORIGIN = "cross_origin", FORBIDDEN;
@@ -83,12 +96,16 @@ codes! {
     UNKNOWN_ENDPOINT = "unknown_endpoint", NOT_FOUND;
     /// The cluster has no node with that id.
     UNKNOWN_MEMBER = "unknown_member", NOT_FOUND;
+    /// No token has that name.
+    UNKNOWN_TOKEN = "unknown_token", NOT_FOUND;
     /// The path does not accept that method.
     METHOD_NOT_ALLOWED = "method_not_allowed", METHOD_NOT_ALLOWED;
     /// The body did not arrive in time.
     REQUEST_TIMEOUT = "request_timeout", REQUEST_TIMEOUT;
     /// The Idempotency-Key was used with another request.
     IDEMPOTENCY_KEY_REUSED = "idempotency_key_reused", CONFLICT;
+    /// A token has that name already, or the cluster has 1000 tokens.
+    TOKEN_CONFLICT = "token_conflict", CONFLICT;
     /// The node is the last voter of its cluster.
     LAST_VOTER = "last_voter", CONFLICT;
     /// The node does not vote yet.

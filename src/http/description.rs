@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use axum::http::StatusCode;
+use axum::http::{Method, StatusCode};
 use serde_json::{Value, json};
 use utoipa::openapi::content::ContentBuilder;
 use utoipa::openapi::header::HeaderBuilder;
@@ -15,6 +15,7 @@ use utoipa::openapi::schema::{Object, ObjectBuilder, Type};
 use utoipa::openapi::{OpenApi, Ref, RefOr, Response, ResponseBuilder};
 
 use super::code::Code;
+use crate::access::Need;
 
 /// Errors of every endpoint that reads a JSON body.
 pub const BODY: [Code; 8] = [
@@ -113,6 +114,28 @@ fn code_schema(codes: &[Code]) -> Object {
              | code | status | meaning |\n|---|---|---|\n{table}"
         )))
         .build()
+}
+
+/// Adds the roles to each operation of `document`, as its field `x-role` and in its description.
+/// `declared` lists the service's own [declarations](super::access::declare).
+pub fn add_roles<'a>(
+    document: &mut OpenApi,
+    declared: impl Iterator<Item = (Method, &'a str, Need)>,
+) {
+    let built_in = super::access::BUILT_IN.map(|(path, need)| (Method::GET, path, need));
+    let all: Vec<_> = declared.chain(built_in).collect();
+    for (path, item) in &mut document.paths.paths {
+        let operations = [&mut item.get, &mut item.post, &mut item.put, &mut item.delete];
+        let methods = [Method::GET, Method::POST, Method::PUT, Method::DELETE];
+        for (operation, method) in operations.into_iter().zip(methods) {
+            let Some(operation) = operation else { continue };
+            let found = all.iter().find(|(other, at, _)| *other == method && at == path);
+            let need = found.map_or(Need::Admin, |(.., need)| *need).to_string();
+            let before = operation.description.take().map(|text| text + "\n\n");
+            operation.description = Some(format!("{}Role: {need}.", before.unwrap_or_default()));
+            operation.extensions.get_or_insert_default().insert("x-role".into(), json!(need));
+        }
+    }
 }
 
 /// `document` as the text that a node serves. `codes` lists every error code of the API. For each

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::problem::Problem;
 
-const MEDIA_TYPE: &str = "text/event-stream";
+pub(super) const MEDIA_TYPE: &str = "text/event-stream";
 
 /// The answer with the events in `body`. Its headers keep caches and proxies from holding events
 /// back. By default, nginx waits until a buffer is full.

@@ -14,6 +14,7 @@
 //! | [`validation`] | `validateOnly` |
 //! | [`events`] | streams of Server-Sent Events |
 //! | [`idempotency`] | the header `Idempotency-Key` |
+//! | [`access`] | the roles that may call a route, and the caller |
 //! | [`protect`] | checks of the headers `Host` and `Origin` |
 //! | [`description`] | an `OpenAPI` document with the errors of each endpoint |
 //!
@@ -49,12 +50,14 @@ use crate::env::Env;
 use crate::machine::Machine;
 use crate::node;
 
+pub mod access;
 mod bad_head;
 pub mod body;
 mod cluster;
 mod cluster_watch;
 mod code;
 pub mod description;
+mod door;
 mod dry_run;
 pub mod events;
 pub mod extract;
@@ -64,6 +67,7 @@ mod host;
 pub mod idempotency;
 mod instance;
 mod json;
+mod metrics;
 mod only;
 mod origin;
 mod overload;
@@ -72,6 +76,7 @@ pub mod query;
 mod rebinding;
 pub mod server;
 mod slots;
+mod tokens;
 pub mod validation;
 mod warning;
 
@@ -80,7 +85,9 @@ use only::only;
 pub use cluster::{READY_LIMIT, cluster_description, cluster_routes};
 pub use code::Code;
 pub use instance::INSTANCE_HEADER;
+pub use metrics::metrics;
 pub use problem::Problem;
+pub use tokens::{CallerStatus, NewToken, TokenRequest};
 pub use warning::warn_of_ignored;
 
 #[cfg(feature = "metadata")]
@@ -118,8 +125,9 @@ pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
     protect(node, router)
 }
 
-/// Makes `node` the state of `router`, and checks two headers of each request:
+/// Makes `node` the state of `router`, and checks each request:
 ///
+/// - With authentication, a caller needs the route's [role](access).
 /// - A request without a legal `Host` gets 400 `invalid_host`.
 /// - A browser's request gets 403 `unknown_host`, unless its `Host` is an IP address, `localhost`,
 ///   a member's host, or one of [`NodeOptions::http_names`](node::NodeOptions::http_names).
@@ -148,7 +156,7 @@ pub fn protect<E: Env, M: Machine>(
         only(origin::has_origin, origin),
         tower::layer::layer_fn(warning::Warned),
     );
-    router.layer(checks).with_state(node)
+    router.layer(access::Gate::new(&node)).layer(checks).with_state(node)
 }
 
 /// The `OpenAPI` 3.1 description of [`cluster_router`]'s endpoints, as JSON. A service merges it

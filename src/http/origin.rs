@@ -15,8 +15,8 @@
 //!
 //! - **Reads** (CORS). The origin must match a member's HTTP address, as stored by the cluster.
 //!   Such a page was served by a node, which already has all metadata. Other pages do not see the
-//!   answers. No request needs a cookie or a password, so none are sent along.
-//! - **Changes.** No node answers the browser's preflight request. So another origin can send only
+//!   answers. A page sends its token itself, so no browser adds one to another page's request.
+//! - **Changes.** No node grants the browser's preflight request. So another origin can send only
 //!   changes that need no preflight, such as a `POST` without a body. [`check`] refuses them, by
 //!   the rule of Go's `http.CrossOriginProtection`. Otherwise any page on the web could delete a
 //!   topic on a node that runs on the visitor's machine.
@@ -27,7 +27,7 @@
 //! any page whose name resolves to the node, so `rebinding` first refuses unknown names.
 
 use axum::extract::{Request, State};
-use axum::http::{HeaderMap, HeaderValue, Method, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
@@ -71,6 +71,23 @@ pub(super) async fn check<E: Env, M: Machine>(
     answer
 }
 
+/// The answer to a browser that asks whether another member's page may send a token with a read.
+pub(super) fn preflight<E: Env, M: Machine>(
+    node: &Node<E, M>,
+    request: &Request,
+) -> Option<Response> {
+    let headers = request.headers();
+    let origin = headers.get(header::ORIGIN).filter(|_| request.method() == Method::OPTIONS)?;
+    let is_granted = headers.get(header::ACCESS_CONTROL_REQUEST_METHOD)? == "GET"
+        && node.status().nodes.iter().any(|member| is_page_of(origin, &member.http));
+    let grant = [
+        (header::ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone()),
+        (header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("authorization")),
+        (header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("600")),
+    ];
+    is_granted.then(|| (StatusCode::NO_CONTENT, grant).into_response())
+}
+
 /// Whether the request is same-origin, that is, sent by one of this node's own pages.
 fn is_own(headers: &HeaderMap, origin: &HeaderValue) -> bool {
     // Browsers send this header only over HTTPS and to localhost. It stays correct even if a proxy
@@ -85,15 +102,19 @@ fn is_own(headers: &HeaderMap, origin: &HeaderValue) -> bool {
 
 /// Whether `origin` is the origin of the pages at `http`, the HTTP address of a member.
 fn is_page_of(origin: &HeaderValue, http: &str) -> bool {
-    let origin = origin.to_str().ok().and_then(|origin| origin.strip_prefix("http://"));
-    origin.is_some_and(|origin| canonical(origin) == canonical(http))
+    let (authority, port) = match origin.to_str().ok().and_then(|it| it.split_once("://")) {
+        Some(("http", authority)) => (authority, "80"),
+        Some(("https", authority)) => (authority, "443"),
+        _ => return false,
+    };
+    canonical(authority, port) == canonical(http, port)
 }
 
-/// The host and port in a form that can be compared. An origin omits the port 80. `localhost` is
-/// treated as `127.0.0.1`, because people use that name to open a local node.
-fn canonical(authority: &str) -> (String, &str) {
+/// The host and port in a form that can be compared. An origin omits its `usual` port. `localhost`
+/// is treated as `127.0.0.1`, because people use that name to open a local node.
+fn canonical<'a>(authority: &'a str, usual: &'a str) -> (String, &'a str) {
     let port = authority.rsplit_once(':').filter(|(_, port)| !port.ends_with(']'));
-    let (host, port) = port.unwrap_or((authority, "80"));
+    let (host, port) = port.unwrap_or((authority, usual));
     let host = if host == "localhost" { "127.0.0.1" } else { host };
     (host.to_ascii_lowercase(), port)
 }
@@ -111,7 +132,8 @@ mod tests {
             ("http://[::1]:5011", "[::1]:5011", true),
             ("http://[::1]", "[::1]:80", true),
             ("http://10.0.0.1:5012", "10.0.0.1:5011", false),
-            ("https://10.0.0.1:5011", "10.0.0.1:5011", false),
+            ("https://10.0.0.1:5011", "10.0.0.1:5011", true),
+            ("https://10.0.0.1", "10.0.0.1:80", false),
             ("http://10.0.0.1:5011.evil.example", "10.0.0.1:5011", false),
             ("http://evil.example:5011", "127.0.0.1:5011", false),
             ("null", "127.0.0.1:5011", false),

@@ -22,12 +22,13 @@ use super::events;
 use super::farewell::farewell;
 use super::problem::Problem;
 use super::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
-use crate::env::{Env, rt};
+use crate::env::{Env, Stream, rt};
 use crate::node::REQUEST_DEADLINE;
+use crate::transport::Caller;
 
 /// How long a connection in a reserved slot may take to send its request. Probes and operators send
 /// it immediately. So 64 idle connections block the reserved slots for at most a second.
-const REQUEST_LIMIT: Duration = Duration::from_secs(1);
+pub(super) const REQUEST_LIMIT: Duration = Duration::from_secs(1);
 
 /// How long such a connection may take in total, including the time to read the answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
@@ -60,7 +61,7 @@ fn overloaded() -> Problem {
 }
 
 /// Serves one request of a connection in a reserved slot.
-pub(super) async fn serve_one<E: Env>(stream: E::Stream, router: Router) {
+pub(super) async fn serve_one<E: Env>(stream: impl Stream, caller: Option<Caller>, router: Router) {
     let begun = rt::now::<E>();
     let (mut reader, writer) = tokio::io::split(stream);
     let head = rt::timeout::<E, _>(REQUEST_LIMIT, read_head(&mut reader)).await;
@@ -68,7 +69,10 @@ pub(super) async fn serve_one<E: Env>(stream: E::Stream, router: Router) {
         return refuse::<E>(tokio::io::join(reader, writer)).await;
     };
     let left = REQUEST_LIMIT.saturating_sub(rt::now::<E>() - begun);
-    let service = service_fn(|request| {
+    let service = service_fn(|mut request: Request<Incoming>| {
+        if let Some(caller) = &caller {
+            request.extensions_mut().insert(caller.clone());
+        }
         let router = router.clone();
         async move { Ok::<_, std::convert::Infallible>(answer::<E>(router, request, left).await) }
     });
@@ -149,7 +153,7 @@ mod tests {
         let addr = crate::env::Listener::local_addr(&listener).expect("an address");
         let server = async {
             let (stream, _) = crate::env::Listener::accept(&listener).await.expect("a client");
-            serve_one::<TokioEnv>(stream, router).await;
+            serve_one::<TokioEnv>(stream, None, router).await;
         };
         let client = async {
             let mut stream = rt::dial(&TokioEnv, &addr).await.expect("a server");

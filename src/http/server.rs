@@ -18,13 +18,15 @@ use tower::util::MapRequest;
 
 use super::HEAD_BYTES_MAX;
 use super::bad_head::Guarded;
-use super::overload::{refuse, refuse_briefly, serve_one};
+use super::door::Door;
+use super::overload::{REQUEST_LIMIT, refuse, refuse_briefly, serve_one};
 use super::slots::{Slot, Slots};
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
 use crate::node::REQUEST_DEADLINE;
 use crate::quiet::Quiet;
 use crate::sync::Mutex;
+use crate::transport::{Caller, HANDSHAKE_LIMIT, Transport, Wire};
 
 /// Longest time that a connection may take to finish its last answer when the server stops.
 pub(crate) const DRAIN_LIMIT: Duration = Duration::from_secs(4);
@@ -44,15 +46,29 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 /// Serves `router` on `listener`, with up to `connections_max` ordinary connections, until `stop`
 /// turns true. Then closes the listener, and finishes the answers in progress, for at most
 /// `DRAIN_LIMIT`.
+///
+/// This function has no TLS. [`server::run_router`](crate::server::run_router) has.
 pub async fn serve<E: Env>(
     listener: E::Listener,
+    router: Router,
+    connections_max: usize,
+    stop: watch::Receiver<bool>,
+) {
+    serve_over::<E>(listener, Transport::default(), router, connections_max, stop).await;
+}
+
+/// Like [`serve`], with the TLS settings of a node.
+pub(crate) async fn serve_over<E: Env>(
+    listener: E::Listener,
+    transport: Transport,
     router: Router,
     connections_max: usize,
     mut stop: watch::Receiver<bool>,
 ) {
     // Each connection holds a sender. The receiver is notified when the last sender is gone.
     let (alive, mut all_done) = mpsc::channel::<()>(1);
-    let accepting = accept_all::<E>(listener, router, connections_max, alive, stop.clone());
+    let door = Door::<E>::new(transport);
+    let accepting = accept_all::<E>(listener, door, router, connections_max, alive, stop.clone());
     rt::race::<E, _, _>(until_true(&mut stop.clone()), accepting).await;
     until_true(&mut stop).await;
     let _ = rt::timeout::<E, _>(DRAIN_LIMIT, all_done.recv()).await;
@@ -61,6 +77,7 @@ pub async fn serve<E: Env>(
 /// Accepts connections forever, and serves each as its slot allows.
 async fn accept_all<E: Env>(
     listener: E::Listener,
+    door: Door<E>,
     router: Router,
     connections_max: usize,
     alive: mpsc::Sender<()>,
@@ -85,28 +102,41 @@ async fn accept_all<E: Env>(
         {
             tracing::warn!(%address, connections_max, omitted_lines, "no ordinary HTTP connection is free");
         }
-        let (router, stop, alive) = (router.clone(), stop.clone(), alive.clone());
-        match slot {
-            Slot::Ordinary(guard) => rt::detach::<E>(async move {
-                connection::<E>(stream, router, stop).await;
-                drop((guard, alive));
-            }),
-            Slot::Reserved(guard) => rt::detach::<E>(async move {
-                serve_one::<E>(stream, router).await;
-                drop((guard, alive));
-            }),
-            Slot::Farewell(guard) => rt::detach::<E>(async move {
-                refuse::<E>(stream).await;
-                drop((guard, alive));
-            }),
-            Slot::None => refuse_briefly::<E>(stream).await,
-        }
+        let limit = match slot {
+            Slot::Ordinary(_) => HANDSHAKE_LIMIT,
+            Slot::Reserved(_) | Slot::Farewell(_) => REQUEST_LIMIT,
+            // A client that speaks TLS could not read the refusal.
+            Slot::None if door.has_tls() => continue,
+            Slot::None => {
+                refuse_briefly::<E>(stream).await;
+                continue;
+            }
+        };
+        let (door, router, stop, alive) =
+            (door.clone(), router.clone(), stop.clone(), alive.clone());
+        rt::detach::<E>(async move {
+            let mut stopping = stop.clone();
+            let entering = door.admit(stream, &address, limit);
+            let entered = rt::race::<E, _, _>(entering, until_true(&mut stopping)).await;
+            let Select2::First(Some((stream, caller))) = entered else { return };
+            match &slot {
+                Slot::Ordinary(_) => connection::<E>(stream, caller, router, stop).await,
+                Slot::Reserved(_) => Box::pin(serve_one::<E>(stream, Some(caller), router)).await,
+                Slot::Farewell(_) | Slot::None => Box::pin(refuse::<E>(stream)).await,
+            }
+            drop((slot, alive));
+        });
     }
 }
 
-async fn connection<E: Env>(stream: E::Stream, router: Router, stop: watch::Receiver<bool>) {
+async fn connection<E: Env>(
+    stream: Wire<E::Stream>,
+    caller: Caller,
+    router: Router,
+    stop: watch::Receiver<bool>,
+) {
     let mut stream = Guarded::new(stream);
-    let ended = answer_all::<E>(&mut stream, router, stop).await;
+    let ended = answer_all::<E>(&mut stream, caller, router, stop).await;
     if let Err(error) = stream.finish::<E>(ended).await {
         tracing::debug!(%error, "an HTTP connection broke");
     }
@@ -114,13 +144,17 @@ async fn connection<E: Env>(stream: E::Stream, router: Router, stop: watch::Rece
 
 /// Answers the requests of one connection.
 async fn answer_all<E: Env>(
-    stream: &mut Guarded<E::Stream>,
+    stream: &mut Guarded<Wire<E::Stream>>,
+    caller: Caller,
     router: Router,
     mut stop: watch::Receiver<bool>,
 ) -> hyper::Result<()> {
     let service = TowerToHyperService::new(MapRequest::new(
         router,
-        |request: hyper::Request<hyper::body::Incoming>| request.map(axum::body::Body::new),
+        move |mut request: hyper::Request<hyper::body::Incoming>| {
+            request.extensions_mut().insert(caller.clone());
+            request.map(axum::body::Body::new)
+        },
     ));
     let connection = http1::Builder::new()
         .timer(HeadTimer::<E>::default())

@@ -32,6 +32,7 @@ struct Taken {
 
 /// The slot of a new connection.
 #[derive(Debug)]
+#[expect(dead_code, reason = "a guard acts when it is dropped")]
 pub(super) enum Slot {
     /// The connection is served without restrictions.
     Ordinary(Guard),

@@ -154,7 +154,7 @@ impl<M: Machine> Replicated<M> {
         let active = self.active_version();
         supported.check(match instruction {
             Instruction::Library(label) => label.raise(active),
-            Instruction::Tick | Instruction::Command(_) | Instruction::Extension(_) => active,
+            _ => active,
         })
     }
 

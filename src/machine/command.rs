@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::since::in_form;
+use super::tokens::TokenChange;
 use super::{Extension, Machine, Proposal, Version, Versions, predecessor};
 use crate::codec::{self, DecodeError, Parts};
 
@@ -33,6 +34,8 @@ pub(crate) enum Label {
     Probe { directory: Uuid, versions: Versions },
     /// An [`Extension`] follows, in the form of this version of the machine.
     Extension(u32),
+    /// A [`TokenChange`] follows.
+    Tokens,
 }
 
 impl Label {
@@ -46,12 +49,20 @@ impl Label {
         Parts::of_format(LABELLED, bytes)?.take().ok()
     }
 
+    /// The parts of `bytes` after this label.
+    fn rest_of(self, bytes: &[u8]) -> Result<Parts<'_>, DecodeError> {
+        let mut parts = Parts::of_format(LABELLED, bytes)
+            .ok_or_else(|| DecodeError::corrupt(format!("{self:?} has no format")))?;
+        parts.take::<Self>()?;
+        Ok(parts)
+    }
+
     /// The active version after this command, if it was `active` before.
     pub(crate) fn raise(self, active: Version) -> Version {
         match self {
             Self::Activate { version, .. } => active.raised_to(version),
             Self::Resume { .. } => active.raised_to(Version::new(LABELLED, active.machine)),
-            Self::Machine(_) | Self::Probe { .. } | Self::Extension(_) => active,
+            Self::Machine(_) | Self::Probe { .. } | Self::Extension(_) | Self::Tokens => active,
         }
     }
 }
@@ -63,6 +74,7 @@ pub(crate) enum Instruction<M: Machine> {
     Extension(Box<dyn Extension<M>>),
     /// [`Label::Activate`] or [`Label::Resume`].
     Library(Label),
+    Tokens(TokenChange),
 }
 
 impl<M: Machine> Instruction<M> {
@@ -77,11 +89,14 @@ impl<M: Machine> Instruction<M> {
             }
             Some(label @ Label::Extension(version)) => {
                 Versions::of::<M>().check(Version::new(LABELLED, version.max(M::VERSION)))?;
-                let mut parts = Parts::of_format(LABELLED, bytes)
-                    .ok_or_else(|| DecodeError::corrupt(format!("{label:?} has no format")))?;
-                parts.take::<Label>()?;
+                let mut parts = label.rest_of(bytes)?;
                 let extension = in_form(version, || M::read_extension(&mut parts)).0?;
                 parts.end().map(|()| Self::Extension(extension))
+            }
+            Some(label @ Label::Tokens) => {
+                let mut parts = label.rest_of(bytes)?;
+                let change = parts.take()?;
+                parts.end().map(|()| Self::Tokens(change))
             }
             _ => decode::<M, _>(bytes).map(Self::Command),
         }
@@ -92,14 +107,14 @@ impl<M: Machine> Instruction<M> {
         match self {
             Self::Command(command) => machine.growth_bytes(command),
             Self::Extension(extension) => extension.growth_bytes(machine),
-            Self::Tick | Self::Library(_) => 0,
+            Self::Tick | Self::Library(_) | Self::Tokens(_) => 0,
         }
     }
 
     /// Whether it is applied in one short step.
     pub(crate) fn is_brief(&self, machine: &M) -> bool {
         match self {
-            Self::Tick => true,
+            Self::Tick | Self::Tokens(_) => true,
             Self::Command(command) => machine.is_brief(command),
             Self::Extension(_) | Self::Library(_) => false,
         }
@@ -133,6 +148,12 @@ pub(crate) fn encode_extension<M: Machine>(
             Ok([&label.encode(), &plain[1..]].concat().into())
         }
     }
+}
+
+/// Encodes `change`, for a cluster of format 5 or later.
+#[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP has tokens"))]
+pub(crate) fn encode_tokens(change: &TokenChange) -> Bytes {
+    codec::encode_as(LABELLED, &(Label::Tokens, change)).into()
 }
 
 /// Encodes `value` without the fields of versions after `active`. Its label is `oldest` or later.

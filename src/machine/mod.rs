@@ -70,6 +70,7 @@ mod terms;
 #[cfg(test)]
 mod tests;
 mod time;
+pub(crate) mod tokens;
 
 pub use crate::codec::{UnsupportedVersion, Version, Versions};
 pub(crate) use active::Active;
@@ -87,6 +88,7 @@ pub(crate) use replicated::Inspect;
 pub use replicated::{Applying, Replicated, Unfinished};
 pub use since::Since;
 pub use time::{CLOCK_MAX_MICROS, STAMP_MAX_MICROS, Timestamp};
+pub use tokens::{TOKENS_MAX, Token};
 
 /// A deterministic state machine.
 ///

@@ -15,7 +15,7 @@ pub const COMMAND_BYTES_MAX: usize = 120 << 10;
 ///
 /// The command is kept as bytes, because the Raft layer stores and sends it without knowing its
 /// type.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
     /// The proposing leader's reading of cluster time.
     /// [`Replicated::apply`](super::Replicated::apply) derives the stamp from it.
@@ -25,6 +25,17 @@ pub struct Proposal {
     /// The encoded command. `None` is a tick, which only moves cluster time forward (`KRaft`'s
     /// `NoOpRecord`, KIP-835).
     pub command: Option<Bytes>,
+}
+
+/// A command may contain secrets, and openraft can log entries.
+impl fmt::Debug for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Proposal")
+            .field("clock", &self.clock)
+            .field("key", &self.key)
+            .field("command_bytes", &self.command.as_ref().map(Bytes::len))
+            .finish()
+    }
 }
 
 impl Proposal {

@@ -12,6 +12,7 @@ use super::idempotency::{IdempotencyTable, Recall, Remembered};
 use super::predecessor::{Converted, Predecessor};
 use super::since::in_form;
 use super::terms::Terms;
+use super::tokens::Tokens;
 use super::{
     Active, Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IdempotencyKey, Machine, Outcome,
     Progress, Proposal, STAMP_MAX_MICROS, Timestamp, Version,
@@ -32,6 +33,7 @@ pub struct Replicated<M> {
     pub(super) answered: IdempotencyTable,
     pub(super) machine: M,
     pub(super) terms: Terms,
+    pub(super) tokens: Tokens,
     /// `None` in a default state: see [`active_version`](Self::active_version).
     pub(super) active: Option<Active>,
     /// The index of the entry that is being applied. Not part of snapshots.
@@ -71,8 +73,11 @@ struct ReadHead {
 /// version 4 did not write it.
 #[derive(Serialize)]
 struct Tail<'a> {
-    #[serde(skip_serializing_if = "Terms::is_empty")]
-    terms: &'a Terms,
+    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
+    terms: Option<&'a Terms>,
+    /// Only format 5 has tokens.
+    #[serde(skip_serializing_if = "Tokens::is_empty")]
+    tokens: &'a Tokens,
 }
 
 impl<M> Deref for Replicated<M> {
@@ -94,6 +99,11 @@ impl<M> Replicated<M> {
     /// Cluster time at the last applied command.
     pub const fn last_stamp(&self) -> Timestamp {
         self.last_stamp
+    }
+
+    #[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP has tokens"))]
+    pub(crate) const fn tokens(&self) -> &Tokens {
+        &self.tokens
     }
 
     /// Records the id of the next log entry, whether or not it contains a command.
@@ -160,6 +170,10 @@ impl<M: Machine> Replicated<M> {
             (Instruction::Tick, _) => return done(Outcome::Ticked),
             (Instruction::Library(label), _) => {
                 self.obey(label, stamp, is_first);
+                return done(Outcome::Ticked);
+            }
+            (Instruction::Tokens(change), _) => {
+                self.tokens.apply(stamp, change);
                 return done(Outcome::Ticked);
             }
             (_, Some(Recall::Known(output))) => return done(Outcome::Output(output)),
@@ -241,7 +255,8 @@ impl<M: Machine> Replicated<M> {
             history: &self.history,
             answered: self.answered.iter().collect(),
         };
-        (head, self.machine.written(), Tail { terms: &self.terms })
+        let terms = Some(&self.terms).filter(|terms| !terms.is_empty() || !self.tokens.is_empty());
+        (head, self.machine.written(), Tail { terms, tokens: &self.tokens })
     }
 
     /// The whole state as bytes. Equal states have equal bytes on every node.
@@ -278,10 +293,12 @@ impl<M: Machine> Replicated<M> {
         let ReadHead { last_stamp, history, answered } = parts.take()?;
         let machine = in_form(version, || M::read(&mut parts, last_stamp)).0?;
         let terms = if parts.is_empty() { Terms::default() } else { parts.take()? };
+        let tokens = if parts.is_empty() { Tokens::default() } else { parts.take()? };
         parts.end()?;
         let answered = IdempotencyTable::from_entries(answered);
         let active = Some(active);
-        let state = Self { last_stamp, history, answered, machine, terms, active, index: 0 };
+        let state =
+            Self { last_stamp, history, answered, machine, terms, tokens, active, index: 0 };
         state.check_envelope().map_err(DecodeError::corrupt)?;
         // Decoding accepts entries in the wrong order, repeated entries and padded integers. A
         // comparison with the state's own encoding rejects them, so that each state has one valid

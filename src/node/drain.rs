@@ -21,7 +21,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             if !self.leads() {
                 // A follower may have sent a write before it heard of the new leader. If the
                 // connection closed now, the outcome of that write would be unknown.
-                rt::sleep::<E>(FORMER_LEADER_LIMIT).await;
+                rt::sleep::<E>(self.stretch(FORMER_LEADER_LIMIT)).await;
             }
         }
         self.finish_requests(DRAIN_LIMIT.saturating_sub(rt::now::<E>() - began)).await;

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use openraft::metrics::RaftServerMetrics;
 use openraft::type_config::alias::WatchReceiverOf;
@@ -88,6 +89,11 @@ pub(super) struct TaskState<E: Env> {
     pub(super) reports: crate::sync::Mutex<BTreeMap<Uuid, Versions>>,
     /// The size of the state, and the growth that this leader has accepted.
     pub(super) ledger: crate::sync::Mutex<Ledger>,
+    /// The start of the last linearizable read that confirmed the tokens: see `tokens`.
+    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only HTTP has tokens"))]
+    pub(super) confirmed: crate::sync::Mutex<Option<rt::Instant<E>>>,
+    /// The number of leaderships that this process has seen after its first one.
+    pub(super) leaders_seen: AtomicU64,
     /// One permit for each backup that may be in memory.
     pub(super) backups: Arc<Semaphore>,
     /// Another cluster whose members call this node: see `membership::founding`.
@@ -121,6 +127,8 @@ impl<E: Env> Default for TaskState<E> {
             first_move: crate::sync::Mutex::default(),
             reports: crate::sync::Mutex::default(),
             ledger: crate::sync::Mutex::default(),
+            confirmed: crate::sync::Mutex::default(),
+            leaders_seen: AtomicU64::default(),
             backups: Arc::new(Semaphore::new(BACKUPS_MAX)),
             expected_by: watch::Sender::new(None),
         }
@@ -144,6 +152,11 @@ impl<E: Env, M: Machine> Deref for Member<E, M> {
 impl<E: Env, M: Machine> Member<E, M> {
     pub(super) fn id(&self) -> NodeId {
         self.setup.id()
+    }
+
+    /// See [`RaftOptions::stretch`](crate::raft::config::RaftOptions::stretch).
+    pub(super) fn stretch(&self, limit: Duration) -> Duration {
+        self.setup.options.raft.stretch(limit)
     }
 
     /// The addresses of this node, and its data directory.

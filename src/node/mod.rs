@@ -32,7 +32,8 @@
 //! | `peers` | reachability and names of the other members |
 //! | `versions/` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
-//! | `status`, `status_updates` | the condition of the node and its cluster |
+//! | `tokens` | the tokens of HTTP clients |
+//! | `status`, `status_updates`, `readiness`, `metrics` | the condition of the node and its cluster |
 //! | `timing` | durations that depend on each other |
 
 use std::sync::{Arc, OnceLock};
@@ -49,17 +50,20 @@ mod backup;
 mod clock;
 mod coalesce;
 mod drain;
+mod elections;
 mod error;
 mod leadership;
 mod ledger;
 mod member;
 mod membership;
+mod metrics;
 mod options;
 mod peers;
 mod periodic;
 mod propose;
 mod quota;
 mod read;
+mod readiness;
 mod requests;
 mod run;
 mod service;
@@ -69,8 +73,11 @@ mod start;
 mod status;
 mod status_updates;
 mod timing;
+#[cfg(feature = "http")]
+pub(crate) mod tokens;
 mod versions;
 
+pub use elections::SeenElection;
 pub use error::{
     BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
 };
@@ -87,6 +94,8 @@ pub use setup::{BACKUPS_MAX, PROPOSALS_MAX};
 pub use status::{ClusterStatus, LogStatus, MemberStatus, NodeStatus, Role};
 pub use timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE, TIME_RESOLUTION};
 use timing::{RETRY_PAUSE, SHUTDOWN_LIMIT};
+#[cfg(feature = "http")]
+pub use tokens::{TOKEN_PREFIX, TokenError, random_token};
 
 /// The handle of a node. All clones refer to the same node.
 ///
@@ -120,6 +129,10 @@ struct NodeParts<E: Env, M: Machine> {
     /// Set once, when the directory is open and the cluster is known.
     member: OnceLock<Member<E, M>>,
     service: ServiceSlot<E, M>,
+    sources: metrics::Sources<M>,
+    /// The state of the layer above, which serves HTTP.
+    #[cfg(feature = "http")]
+    routes: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
 }
 
 impl<E: Env, M: Machine> std::fmt::Debug for Node<E, M> {
@@ -134,7 +147,14 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[must_use]
     pub fn new(env: E, options: NodeOptions) -> Self {
         let setup = Arc::new(Setup::new(env, options));
-        let parts = NodeParts { setup, member: OnceLock::new(), service: Arc::default() };
+        let parts = NodeParts {
+            setup,
+            member: OnceLock::new(),
+            service: Arc::default(),
+            sources: metrics::Sources::default(),
+            #[cfg(feature = "http")]
+            routes: OnceLock::new(),
+        };
         Self { parts: Arc::new(parts) }
     }
 
@@ -151,7 +171,11 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// Only if two calls open the data directory, which its lock prevents.
     pub async fn run(&self) -> Result<(), RunError> {
-        let result = self.start_and_run().await;
+        let reloading = self.transport().keep_current(self.env());
+        let result = match rt::race::<E, _, _>(self.start_and_run(), reloading).await {
+            rt::Select2::First(result) => result,
+            rt::Select2::Second(never) => match never {},
+        };
         // Signal the stop even after a failed start. Otherwise status streams would never end.
         self.parts.setup.halt();
         if !matches!(result, Err(RunError::StoppedLate)) {
@@ -211,6 +235,16 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[cfg(feature = "http")]
     pub(crate) fn options(&self) -> &NodeOptions {
         &self.parts.setup.options
+    }
+
+    /// The state that the HTTP layer keeps for this node.
+    #[cfg(feature = "http")]
+    pub(crate) fn routes(&self) -> &OnceLock<Arc<dyn std::any::Any + Send + Sync>> {
+        &self.parts.routes
+    }
+
+    pub(crate) fn transport(&self) -> &crate::transport::Transport {
+        &self.parts.setup.transport
     }
 
     /// The started node, or `None` before it has opened its directory.
@@ -382,7 +416,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// # Errors
     ///
-    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`].
+    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn remove_member(&self, node: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
         self.member().ok_or(MemberError::Starting)?.remove_member(node).await
@@ -393,7 +428,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// # Errors
     ///
-    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`].
+    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
         self.member().ok_or(MemberError::Starting)?.transfer_leader(to).await
@@ -405,7 +441,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// # Errors
     ///
-    /// See [`UpgradeError`]. The call ends within [`REQUEST_DEADLINE`].
+    /// See [`UpgradeError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// [stretch](crate::raft::config::RaftOptions::stretch).
     pub async fn upgrade(&self) -> Result<Version, UpgradeError> {
         let _request = self.parts.setup.take_request().ok_or(UpgradeError::NoLeader)?;
         Box::pin(self.member().ok_or(UpgradeError::Starting)?.upgrade()).await
@@ -461,12 +498,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// linearizable read, shared by all callers that ask at the same time. `false` while the node
     /// is stopping.
     pub async fn serves(&self, limit: Duration) -> bool {
-        match self.member() {
-            Some(member) if !self.parts.setup.is_stopping() => {
-                member.reaches_working_leader(limit).await
-            }
-            _ => false,
-        }
+        self.check_ready(limit).await.is_ok()
     }
 
     /// The difference between cluster time, as this node estimates it, and this node's wall clock,

@@ -4,10 +4,12 @@ use std::path::PathBuf;
 
 use uuid::Uuid;
 
+use crate::access::Secret;
 use crate::machine::Version;
 use crate::raft::NodeId;
 use crate::raft::config::RaftOptions;
 use crate::raft::observe::Observer;
+use crate::transport::TlsOptions;
 
 /// Default limit on ordinary HTTP connections. Each takes a file descriptor and about 20 KiB.
 pub const HTTP_CONNECTIONS_MAX: usize = 4_096;
@@ -33,8 +35,10 @@ pub const QUOTA_BYTES: u64 = 2 << 30;
 pub struct NodeOptions {
     /// The id of the node, 1 or more, unique in the cluster.
     pub id: NodeId,
-    /// The `HOST:PORT` on which the node listens for its peers, and at which they reach it.
+    /// The `HOST:PORT` at which its peers reach the node.
     pub raft_addr: String,
+    /// The `HOST:PORT` on which the node listens for its peers, if it is not `raft_addr`.
+    pub raft_listen: Option<String>,
     /// The `HOST:PORT` at which clients reach the node.
     pub http_addr: String,
     /// Further host names under which browsers may reach the node, such as the name of a proxy. IP
@@ -43,6 +47,9 @@ pub struct NodeOptions {
     pub http_names: Vec<String>,
     /// Raft addresses of members of the cluster to join. A node with a new directory and an empty
     /// ensemble creates a cluster.
+    ///
+    /// All nodes may also have the same list, which then includes their own addresses. The node with
+    /// the lowest id creates the cluster when every node of the list runs with a new directory.
     pub ensemble: Vec<String>,
     /// The data directory.
     pub data: PathBuf,
@@ -66,6 +73,13 @@ pub struct NodeOptions {
     /// The [permanent id](super::ClusterStatus::permanent_id), if this node founds a cluster. By
     /// default, it is the id of that cluster.
     pub permanent_id: Option<Uuid>,
+    /// The certificates for all listeners, and for calls to other nodes.
+    pub tls: Option<TlsOptions>,
+    /// Whether HTTP clients need a token or a certificate: see [`access`](crate::http::access).
+    pub authenticates: bool,
+    /// A token with the role `admin` that this node accepts, even without a cluster. It cannot be
+    /// revoked, so use it to create other tokens.
+    pub admin_token: Option<Secret>,
     /// Receives every step of the node. `None` in production.
     pub(crate) observer: Option<Observer>,
 }
@@ -85,6 +99,7 @@ impl NodeOptions {
         Self {
             id,
             raft_addr: raft_addr.into(),
+            raft_listen: None,
             http_addr: http_addr.into(),
             http_names: Vec::new(),
             ensemble: Vec::new(),
@@ -95,6 +110,9 @@ impl NodeOptions {
             instance: None,
             newest_version: None,
             permanent_id: None,
+            tls: None,
+            authenticates: false,
+            admin_token: None,
             observer: None,
         }
     }

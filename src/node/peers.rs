@@ -38,7 +38,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             let probes = members.iter().map(|(id, peer)| {
                 let channel = network.control(*id, peer);
                 // The channel notes whether the peer answered.
-                async move { drop(self.probe(peer, &channel, PROBE_LIMIT).await) }
+                async move { drop(self.probe(peer, &channel, self.stretch(PROBE_LIMIT)).await) }
             });
             join_all(probes).await;
             rt::timeout::<E, _>(ROUND_PAUSE, self.members_change(&members)).await;

@@ -1,6 +1,7 @@
 //! The regular work of a node. Most of it is done only by the leader.
 
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 
 use super::member::Member;
 use super::timing::{ADMIT_LIMIT, IDLE_TICK, PERIODIC_PAUSE, SURVEY_PAUSE};
@@ -28,7 +29,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             let (term, now) = (self.term(), rt::now::<E>());
             if surveyed.is_none_or(|(of, at)| of != term || now - at >= SURVEY_PAUSE) {
                 // The voters' responses include their clock readings.
-                if self.prove_leadership(PERIODIC_PAUSE).await.is_some() {
+                if self.prove_leadership(self.stretch(PERIODIC_PAUSE)).await.is_some() {
                     surveyed = Some((term, now));
                 }
             }
@@ -44,21 +45,25 @@ impl<E: Env, M: Machine> Member<E, M> {
     async fn leave_joint_membership(&self) {
         let Ok(_one_at_a_time) = self.shared.changing_members.try_lock() else { return };
         // The next round repeats a failed change.
-        let _ = rt::timeout::<E, _>(ADMIT_LIMIT, Box::pin(self.complete_change())).await;
+        let _ =
+            rt::timeout::<E, _>(self.stretch(ADMIT_LIMIT), Box::pin(self.complete_change())).await;
     }
 
     /// Watches whether this node commits entries while it leads (see `leadership::stall`). Also
     /// compares its state with that of every new leader, by a linearizable read.
     pub(super) async fn watch_progress(&self) -> Infallible {
         let mut pending = None;
-        let mut compared = None;
+        let (mut compared, mut seen) = (None, None);
         loop {
             rt::sleep::<E>(PERIODIC_PAUSE).await;
             self.check_progress(&mut pending).await;
             self.forget_earlier_versions().await;
             let leadership = self.leader().map(|leader| (self.term(), leader));
+            if leadership.is_some_and(|now| seen.replace(now).is_some_and(|before| before != now)) {
+                self.shared.leaders_seen.fetch_add(1, Ordering::Relaxed);
+            }
             if leadership.is_some() && leadership != compared {
-                let read = rt::timeout::<E, _>(PERIODIC_PAUSE, self.barrier()).await;
+                let read = rt::timeout::<E, _>(self.stretch(PERIODIC_PAUSE), self.barrier()).await;
                 compared = read.flatten().and(leadership);
             }
         }

@@ -51,7 +51,7 @@ fn check<M: Machine>(command: &Bytes) -> Result<(), String> {
         ));
     }
     match Instruction::<M>::decode(command) {
-        Ok(Instruction::Command(_) | Instruction::Extension(_)) => Ok(()),
+        Ok(Instruction::Command(_) | Instruction::Extension(_) | Instruction::Tokens(_)) => Ok(()),
         Ok(Instruction::Tick | Instruction::Library(_)) => Err("it is no command".to_owned()),
         Err(error) => Err(error.to_string()),
     }
@@ -127,7 +127,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             let member = member.clone();
             async move {
                 let _permit = member.setup.proposal_permit().ok()?;
-                let deadline = rt::now::<E>() + READ_ROUND_LIMIT;
+                let deadline = rt::now::<E>() + member.stretch(READ_ROUND_LIMIT);
                 let applied = member.submit(None, None, deadline).await.ok()?;
                 Some(applied.stamp)
             }
@@ -194,7 +194,8 @@ impl<E: Env, M: Machine> Member<E, M> {
             async move {
                 // This round may serve callers that arrived during the previous one. The clocks may
                 // then be known already.
-                member.knows_clocks() || member.prove_leadership(READ_ROUND_LIMIT).await.is_some()
+                member.knows_clocks()
+                    || member.prove_leadership(member.stretch(READ_ROUND_LIMIT)).await.is_some()
             }
         };
         self.shared.survey.join::<E, _>(round).await
@@ -246,9 +247,10 @@ impl<E: Env, M: Machine> Member<E, M> {
             Err(excess) => return excess.map_or(AttemptResult::NotTaken, AttemptResult::OverQuota),
         };
         let write = self.raft.client_write(SharedProposal(proposal.into()));
-        let left = limit.saturating_sub(rt::now::<E>() - began);
-        match rt::timeout::<E, _>(left, write).await {
+        let appended = rt::now::<E>();
+        match rt::timeout::<E, _>(limit.saturating_sub(appended - began), write).await {
             Some(Ok(response)) => {
+                self.setup.timings.commit.record(rt::now::<E>() - appended);
                 self.shared.ledger.lock().settle(ticket);
                 response.data.0.map_or(AttemptResult::Unknown, AttemptResult::Applied)
             }

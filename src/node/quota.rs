@@ -37,7 +37,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 }
                 // A later leader may have made room, or applied an earlier attempt of the proposal.
                 Verdict::Exceeds(_) => {
-                    let proof = Box::pin(self.prove_leadership(READ_ROUND_LIMIT));
+                    let proof = Box::pin(self.prove_leadership(self.stretch(READ_ROUND_LIMIT)));
                     rt::timeout::<E, _>(left, proof).await.flatten().ok_or(None)?;
                     is_proved = true;
                 }

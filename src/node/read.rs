@@ -60,7 +60,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 return Ok(image);
             }
             let overtaking = self.wait(|image| image.state.last_stamp() >= earlier);
-            let overtaken = rt::timeout::<E, _>(OVERTAKEN_LIMIT, overtaking).await;
+            let overtaken = rt::timeout::<E, _>(self.stretch(OVERTAKEN_LIMIT), overtaking).await;
             return Ok(overtaken.unwrap_or(image));
         }
         let read = async {
@@ -83,11 +83,10 @@ impl<E: Env, M: Machine> Member<E, M> {
         rt::timeout::<E, _>(limit, read).await.ok_or(ReadError::NoLeader)
     }
 
-    /// Whether this node is a member and, within `limit`, receives a proof of leadership from a
-    /// leader that commits entries.
-    pub(super) async fn reaches_working_leader(&self, limit: Duration) -> bool {
+    /// Whether the leader commits entries. `None` without a proof of leadership within `limit`.
+    pub(super) async fn leader_commits(&self, limit: Duration) -> Option<bool> {
         let proved = rt::timeout::<E, _>(limit, self.barrier_index()).await.flatten();
-        proved.is_some_and(|(read_index, _)| read_index.commits && self.is_member())
+        proved.map(|(read_index, _)| read_index.commits)
     }
 
     /// Waits until this node has applied every entry that was committed at the time of the call,
@@ -110,7 +109,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         let round = move || {
             let member = member.clone();
             async move {
-                let read_index = rt::timeout::<E, _>(READ_ROUND_LIMIT, member.read_index());
+                let read_index =
+                    rt::timeout::<E, _>(member.stretch(READ_ROUND_LIMIT), member.read_index());
                 read_index.await.flatten()
             }
         };
@@ -129,7 +129,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             Reader { applied: applied(&image).unwrap_or(0), position: image.state.position() }
         };
         let request = Request::ReadIndex(reader);
-        match self.ask_leader(leader, request, READ_ROUND_LIMIT).await {
+        match self.ask_leader(leader, request, self.stretch(READ_ROUND_LIMIT)).await {
             Ok(Response::ReadIndex(read_index)) => Some(read_index),
             Ok(Response::OtherHistory(theirs)) => {
                 self.breaches.report(&Breach::History { ours: reader.position, theirs });
@@ -151,7 +151,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         // The follower has applied only entries that were committed before it asked.
         let index = reader.applied.min(read_index.index);
         let caught_up = self.wait(|image| applied(image) >= Some(index));
-        let Some(image) = rt::timeout::<E, _>(READ_ROUND_LIMIT, caught_up).await else {
+        let Some(image) = rt::timeout::<E, _>(self.stretch(READ_ROUND_LIMIT), caught_up).await
+        else {
             return Response::NotLeader(None);
         };
         if reader.applied > read_index.index || !image.state.continues(position) {
@@ -162,7 +163,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Proves that this node leads. `None` if it could not.
     async fn read_index_here(&self) -> Option<ReadIndex> {
-        let index = self.prove_leadership(READ_ROUND_LIMIT).await?;
+        let index = self.prove_leadership(self.stretch(READ_ROUND_LIMIT)).await?;
         Some(ReadIndex { index, now: self.cluster_time(), commits: self.commits() })
     }
 

@@ -99,10 +99,16 @@ impl<E: Env, M: Machine> Member<E, M> {
         let connections_max = self.setup.options.connections.raft;
         let (setup, member) = (self.setup.clone(), self.clone());
         rt::spawn::<E, _>(async move {
-            let serving = server::serve(listener, connections_max, local, move |request| {
-                let member = member.clone();
-                async move { member.answer(request).await }
-            });
+            let serving = server::serve(
+                listener,
+                setup.entrance.clone(),
+                connections_max,
+                local,
+                move |request| {
+                    let member = member.clone();
+                    async move { member.answer(request).await }
+                },
+            );
             rt::race::<E, _, _>(setup.halted(), serving).await;
         })
     }
@@ -199,7 +205,15 @@ impl<E: Env, M: Machine> Member<E, M> {
         // when Raft ends. The other metrics change several times for each write, and would wake
         // this task each time.
         let mut roles = self.raft.server_metrics();
-        while roles.changed().await.is_ok() {}
+        loop {
+            let vote = roles.borrow_watched().vote;
+            let now = u64::try_from(self.setup.env.wall_clock().as_micros()).unwrap_or(u64::MAX);
+            let (leader, now) = (vote.leader_id, crate::machine::Timestamp::from_micros(now));
+            self.setup.elections.note(leader.term, leader.voted_for, vote.committed, now);
+            if roles.changed().await.is_err() {
+                break;
+            }
+        }
         // Raft has ended already, so this returns immediately.
         self.join_raft().await;
         let why = self.raft.metrics().borrow_watched().running_state.clone().err();

@@ -5,15 +5,17 @@ use std::future::Future;
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use uuid::Uuid;
 
+use super::elections::Elections;
 use super::error::{ProposeError, RunError};
 use super::options::NodeOptions;
 use super::requests::{InProgress, Requests};
-use crate::env::Env;
 use crate::env::rt::{self, Select2};
+use crate::env::{Env, Listener};
 use crate::machine::{Machine, Versions};
-use crate::raft::NodeId;
-use crate::raft::network::Names;
+use crate::raft::network::{Entrance, Names};
 use crate::raft::storage::OpenFiles;
+use crate::raft::{NodeId, Timings};
+use crate::transport::{TlsMode, Transport, is_exposed};
 
 /// Largest number of proposals that a node processes at the same time. It refuses further
 /// proposals, because they would only wait.
@@ -32,6 +34,10 @@ pub(super) struct Setup<E: Env> {
     pub(super) instance: Uuid,
     /// Resolves names for every connection to another node.
     pub(super) names: Names<E>,
+    pub(super) transport: Transport,
+    pub(super) entrance: Entrance<E>,
+    pub(super) timings: Timings,
+    pub(super) elections: Elections,
     pub(super) files: OpenFiles,
     pub(super) requests: Requests,
     /// The node was asked to stop, and takes no new requests.
@@ -43,9 +49,14 @@ pub(super) struct Setup<E: Env> {
 
 impl<E: Env> Setup<E> {
     pub(super) fn new(env: E, options: NodeOptions) -> Self {
+        let transport = Transport::of_node(&env, options.tls.clone(), &options.raft_addr);
         Self {
             instance: options.instance.unwrap_or_else(rt::random_uuid::<E>),
-            names: Names::new(env.clone()),
+            names: Names::new(env.clone()).of_node(transport.clone(), options.raft.clone()),
+            entrance: Entrance::new(transport.clone()),
+            transport,
+            timings: Timings::default(),
+            elections: Elections::default(),
             env,
             options,
             files: OpenFiles::default(),
@@ -68,9 +79,15 @@ impl<E: Env> Setup<E> {
 
     /// Binds the Raft address.
     pub(super) async fn listen(&self) -> Result<E::Listener, RunError> {
-        let addr = &self.options.raft_addr;
+        let addr = self.options.raft_listen.as_ref().unwrap_or(&self.options.raft_addr);
         let listener = self.env.listen(addr).await;
-        listener.map_err(|source| RunError::Listen { addr: addr.clone(), source })
+        let listener =
+            listener.map_err(|source| RunError::Listen { addr: addr.clone(), source })?;
+        let is_open = self.transport.mode() != Some(TlsMode::Require);
+        if is_open && listener.local_addr().is_ok_and(|addr| is_exposed(&addr)) {
+            tracing::warn!(%addr, "the Raft port does not require TLS, so every program that reaches it controls the cluster; see --tls-cert");
+        }
+        Ok(listener)
     }
 
     /// Counts one proposal as in progress until the permit is dropped.

@@ -29,6 +29,9 @@ impl<E: Env> Setup<E> {
             let reason = format!("newest_version is {newest}, but this program needs {oldest}");
             return Err(RunError::Options(reason));
         }
+        if let Some(fault) = self.transport.fault() {
+            return Err(RunError::Options(format!("TLS cannot be used: {fault}")));
+        }
         let segment_bytes = options.raft.log_segment_bytes;
         let opening = Store::open(env, &options.data, options.id, segment_bytes, &self.files);
         let mut store = opening.await?;
@@ -42,12 +45,14 @@ impl<E: Env> Setup<E> {
 
     /// Finds or creates a cluster, and records it in the new directory `store`.
     async fn claim(&self, store: &mut Store<E>) -> Result<(E::Listener, Identity), RunError> {
-        let founder = self.options.ensemble.is_empty();
-        let (listener, cluster) = if founder {
-            (self.listen_before_founding().await?, rt::random_uuid::<E>())
-        } else {
-            self.wait_for_cluster().await?
-        };
+        let listener = self.listen().await?;
+        let is_alone = self.options.ensemble.is_empty();
+        let found = if is_alone { None } else { self.wait_for_cluster(&listener).await? };
+        let founder = found.is_none();
+        if founder {
+            self.listen_before_founding(&listener).await?;
+        }
+        let cluster = found.unwrap_or_else(rt::random_uuid::<E>);
         let directory = rt::random_uuid::<E>();
         let identity = Identity { cluster, node: self.id(), directory, founder };
         store.claim(identity).await.map_err(OpenError::Io)?;
@@ -88,7 +93,7 @@ impl<E: Env> Setup<E> {
             config,
             network.clone(),
             log.clone(),
-            AnyStateMachine::new(state_machine),
+            AnyStateMachine::new(state_machine.measured(self.timings.clone())),
         )
         .await
         .map_err(|error| match incompatible.get() {

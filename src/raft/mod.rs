@@ -74,6 +74,7 @@ pub(crate) mod state_machine;
 pub mod storage;
 #[cfg(not(feature = "inspect"))]
 pub(crate) mod storage;
+mod timings;
 mod types;
 #[cfg(feature = "inspect")]
 pub mod wire;
@@ -87,6 +88,7 @@ pub use incompatible::Incompatible;
 pub use network::health::{PeerHealth, Unreachable};
 pub use state_machine::AppliedState;
 pub use storage::{CLAIMED_NAME, OpenError};
+pub(crate) use timings::Timings;
 pub use types::{NodeId, Peer, Term, TermIndex};
 
 #[doc(hidden)]

@@ -12,6 +12,7 @@ use yakt::env::TokioEnv;
 use yakt::metadata::{BrokerId, Epoch};
 
 use crate::cli::Failure;
+use crate::cli::remote::Remote;
 
 /// The id of the first broker. A broker inherits the partitions of earlier brokers with its id, so
 /// the ids must be far from those of real brokers.
@@ -41,12 +42,12 @@ pub(super) struct Fleet {
 
 impl Fleet {
     /// Registers `count` brokers, and waits until they are active.
-    pub(super) async fn register(addrs: &[String], count: u32) -> Result<Self, Failure> {
-        let client = Client::new(TokioEnv, addrs.to_vec());
-        let mut addrs = addrs.to_vec();
+    pub(super) async fn register(remote: &Remote, count: u32) -> Result<Self, Failure> {
+        let client = remote.client();
+        let mut remote = remote.clone();
         let sessions = (FIRST_ID..FIRST_ID + count).map(|id| {
-            addrs.rotate_left(1);
-            activate(Client::new(TokioEnv, addrs.clone()), id)
+            remote.addrs.rotate_left(1);
+            activate(remote.client(), id)
         });
         let sessions = try_join_all(sessions).await?;
         Ok(Self { epochs: epochs(&client).await?, client, sessions })

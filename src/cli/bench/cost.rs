@@ -4,11 +4,9 @@
 use std::fmt;
 
 use serde::Serialize;
-use yakt::client::Connection;
-use yakt::env::TokioEnv;
 
 use super::load::get;
-use crate::cli::ask_node;
+use crate::cli::remote::Remote;
 
 /// The work of all nodes since they started.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,13 +29,13 @@ pub(super) struct PerWrite {
 }
 
 impl Counters {
-    /// Reads the counters of every member that the node at `addr` knows. `None` if a member does
+    /// Reads the counters of every member that the first node knows. `None` if a member does
     /// not answer or lacks one of the counters.
-    pub(super) async fn of_cluster(addr: &str) -> Option<(usize, Self)> {
-        let status = ask_node(addr.to_owned()).cluster().await.ok()?;
+    pub(super) async fn of_cluster(remote: &Remote) -> Option<(usize, Self)> {
+        let status = remote.first_node().await.0.cluster().await.ok()?;
         let mut all = Self::default();
         for member in &status.nodes {
-            let text = metrics(&member.http).await?;
+            let text = metrics(remote, &member.http).await?;
             all.syncs += value(&text, "yakt_log_syncs_total")?;
             all.log_bytes += value(&text, "yakt_log_written_bytes_total")?;
             all.frames += value(&text, "yakt_raft_sent_frames_total")?;
@@ -80,8 +78,8 @@ impl fmt::Display for PerWrite {
     }
 }
 
-async fn metrics(addr: &str) -> Option<String> {
-    let answer = Connection::new(TokioEnv, addr).send(get("/metrics")).await.ok()?;
+async fn metrics(remote: &Remote, addr: &str) -> Option<String> {
+    let answer = remote.connection(addr).send(get("/metrics")).await.ok()?;
     String::from_utf8(answer.into_body().into()).ok()
 }
 

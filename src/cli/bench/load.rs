@@ -14,6 +14,7 @@ use yakt::sync::Mutex;
 use super::measurements::Measurements;
 use super::mix::{Kind, Mix};
 use crate::cli::Failure;
+use crate::cli::remote::Remote;
 
 /// The length of topic names, chosen so that a write is about 300 bytes long.
 const NAME_BYTES: usize = 220;
@@ -31,10 +32,10 @@ pub(super) enum Stop {
 
 /// The state that all workers share.
 pub(super) struct Load {
-    addrs: Vec<String>,
+    pub(super) remote: Remote,
     consistency: &'static str,
     /// The beginning of every topic's name in this run.
-    prefix: String,
+    pub(super) prefix: String,
     /// The next topic's sequence number.
     next: AtomicU64,
     /// The sequence number of each topic whose creation was acknowledged.
@@ -46,9 +47,9 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) fn new(addrs: &[String], consistency: &'static str) -> Self {
+    pub(super) fn new(remote: Remote, consistency: &'static str) -> Self {
         Self {
-            addrs: addrs.to_vec(),
+            remote,
             consistency,
             prefix: format!("bench-{}", run_id().simple()),
             next: AtomicU64::new(0),
@@ -64,6 +65,11 @@ impl Load {
         (self.answered.load(Ordering::Relaxed), self.errors.load(Ordering::Relaxed))
     }
 
+    /// Whether the creation of a topic was sent.
+    pub(super) fn has_written(&self) -> bool {
+        self.next.load(Ordering::Relaxed) > 0
+    }
+
     /// The sequence numbers of the acknowledged topics.
     pub(super) fn created(&self) -> Vec<u64> {
         self.lock_created().clone()
@@ -71,7 +77,7 @@ impl Load {
 
     pub(super) fn connection(&self, number: u32) -> Connection<TokioEnv> {
         let number = usize::try_from(number).unwrap_or(0);
-        Connection::new(TokioEnv, &self.addrs[number % self.addrs.len()])
+        self.remote.connection(&self.remote.addrs[number % self.remote.addrs.len()])
     }
 
     pub(super) fn name(&self, topic: u64) -> String {
@@ -82,8 +88,15 @@ impl Load {
     /// Checks that some node is reachable, so that a wrong address fails immediately.
     pub(super) async fn reach(&self) -> Result<(), Failure> {
         let mut failures = Vec::new();
-        for addr in &self.addrs {
-            match Connection::new(TokioEnv, addr).send(get("/healthz")).await {
+        for addr in &self.remote.addrs {
+            match self.remote.connection(addr).send(get("/cluster")).await {
+                // The client explains the refusal.
+                Ok(answer)
+                    if answer.status().is_client_error()
+                        && answer.status() != StatusCode::NOT_FOUND =>
+                {
+                    return Ok(self.remote.node(addr).cluster().await.map(drop)?);
+                }
                 Ok(_) => return Ok(()),
                 Err(error) => failures.push(format!("{addr}: {error}")),
             }

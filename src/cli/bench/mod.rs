@@ -3,16 +3,19 @@
 //! The load is a closed loop: each connection sends its next request after the answer to the last
 //! one, so a slow server gets fewer requests. Latency is measured at the client, for successful
 //! requests only. Errors are counted by status code, without a latency. At the end, acknowledged
-//! topics are read back to check that they exist.
+//! topics are read back to check that they exist, and then deleted.
 
-use std::io::IsTerminal;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::{Failure, addr, print};
+use tokio::task::JoinSet;
+
+use super::remote::Positional;
+use super::{Failure, print};
 
 mod brokers;
 mod check;
+mod cleanup;
 mod cost;
 mod cpu;
 mod load;
@@ -26,12 +29,13 @@ use load::{Load, Stop};
 use measurements::Measurements;
 use mix::{Kind, Mix};
 
-/// Put load on a cluster and measure it
+/// Put load on a cluster and measure it.
+///
+/// The connections are spread over all addresses. The topics of the run are deleted at its end.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The HTTP addresses of the nodes to ask; connections are spread over them
-    #[arg(value_name = "HOST:PORT", default_value = "127.0.0.1:5011", value_parser = addr::http)]
-    addrs: Vec<String>,
+    #[command(flatten)]
+    remote: Positional,
     /// The number of connections, each with one request at a time
     #[arg(long, value_name = "COUNT", default_value_t = 16,
           value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -52,6 +56,9 @@ pub(crate) struct Args {
     /// meanwhile: these brokers could be assigned replicas, but store no data
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     brokers: Option<u32>,
+    /// Do not delete the topics
+    #[arg(long)]
+    keep: bool,
     /// Print the result as JSON
     #[arg(long)]
     json: bool,
@@ -86,15 +93,32 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if args.mix.has(Kind::Read) && !args.mix.has(Kind::Write) && args.preload == 0 {
         return Err("there is nothing to read: add writes to --mix, or give --preload".into());
     }
-    let load = Arc::new(Load::new(&args.addrs, args.read_consistency.name()));
+    let load = Arc::new(Load::new(args.remote.open()?, args.read_consistency.name()));
     load.reach().await?;
+    let measured = tokio::select! {
+        measured = prepare_and_measure(&load, &args) => measured,
+        stopped = super::asked_to_stop() => Err(stopped.map_or_else(Failure::from, |()| "interrupted".into())),
+    };
+    if args.keep {
+        return measured;
+    }
+    let deleted = tokio::select! {
+        deleted = cleanup::delete_topics(&load, args.connections) => deleted,
+        _ = super::asked_to_stop() => Err("interrupted".into()),
+    };
+    let left =
+        |error| format!("topics that begin with {} may be left: {error}", load.prefix).into();
+    measured.and(deleted.map_err(left))
+}
+
+async fn prepare_and_measure(load: &Arc<Load>, args: &Args) -> Result<(), Failure> {
     if args.preload > 0 {
-        let before = play(&load, &args, Mix::WRITES, Stop::After(args.preload)).await?;
+        let before = play(load, args, Mix::WRITES, Stop::After(args.preload)).await?;
         before.0.must_be_clean()?;
     }
-    let Some(count) = args.brokers else { return measure(&load, &args, None).await };
-    let fleet = Fleet::register(&args.addrs, count).await?;
-    let measured = measure(&load, &args, Some(&fleet)).await;
+    let Some(count) = args.brokers else { return measure(load, args, None).await };
+    let fleet = Fleet::register(&load.remote, count).await?;
+    let measured = measure(load, args, Some(&fleet)).await;
     let unregistered = fleet.unregister().await;
     measured.and(unregistered)
 }
@@ -104,11 +128,11 @@ async fn measure(load: &Arc<Load>, args: &Args, fleet: Option<&Fleet>) -> Result
     if args.mix.has(Kind::Mgmt) {
         load.poll_first().await?;
     }
-    let before = Counters::of_cluster(&args.addrs[0]).await;
+    let before = Counters::of_cluster(&load.remote).await;
     let cpu = cpu::used();
     let (measured, took) = play(load, args, args.mix, Stop::At(args.duration)).await?;
     let cpu = cpu.zip(cpu::used()).map(|(before, after)| after.saturating_sub(before));
-    let after = Counters::of_cluster(&args.addrs[0]).await;
+    let after = Counters::of_cluster(&load.remote).await;
     let writes = measured.latencies().get(&Kind::Write).map_or(0, hdrhistogram::Histogram::len);
     let cost =
         before.zip(after).and_then(|(before, after)| PerWrite::between(before, after, writes));
@@ -143,25 +167,23 @@ async fn play(
     stop: Stop,
 ) -> Result<(Measurements, Duration), Failure> {
     let begun = Instant::now();
-    let workers: Vec<_> = (0..args.connections)
-        .map(|number| tokio::spawn(Arc::clone(load).work(number, mix, stop, begun)))
+    // The tasks of a set end with it, also after an interruption.
+    let workers: JoinSet<_> = (0..args.connections)
+        .map(|number| Arc::clone(load).work(number, mix, stop, begun))
         .collect();
-    let progress = tokio::spawn(show(Arc::clone(load), begun));
+    let progress = JoinSet::from_iter([show(Arc::clone(load), begun)]);
     let mut all = Measurements::default();
-    for worker in workers {
-        all.add(&worker.await??);
+    for measured in workers.join_all().await {
+        all.add(&measured?);
     }
     let took = begun.elapsed();
-    progress.abort();
-    if std::io::stderr().is_terminal() {
-        print::notice("\r\x1b[K");
-    }
+    drop(progress);
+    print::progress("");
     Ok((all, took))
 }
 
 /// Prints a progress line every second. On a terminal, each line overwrites the previous one.
 async fn show(load: Arc<Load>, begun: Instant) {
-    let terminal = std::io::stderr().is_terminal();
     let mut before = load.answered();
     loop {
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -173,10 +195,6 @@ async fn show(load: Arc<Load>, begun: Instant) {
             begun.elapsed().as_secs_f64(),
             now.0
         );
-        if terminal {
-            print::notice(format_args!("\r\x1b[K{line}"));
-        } else {
-            print::notice(format_args!("{line}\n"));
-        }
+        print::progress(&line);
     }
 }

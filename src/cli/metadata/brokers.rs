@@ -1,14 +1,30 @@
 //! `yakt brokers`.
 
 use clap::Subcommand;
-use yakt::metadata::BrokerRef;
+use serde_json::{Value, json};
+use yakt::client::Client;
+use yakt::env::TokioEnv;
+use yakt::metadata::{BrokerId, BrokerRef, RegisterBrokerRecord, Stamped};
 
-use super::{Args, Failure};
+use super::partitions::Listing;
+use super::{Args, Common, Failure, counted, moves, print};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// List all brokers except unregistered ones
     List,
+    /// Show a broker and its partitions
+    Describe {
+        /// The broker's id
+        broker: BrokerRef,
+    },
+    /// Move all replicas off a broker. The same command resumes after an interruption
+    Drain {
+        /// The broker's id
+        broker: BrokerRef,
+        #[command(flatten)]
+        pace: moves::Pace,
+    },
     /// Unregister a broker permanently. The partitions that it leads get new leaders where possible
     Remove {
         /// The broker's id
@@ -17,7 +33,7 @@ pub(crate) enum Command {
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
-    let client = common.client();
+    let client = common.client().await?;
     match command {
         Command::List => {
             let brokers = client.brokers().await?;
@@ -36,9 +52,86 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 ]
             })
         }
+        Command::Describe { broker } => {
+            describe(&common, &client, find(&client, broker).await?).await
+        }
+        Command::Drain { broker, pace } => {
+            let id = find(&client, broker).await?.fields.broker_id;
+            moves::run(&common, &client, Some(id), &pace).await
+        }
         Command::Remove { broker } => {
+            if common.asks() {
+                let held = stored(&client, find(&client, broker).await?.fields.broker_id)
+                    .await?
+                    .rows
+                    .len();
+                common.confirm(format_args!(
+                    "Broker {broker} has {}. Unregister it for good?",
+                    counted(held, "replica")
+                ))?;
+            }
             let record = client.unregister_broker(broker).await?;
             common.print_change(&record, format_args!("broker {broker} is closed"))
         }
     }
+}
+
+async fn find(
+    client: &Client<TokioEnv>,
+    broker: BrokerRef,
+) -> Result<Stamped<RegisterBrokerRecord>, Failure> {
+    client.broker(broker).await?.ok_or_else(|| format!("there is no broker {broker}").into())
+}
+
+async fn stored(client: &Client<TokioEnv>, id: BrokerId) -> Result<Listing, Failure> {
+    Listing::read(client, "", None, |_, partition| partition.replicas.contains(&id)).await
+}
+
+async fn describe(
+    common: &Common,
+    client: &Client<TokioEnv>,
+    record: Stamped<RegisterBrokerRecord>,
+) -> Result<(), Failure> {
+    let broker = &record.fields;
+    let listing = stored(client, broker.broker_id).await?;
+    if common.json {
+        return common
+            .print_answer(&json!({ "broker": record, "partitions": listing.json()? }), "");
+    }
+    let work: Value = client.get("/describe_brokers").await?;
+    let work = work["brokers"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|it| it["brokerId"] == broker.broker_id.get());
+    let number = |key: &str| work.and_then(|work| work[key].as_u64());
+    let heartbeat =
+        number("silentMs").map_or_else(|| "none".to_owned(), |millis| format!("{millis} ms ago"));
+    let facts = [
+        ("broker", broker.broker_id.to_string()),
+        (
+            "status",
+            format!(
+                "{}{}",
+                broker.broker_status,
+                if broker.in_controlled_shutdown { ", shutting down" } else { "" }
+            ),
+        ),
+        ("address", format!("{}:{}", broker.broker_host, broker.broker_port)),
+        ("rack", broker.rack_id.to_string()),
+        ("heartbeat", heartbeat),
+        (
+            "replicas",
+            format!(
+                "{}, {} in sync, {} leading",
+                listing.rows.len(),
+                number("inSync").unwrap_or(0),
+                number("leads").unwrap_or(0)
+            ),
+        ),
+    ];
+    for (name, value) in facts {
+        print::result(format_args!("{:11}{}", format!("{name}:"), print::line(&value)))?;
+    }
+    listing.print(common)
 }

@@ -3,9 +3,10 @@
 use clap::Subcommand;
 use serde_json::Value;
 use yakt::api::{AlterConfigsRequest, ConfigAlteration, ConfigOperationType};
+use yakt::config::{parse_duration, parse_size};
 use yakt::metadata::{ConfigName, ConfigResource, ConfigValue, ResourceName, ResourceType};
 
-use super::{Args, Failure};
+use super::{Args, Failure, counted};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -21,7 +22,7 @@ pub(crate) enum Command {
     Set {
         #[command(flatten)]
         owner: Owner,
-        /// The new values
+        /// The new values. Durations and sizes may have units, such as 7d or 1GiB
         #[arg(value_name = "NAME=VALUE", required = true, value_parser = setting)]
         settings: Vec<(ConfigName, ConfigValue)>,
     },
@@ -43,7 +44,7 @@ pub(crate) struct Owner {
     owner: ConfigResource,
 }
 
-fn owner(text: &str) -> Result<ConfigResource, String> {
+pub(super) fn owner(text: &str) -> Result<ConfigResource, String> {
     let (resource_type, name) = match text.split_once(':') {
         Some(("topic", name)) => (ResourceType::Topic, name),
         Some(("broker", id)) if !id.is_empty() => (ResourceType::Broker, id),
@@ -54,24 +55,71 @@ fn owner(text: &str) -> Result<ConfigResource, String> {
     ConfigResource::try_from(name).map_err(|error| error.to_string())
 }
 
+/// The milliseconds in one unit of the config `name`, if it is a duration.
+fn unit_millis(name: &str) -> Option<u128> {
+    let units = [("ms", 1), ("seconds", 1_000), ("minutes", 60_000), ("hours", 3_600_000)];
+    units
+        .into_iter()
+        .find(|(unit, _)| name.rsplit('.').next() == Some(unit))
+        .map(|(_, millis)| millis)
+}
+
+fn is_size(name: &str) -> bool {
+    name.split('.').any(|word| word == "bytes") || name.ends_with("throttled.rate")
+}
+
+/// A value such as `7d` or `1GiB` as the number that Kafka expects.
+fn in_own_unit(name: &str, value: &str) -> Option<String> {
+    if let Some(unit) = unit_millis(name) {
+        let millis = parse_duration(value).ok()?.as_millis();
+        return millis.is_multiple_of(unit).then(|| (millis / unit).to_string());
+    }
+    let has_unit = is_size(name) && value.trim().ends_with(char::is_alphabetic);
+    parse_size(value).ok().filter(|_| has_unit).map(|bytes| bytes.to_string())
+}
+
+/// A duration or a size in the largest unit that divides it.
+fn readable(name: &str, value: &str) -> Option<String> {
+    let number = value.parse::<u64>().ok().filter(|number| *number > 0).map(u128::from)?;
+    let (number, units) = match unit_millis(name) {
+        Some(unit) => {
+            (number * unit, [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000)])
+        }
+        None if is_size(name) => {
+            (number, [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)])
+        }
+        None => return None,
+    };
+    let (unit, size) = units.into_iter().find(|(_, size)| number.is_multiple_of(*size))?;
+    Some(format!("{}{unit}", number / size))
+}
+
 /// Reads `NAME=VALUE`.
 pub(super) fn setting(text: &str) -> Result<(ConfigName, ConfigValue), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
     let name = name.parse::<ConfigName>().map_err(|error| error.to_string())?;
+    let value = in_own_unit(name.as_str(), value).unwrap_or_else(|| value.to_owned());
     let value = value.parse::<ConfigValue>().map_err(|error| error.to_string())?;
     Ok((name, value))
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
-    let client = common.client();
+    let client = common.client().await?;
     let (owner, alterations): (_, Vec<_>) = match command {
         Command::Describe { owner: Owner { owner }, all } => {
             let mut configs = client.describe_configs(owner).await?;
             configs.retain(|config| all || config["source"] != "BUILT_IN");
             let text = |value: &Value| value.as_str().unwrap_or("-").to_owned();
-            return common.print_list(["name", "value", "source", "type"], &configs, |config| {
-                [&config["name"], &config["value"], &config["source"], &config["type"]].map(text)
-            });
+            return common.print_list(
+                ["name", "value", "that is", "source", "type"],
+                &configs,
+                |config| {
+                    let [name, value, source, kind] =
+                        ["name", "value", "source", "type"].map(|key| text(&config[key]));
+                    let short = readable(&name, &value).unwrap_or_default();
+                    [name, value, short, source, kind]
+                },
+            );
         }
         Command::Set { owner: Owner { owner }, settings } => {
             let operation = ConfigOperationType::Set;
@@ -86,5 +134,5 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     };
     let (shown, count) = (owner.to_string(), alterations.len());
     let record = client.alter_configs(&AlterConfigsRequest::new(owner, alterations)).await?;
-    common.print_change(&record, format_args!("{count} configs of {shown} are changed"))
+    common.print_change(&record, format_args!("changed {} of {shown}", counted(count, "config")))
 }

@@ -23,7 +23,7 @@ pub(crate) enum Command {
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
-    let client = common.client();
+    let client = common.client().await?;
     match command {
         Command::List => {
             let features = client.features().await?;

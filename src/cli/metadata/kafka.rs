@@ -1,10 +1,12 @@
 //! `yakt kafka`.
 
+use std::path::Path;
+
 use clap::Subcommand;
 use yakt::api::KafkaStatus;
 use yakt::metadata::{BrokerId, KafkaController};
 
-use super::{Args, Failure, print, table};
+use super::{Args, Failure, print, table, users};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -18,13 +20,17 @@ pub(crate) enum Command {
         #[arg(long, value_name = "ID", default_value_t = 1, value_parser = clap::value_parser!(u32).range(..=i64::from(BrokerId::MAX.get())))]
         broker_id: u32,
     },
+    /// List, set and delete the users that sign in with SASL
+    #[command(subcommand)]
+    Users(users::Command),
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
-    let client = common.client();
+    let client = common.client().await?;
     let mut status = client.kafka_status().await?;
     match command {
-        Command::Status => common.print_change(&status, described(&status)),
+        Command::Users(command) => users::run(&common, &client, command).await,
+        Command::Status => common.print_answer(&status, described(&status)),
         Command::Enable if !status.obstacles.is_empty() => Err(described(&status).into()),
         Command::Enable => {
             client.enable_kafka().await?;
@@ -37,7 +43,15 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Config { .. } if common.json => {
             print::result(serde_json::to_string_pretty(&status)?)
         }
-        Command::Config { broker_id } => print::result(properties(&status, broker_id)?),
+        Command::Config { broker_id } => {
+            let tls = common
+                .remote
+                .open()?
+                .ca
+                .map(|ca| tls_properties(&status, broker_id, &ca))
+                .transpose()?;
+            print::result(properties(&status, broker_id)? + &tls.unwrap_or_default())
+        }
     }
 }
 
@@ -80,5 +94,27 @@ fn properties(status: &KafkaStatus, broker_id: u32) -> Result<String, Failure> {
          controller.quorum.bootstrap.servers={}",
         first.listener_name,
         servers.join(",")
+    ))
+}
+
+/// The lines for a broker whose certificate lies beside the authority `ca`.
+fn tls_properties(status: &KafkaStatus, broker_id: u32, ca: &Path) -> Result<String, Failure> {
+    let listener = status.controllers.first().map_or("", |it| it.listener_name.as_str());
+    let ca = std::path::absolute(ca)?;
+    let own = ca.with_file_name(format!("broker-{broker_id}.pem"));
+    // Java reads this file as Latin-1, with backslashes as escapes.
+    let escape = |unit: u16| match u8::try_from(unit) {
+        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
+        _ => format!("\\u{unit:04x}"),
+    };
+    let [ca, own] =
+        [ca, own].map(|path| path.to_string_lossy().encode_utf16().map(escape).collect::<String>());
+    Ok(format!(
+        "\n# `yakt cert broker {broker_id}` creates the key store.\n\
+         listener.security.protocol.map={listener}:SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL\n\
+         ssl.keystore.type=PEM\n\
+         ssl.keystore.location={own}\n\
+         ssl.truststore.type=PEM\n\
+         ssl.truststore.location={ca}"
     ))
 }

@@ -1,13 +1,16 @@
 //! `yakt topics`.
 
+use std::collections::BTreeMap;
+
 use clap::Subcommand;
 use yakt::api::{CreatePartitionsRequest, CreateTopicRequest};
 use yakt::client::{Client, TopicDescription};
 use yakt::env::TokioEnv;
-use yakt::metadata::{ConfigName, ConfigValue, TopicName};
+use yakt::metadata::{ConfigName, ConfigValue, TopicName, Uuid};
 
 use super::configs::setting;
-use super::{Args, Failure, ids};
+use super::partitions::{Condition, Listing, Troubled};
+use super::{Args, Common, Failure, counted};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -16,6 +19,8 @@ pub(crate) enum Command {
         /// Only topics whose names begin with this text
         #[arg(default_value = "")]
         prefix: String,
+        #[command(flatten)]
+        troubled: Troubled,
     },
     /// Show the partitions of a topic
     Describe {
@@ -26,18 +31,21 @@ pub(crate) enum Command {
     Create {
         /// The topic's name
         topic: TopicName,
-        /// The number of partitions
-        #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
-        partitions: u32,
-        /// The number of replicas of each partition. By default, the cluster's default
+        /// The number of partitions [default: the config num.partitions]
+        #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+        partitions: Option<u32>,
+        /// The number of replicas of each partition [default: the config default.replication.factor]
         #[arg(long)]
         replication_factor: Option<u16>,
-        /// A config of the topic. May be repeated
+        /// A config of the topic, such as retention.ms=7d. May be repeated
         #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
         config: Vec<(ConfigName, ConfigValue)>,
         /// Only check whether the topic could be created
         #[arg(long)]
         validate_only: bool,
+        /// Succeed if the topic exists
+        #[arg(long)]
+        if_not_exists: bool,
     },
     /// Add partitions to a topic
     Grow {
@@ -51,49 +59,55 @@ pub(crate) enum Command {
     Delete {
         /// The topic's name
         topic: TopicName,
+        /// Succeed if the topic does not exist
+        #[arg(long)]
+        if_exists: bool,
     },
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
-    let client = common.client();
+    let client = common.client().await?;
     match command {
-        Command::List { prefix } => {
-            let topics = client.topics(&prefix).await?;
-            common.print_list(["name", "UUID"], &topics, |topic| {
-                [topic.fields.name.to_string(), topic.fields.uuid.to_string()]
-            })
-        }
+        Command::List { prefix, troubled } => list(&common, &client, &prefix, troubled).await,
         Command::Describe { topic } => {
             let TopicDescription { partitions, .. } = find(&client, &topic).await?;
-            let brokers = client.brokers().await?;
-            let columns = ["partition", "leader", "replicas", "ISR", "leader epoch", "moves"];
-            common.print_list(columns, &partitions, |partition| {
-                let partition = &partition.fields;
-                let leader = brokers.iter().find(|b| Some(b.fields.uuid) == partition.leader);
-                let leader = leader.map(|leader| leader.fields.broker_id.to_string());
-                let moves = match (&partition.adding[..], &partition.removing[..]) {
-                    ([], []) => "no".to_owned(),
-                    (adding, removing) => format!("+{} -{}", ids(adding), ids(removing)),
-                };
-                [
-                    partition.partition_id.to_string(),
-                    leader.unwrap_or_else(|| "-".to_owned()),
-                    ids(&partition.replicas),
-                    ids(&partition.isr),
-                    partition.leader_epoch.to_string(),
-                    moves,
-                ]
-            })
+            if common.json {
+                return common.print_answer(&partitions, "");
+            }
+            Listing::of(&client, partitions.into_iter().map(|it| (topic.clone(), it)).collect())
+                .await?
+                .print_of_one_topic()
         }
-        Command::Create { topic, partitions, replication_factor, config, validate_only } => {
+        Command::Create {
+            topic,
+            partitions,
+            replication_factor,
+            config,
+            validate_only,
+            if_not_exists,
+        } => {
             let mut request = CreateTopicRequest::new(topic.clone());
-            request.partitions = Some(partitions);
+            request.partitions = Some(match partitions {
+                Some(partitions) => partitions,
+                None => default_partitions(&client).await?,
+            });
             request.replication_factor = replication_factor;
             request.configs = Some(config.into_iter().collect());
             request.validate_only = Some(validate_only);
-            let record = client.create_topic(&request).await?;
-            let outcome = if validate_only { "could be created" } else { "is created" };
-            common.print_change(&record, format_args!("topic {topic} {outcome}"))
+            let created = client.create_topic(&request).await;
+            if if_not_exists
+                && created.is_err()
+                && let Some(found) = client.describe_topic(&topic).await?
+            {
+                let count = counted(found.partitions.len(), "partition");
+                return common.print_answer(
+                    &found.topic,
+                    format_args!("topic {topic} exists already, with {count}"),
+                );
+            }
+            let outcome =
+                if validate_only || common.dry_run { "could be created" } else { "is created" };
+            common.print_answer(&created?, format_args!("topic {topic} {outcome}"))
         }
         Command::Grow { topic, partitions } => {
             let uuid = find(&client, &topic).await?.topic.fields.uuid;
@@ -101,11 +115,91 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let record = client.create_partitions(&request).await?;
             common.print_change(&record, format_args!("topic {topic} has {partitions} partitions"))
         }
-        Command::Delete { topic } => {
-            let record = client.delete_topic(&topic).await?;
-            common.print_change(&record, format_args!("topic {topic} is deleted"))
+        Command::Delete { topic, if_exists } => {
+            if common.asks()
+                && let Some(found) = client.describe_topic(&topic).await?
+            {
+                let count = counted(found.partitions.len(), "partition");
+                common.confirm(format_args!(
+                    "Delete the topic {topic}, with the records of its {count}?"
+                ))?;
+            }
+            match client.delete_topic(&topic).await {
+                Err(error) if if_exists && error.code() == Some("unknown_topic") => {
+                    common.print_answer(&(), format_args!("there is no topic {topic}"))
+                }
+                deleted => common.print_change(&deleted?, format_args!("topic {topic} is deleted")),
+            }
         }
     }
+}
+
+/// A request without a number creates a topic without partitions, so the default must be named.
+async fn default_partitions(client: &Client<TokioEnv>) -> Result<u32, Failure> {
+    let configs = client.describe_configs(super::configs::owner("brokers")?).await?;
+    let config = configs.iter().find(|config| config["name"] == "num.partitions");
+    Ok(config.and_then(|config| config["value"].as_str()?.trim().parse().ok()).unwrap_or(1))
+}
+
+/// The partitions of one topic, in numbers.
+#[derive(Default)]
+struct Summary {
+    partitions: usize,
+    factor: usize,
+    offline: usize,
+    under_replicated: usize,
+}
+
+async fn list(
+    common: &Common,
+    client: &Client<TokioEnv>,
+    prefix: &str,
+    troubled: Troubled,
+) -> Result<(), Failure> {
+    let mut topics = client.topics(prefix).await?;
+    let mut summaries = BTreeMap::<Uuid, Summary>::new();
+    if !common.json || troubled.filters() {
+        let counting = client.visit_partitions(prefix, None, |_, partition| {
+            let (partition, condition) = (&partition.fields, Condition::of(&partition.fields));
+            let summary = summaries.entry(partition.topic).or_default();
+            summary.partitions += 1;
+            summary.factor =
+                summary.factor.max(partition.replicas.len().saturating_sub(partition.adding.len()));
+            summary.offline += usize::from(condition == Condition::Offline);
+            summary.under_replicated += usize::from(condition == Condition::UnderReplicated);
+        });
+        counting.await?;
+    }
+    let empty = Summary::default();
+    topics.retain(|topic| {
+        let it = summaries.get(&topic.fields.uuid).unwrap_or(&empty);
+        let counts =
+            [(it.offline, Condition::Offline), (it.under_replicated, Condition::UnderReplicated)];
+        !troubled.filters()
+            || counts.into_iter().any(|(count, condition)| count > 0 && troubled.admits(condition))
+    });
+    let columns =
+        ["name", "partitions", "replicas", "health", "offline", "under-replicated", "UUID"];
+    common.print_list(columns, &topics, |topic| {
+        let it = summaries.get(&topic.fields.uuid).unwrap_or(&empty);
+        let health = match (it.offline, it.under_replicated) {
+            (0, 0) => Condition::Healthy,
+            (0, _) => Condition::UnderReplicated,
+            _ => Condition::Offline,
+        };
+        let [partitions, factor, offline, behind] =
+            [it.partitions, it.factor, it.offline, it.under_replicated]
+                .map(|count| count.to_string());
+        [
+            topic.fields.name.to_string(),
+            partitions,
+            factor,
+            health.to_string(),
+            offline,
+            behind,
+            topic.fields.uuid.to_string(),
+        ]
+    })
 }
 
 /// The topic with this name.

@@ -1,11 +1,19 @@
 //! `yakt watch`.
 
+use std::convert::Infallible;
+use std::time::Duration;
+
 use serde_json::json;
-use yakt::client::Event;
+use yakt::client::{Client, ClientError, Event};
+use yakt::env::TokioEnv;
 use yakt::metadata::{Record, RecordOffset, TopicName};
 
 use super::topics::find;
 use super::{Common, Failure, print};
+use crate::cli::remote::Remote;
+
+/// Pause between two checks that a node answers.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Print every change of the metadata as a line of JSON.
 ///
@@ -27,13 +35,40 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
-    let client = args.common.client();
+    let client = args.common.client().await?;
+    let remote = args.common.remote.open()?;
+    if let Err(error @ ClientError::NoAnswer(_)) = remote.first_node().await.0.cluster().await {
+        print::notice(format_args!("{error}; trying again\n"));
+        client.cluster().await?;
+    }
+    tokio::select! {
+        ended = follow(&args, &client) => ended,
+        never = report_outages(&remote) => match never {},
+    }
+}
+
+/// Says when no node can be reached. The watch itself connects again without a word.
+async fn report_outages(remote: &Remote) -> Infallible {
+    let mut was_reached = true;
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let answer = remote.first_node().await.0.cluster().await;
+        match (&answer, was_reached) {
+            (Err(error), true) => print::notice(format_args!("{error}; trying again\n")),
+            (Ok(_), false) => print::notice("connected again\n"),
+            _ => {}
+        }
+        was_reached = answer.is_ok();
+    }
+}
+
+async fn follow(args: &Args, client: &Client<TokioEnv>) -> Result<(), Failure> {
     let mut filter = Vec::new();
     if !args.kinds.is_empty() {
         filter.push(format!("kinds={}", args.kinds.join(",")));
     }
     if let Some(topic) = &args.topic {
-        filter.push(format!("topicUUID={}", find(&client, topic).await?.topic.fields.uuid));
+        filter.push(format!("topicUUID={}", find(client, topic).await?.topic.fields.uuid));
     }
     let mut watch = client.watch(RecordOffset::try_from(args.from)?, &filter.join("&"));
     loop {

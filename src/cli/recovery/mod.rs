@@ -47,7 +47,7 @@ fn explain(dir: &Path, error: RecoveryError) -> Failure {
 }
 
 /// `time` as a date in UTC, such as `2026-12-26 20:15:09 UTC`.
-fn date(time: Timestamp) -> String {
+pub(super) fn date(time: Timestamp) -> String {
     const DAY: u64 = 86_400;
     let seconds = time.micros() / 1_000_000;
     let is_leap = |year: u64| {

@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use yakt::client::ClientError;
 use yakt::env::TokioEnv;
 use yakt::node::ClusterStatus;
 use yakt::recovery::{SummaryMember, Survivor};
 
 use super::{date, describe, explain, read_survivor};
-use crate::cli::{Failure, ask_node, print, table};
+use crate::cli::remote::{self, Remote};
+use crate::cli::{Failure, print, table};
 
 /// Longest time to wait for the answer of another member.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
@@ -21,6 +23,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// With several directories, it chooses the newest. Otherwise, run it on each survivor, and confirm
 /// only where the last entry has the highest term, and then the highest index.
 #[derive(clap::Args)]
+#[command(mut_arg("addr", |addr| addr.hide(true)))]
 pub(crate) struct Args {
     /// The data directories of the survivors
     #[arg(value_name = "DIR", required = true)]
@@ -34,6 +37,8 @@ pub(crate) struct Args {
     /// Recover even if other members still run
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    remote: remote::Flags,
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
@@ -65,8 +70,9 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let unseen: Vec<_> =
         survivor.summary().members.iter().filter(|member| !seen.contains(&member.id)).collect();
     print::result(losses(&survivor, &unseen))?;
-    let running = running(&survivor, &unseen).await;
-    if !running.is_empty() && !args.force {
+    let asked = if args.force { &[] } else { &unseen[..] };
+    let running = running(&args.remote.open()?, &survivor, asked).await?;
+    if !running.is_empty() {
         return Err(still_running(&running).into());
     }
     let question = format!("make node {} in {} the only voter", survivor.node(), dir.display());
@@ -114,13 +120,31 @@ fn losses(survivor: &Survivor, unseen: &[&SummaryMember]) -> String {
     text
 }
 
-/// The status of each of `members` that still answers for the same cluster.
-async fn running(survivor: &Survivor, members: &[&SummaryMember]) -> Vec<ClusterStatus> {
+/// The status of each of `members` that still answers for the same cluster. Fails if one may run,
+/// but does not let this command in.
+async fn running(
+    remote: &Remote,
+    survivor: &Survivor,
+    members: &[&SummaryMember],
+) -> Result<Vec<ClusterStatus>, Failure> {
     let asked = members.iter().filter(|member| !member.peer.http.is_empty()).map(|member| async {
-        ask_node(member.peer.http.clone()).with_limit(ANSWER_LIMIT).cluster().await.ok()
+        (member.id, remote.node(&member.peer.http).with_limit(ANSWER_LIMIT).cluster().await)
     });
-    let answers = join_all(asked).await.into_iter().flatten();
-    answers.filter(|status| status.cluster_id == Some(survivor.summary().cluster_id)).collect()
+    let mut running = Vec::new();
+    for (id, answer) in join_all(asked).await {
+        match answer {
+            Ok(status) if status.cluster_id == Some(survivor.summary().cluster_id) => {
+                running.push(status)
+            }
+            Err(error @ (ClientError::Refused { .. } | ClientError::Untrusted(_))) => {
+                return Err(format!(
+                    "nothing was changed, because node {id} may still run: {error}. Give the cluster's --tls-ca and a token, or --force"
+                ).into());
+            }
+            _ => {}
+        }
+    }
+    Ok(running)
 }
 
 fn still_running(running: &[ClusterStatus]) -> String {

@@ -1,9 +1,10 @@
-//! The answer about Kafka mode.
+//! The requests and answers about Kafka mode.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::kraft::metadata::{KafkaClusterId, KafkaController};
+use crate::access::Secret;
+use crate::kraft::metadata::{KafkaClusterId, KafkaController, ScramMechanism};
 
 /// Whether and how the cluster serves Kafka's brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -24,4 +25,39 @@ pub struct KafkaStatus {
     pub controllers: Vec<KafkaController>,
     /// The first 100 reasons why Kafka mode cannot be turned on, each with its repair.
     pub obstacles: Vec<String>,
+}
+
+/// A user with SCRAM credentials.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "name": "alice", "mechanisms": ["SCRAM-SHA-512"] })))]
+#[non_exhaustive]
+pub struct ScramUser {
+    /// Its name, without `User:`.
+    pub name: String,
+    /// The mechanisms for which it has a credential.
+    pub mechanisms: Vec<ScramMechanism>,
+}
+
+/// Sets or deletes the password of a SCRAM user.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "name": "alice", "password": "a long random text" })))]
+#[non_exhaustive]
+pub struct AlterScramUserRequest {
+    /// Its name, without `User:`.
+    #[schema(min_length = 1, max_length = 1024)]
+    pub name: String,
+    /// The new password.
+    #[schema(value_type = Option<String>, min_length = 1, max_length = 1024)]
+    pub password: Option<Secret>,
+    /// The one mechanism to change. By default, both are changed.
+    pub mechanism: Option<ScramMechanism>,
+    /// Whether to delete the credentials. The request then has no password.
+    pub delete: Option<bool>,
+}
+
+impl AlterScramUserRequest {
+    /// Sets `password` for both mechanisms. `None` deletes the user.
+    pub fn new(name: impl Into<String>, password: Option<Secret>) -> Self {
+        Self { name: name.into(), delete: Some(password.is_none()), password, mechanism: None }
+    }
 }

@@ -18,6 +18,7 @@
 
 mod broker;
 mod kafka;
+mod overview;
 mod partition;
 mod replicas;
 mod scalars;
@@ -28,7 +29,8 @@ pub(crate) mod uuids;
 pub use self::broker::{
     HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
 };
-pub use self::kafka::KafkaStatus;
+pub use self::kafka::{AlterScramUserRequest, KafkaStatus, ScramUser};
+pub use self::overview::{Health, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition};
 pub use self::partition::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
     ElectionType, PartitionName, ReassignPartitionRequest,

@@ -8,10 +8,11 @@ use serde_json::{Value, json};
 use super::{Client, ClientError};
 use crate::env::Env;
 use crate::kraft::api::{
-    AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionRequest, CreatePartitionRequest,
-    CreatePartitionsRequest, CreateTopicRequest, ElectLeadersRequest, FeatureDescription,
-    HeartbeatAnswer, HeartbeatRequest, KafkaStatus, ReassignPartitionRequest,
-    RegisterBrokerRequest, RegisterProducerRequest, UpdateBrokerRequest, UpdateFeatureRequest,
+    AllocateProducerIdsRequest, AlterConfigsRequest, AlterPartitionRequest, AlterScramUserRequest,
+    CreatePartitionRequest, CreatePartitionsRequest, CreateTopicRequest, ElectLeadersRequest,
+    FeatureDescription, HeartbeatAnswer, HeartbeatRequest, KafkaStatus, ReassignPartitionRequest,
+    RegisterBrokerRequest, RegisterProducerRequest, ScramUser, UpdateBrokerRequest,
+    UpdateFeatureRequest,
 };
 use crate::kraft::metadata::{
     BrokerRef, ConfigRecord, ConfigResource, FeatureLevelRecord, PartitionId, PartitionRecord,
@@ -22,7 +23,7 @@ use crate::node::ClusterStatus;
 use crate::raft::NodeId;
 
 /// The error code of a topic that does not exist.
-const UNKNOWN_TOPIC: &str = "unknown_topic";
+pub(super) const UNKNOWN_TOPIC: &str = "unknown_topic";
 
 /// The error code of a broker that does not exist.
 const UNKNOWN_BROKER: &str = "unknown_broker";
@@ -40,24 +41,27 @@ pub struct TopicDescription {
 
 /// A page of a list.
 #[derive(Deserialize)]
-struct Page {
-    records: Lists,
+pub(super) struct Page {
+    pub(super) records: Lists,
     #[serde(default)]
-    next: Value,
+    pub(super) next: Value,
 }
 
 #[derive(Deserialize)]
-struct Lists {
+pub(super) struct Lists {
     #[serde(default, rename = "RegisterBrokerRecord")]
     brokers: Vec<Stamped<RegisterBrokerRecord>>,
     #[serde(default, rename = "TopicRecord")]
-    topics: Vec<Stamped<TopicRecord>>,
+    pub(super) topics: Vec<Stamped<TopicRecord>>,
     #[serde(default, rename = "PartitionRecord")]
-    partitions: Vec<Stamped<PartitionRecord>>,
+    pub(super) partitions: Vec<Stamped<PartitionRecord>>,
 }
 
 /// Converts an error with this `code` to `Ok(None)`.
-fn optional<T>(answer: Result<T, ClientError>, code: &str) -> Result<Option<T>, ClientError> {
+pub(super) fn optional<T>(
+    answer: Result<T, ClientError>,
+    code: &str,
+) -> Result<Option<T>, ClientError> {
     match answer {
         Ok(answer) => Ok(Some(answer)),
         Err(error) if error.code() == Some(code) => Ok(None),
@@ -147,7 +151,7 @@ impl<E: Env> Client<E> {
     }
 }
 
-/// Linearizable reads.
+/// Reads. They are linearizable, except [`with_stale_reads`](Self::with_stale_reads).
 impl<E: Env> Client<E> {
     /// The brokers whose status is `ALIVE`, sorted by id.
     ///
@@ -266,6 +270,27 @@ impl<E: Env> Client<E> {
     /// See [`ClientError`].
     pub async fn enable_kafka(&self) -> Answer<FeatureLevelRecord> {
         self.change("/enable_kafka", &json!({})).await
+    }
+
+    /// Kafka's SCRAM users, by name.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn scram_users(&self) -> Result<Vec<ScramUser>, ClientError> {
+        self.get("/get_scram_users").await
+    }
+
+    /// Sets or deletes the password of a SCRAM user.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn alter_scram_user(
+        &self,
+        request: &AlterScramUserRequest,
+    ) -> Result<(), ClientError> {
+        self.change("/alter_scram_user", request).await
     }
 
     /// The configs of a topic or broker, as JSON: see `/docs`.

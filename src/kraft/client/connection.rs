@@ -1,5 +1,6 @@
 //! One HTTP/1.1 connection to a node.
 
+use std::io;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full};
@@ -9,7 +10,7 @@ use hyper::header::{self, HeaderValue};
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 
-use super::{ANSWER_LIMIT, CONNECT_LIMIT};
+use super::{ANSWER_LIMIT, CONNECT_LIMIT, Credentials};
 use crate::env::{Env, rt};
 
 /// The reason why a request has no answer.
@@ -19,6 +20,9 @@ pub enum SendError {
     /// There is no connection, so the node did not receive the request.
     #[error("no connection ({0})")]
     NoConnection(String),
+    /// The node's certificate is refused, or it does not speak TLS. It did not receive the request.
+    #[error("no TLS connection ({0})")]
+    Untrusted(String),
     /// The connection failed. The node may have received the request.
     #[error("the connection was lost ({0})")]
     Lost(String),
@@ -30,7 +34,7 @@ pub enum SendError {
 impl SendError {
     /// Whether the node may have received the request.
     pub const fn may_have_arrived(&self) -> bool {
-        !matches!(self, Self::NoConnection(_))
+        !matches!(self, Self::NoConnection(_) | Self::Untrusted(_))
     }
 }
 
@@ -57,6 +61,7 @@ pub struct Connection<E: Env> {
     env: E,
     addr: String,
     limit: Duration,
+    credentials: Credentials,
     /// `None` before the first request, during a request, and after an error.
     open: Option<Open>,
 }
@@ -67,13 +72,21 @@ struct Open {
     sender: SendRequest<Full<Bytes>>,
     /// The `Host` of every request.
     host: HeaderValue,
+    authorization: Option<HeaderValue>,
 }
 
 impl<E: Env> Connection<E> {
     /// A connection to the node whose HTTP API is at `addr`, a `HOST:PORT`. The first request opens
     /// it.
     pub fn new(env: E, addr: impl Into<String>) -> Self {
-        Self { env, addr: addr.into(), limit: ANSWER_LIMIT, open: None }
+        let credentials = Credentials::default();
+        Self { env, addr: addr.into(), limit: ANSWER_LIMIT, credentials, open: None }
+    }
+
+    /// Signs in with `credentials`, from the next request on.
+    #[must_use]
+    pub fn with_credentials(self, credentials: Credentials) -> Self {
+        Self { credentials, open: None, ..self }
     }
 
     /// Sets the timeout of each request. The default exceeds the node's own request deadline, so
@@ -132,19 +145,23 @@ impl<E: Env> Connection<E> {
         }
         let (begun, limit) = (rt::now::<E>(), CONNECT_LIMIT.min(self.limit));
         let connected = rt::timeout::<E, _>(limit, self.connect()).await;
-        let open = connected.unwrap_or_else(|| Err(format!("not open within {limit:?}")));
-        let open = open.map_err(SendError::NoConnection)?;
+        let late = || io::Error::other(format!("not open within {limit:?}"));
+        let open =
+            connected.unwrap_or_else(|| Err(late())).map_err(|error| match error.kind() {
+                io::ErrorKind::InvalidData => SendError::Untrusted(error.to_string()),
+                _ => SendError::NoConnection(error.to_string()),
+            })?;
         Ok((open, self.limit.saturating_sub(rt::now::<E>() - begun)))
     }
 
-    async fn connect(&self) -> Result<Open, String> {
-        let host = HeaderValue::from_str(&self.addr).map_err(|error| error.to_string())?;
-        let stream = rt::dial(&self.env, &self.addr).await.map_err(|error| error.to_string())?;
+    async fn connect(&self) -> io::Result<Open> {
+        let host = HeaderValue::from_str(&self.addr).map_err(io::Error::other)?;
+        let stream = self.credentials.transport.dial(&self.env, &self.addr).await?;
         let opened = http1::handshake(TokioIo::new(stream)).await;
-        let (sender, connection) = opened.map_err(|error| error.to_string())?;
+        let (sender, connection) = opened.map_err(io::Error::other)?;
         // The task ends with the connection. The sender receives the connection's error.
         rt::detach::<E>(async move { drop(connection.await) });
-        Ok(Open { sender, host })
+        Ok(Open { sender, host, authorization: self.credentials.authorization.clone() })
     }
 }
 
@@ -155,6 +172,9 @@ impl Open {
         let mut request = request.map(Full::new);
         let headers = request.headers_mut();
         headers.entry(header::HOST).or_insert_with(|| self.host.clone());
+        if let Some(authorization) = &self.authorization {
+            headers.entry(header::AUTHORIZATION).or_insert_with(|| authorization.clone());
+        }
         if has_body {
             let json = HeaderValue::from_static("application/json");
             headers.entry(header::CONTENT_TYPE).or_insert(json);

@@ -26,6 +26,9 @@ pub enum ClientError {
     /// No node confirmed the change. It may have taken effect, or may still do so.
     #[error("the outcome is unknown: {0}")]
     Unknown(String),
+    /// No node has a certificate that this client accepts. Nothing was changed.
+    #[error("{0}")]
+    Untrusted(String),
     /// The request was not sent, because its path is malformed or its body cannot be serialized.
     #[error("invalid request: {0}")]
     InvalidRequest(String),
@@ -48,7 +51,7 @@ impl ClientError {
         match self {
             // The node had no leader, or the request timed out.
             Self::Refused { status, .. } => matches!(status, 408 | 503 | 504),
-            Self::NoAnswer(_) | Self::Unknown(_) => true,
+            Self::NoAnswer(_) | Self::Unknown(_) | Self::Untrusted(_) => true,
             Self::InvalidRequest(_) | Self::Invalid(_) => false,
         }
     }

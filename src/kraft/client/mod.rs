@@ -24,6 +24,7 @@
 //! | [`Client`] | single requests |
 //! | [`Watch`] | the stream of all records, across lost connections |
 //! | [`BrokerSession`] | a broker's registration, heartbeats and controlled shutdown |
+//! | [`Credentials`] | a token, and certificates for TLS |
 //! | [`Connection`] | raw requests to one node, without retries |
 
 use std::time::Duration;
@@ -34,14 +35,18 @@ mod backup;
 mod broker_session;
 mod calls;
 mod connection;
+mod credentials;
 mod error;
 mod events;
+mod overview;
 mod pool;
+mod tokens;
 mod watch;
 
 pub use self::broker_session::{BrokerSession, SessionState};
 pub use self::calls::TopicDescription;
 pub use self::connection::{Connection, SendError};
+pub use self::credentials::Credentials;
 pub use self::error::ClientError;
 pub use self::pool::Client;
 pub use self::watch::{Event, Watch};

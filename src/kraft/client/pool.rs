@@ -10,8 +10,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
-use super::connection::Connection;
-use super::{ANSWER_LIMIT, CALL_LIMIT, ClientError, RETRY_PAUSE};
+use super::connection::{Connection, SendError};
+use super::{ANSWER_LIMIT, CALL_LIMIT, ClientError, Credentials, RETRY_PAUSE};
 use crate::env::{Env, rt};
 use crate::probe::buggify;
 use crate::sync::Mutex;
@@ -29,12 +29,15 @@ pub struct Client<E: Env> {
     limit: Duration,
     answer_limit: Duration,
     retries: bool,
+    reads_stale: bool,
+    only_validates: bool,
 }
 
 #[derive(Debug)]
 struct Shared<E: Env> {
     /// The HTTP addresses of the nodes.
     addrs: Vec<String>,
+    credentials: Credentials,
     state: Mutex<PoolState<E>>,
     /// Notified when the client chooses another address.
     moved: watch::Sender<()>,
@@ -51,6 +54,13 @@ struct PoolState<E: Env> {
     idle: Vec<Connection<E>>,
 }
 
+impl<E: Env> Shared<E> {
+    fn new(addrs: Vec<String>, credentials: Credentials) -> Arc<Self> {
+        let state = Mutex::new(PoolState { current: 0, idle: Vec::new() });
+        Arc::new(Self { addrs, credentials, state, moved: watch::Sender::new(()) })
+    }
+}
+
 impl<E: Env> Client<E> {
     /// A client that asks the nodes at `addrs`, each a `HOST:PORT` of a node's HTTP API. It begins
     /// with the first one.
@@ -61,9 +71,22 @@ impl<E: Env> Client<E> {
     pub fn new(env: E, addrs: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let addrs: Vec<_> = addrs.into_iter().map(Into::into).collect();
         assert!(!addrs.is_empty(), "a client needs the address of a node");
-        let state = Mutex::new(PoolState { current: 0, idle: Vec::new() });
-        let shared = Arc::new(Shared { addrs, state, moved: watch::Sender::new(()) });
-        Self { env, shared, limit: CALL_LIMIT, answer_limit: ANSWER_LIMIT, retries: true }
+        let shared = Shared::new(addrs, Credentials::default());
+        Self {
+            env,
+            shared,
+            limit: CALL_LIMIT,
+            answer_limit: ANSWER_LIMIT,
+            retries: true,
+            reads_stale: false,
+            only_validates: false,
+        }
+    }
+
+    /// Signs in with `credentials`. The result shares no connections with earlier clones.
+    #[must_use]
+    pub fn with_credentials(self, credentials: Credentials) -> Self {
+        Self { shared: Shared::new(self.shared.addrs.clone(), credentials), ..self }
     }
 
     /// Sets the timeout of each call, including its retries. The default is [`CALL_LIMIT`].
@@ -76,6 +99,18 @@ impl<E: Env> Client<E> {
     #[must_use]
     pub fn without_retries(self) -> Self {
         Self { retries: false, ..self }
+    }
+
+    /// Reads the asked node's own copy of the metadata. This needs no leader, but may be out of date.
+    #[must_use]
+    pub fn with_stale_reads(self) -> Self {
+        Self { reads_stale: true, ..self }
+    }
+
+    /// Only checks each change, and answers as if it had been made.
+    #[must_use]
+    pub fn validating_only(self) -> Self {
+        Self { only_validates: true, ..self }
     }
 
     /// Sets how long to wait for one node before trying the next. `limit` is capped at the default.
@@ -127,17 +162,32 @@ impl<E: Env> Client<E> {
     /// Sends a request that is safe to retry, and reads the answer as a `T`.
     pub(super) async fn ask<T: DeserializeOwned>(
         &self,
-        request: Builder,
+        mut request: Builder,
         body: Bytes,
     ) -> Result<T, ClientError> {
+        if let Some(uri) = request.uri_ref() {
+            let option = if request.method_ref() == Some(&Method::GET) {
+                (self.reads_stale && !uri.path().starts_with("/cluster"))
+                    .then_some("consistency=stale")
+            } else {
+                self.only_validates.then_some("validateOnly=true")
+            };
+            let mark = if uri.query().is_some() { '&' } else { '?' };
+            if let Some(uri) = option.map(|option| format!("{uri}{mark}{option}")) {
+                request = request.uri(uri);
+            }
+        }
         let answer = self.call(&build(request, body)?).await?;
-        serde_json::from_slice(&answer).map_err(|error| ClientError::Invalid(error.to_string()))
+        // An answer without a body reads as `()`.
+        let answer = if answer.is_empty() { &b"null"[..] } else { &answer };
+        serde_json::from_slice(answer).map_err(|error| ClientError::Invalid(error.to_string()))
     }
 
     /// Sends `request` until a node serves it, or until the call times out.
     async fn call(&self, request: &Request<Bytes>) -> Result<Bytes, ClientError> {
         let deadline = rt::now::<E>() + self.limit;
         let (mut reason, mut may_have_effect) = (String::new(), false);
+        let mut untrusted = 0;
         loop {
             let left = deadline - rt::now::<E>().min(deadline);
             let (asked, connection) = self.connection(left.min(self.answer_limit));
@@ -148,7 +198,8 @@ impl<E: Env> Client<E> {
             // Switch nodes even after the last attempt. Otherwise, the next call would ask the same
             // node.
             self.leave(asked);
-            if !self.retries {
+            untrusted = if matches!(error, ClientError::Untrusted(_)) { untrusted + 1 } else { 0 };
+            if !self.retries || (untrusted == self.shared.addrs.len() && !may_have_effect) {
                 return Err(error);
             }
             may_have_effect |= matches!(error, ClientError::Unknown(_));
@@ -177,7 +228,9 @@ impl<E: Env> Client<E> {
         let is_change = request.method() != Method::GET;
         let answer = connection.send(request.clone()).await.map_err(|error| {
             let reason = format!("{}: {error}", connection.addr());
-            if is_change && error.may_have_arrived() {
+            if matches!(error, SendError::Untrusted(_)) {
+                ClientError::Untrusted(reason)
+            } else if is_change && error.may_have_arrived() {
                 ClientError::Unknown(reason)
             } else {
                 ClientError::NoAnswer(reason)
@@ -208,7 +261,8 @@ impl<E: Env> Client<E> {
         state.idle.retain(Connection::is_open);
         let connection = match state.idle.iter().position(|idle| idle.addr() == addr) {
             Some(place) => state.idle.swap_remove(place),
-            None => Connection::new(self.env.clone(), addr),
+            None => Connection::new(self.env.clone(), addr)
+                .with_credentials(self.shared.credentials.clone()),
         };
         (asked, connection.with_limit(limit))
     }

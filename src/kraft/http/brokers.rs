@@ -6,6 +6,7 @@ use axum::response::Response;
 
 use super::answer::answer;
 use super::extract::{BrokerPath, Consistency, Query};
+use super::owner::check_owner;
 use super::pages::Pages;
 use super::placeholder::ServerField;
 use super::problems::WRONG_RECORD;
@@ -15,6 +16,7 @@ use super::schema::{
 };
 use super::write::{Bare, WriteParams, changed, creation};
 use crate::env::Env;
+use crate::http::access::Principal;
 use crate::http::description::{BODY, refusals};
 use crate::http::fields::names_of;
 use crate::http::validation::WITHOUT_BODY;
@@ -79,8 +81,10 @@ type RegistrationBody = Body<RegisterBrokerRequest>;
 )]
 pub(super) async fn register<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     Body(request, options): RegistrationBody,
 ) -> Result<Response, Problem> {
+    check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
     answer(status, &service.register_broker(request, options).await?)
 }
@@ -122,8 +126,12 @@ type UpdateBody = Body<UpdateBrokerRequest>;
 )]
 pub(super) async fn update<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     Body(request, options): UpdateBody,
 ) -> Result<Response, Problem> {
+    if let Some(broker) = request.broker_id.or(request.uuid.map(BrokerRef::Uuid)) {
+        check_owner(&service, &caller, broker).await?;
+    }
     changed(&service.update_broker(request, options).await?)
 }
 
@@ -148,9 +156,11 @@ pub(super) async fn update<E: Env>(
 )]
 pub(super) async fn unregister<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     BrokerPath(broker): BrokerPath,
     Bare(options): Bare,
 ) -> Result<Response, Problem> {
+    check_owner(&service, &caller, broker).await?;
     changed(&service.unregister_broker(broker, options).await?)
 }
 

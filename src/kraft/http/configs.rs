@@ -9,8 +9,10 @@ use utoipa::ToSchema;
 use super::extract::{Consistency, Query};
 use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
 use super::write::{Write, WriteParams, changed};
+use crate::access::Need;
 use crate::env::Env;
 use crate::http::Problem;
+use crate::http::access::Principal;
 use crate::http::description::{BODY, refusals};
 use crate::kraft::api::AlterConfigsRequest;
 use crate::kraft::metadata::{ConfigDescription, RejectionCode, ResourceType, Timestamp};
@@ -50,8 +52,12 @@ refusals! {
 )]
 pub(super) async fn alter<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     Write(request, options): Write<AlterConfigsRequest>,
 ) -> Result<Response, Problem> {
+    if request.resource_type != ResourceType::Topic && !caller.role().meets(Need::Admin) {
+        return Err(caller.forbidden("change the configs of brokers; that needs the role admin"));
+    }
     changed(&service.alter_configs(request, options).await?)
 }
 

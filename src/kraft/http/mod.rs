@@ -16,6 +16,7 @@
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
 //! | `kafka` | `/describe_kafka` `/enable_kafka` |
+//! | `scram` | `/get_scram_users` `/alter_scram_user` |
 //! | `producers` | `/register_producer` `/allocate_producer_ids` `/get_producers` |
 //! | `mgmt` | `/broker_mgmt/{offset}` `/client_mgmt/{offset}` |
 //! | `watch` | `/watch/{offset}` |
@@ -28,6 +29,7 @@ use axum::http::{Method, Uri};
 use axum::routing::{MethodRouter, delete, get, post};
 
 use crate::env::Env;
+use crate::http::access::declare;
 use crate::http::{Code, Problem, cluster_routes, protect};
 use crate::kraft::metadata::State;
 use crate::kraft::service::Service;
@@ -46,6 +48,8 @@ mod kafka;
 mod metrics;
 mod mgmt;
 mod openapi;
+mod overview;
+mod owner;
 mod pages;
 mod partition_list;
 mod partitions;
@@ -53,7 +57,9 @@ mod placeholder;
 mod problems;
 mod producers;
 mod record;
+mod roles;
 mod schema;
+mod scram;
 mod sessions;
 mod synonyms;
 mod topics;
@@ -90,6 +96,9 @@ pub fn router<E: Env>(node: Node<E>) -> Router {
 
 /// Every endpoint, answered by `service`. Other front ends may share the service.
 pub fn router_of<E: Env>(service: &Service<E>) -> Router {
+    for (method, path, need) in roles::all() {
+        declare(service.node(), method, path, need);
+    }
     let router = routes(service)
         .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
         .method_not_allowed_fallback(no_such_method)
@@ -125,12 +134,16 @@ fn routes<E: Env>(
         ("/elect_leaders", post(partitions::elect::<E>)),
         ("/reassign_partition", post(partitions::reassign::<E>)),
         ("/get_reassignments", get(partitions::reassignments::<E>)),
+        ("/describe_health", get(overview::health::<E>)),
+        ("/plan_moves", get(overview::plan::<E>)),
         ("/alter_configs", post(configs::alter::<E>)),
         ("/describe_configs", get(configs::describe::<E>)),
         ("/update_feature", post(features::update::<E>)),
         ("/get_features", get(features::list::<E>)),
         ("/describe_kafka", get(kafka::describe::<E>)),
         ("/enable_kafka", post(kafka::enable::<E>)),
+        ("/get_scram_users", get(scram::list::<E>)),
+        ("/alter_scram_user", post(scram::alter::<E>)),
         ("/register_producer", post(producers::register::<E>)),
         ("/allocate_producer_ids", post(producers::allocate::<E>)),
         ("/get_producers", get(producers::list::<E>)),

@@ -11,8 +11,8 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, kafka, metrics, mgmt, partition_list,
-    partitions, problems, producers, sessions, topics, watch,
+    broker_work, brokers, configs, console, features, kafka, metrics, mgmt, overview,
+    partition_list, partitions, problems, producers, roles, scram, sessions, topics, watch,
 };
 use crate::http::description::{self, refusals};
 use crate::http::{Code, cluster_description};
@@ -37,6 +37,8 @@ refusals! {
             that only resembles a known one is refused. Any other is ignored, and named in a `Warning` \
             header.\n\
             - Numbers and booleans may come as strings, and config values as numbers or booleans.\n\
+            - With `--auth`, a request needs `Authorization: Bearer TOKEN` or a client certificate. Each \
+            endpoint names the roles that may call it, besides `admin`.\n\
             - Every GET endpoint also takes HEAD.",
         license(name = "Apache-2.0 OR MIT", identifier = "Apache-2.0 OR MIT")
     ),
@@ -48,6 +50,8 @@ refusals! {
         brokers::active,
         brokers::by_id,
         broker_work::describe,
+        overview::health,
+        overview::plan,
         sessions::heartbeat,
         topics::create,
         topics::by_name,
@@ -67,6 +71,8 @@ refusals! {
         features::list,
         kafka::describe,
         kafka::enable,
+        scram::list,
+        scram::alter,
         producers::register,
         producers::allocate,
         producers::list,
@@ -113,6 +119,7 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
             answers.insert("200".to_owned(), checked.into());
         }
     }
+    description::add_roles(&mut document, roles::all());
     description::text(&document, &problems::codes(), &KEYS)
 });
 

@@ -5,12 +5,14 @@ use axum::response::Response;
 
 use super::answer::answer;
 use super::extract::{Consistency, Query};
+use super::owner::check_owner;
 use super::pages::Pages;
 use super::problems::WRONG_RECORD;
 use super::record::{Body, RecordRequest};
 use super::schema::{PartitionEnvelope, PartitionList, READ, WRITE, rejections};
 use super::write::{Incoming, Write, WriteParams, changed, creation};
 use crate::env::Env;
+use crate::http::access::Principal;
 use crate::http::description::{BODY, refusals};
 use crate::http::fields::names_of;
 use crate::http::{Code, Problem};
@@ -120,8 +122,10 @@ pub(super) async fn create<E: Env>(
 )]
 pub(super) async fn alter<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     Write(request, options): Write<AlterPartitionRequest>,
 ) -> Result<Response, Problem> {
+    check_owner(&service, &caller, request.broker_id).await?;
     changed(&service.alter_partition(request, options).await?)
 }
 

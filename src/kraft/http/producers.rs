@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::answer::answer;
 use super::extract::{Consistency, PageLimit, Query};
+use super::owner::check_owner;
 use super::pages::Pages;
 use super::placeholder::ServerField;
 use super::problems::WRONG_RECORD;
@@ -17,6 +18,7 @@ use super::schema::{
 use super::write::{Write, WriteParams, creation};
 use crate::env::Env;
 use crate::http::Problem;
+use crate::http::access::Principal;
 use crate::http::description::{BODY, refusals};
 use crate::kraft::api::{AllocateProducerIdsRequest, RegisterProducerRequest};
 use crate::kraft::metadata::{
@@ -64,8 +66,10 @@ type RegistrationBody = Body<RegisterProducerRequest>;
 )]
 pub(super) async fn register<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     Body(request, options): RegistrationBody,
 ) -> Result<Response, Problem> {
+    check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
     answer(status, &service.register_producer(request, options).await?)
 }
@@ -91,8 +95,10 @@ pub(super) async fn register<E: Env>(
 )]
 pub(super) async fn allocate<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     Write(request, options): Write<AllocateProducerIdsRequest>,
 ) -> Result<Response, Problem> {
+    check_owner(&service, &caller, request.broker_id).await?;
     let status = creation(&options);
     answer(status, &service.allocate_producer_ids(request, options).await?)
 }

@@ -3,9 +3,11 @@
 use axum::Json;
 use axum::extract::State;
 
+use super::owner::check_owner;
 use super::schema::rejections;
 use super::write::Write;
 use crate::env::Env;
+use crate::http::access::Principal;
 use crate::http::description::{BODY, refusals};
 use crate::http::validation::Validation;
 use crate::http::{Code, Problem};
@@ -37,7 +39,9 @@ refusals! {
 )]
 pub(super) async fn heartbeat<E: Env>(
     State(service): State<Service<E>>,
+    caller: Principal,
     Write(request, options): Write<HeartbeatRequest>,
 ) -> Result<Json<HeartbeatAnswer>, Problem> {
+    check_owner(&service, &caller, request.broker_id).await?;
     Ok(Json(service.heartbeat(request, options).await?))
 }

@@ -21,7 +21,7 @@ use crate::http::validation::{self, Validation};
 use crate::http::{Code, Problem, warn_of_ignored};
 use crate::kraft::metadata::Record;
 use crate::kraft::service::{Service, WriteOptions};
-use crate::machine::IDEMPOTENCY_KEY_BYTES_MAX;
+use crate::machine::{IDEMPOTENCY_KEY_BYTES_MAX, IdempotencyKey};
 use crate::quote::quoted;
 
 /// The description of the header `Idempotency-Key` and the parameter `validateOnly`.
@@ -62,7 +62,28 @@ impl Incoming {
     pub(super) async fn read<E: Env>(request: Request) -> Result<Self, Problem> {
         let (head, body) = request.into_parts();
         let body = read_json::<E>(&head.headers, body).await?;
-        let options = WriteOptions::new(key_of(&head, &body)?, false);
+        let key = key_of(&head, &body)?;
+        Self::new(head, body, key)
+    }
+
+    /// Like [`read`](Self::read). The stored fingerprint of the body does not cover the field
+    /// `secret`, because its hash is quick to guess from.
+    pub(super) async fn read_secret<E: Env>(
+        request: Request,
+        secret: &str,
+    ) -> Result<Self, Problem> {
+        let (head, body) = request.into_parts();
+        let body = read_json::<E>(&head.headers, body).await?;
+        let mut public = body.clone();
+        if let Value::Object(members) = &mut public {
+            members.retain(|name, _| !name.eq_ignore_ascii_case(secret));
+        }
+        let key = key_of(&head, &public)?;
+        Self::new(head, body, key)
+    }
+
+    fn new(head: Parts, body: Value, key: Option<IdempotencyKey>) -> Result<Self, Problem> {
+        let options = WriteOptions::new(key, false);
         let Value::Object(members) = body else {
             return Err(Problem::new(Code::INVALID_BODY, "the body is not a JSON object"));
         };

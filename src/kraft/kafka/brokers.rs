@@ -11,7 +11,9 @@ use super::protocol::brokers::{
     DirectoryTopicResults,
 };
 use super::protocol::quorum::FeatureLevels;
+use super::protocol::security::acl;
 use super::protocol::{SECURITY_PROTOCOLS, code};
+use super::session::Call;
 use crate::env::Env;
 use crate::kraft::api::HeartbeatRequest;
 use crate::kraft::metadata::{
@@ -93,11 +95,11 @@ impl<E: Env> Front<E> {
     pub(super) async fn register(
         &self,
         request: BrokerRegistrationRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> BrokerRegistrationResponse {
         let id = request.broker_id;
         let registered = async {
-            self.lead()?;
+            self.lead_for(call, acl::CLUSTER_ACTION)?;
             if self.is_foreign(id, Some(&request.cluster_id)) {
                 return Err(Fault::new(code::INCONSISTENT_CLUSTER_ID, "it has another cluster id"));
             }
@@ -126,10 +128,10 @@ impl<E: Env> Front<E> {
     pub(super) async fn heartbeat(
         &self,
         request: BrokerHeartbeatRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> BrokerHeartbeatResponse {
         let answered = async {
-            self.lead()?;
+            self.lead_for(call, acl::CLUSTER_ACTION)?;
             let mut beat =
                 HeartbeatRequest::new(incarnation(request.broker_id, request.broker_epoch)?);
             // Kafka names the last applied offset, and the service the next one.
@@ -162,12 +164,13 @@ impl<E: Env> Front<E> {
     pub(super) async fn unregister(
         &self,
         request: UnregisterBrokerRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> UnregisterBrokerResponse {
         let id = request.broker_id;
         let unknown =
             || Fault::new(code::BROKER_ID_NOT_REGISTERED, format!("broker {id} is not registered"));
         let closed = async {
+            self.lead_for(call, acl::ALTER)?;
             let broker = BrokerRef::Id(checked(id).ok_or_else(unknown)?);
             let change = Change::UnregisterBroker(UnregisterBroker { broker, epoch: None });
             let closed = self.write(KafkaChange::Trusted(change), false).await;
@@ -182,10 +185,10 @@ impl<E: Env> Front<E> {
     pub(super) async fn allocate_producer_ids(
         &self,
         request: AllocateProducerIdsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> AllocateProducerIdsResponse {
         let allocated = async {
-            let broker = self.sender(request.broker_id, request.broker_epoch).await?;
+            let broker = self.sender(call, request.broker_id, request.broker_epoch).await?;
             let change = Change::AllocateProducerIds(AllocateProducerIds { broker });
             match self.write(KafkaChange::Trusted(change), false).await? {
                 Record::ProducerIdBlock(block) => {
@@ -204,8 +207,13 @@ impl<E: Env> Front<E> {
     }
 
     /// The registered broker that sent a request.
-    pub(super) async fn sender(&self, id: i32, epoch: i64) -> Result<Incarnation, Fault> {
-        self.lead()?;
+    pub(super) async fn sender(
+        &self,
+        call: &Call<'_>,
+        id: i32,
+        epoch: i64,
+    ) -> Result<Incarnation, Fault> {
+        self.lead_for(call, acl::CLUSTER_ACTION)?;
         let broker = incarnation(id, epoch)?;
         self.service.check_kafka_broker(broker).await?;
         Ok(broker)
@@ -214,9 +222,9 @@ impl<E: Env> Front<E> {
     pub(super) async fn assign_directories(
         &self,
         request: AssignReplicasToDirsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> AssignReplicasToDirsResponse {
-        match self.assigned(request).await {
+        match self.assigned(request, call).await {
             Ok(directories) => AssignReplicasToDirsResponse { directories, ..Default::default() },
             Err(fault) => AssignReplicasToDirsResponse { error: fault.code, ..Default::default() },
         }
@@ -225,8 +233,9 @@ impl<E: Env> Front<E> {
     async fn assigned(
         &self,
         request: AssignReplicasToDirsRequest,
+        call: &Call<'_>,
     ) -> Result<Vec<DirectoryResults>, Fault> {
-        let broker = self.sender(request.broker_id, request.broker_epoch).await?;
+        let broker = self.sender(call, request.broker_id, request.broker_epoch).await?;
         let (view, mut replicas, mut results) = (self.lead()?, Vec::new(), Vec::new());
         for directory in request.directories {
             let topics = directory.topics.iter().map(|topic| {

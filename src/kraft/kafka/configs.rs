@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::authorizer::{CLUSTER, Resource};
 use super::fault::{Fault, verdict};
 use super::front::{Front, each, repeated};
 use super::protocol::admin::{
@@ -9,8 +10,10 @@ use super::protocol::admin::{
     DescribeConfigsResponse, DescribedConfig, DescribedResource, EditedResource,
     IncrementalAlterConfigsRequest, NamedValue, ResourceResult, Synonym,
 };
+use super::protocol::security::acl;
 use super::protocol::{code, resource};
 use super::render::source_id;
+use super::session::Call;
 use super::topics::topic_id;
 use crate::env::Env;
 use crate::kraft::metadata::{
@@ -56,6 +59,15 @@ fn owner(kind: i8, name: &str) -> Result<KafkaResource, Fault> {
         _ => {
             Err(Fault::new(code::UNSUPPORTED_VERSION, format!("there is no resource type {kind}")))
         }
+    }
+}
+
+/// The resource whose ACLs decide about the configs of this owner.
+const fn guarded(kind: i8, name: &str) -> Resource<'_> {
+    match kind {
+        resource::TOPIC => (acl::TOPIC, name),
+        resource::GROUP => (acl::GROUP, name),
+        _ => CLUSTER,
     }
 }
 
@@ -112,7 +124,18 @@ fn described(state: &State, query: &ConfigQuery) -> Result<Vec<DescribedConfig>,
             } else {
                 ConfigSource::Broker
             });
-            state.configs_of(&brokers).map(|(name, value)| set(name, value, source)).collect()
+            let of = if let ConfigResource::Broker(id) = brokers { id } else { None };
+            let secret = state.kafka().into_iter().flat_map(|it| it.security.password_names(of));
+            let secret = secret.map(|name| DescribedConfig {
+                value: None,
+                is_secret: true,
+                ..set(name, &"", source)
+            });
+            state
+                .configs_of(&brokers)
+                .map(|(name, value)| set(name, value, source))
+                .chain(secret)
+                .collect()
         }
         KafkaResource::Client(client) => {
             let source = CLIENT_SOURCES[usize::from(query.kind == resource::GROUP)];
@@ -127,7 +150,7 @@ impl<E: Env> Front<E> {
     pub(super) async fn describe_configs(
         &self,
         request: DescribeConfigsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> DescribeConfigsResponse {
         let DescribeConfigsRequest { resources, wants_synonyms, wants_documentation } = request;
         let view = match resources.len() {
@@ -144,7 +167,16 @@ impl<E: Env> Front<E> {
             let found = self
                 .service
                 .queue()
-                .run(|| view.clone().and_then(|it| described(&it.state, &query)))
+                .run(|| {
+                    let state = &view.clone()?.state;
+                    self.authorize(
+                        state,
+                        call,
+                        acl::DESCRIBE_CONFIGS,
+                        guarded(query.kind, &query.name),
+                    )?;
+                    described(state, &query)
+                })
                 .await;
             let (error, message) = verdict(&found);
             let mut configs = found.unwrap_or_default();
@@ -170,15 +202,15 @@ impl<E: Env> Front<E> {
     pub(super) async fn edit_configs(
         &self,
         request: IncrementalAlterConfigsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> AlterConfigsResponse {
-        self.alter_configs(request, false).await
+        self.alter_configs(request, call, false).await
     }
 
     pub(super) async fn replace_configs(
         &self,
         request: AlterConfigsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> AlterConfigsResponse {
         let set = |NamedValue { name, value }| ConfigEdit { name, operation: SET, value };
         let resources = request.resources.into_iter().map(|whole| EditedResource {
@@ -187,12 +219,14 @@ impl<E: Env> Front<E> {
             configs: whole.configs.into_iter().map(set).collect(),
         });
         let (resources, validate_only) = (resources.collect(), request.validate_only);
-        self.alter_configs(IncrementalAlterConfigsRequest { resources, validate_only }, true).await
+        self.alter_configs(IncrementalAlterConfigsRequest { resources, validate_only }, call, true)
+            .await
     }
 
     async fn alter_configs(
         &self,
         request: IncrementalAlterConfigsRequest,
+        call: &Call<'_>,
         is_whole: bool,
     ) -> AlterConfigsResponse {
         let IncrementalAlterConfigsRequest { mut resources, validate_only } = request;
@@ -207,6 +241,8 @@ impl<E: Env> Front<E> {
                         "the request names this resource twice",
                     ));
                 }
+                let on = guarded(edited.kind, &edited.name);
+                self.authorize(&self.lead()?.state, call, acl::ALTER_CONFIGS, on)?;
                 let (resource, changes) =
                     (owner(edited.kind, &edited.name)?, changes(&edited.configs)?);
                 if edited.kind == resource::CLIENT_METRICS {

@@ -1,20 +1,27 @@
 //! Passes a request to its handler, also one that a broker forwards in an envelope (KIP-590).
 
+use std::net::IpAddr;
 use std::pin::Pin;
 
 use super::front::Front;
 use super::protocol::quorum::{ApiVersionsRequest, EnvelopeRequest, EnvelopeResponse};
+use super::protocol::security::{Principal, acl};
+use super::protocol::wire::{Field, Form, Reader};
 use super::protocol::{self, APIS, Header, Request, code, with_apis};
-use crate::env::Env;
+use super::session::{ANONYMOUS, Call, Session, java_host};
+use crate::env::{Env, rt};
 
 /// The keys of the requests that a broker may forward.
-const FORWARDED: [i16; 12] = [19, 20, 33, 37, 43, 44, 45, 46, 55, 57, 64, 67];
+const FORWARDED: [i16; 16] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67];
+
+/// The keys of the changes that the audit log has: those of operators.
+const AUDITED: [i16; 13] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 49, 51, 57, 64];
+
+/// The keys of the requests that need no principal: `ApiVersions`, and those of SASL.
+const OPEN: [i16; 3] = [17, 18, 36];
 
 /// The key of `Metadata`, the first request of a client that takes this port for a broker's.
 const METADATA: i16 = 3;
-
-/// The key of `SaslHandshake`.
-const SASL_HANDSHAKE: i16 = 17;
 
 macro_rules! dispatch {
     ($($module:ident::$request:ident => $response:ident, $key:literal, $versions:expr,
@@ -25,12 +32,13 @@ macro_rules! dispatch {
                 &self,
                 header: Header,
                 rest: &[u8],
+                call: &Call<'_>,
                 answer: &mut Vec<u8>,
             ) -> Result<(), protocol::wire::Malformed> {
                 match header.key {
                     $($key => {
                         // Boxed, so that a connection does not hold the largest handler's state.
-                        let response = Box::pin(self.$method(header.body(rest)?, header.version)).await;
+                        let response = Box::pin(self.$method(header.body(rest)?, call)).await;
                         header.respond::<protocol::$module::$request>(&response, answer);
                     })*
                     _ => return Err(protocol::wire::Malformed("it has an unknown key")),
@@ -48,7 +56,31 @@ type Answering<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a
 impl<E: Env> Front<E> {
     /// Appends the response to the request in `frame` to `answer`. After an error, the connection
     /// must be closed, because the protocol has no way to report it.
-    pub(super) fn answer<'a>(&'a self, frame: &'a [u8], answer: &'a mut Vec<u8>) -> Answering<'a> {
+    pub(super) async fn answer(
+        &self,
+        session: &Session,
+        frame: &[u8],
+        answer: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        let is_open = Header::read(frame).is_ok_and(|(header, _)| OPEN.contains(&header.key));
+        let principal = match self.principal(session) {
+            Err(_) if is_open => String::new(),
+            principal => principal?,
+        };
+        self.answer_as(
+            Call { version: 0, principal: &principal, host: &session.host, session },
+            frame,
+            answer,
+        )
+        .await
+    }
+
+    fn answer_as<'a>(
+        &'a self,
+        call: Call<'a>,
+        frame: &'a [u8],
+        answer: &'a mut Vec<u8>,
+    ) -> Answering<'a> {
         Box::pin(async move {
             let (header, rest) =
                 Header::read(frame).map_err(|error| format!("bad header: {error}"))?;
@@ -57,11 +89,15 @@ impl<E: Env> Front<E> {
                 METADATA => "it takes this controller for a broker; give the client a broker's \
                              address, or use --bootstrap-controller"
                     .to_owned(),
-                SASL_HANDSHAKE => "it speaks SASL, but this listener is PLAINTEXT".to_owned(),
                 _ => format!("requests with the key {key} are not served"),
             })?;
             if api.versions.contains(&version) {
-                let answered = self.dispatch(header, rest, answer).await;
+                let (begun, request) = (rt::now::<E>(), api.name.trim_end_matches("Request"));
+                if AUDITED.contains(&key) && call.principal != ANONYMOUS {
+                    tracing::info!(target: "yakt::audit", caller = call.principal, address = call.host, request, "request of a Kafka client");
+                }
+                let answered = self.dispatch(header, rest, &Call { version, ..call }, answer).await;
+                self.durations.lock().entry(request).or_default().record(rt::now::<E>() - begun);
                 return answered.map_err(|error| format!("bad {}: {error}", api.name));
             }
             if key != ApiVersionsRequest::API.key {
@@ -73,14 +109,16 @@ impl<E: Env> Front<E> {
                 ));
             }
             // The client then asks again, with a version from this answer.
-            let mut response = self.api_versions(ApiVersionsRequest::default(), 0).await;
+            let mut response = self
+                .api_versions(ApiVersionsRequest::default(), &Call { version: 0, ..call })
+                .await;
             response.error = code::UNSUPPORTED_VERSION;
             Header { version: 0, ..header }.respond::<ApiVersionsRequest>(&response, answer);
             Ok(())
         })
     }
 
-    async fn open_envelope(&self, envelope: EnvelopeRequest, _: i16) -> EnvelopeResponse {
+    async fn open_envelope(&self, envelope: EnvelopeRequest, call: &Call<'_>) -> EnvelopeResponse {
         let refusal = |error| EnvelopeResponse { response: None, error };
         let header = Header::read(&envelope.request).ok().map(|(header, _)| header);
         let Some(header) = header.filter(|header| FORWARDED.contains(&header.key)) else {
@@ -90,13 +128,31 @@ impl<E: Env> Front<E> {
             return refusal(code::UNSUPPORTED_VERSION);
         }
         // Only the envelope's own error makes the broker look up the leader.
-        if let Err(fault) = self.lead() {
+        if let Err(fault) = self.lead_for(call, acl::CLUSTER_ACTION) {
             return refusal(fault.code);
         }
+        let (principal, host) = match client(&envelope) {
+            Some(client) => client,
+            None if self.options.authorizer.is_none() => (ANONYMOUS.to_owned(), String::new()),
+            None => return refusal(code::PRINCIPAL_DESERIALIZATION_FAILURE),
+        };
+        let call = Call { principal: &principal, host: &host, ..*call };
         let mut response = Vec::new();
-        match self.answer(&envelope.request, &mut response).await {
+        match self.answer_as(call, &envelope.request, &mut response).await {
             Ok(()) => EnvelopeResponse { response: Some(response.into()), error: code::NONE },
             Err(_) => refusal(code::INVALID_REQUEST),
         }
     }
+}
+
+/// The principal and the host of the client whose request is in `envelope`.
+fn client(envelope: &EnvelopeRequest) -> Option<(String, String)> {
+    // Kafka's default principal builder writes its version, 0, before the fields.
+    let fields = envelope.principal.as_ref()?.strip_prefix(&[0, 0])?;
+    let from = &mut Reader::new(fields, Form { version: 0, is_flexible: true });
+    let (Principal { kind, name, .. }, bytes) =
+        (Field::read(from).ok()?, &envelope.client_address[..]);
+    let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
+    let address = four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()?;
+    Some((format!("{kind}:{name}"), java_host(&address.to_canonical().to_string())))
 }

@@ -8,6 +8,8 @@ use super::protocol::admin::{
     FeatureUpdate, NamedResult, UpdateFeaturesRequest, UpdateFeaturesResponse,
 };
 use super::protocol::code;
+use super::protocol::security::acl;
+use super::session::Call;
 use crate::env::Env;
 use crate::kraft::metadata::{KafkaChange, UpdateFeature};
 use crate::quote::quoted;
@@ -38,11 +40,12 @@ impl<E: Env> Front<E> {
     pub(super) async fn update_features(
         &self,
         request: UpdateFeaturesRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> UpdateFeaturesResponse {
         let last: BTreeMap<_, _> =
             request.updates.iter().map(|it| (it.name.as_str(), it)).collect();
         let updated = async {
+            self.lead_for(call, acl::ALTER)?;
             let updates =
                 last.values().filter(|it| (it.name.as_str(), it.level) != (ELIGIBLE_LEADERS, 0));
             let updates = updates.map(|it| update(it)).collect::<Result<_, _>>()?;

@@ -14,8 +14,10 @@ use super::protocol::quorum::{
     BrokerEndpoint, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, FetchedTopic,
     Leader,
 };
+use super::protocol::security::acl;
 use super::protocol::{METADATA_TOPIC_ID, code};
 use super::render;
+use super::session::Call;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{KafkaMode, RecordOffset, State};
 use crate::probe::{buggify, sometimes};
@@ -54,8 +56,15 @@ impl<E: Env> Front<E> {
         true
     }
 
-    pub(super) async fn fetch(&self, request: FetchRequest, _: i16) -> FetchResponse {
+    pub(super) async fn fetch(&self, request: FetchRequest, call: &Call<'_>) -> FetchResponse {
         let refused = |error| FetchResponse { error, ..FetchResponse::default() };
+        let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into());
+        let deadline = rt::now::<E>() + wait.min(WAIT_MAX);
+        if let Err(fault) = self.authorize_here(call, acl::CLUSTER_ACTION) {
+            // A broker repeats a refused fetch immediately.
+            rt::sleep::<E>(wait.min(WAIT_MAX)).await;
+            return refused(fault.code);
+        }
         if self.is_foreign(request.replica.id, request.cluster_id.as_deref()) {
             return refused(code::INCONSISTENT_CLUSTER_ID);
         }
@@ -66,9 +75,11 @@ impl<E: Env> Front<E> {
         let [asked @ FetchPartition { index: 0, .. }] = asked else {
             return refused(code::INVALID_REQUEST);
         };
-        let wait = Duration::from_millis(request.max_wait_ms.max(0).unsigned_abs().into());
-        let deadline = rt::now::<E>() + wait.min(WAIT_MAX);
         loop {
+            // The ACLs may change during the wait.
+            if let Err(fault) = self.authorize_here(call, acl::CLUSTER_ACTION) {
+                return refused(fault.code);
+            }
             let leadership = self.leadership();
             let (partition, is_news) = match &leadership {
                 Some(leadership) => self.verdict(leadership, &request, asked),

@@ -6,7 +6,9 @@ use super::protocol::quorum::{
     Chunk, ChunkTopic, FetchSnapshotRequest, FetchSnapshotResponse, Leader, NodeEndpoint,
     SnapshotPartition,
 };
+use super::protocol::security::acl;
 use super::protocol::{METADATA_TOPIC, code};
+use super::session::Call;
 use crate::env::Env;
 use crate::probe::buggify;
 
@@ -20,9 +22,12 @@ impl<E: Env> Front<E> {
     pub(super) async fn fetch_snapshot(
         &self,
         request: FetchSnapshotRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> FetchSnapshotResponse {
         let refused = |error| FetchSnapshotResponse { error, ..FetchSnapshotResponse::default() };
+        if let Err(fault) = self.authorize_here(call, acl::CLUSTER_ACTION) {
+            return refused(fault.code);
+        }
         if self.is_foreign(request.replica_id, request.cluster_id.as_deref()) {
             return refused(code::INCONSISTENT_CLUSTER_ID);
         }

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
+use std::sync::Arc;
 
 use futures_util::StreamExt;
+use tokio::sync::Semaphore;
 
 use super::KafkaOptions;
 use super::fault::Fault;
@@ -13,12 +15,16 @@ use super::snapshots::Snapshots;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{KafkaChange, KafkaController, Record};
 use crate::kraft::service::{Service, View, WriteOptions};
+use crate::metrics::Latency;
 use crate::node::Consistency;
-use crate::quiet::Quiet;
+use crate::quiet::{Quiet, Refusals};
 use crate::sync::Mutex;
 
 /// The number of items of one request that are proposed at the same time.
 const ITEMS_IN_FLIGHT: usize = 128;
+
+/// Largest number of logged characters of a caller's name.
+const CALLER_CHARS_MAX: usize = 256;
 
 /// A cause of warnings. Each has its own rate limit, so that one cannot hide another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,13 +46,36 @@ pub(super) struct Front<E: Env> {
     pub(super) own: KafkaController,
     pub(super) observers: Observers<E>,
     pub(super) snapshots: Snapshots<E>,
+    /// One permit for each password that may be checked at the same time.
+    pub(super) hashing: Semaphore,
+    /// The time of requests, by their name.
+    pub(super) durations: Arc<Mutex<BTreeMap<&'static str, Latency>>>,
     warnings: Mutex<BTreeMap<Trouble, Quiet<rt::Instant<E>>>>,
+    refusals: Refusals<rt::Instant<E>>,
 }
 
 impl<E: Env> Front<E> {
     pub(super) fn new(service: Service<E>, options: KafkaOptions, own: KafkaController) -> Self {
-        let (observers, snapshots, warnings) = Default::default();
-        Self { service, options, own, observers, snapshots, warnings }
+        let (observers, snapshots, warnings, refusals) = Default::default();
+        let durations = Arc::<Mutex<BTreeMap<&'static str, Latency>>>::default();
+        let measured = Arc::clone(&durations);
+        service.node().add_metrics(move |scrape, _| {
+            let measured = measured.lock();
+            let all = measured.iter().map(|(api, it)| (vec![("request", (*api).to_owned())], it));
+            let help = "Time to answer a request of Kafka's protocol. A fetch includes its wait";
+            scrape.latencies("yakt_kafka_request_duration_seconds", help, all);
+        });
+        let hashing = Semaphore::new(1);
+        Self { service, options, own, observers, snapshots, hashing, durations, warnings, refusals }
+    }
+
+    /// Logs the refusal of `caller` at `address`. A repeated one is logged twice a minute.
+    pub(super) fn log_refusal(&self, caller: &str, address: &str, reason: &str) {
+        let caller: String = caller.chars().take(CALLER_CHARS_MAX).collect();
+        let noted = self.refusals.note(rt::now::<E>(), format!("{address} {caller} {reason}"));
+        if let Some(omitted_lines) = noted {
+            tracing::warn!(target: "yakt::audit", caller, address, reason, omitted_lines, "refused a Kafka client");
+        }
     }
 
     /// Logs a warning, unless `trouble` has had one recently.

@@ -10,7 +10,8 @@
 //! |---|---|
 //! | `server`, `dispatch` | connections and frames; the choice of a handler |
 //! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
-//! | `brokers`, `topics`, `partitions`, `configs`, `features` | the other requests |
+//! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients` | the other requests |
+//! | `session`, `mapping`, `authorizer` | the user of a connection, and its rights |
 //! | `presence` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `observers`, `snapshots` | the state that all connections share |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
@@ -25,8 +26,12 @@ use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::node::RunError;
 use crate::server::run_router;
+use crate::transport::TlsMode;
 
+mod acls;
+mod authorizer;
 mod brokers;
+mod clients;
 mod configs;
 mod dispatch;
 mod fault;
@@ -35,6 +40,7 @@ mod fetch;
 mod fetch_snapshot;
 mod front;
 mod leadership;
+mod mapping;
 mod number;
 mod observers;
 mod partitions;
@@ -47,10 +53,13 @@ mod protocol;
 mod quorum;
 mod render;
 mod server;
+mod session;
 mod snapshots;
 mod topics;
 
+pub use self::authorizer::Authorizer;
 use self::front::Front;
+pub use self::mapping::PrincipalRules;
 
 /// Default of [`KafkaOptions::id_offset`].
 pub const ID_OFFSET: u32 = 3_000;
@@ -75,6 +84,13 @@ pub struct KafkaOptions {
     pub session_timeout: SessionTimeout,
     /// Largest number of connections. A broker opens up to six.
     pub connections: usize,
+    /// The mode of this port, if it differs from that of the node's Raft port.
+    pub tls_mode: Option<TlsMode>,
+    /// Kafka's `ssl.principal.mapping.rules`.
+    pub principal_rules: PrincipalRules,
+    /// With an authorizer, ACLs decide about each request. Without one, every caller may do
+    /// everything.
+    pub authorizer: Option<Authorizer>,
 }
 
 impl KafkaOptions {
@@ -88,6 +104,9 @@ impl KafkaOptions {
             listener_name: "CONTROLLER".parse().expect("a legal name"),
             session_timeout: 9_000.try_into().expect("a legal timeout"),
             connections: CONNECTIONS_MAX,
+            tls_mode: None,
+            principal_rules: PrincipalRules::default(),
+            authorizer: None,
         }
     }
 

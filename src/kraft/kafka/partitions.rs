@@ -16,6 +16,8 @@ use super::protocol::brokers::{
     AlterPartitionRequest, AlterPartitionResponse, BrokerState, IsrChange, IsrResult, IsrResults,
 };
 use super::protocol::code;
+use super::protocol::security::acl;
+use super::session::Call;
 use super::topics::topic_id;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{
@@ -106,9 +108,9 @@ impl<E: Env> Front<E> {
     pub(super) async fn alter_isrs(
         &self,
         request: AlterPartitionRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> AlterPartitionResponse {
-        let sender = match self.sender(request.broker_id, request.broker_epoch).await {
+        let sender = match self.sender(call, request.broker_id, request.broker_epoch).await {
             Ok(sender) => sender,
             Err(fault) => {
                 return AlterPartitionResponse { error: fault.code, ..Default::default() };
@@ -158,7 +160,7 @@ impl<E: Env> Front<E> {
     pub(super) async fn elect_leaders(
         &self,
         request: ElectLeadersRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> ElectLeadersResponse {
         let election = match request.election_type {
             0 => Ok(Election::Preferred),
@@ -167,7 +169,7 @@ impl<E: Env> Front<E> {
                 Err(Fault::new(code::INVALID_REQUEST, format!("there is no election type {other}")))
             }
         };
-        let ready = &self.read().await.and_then(|view| Ok((view, election?)));
+        let ready = &self.read_for(call, acl::ALTER).await.and_then(|view| Ok((view, election?)));
         let is_everywhere = request.topics.is_none();
         let topics = match (request.topics, ready) {
             (None, Ok((view, election))) => due_elections(&view.state, *election).await,
@@ -194,9 +196,10 @@ impl<E: Env> Front<E> {
     pub(super) async fn move_partitions(
         &self,
         request: AlterPartitionReassignmentsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> AlterPartitionReassignmentsResponse {
-        let (view, allows_other_factor) = (&self.read().await, request.allows_other_factor);
+        let (view, allows_other_factor) =
+            (&self.read_for(call, acl::ALTER).await, request.allows_other_factor);
         let topics = request
             .topics
             .into_iter()
@@ -236,9 +239,9 @@ impl<E: Env> Front<E> {
     pub(super) async fn list_moves(
         &self,
         request: ListPartitionReassignmentsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> ListPartitionReassignmentsResponse {
-        let view = self.read().await;
+        let view = self.read_for(call, acl::DESCRIBE).await;
         let (error, message) = verdict(&view);
         let mut topics = BTreeMap::<String, Vec<_>>::new();
         if let Ok(view) = &view {

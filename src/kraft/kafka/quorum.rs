@@ -11,8 +11,10 @@ use super::protocol::quorum::{
     DescribeClusterResponse, DescribeQuorumRequest, DescribeQuorumResponse, DescribedTopic,
     FeatureLevels, FinalizedFeature, Quorum, QuorumNode, QuorumReplica,
 };
+use super::protocol::security::acl;
 use super::protocol::{APIS, METADATA_TOPIC, code};
 use super::render;
+use super::session::Call;
 use crate::env::Env;
 use crate::kraft::metadata::{KafkaMode, METADATA_VERSION};
 
@@ -24,7 +26,7 @@ impl<E: Env> Front<E> {
     pub(super) async fn api_versions(
         &self,
         _: ApiVersionsRequest,
-        version: i16,
+        call: &Call<'_>,
     ) -> ApiVersionsResponse {
         let apis = APIS.iter().map(|api| ApiRange {
             key: api.key,
@@ -42,7 +44,7 @@ impl<E: Env> Front<E> {
             let level = render::level(view.state.feature_level(&name));
             let min = if name == METADATA_VERSION { render::level(feature.level_min) } else { 0 };
             // Clients before version 4 cannot read a range that begins at 0.
-            if min > 0 || version >= 4 {
+            if min > 0 || call.version >= 4 {
                 let max = render::level(feature.level_max);
                 response.supported.push(FeatureLevels { name: name.clone(), min, max });
             }
@@ -59,15 +61,20 @@ impl<E: Env> Front<E> {
     pub(super) async fn describe_cluster(
         &self,
         request: DescribeClusterRequest,
-        version: i16,
+        call: &Call<'_>,
     ) -> DescribeClusterResponse {
-        self.described_cluster(request.endpoint_type).unwrap_or_else(|fault| {
-            DescribeClusterResponse {
-                error: if version == 0 { code::INVALID_REQUEST } else { fault.code },
+        let allowed = self.authorize_here(call, acl::ALTER);
+        allowed.and_then(|()| self.described_cluster(request.endpoint_type)).unwrap_or_else(
+            |fault| DescribeClusterResponse {
+                error: if call.version == 0 && fault.code != code::CLUSTER_AUTHORIZATION_FAILED {
+                    code::INVALID_REQUEST
+                } else {
+                    fault.code
+                },
                 message: Some(fault.message),
                 ..Default::default()
-            }
-        })
+            },
+        )
     }
 
     fn described_cluster(&self, endpoint_type: i8) -> Result<DescribeClusterResponse, Fault> {
@@ -103,8 +110,15 @@ impl<E: Env> Front<E> {
     pub(super) async fn describe_quorum(
         &self,
         request: DescribeQuorumRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> DescribeQuorumResponse {
+        if let Err(Fault { code, message }) = self.authorize_here(call, acl::DESCRIBE) {
+            return DescribeQuorumResponse {
+                error: code,
+                message: Some(message),
+                ..Default::default()
+            };
+        }
         let now = self.leadership().filter(|now| now.is_own);
         let describe = |name: &str, index: i32| match &now {
             _ if name != METADATA_TOPIC || index != 0 => {

@@ -9,10 +9,12 @@ use super::number::{int, ints, long};
 use super::protocol::brokers::BrokerListener;
 use super::protocol::quorum::{Endpoint, FeatureLevels};
 use super::protocol::records::{self, Levels, LogRecord, NoOpRecord, Voter, VotersRecord};
+use super::protocol::security::{AclBinding, EntityPart, acl};
 use super::protocol::{SECURITY_PROTOCOLS, resource};
 use crate::kraft::metadata::{
-    BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, KRAFT_VERSION,
-    KafkaController, KafkaRecord, Record, RegisterBrokerRecord, ResourceName, ResourceType, State,
+    Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, KRAFT_VERSION,
+    KafkaController, KafkaRecord, Record, RegisterBrokerRecord, ResourceName, ResourceType,
+    ScramMechanism, SecurityRecord, State,
 };
 
 /// A feature's level for Kafka.
@@ -72,6 +74,7 @@ pub(super) fn record(state: &State, record: KafkaRecord) -> LogRecord {
                 directories,
             })
         }
+        KafkaRecord::Security(record) => security((*record).clone()),
         KafkaRecord::Controllers(controllers) => voters(controllers.values()),
         KafkaRecord::ClientConfig(config) => {
             let ClientConfig { resource, name, value } = &*config;
@@ -169,4 +172,60 @@ fn config(config: &ConfigRecord) -> LogRecord {
         name: config.name.to_string(),
         value: config.value.as_ref().map(ToString::to_string),
     })
+}
+
+pub(super) fn binding(rule: Acl) -> AclBinding {
+    let Acl { resource_type, name, is_prefix, principal, host, operation, allows } = rule;
+    let pattern = if is_prefix { acl::PREFIXED } else { acl::LITERAL };
+    let permission = if allows { acl::ALLOW } else { acl::DENY };
+    AclBinding { resource_type, name, pattern, principal, host, operation, permission }
+}
+
+fn security(record: SecurityRecord) -> LogRecord {
+    let number = |mechanism| if mechanism == ScramMechanism::Sha256 { 1 } else { 2 };
+    match record {
+        SecurityRecord::Acl(_, id, false) => LogRecord::RemoveAcl(records::RemoveAclRecord { id }),
+        SecurityRecord::Acl(rule, id, true) => {
+            let AclBinding { resource_type, name, pattern, principal, host, operation, permission } =
+                binding(rule);
+            LogRecord::Acl(records::AclRecord {
+                id,
+                resource_type,
+                name,
+                pattern,
+                principal,
+                host,
+                operation,
+                permission,
+            })
+        }
+        SecurityRecord::Scram(name, mechanism, None) => {
+            LogRecord::RemoveScram(records::RemoveScramRecord {
+                name,
+                mechanism: number(mechanism),
+            })
+        }
+        SecurityRecord::Scram(name, mechanism, Some(keys)) => {
+            LogRecord::Scram(records::ScramRecord {
+                name,
+                mechanism: number(mechanism),
+                stored_key: keys.stored_key.expose().clone().into(),
+                server_key: keys.server_key.expose().clone().into(),
+                salt: keys.salt.into(),
+                iterations: int(keys.iterations),
+            })
+        }
+        SecurityRecord::Quota(entity, name, bits) => LogRecord::Quota(records::QuotaRecord {
+            entity: entity.into_iter().map(|(kind, name)| EntityPart { kind, name }).collect(),
+            name,
+            value_bits: bits.unwrap_or(0).cast_signed(),
+            removes: bits.is_none(),
+        }),
+        SecurityRecord::Password(broker, name, value) => LogRecord::Config(records::ConfigRecord {
+            kind: resource::BROKER,
+            resource: broker.map(|id| id.to_string()).unwrap_or_default(),
+            name: name.to_string(),
+            value: value.map(|value| value.expose().to_string()),
+        }),
+    }
 }

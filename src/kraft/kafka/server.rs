@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::front::{Front, Trouble};
 use crate::env::{Env, Listener, rt};
+use crate::transport::{HANDSHAKE_LIMIT, Scrutiny, TlsMode, is_exposed};
 
 /// Largest size of a request. An ISR change of 100,000 partitions takes 6 MB.
 const FRAME_BYTES_MAX: u32 = 16 << 20;
@@ -39,12 +40,20 @@ enum Closed {
     Broken(#[from] io::Error),
     #[error("{0}")]
     Refused(String),
+    /// The caller has no valid credentials.
+    #[error("{0}")]
+    Unknown(String),
 }
 
 /// Serves `listener`. Dropping the future closes all connections.
 pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) -> Infallible {
     if let Ok(addr) = listener.local_addr() {
         tracing::info!(id = %front.own.id, %addr, "serving Kafka's brokers");
+        if is_exposed(&addr) && !front.requires_tls() {
+            tracing::warn!(%addr, "the Kafka port does not require TLS, so every program that reaches it can act as a broker; see --tls-cert");
+        } else if is_exposed(&addr) && front.options.authorizer.is_none() {
+            tracing::warn!(%addr, "the Kafka port has no authorizer, so every certificate and user may do everything; see --kafka-authorizer");
+        }
     }
     let max = front.options.connections;
     let slots = Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
@@ -71,8 +80,17 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
             (Arc::clone(front), Arc::clone(&large), serving.subscribe());
         rt::detach::<E>(async move {
             let answering = async {
-                match answer_all(&front, stream, &large).await {
+                match answer_all(&front, stream, &client, &large).await {
                     Ok(()) => {}
+                    Err(Closed::Unknown(reason)) => front.log_refusal("unknown", &client, &reason),
+                    Err(Closed::Broken(error))
+                        if matches!(
+                            error.kind(),
+                            io::ErrorKind::InvalidData | io::ErrorKind::PermissionDenied
+                        ) =>
+                    {
+                        front.log_refusal("unknown", &client, &format!("TLS failed: {error}"));
+                    }
                     Err(Closed::Broken(error)) => {
                         tracing::debug!(%error, "a Kafka connection broke");
                     }
@@ -92,17 +110,35 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
 async fn answer_all<E: Env>(
     front: &Front<E>,
     stream: E::Stream,
+    client: &str,
     large: &Semaphore,
 ) -> Result<(), Closed> {
-    let mut stream = BufReader::new(stream);
-    loop {
-        let Some(first) = rt::timeout::<E, _>(IDLE_LIMIT, stream.fill_buf()).await else {
+    let transport = front.service.node().transport();
+    let accepting =
+        transport.accept::<E, _>(stream, client, Scrutiny::InHandshake, HANDSHAKE_LIMIT);
+    let (stream, caller) = accepting.await?;
+    if front.requires_tls() && !caller.is_encrypted() {
+        let reason = "this port needs TLS; map the controller's listener to SSL or SASL_SSL";
+        return Err(Closed::Unknown(reason.to_owned()));
+    }
+    let (mut stream, session) = (BufReader::new(stream), front.session(caller));
+    while !session.has_failed() {
+        let is_known = front.principal(&session).is_ok();
+        let Some(first) = rt::timeout::<E, _>(
+            if is_known { IDLE_LIMIT } else { HANDSHAKE_LIMIT },
+            stream.fill_buf(),
+        )
+        .await
+        else {
             return Ok(());
         };
         if first?.is_empty() {
             return Ok(());
         }
         let size = checked_size(in_time::<E, _>(stream.read_u32()).await?)?;
+        if size > SMALL_FRAME_BYTES {
+            front.principal(&session).map_err(Closed::Unknown)?;
+        }
         let _permit = if size > SMALL_FRAME_BYTES { Some(large.acquire().await) } else { None };
         // The buffer grows with the bytes that arrive.
         let mut frame = Vec::new();
@@ -111,10 +147,22 @@ async fn answer_all<E: Env>(
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let mut answer = vec![0; size_of::<u32>()];
-        front.answer(&frame, &mut answer).await.map_err(Closed::Refused)?;
+        let answered = front.answer(&session, &frame, &mut answer).await;
+        answered.map_err(|it| {
+            front.principal(&session).map_or_else(Closed::Unknown, |_| Closed::Refused(it))
+        })?;
         let size = u32::try_from(answer.len() - size_of::<u32>()).map_err(io::Error::other)?;
         answer[..size_of::<u32>()].copy_from_slice(&size.to_be_bytes());
         in_time::<E, _>(stream.write_all(&answer)).await?;
+        in_time::<E, _>(stream.flush()).await?;
+    }
+    in_time::<E, _>(stream.shutdown()).await
+}
+
+impl<E: Env> Front<E> {
+    fn requires_tls(&self) -> bool {
+        let of_node = self.service.node().transport().mode();
+        of_node.is_some_and(|mode| self.options.tls_mode.unwrap_or(mode) == TlsMode::Require)
     }
 }
 
@@ -129,7 +177,7 @@ async fn in_time<E: Env, T>(
 fn checked_size(size: u32) -> Result<u32, Closed> {
     let reason = match size.to_be_bytes() {
         _ if size <= FRAME_BYTES_MAX => return Ok(size),
-        [0x16, 0x03, ..] => "it speaks TLS, but this listener is PLAINTEXT; check \
+        [0x16, 0x03, ..] => "it speaks TLS, but this node has no --tls-cert; check \
                              listener.security.protocol.map"
             .to_owned(),
         [b'A'..=b'Z', b'A'..=b'Z', b'A'..=b'Z', _] => {

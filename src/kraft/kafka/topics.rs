@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::authorizer::CLUSTER;
 use super::fault::{Fault, verdict};
 use super::front::{Front, each, repeated};
 use super::number::{checked, int, replicas};
@@ -11,8 +12,10 @@ use super::protocol::admin::{
     CreatedConfig, CreatedTopic, DeleteTopicsRequest, DeleteTopicsResponse, DeletedTopic, Growth,
     NamedResult, NewTopic, TopicRef,
 };
+use super::protocol::security::acl;
 use super::protocol::{METADATA_TOPIC, code};
 use super::render::source_id;
+use super::session::Call;
 use crate::env::Env;
 use crate::kraft::api::{self, CreateTopicRequest, Replicas};
 use crate::kraft::metadata::limits::PARTITIONS_CREATED_MAX;
@@ -139,23 +142,33 @@ impl<E: Env> Front<E> {
     pub(super) async fn create_topics(
         &self,
         request: CreateTopicsRequest,
-        version: i16,
+        call: &Call<'_>,
     ) -> CreateTopicsResponse {
         let CreateTopicsRequest { mut topics, validate_only, .. } = request;
         let twice = &repeated(topics.iter().map(|topic| topic.name.clone()));
         let mut seen = BTreeSet::new();
         topics.retain(|topic| !twice.contains(&topic.name) || seen.insert(topic.name.clone()));
         // As in Kafka, these topics do not count towards the limit of the request.
-        let screened = &|topic: &NewTopic| match topic.name.as_str() {
+        let screened = |topic: &NewTopic| match topic.name.as_str() {
             name if twice.contains(name) => Err(named_twice()),
             METADATA_TOPIC => {
                 let message = format!("Kafka reserves the name {METADATA_TOPIC}");
                 Err(Fault::new(code::INVALID_REQUEST, message))
             }
-            _ => Ok(()),
+            name => {
+                let state = &self.lead()?.state;
+                let may_create_all = self.allows(state, call, acl::CREATE, CLUSTER);
+                if may_create_all {
+                    Ok(())
+                } else {
+                    self.authorize(state, call, acl::CREATE, (acl::TOPIC, name))
+                }
+            }
         };
+        let screened: Vec<_> = topics.iter().map(screened).collect();
         let admitted = &self.lead().and_then(|view| {
-            let counted = topics.iter().filter(|topic| screened(topic).is_ok());
+            let counted =
+                topics.iter().zip(&screened).filter(|(_, it)| it.is_ok()).map(|(topic, _)| topic);
             let total: u64 =
                 counted.map(|it| u64::try_from(counts(&view.state, it).0).unwrap_or(0)).sum();
             let max = PARTITIONS_CREATED_MAX;
@@ -164,10 +177,11 @@ impl<E: Env> Front<E> {
                 .then_some(())
                 .ok_or_else(|| Fault::new(code::POLICY_VIOLATION, message()))
         });
-        let topics = each(topics, |topic| async move {
-            let created = match admitted.clone().and_then(|()| screened(&topic)) {
+        let topics = topics.into_iter().zip(screened).collect();
+        let topics = each(topics, |(topic, screened): (NewTopic, _)| async move {
+            let created = match admitted.clone().and(screened) {
                 Err(fault) => Err(fault),
-                Ok(()) => self.create_topic(&topic, validate_only, version).await,
+                Ok(()) => self.create_topic(&topic, validate_only, call).await,
             };
             let (error, message) = verdict(&created);
             CreatedTopic { name: topic.name, error, message, ..created.unwrap_or_default() }
@@ -179,7 +193,7 @@ impl<E: Env> Front<E> {
         &self,
         topic: &NewTopic,
         validate_only: bool,
-        version: i16,
+        call: &Call<'_>,
     ) -> Result<CreatedTopic, Fault> {
         let mut view = self.lead()?;
         // A deposed leader may still have a topic that was deleted.
@@ -196,18 +210,25 @@ impl<E: Env> Front<E> {
             return Err(earlier.filter(|it| it.code != code::INVALID_PARTITIONS).unwrap_or(fault));
         }
         let (partitions, replication_factor) = counts(&view.state, topic);
-        let configs = (version >= CONFIGS_VERSION).then(|| configs_in_force(&view.state, &request));
+        let may_describe =
+            self.allows(&view.state, call, acl::DESCRIBE_CONFIGS, (acl::TOPIC, &topic.name));
+        let configs =
+            (call.version >= CONFIGS_VERSION).then(|| configs_in_force(&view.state, &request));
         drop(view);
         let created =
             self.service.create_topic(request, WriteOptions::new(None, validate_only)).await?;
         let id = if let Record::Topic(topic) = created { topic.fields.uuid } else { Uuid::nil() };
+        if !may_describe {
+            let config_error = code::TOPIC_AUTHORIZATION_FAILED;
+            return Ok(CreatedTopic { id, config_error, ..CreatedTopic::default() });
+        }
         Ok(CreatedTopic { id, partitions, replication_factor, configs, ..CreatedTopic::default() })
     }
 
     pub(super) async fn grow_topics(
         &self,
         request: CreatePartitionsRequest,
-        _: i16,
+        call: &Call<'_>,
     ) -> CreatePartitionsResponse {
         let CreatePartitionsRequest { mut topics, validate_only, .. } = request;
         let twice = &repeated(topics.iter().map(|topic| topic.name.clone()));
@@ -218,7 +239,7 @@ impl<E: Env> Front<E> {
             let grown = match view {
                 Err(fault) => Err(fault.clone()),
                 Ok(_) if twice.contains(&topic.name) => Err(named_twice()),
-                Ok(view) => self.grow_topic(&view.state, &topic, validate_only).await,
+                Ok(view) => self.grow_topic(&view.state, call, &topic, validate_only).await,
             };
             let (error, message) = verdict(&grown.map_err(Fault::by_name));
             NamedResult { name: topic.name, error, message }
@@ -229,9 +250,11 @@ impl<E: Env> Front<E> {
     async fn grow_topic(
         &self,
         state: &State,
+        call: &Call<'_>,
         topic: &Growth,
         validate_only: bool,
     ) -> Result<Record, Fault> {
+        self.authorize(state, call, acl::ALTER, (acl::TOPIC, &topic.name))?;
         let count = checked(topic.count).unwrap_or(0);
         let mut request = api::CreatePartitionsRequest::new(topic_id(state, &topic.name)?, count);
         if let Some(lists) = &topic.assignments {
@@ -241,10 +264,32 @@ impl<E: Env> Front<E> {
         Ok(self.service.create_partitions(request, WriteOptions::new(None, validate_only)).await?)
     }
 
+    /// Like [`doomed`], for a caller with limited rights. It learns whether a topic exists, and the
+    /// name of an id, only if it may describe that topic.
+    fn deletable(
+        &self,
+        state: &State,
+        call: &Call<'_>,
+        topic: &mut TopicRef,
+    ) -> Result<(String, Uuid), Fault> {
+        if self.allows(state, call, acl::DELETE, CLUSTER) {
+            return doomed(state, topic);
+        }
+        if let Some(name) = topic.name.as_ref().filter(|_| topic.id.is_nil()) {
+            self.authorize(state, call, acl::DESCRIBE, (acl::TOPIC, name))?;
+        }
+        let (name, id) = doomed(state, topic)?;
+        let allowed = self.authorize(state, call, acl::DELETE, (acl::TOPIC, &name));
+        if allowed.is_err() && self.allows(state, call, acl::DESCRIBE, (acl::TOPIC, &name)) {
+            topic.name = Some(name.clone());
+        }
+        allowed.map(|()| (name, id))
+    }
+
     pub(super) async fn delete_topics(
         &self,
         request: DeleteTopicsRequest,
-        version: i16,
+        call: &Call<'_>,
     ) -> DeleteTopicsResponse {
         let named =
             request.names.into_iter().map(|name| TopicRef { name: Some(name), id: Uuid::nil() });
@@ -253,10 +298,10 @@ impl<E: Env> Front<E> {
         let (twice, mut seen) = (repeated(topics.iter().map(key)), BTreeSet::new());
         topics.retain(|topic| seen.insert(key(topic)));
         let view = self.read().await;
-        let found = topics.into_iter().map(|topic| {
+        let found = topics.into_iter().map(|mut topic| {
             let found = view.clone().and_then(|view| match view.state.deletes_topics() {
                 false => {
-                    let is_known = version >= DISABLED_VERSION;
+                    let is_known = call.version >= DISABLED_VERSION;
                     let code = if is_known {
                         code::TOPIC_DELETION_DISABLED
                     } else {
@@ -265,7 +310,7 @@ impl<E: Env> Front<E> {
                     Err(Fault::new(code, "the config delete.topic.enable is false"))
                 }
                 true if twice.contains(&key(&topic)) => Err(named_twice()),
-                true => doomed(&view.state, &topic),
+                true => self.deletable(&view.state, call, &mut topic),
             });
             (topic, found)
         });

@@ -96,14 +96,15 @@ pub use self::config::{
 pub use self::feature::{FEATURES, Feature};
 pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION};
 pub use self::machine::Outcome;
-pub(crate) use self::record::{ClientConfig, KafkaRecord};
 pub use self::record::{
-    ClientResource, ConfigRecord, FeatureLevelRecord, Fields, KafkaController, PartitionRange,
-    PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, Record, RegisterBrokerRecord,
-    RegistrationChangeBrokerRecord, RemoveTopicRecord, Stamped, TopicRecord,
+    Acl, ClientResource, ConfigRecord, FeatureLevelRecord, Fields, KafkaController, PartitionRange,
+    PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, QuotaEntity, Record,
+    RegisterBrokerRecord, RegistrationChangeBrokerRecord, RemoveTopicRecord, ScramKeys,
+    ScramMechanism, SecurityRecord, Stamped, TopicRecord,
 };
+pub(crate) use self::record::{ClientConfig, KafkaRecord};
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
-pub use self::state::{KafkaMode, State};
+pub use self::state::{KafkaMode, PartitionTroubles, State};
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
     FeatureRange, Host, InvalidValue, KafkaClusterId, LeaderEpoch, Listener, ListenerName,

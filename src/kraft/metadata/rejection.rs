@@ -160,6 +160,8 @@ codes! {
     HarmsKafka = "harms_kafka", Conflict, 42;
     /// Kafka mode is off, or cannot be turned on yet.
     KafkaModeOff = "kafka_mode_off", Conflict, 42;
+    /// The user has no such SCRAM credential.
+    UnknownCredential = "unknown_credential", NotFound, 91;
 }
 
 impl fmt::Display for RejectionCode {

@@ -13,7 +13,7 @@ use super::state::State;
 use super::{
     AlterConfigs, BrokerRef, BrokerStatus, Change, ConfigChange, ConfigOperation, ConfigRecord,
     CreatePartitions, CreateTopic, FeatureName, KafkaChange, KafkaResource, Layout, Listener,
-    PartitionId, RegisterBroker, RegisterBrokerRecord, UpdateBroker,
+    PartitionId, RegisterBroker, RegisterBrokerRecord, SecurityRecord, UpdateBroker,
 };
 
 /// A partition with up to [`USUAL_REPLICAS`] replicas.
@@ -95,6 +95,7 @@ impl State {
                     kafka.client_configs().map(|(of, _, it)| of.name().len() + it.as_str().len());
                 kafka.directories.moved_count() * MOVED_REPLICA_BYTES
                     + texts.map(config_bytes).sum::<usize>()
+                    + kafka.security.bytes
             })
     }
 
@@ -117,6 +118,17 @@ impl State {
                     }
                 };
                 changes.iter().map(growth).sum()
+            }
+            KafkaChange::AlterAcls { acls, exist } => {
+                acls.iter().filter(|_| *exist).map(SecurityRecord::bytes_of).sum()
+            }
+            KafkaChange::AlterScram { user, changes } => {
+                let keys = changes.iter().filter_map(|(_, keys)| keys.as_ref());
+                keys.map(|keys| SecurityRecord::bytes_of(&(user, keys))).sum()
+            }
+            KafkaChange::AlterQuotas { entity, changes } => {
+                let set = changes.iter().filter(|(_, bits)| bits.is_some());
+                set.map(|change| SecurityRecord::bytes_of(&(entity, change))).sum()
             }
             KafkaChange::Enable { .. }
             | KafkaChange::Announce(_)

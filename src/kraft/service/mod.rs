@@ -16,8 +16,9 @@
 //!
 //! | file | operations |
 //! |---|---|
-//! | `brokers`, `topics`, `partitions`, `settings` | the operations on these objects |
+//! | `brokers`, `topics`, `partitions`, `settings`, `scram` | the operations on these objects |
 //! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
+//! | `metrics` | the numbers for `/metrics` |
 //! | `write` | the way of every change into the log |
 //! | `poll` | snapshots and diffs by cluster time |
 //! | `feed`, `selection` | every record, in order |
@@ -41,8 +42,11 @@ mod error;
 mod feed;
 #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls most of it"))]
 mod kafka;
+mod metrics;
+mod overview;
 mod partitions;
 mod poll;
+mod scram;
 mod selection;
 mod settings;
 mod topics;
@@ -55,6 +59,9 @@ pub use self::error::ServiceError;
 pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 pub use self::partitions::{PartitionPage, PartitionQuery};
 pub use self::poll::{Poll, Polled};
+#[cfg(feature = "kafka")]
+pub(crate) use self::scram::SCRAM_ITERATIONS;
+pub use self::scram::scram_users;
 pub use self::selection::Selection;
 pub use self::settings::config_resource;
 pub use self::topics::find_topic;
@@ -78,6 +85,7 @@ struct Parts<E: Env> {
     room: WaitingRoom,
     contact: Contact,
     kafka_listener: Mutex<Option<KafkaListener>>,
+    planning: tokio::sync::Mutex<()>,
 }
 
 impl<E: Env> std::fmt::Debug for Service<E> {
@@ -94,8 +102,9 @@ impl<E: Env> Service<E> {
     /// When called twice for one node.
     pub fn new(node: Node<E>) -> Self {
         node.serve_as_leader(Arc::new(Controller::default()));
-        let (queue, room, contact, kafka_listener) = Default::default();
-        Self(Arc::new(Parts { node, queue, room, contact, kafka_listener }))
+        node.add_metrics(metrics::add);
+        let (queue, room, contact, kafka_listener, planning) = Default::default();
+        Self(Arc::new(Parts { node, queue, room, contact, kafka_listener, planning }))
     }
 
     /// The node.

@@ -17,7 +17,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Makes another voter the leader, if this node leads and there is another voter. If no voter
     /// takes over in time, the cluster elects a leader as after a crash.
     pub(crate) async fn hand_over(&self) {
-        let deadline = rt::now::<E>() + HANDOVER_LIMIT;
+        let deadline = rt::now::<E>() + self.stretch(HANDOVER_LIMIT);
         let mut tried = BTreeSet::new();
         while self.leads() && rt::now::<E>() < deadline {
             let Some(successor) = self.successor(&tried) else { return };
@@ -44,7 +44,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 }
             }
         };
-        let _ = rt::timeout::<E, _>(HANDOVER_ATTEMPT, handed_over).await;
+        let _ = rt::timeout::<E, _>(self.stretch(HANDOVER_ATTEMPT), handed_over).await;
     }
 
     /// The voter with the longest log, excluding this node and those in `tried`. Voters that

@@ -129,7 +129,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let deposed = async {
             deposed.await;
             if is_single {
-                rt::sleep::<E>(FORMER_LEADER_LIMIT).await;
+                rt::sleep::<E>(self.stretch(FORMER_LEADER_LIMIT)).await;
             }
         };
         match rt::race::<E, _, _>(channel.begin(request, left), deposed).await {

@@ -115,6 +115,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             setup: Arc::clone(&self.setup),
             member: OnceLock::from(self.clone()),
             service: Arc::clone(&self.service),
+            // A service proposes and reads. It serves neither metrics nor routes.
+            sources: Default::default(),
+            routes: OnceLock::new(),
         };
         Node { parts: Arc::new(parts) }
     }
@@ -186,7 +189,8 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             let is_over = if self.leads() {
                 // Another leader may be elected before an entry of this term is committed.
-                let applied = rt::timeout::<E, _>(READ_ROUND_LIMIT, states.changed()).await;
+                let applied =
+                    rt::timeout::<E, _>(self.stretch(READ_ROUND_LIMIT), states.changed()).await;
                 applied.is_some_and(|changed| changed.is_err())
             } else {
                 roles.changed().await.is_err()

@@ -63,7 +63,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             match self.leader() {
                 Some(leader) if !passed_on => {
                     let request = Request::Join { node, peer: peer.clone(), passed_on: true };
-                    let asked = self.ask_leader(leader, request, PASS_ON_LIMIT).await;
+                    let asked = self.ask_leader(leader, request, self.stretch(PASS_ON_LIMIT)).await;
                     asked.unwrap_or(Response::NotLeader(Some(leader)))
                 }
                 leader => Response::NotLeader(leader),
@@ -87,7 +87,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 "node {node} did not catch up with the log within {ADMIT_LIMIT:?}"
             ))
         };
-        rt::timeout::<E, _>(ADMIT_LIMIT, admitted).await.unwrap_or_else(late)
+        rt::timeout::<E, _>(self.stretch(ADMIT_LIMIT), admitted).await.unwrap_or_else(late)
     }
 
     /// Makes node `node` a voter at `peer`, or takes the next step towards it. Only committed steps

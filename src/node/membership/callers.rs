@@ -9,6 +9,8 @@ use tokio::sync::{Semaphore, mpsc};
 
 use crate::env::{Env, Listener, rt};
 use crate::node::timing::RETRY_PAUSE;
+use crate::raft::network::Entrance;
+use crate::transport::Wire;
 
 /// Largest number of connections that are served at the same time. A cluster has only a few
 /// members, and other callers must not take all of the node's memory.
@@ -21,7 +23,8 @@ const HEAR_LIMIT: Duration = Duration::from_secs(5);
 /// when the returned future is dropped.
 pub(super) async fn hear_callers<E, F>(
     listener: &E::Listener,
-    hear: impl Fn(E::Stream) -> F,
+    entrance: &Entrance<E>,
+    hear: impl Fn(Wire<E::Stream>) -> F + Clone + Send + 'static,
 ) -> Infallible
 where
     E: Env,
@@ -34,11 +37,16 @@ where
             // This never happens, because the semaphore is never closed.
             return std::future::pending().await;
         };
-        let Ok((stream, _)) = listener.accept().await else {
+        let Ok((stream, address)) = listener.accept().await else {
             rt::sleep::<E>(RETRY_PAUSE).await;
             continue;
         };
-        let hearing = rt::timeout::<E, _>(HEAR_LIMIT, hear(stream));
+        let (entrance, hear) = (entrance.clone(), hear.clone());
+        let hearing = rt::timeout::<E, _>(HEAR_LIMIT, async move {
+            if let Some(stream) = entrance.admit(stream, &address).await {
+                hear(stream).await;
+            }
+        });
         let (alive, hearing) = (alive.clone(), Box::pin(hearing));
         rt::detach::<E>(async move {
             rt::race::<E, _, _>(alive.closed(), hearing).await;

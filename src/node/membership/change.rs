@@ -87,7 +87,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         &self,
         mut next_round: impl FnMut(&Members, Option<NodeId>) -> Result<Round<E>, MemberError> + Send,
     ) -> Result<(), MemberError> {
-        let deadline = rt::now::<E>() + REQUEST_DEADLINE;
+        let deadline = rt::now::<E>() + self.stretch(REQUEST_DEADLINE);
         let left = || deadline - rt::now::<E>().min(deadline);
         let mut error = MemberError::NoLeader;
         while !left().is_zero() {
@@ -134,7 +134,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 rt::timeout::<E, _>(limit, change).await.unwrap_or(Response::Unknown)
             }
             Some(leader) => {
-                let limit = limit.min(CHANGE_ANSWER_LIMIT);
+                let limit = limit.min(self.stretch(CHANGE_ANSWER_LIMIT));
                 match self.ask_leader(leader, request, limit).await {
                     Ok(response) => response,
                     Err(CallError::NotSent(_)) => Response::NotLeader(Some(leader)),
@@ -146,7 +146,9 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Makes a change as the leader.
     pub(crate) async fn change_here(&self, request: Request<E>) -> Response<E> {
-        let turn = rt::timeout::<E, _>(TURN_LIMIT, self.shared.changing_members.lock()).await;
+        let turn =
+            rt::timeout::<E, _>(self.stretch(TURN_LIMIT), self.shared.changing_members.lock())
+                .await;
         let Some(_one_at_a_time) = turn else { return another_change() };
         let change = Box::pin(async {
             match request {
@@ -156,7 +158,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 _ => Response::Refused("the request does not change members".to_owned()),
             }
         });
-        rt::timeout::<E, _>(CHANGE_LIMIT, change).await.unwrap_or(Response::Unknown)
+        rt::timeout::<E, _>(self.stretch(CHANGE_LIMIT), change).await.unwrap_or(Response::Unknown)
     }
 
     async fn remove_here(&self, node: NodeId, directory: Uuid) -> Response<E> {
@@ -223,7 +225,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 rt::sleep::<E>(RETRY_PAUSE).await;
             }
         };
-        match rt::timeout::<E, _>(FITNESS_LIMIT, fit).await {
+        match rt::timeout::<E, _>(self.stretch(FITNESS_LIMIT), fit).await {
             Some(()) => None,
             None => self.danger_without(members, node, began),
         }
@@ -260,7 +262,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 self.answered_since(to, rt::now::<E>()).await;
                 self.caught_up(to).await;
             };
-            if rt::timeout::<E, _>(FITNESS_LIMIT, ready).await.is_none() {
+            if rt::timeout::<E, _>(self.stretch(FITNESS_LIMIT), ready).await.is_none() {
                 let reason = format!("node {to} does not answer, or has not caught up");
                 return Response::Unavailable(reason);
             }

@@ -4,6 +4,7 @@
 //! A node with an empty directory and an ensemble joins the cluster of the first member that
 //! answers. It waits indefinitely, and logs the answers. Meanwhile it listens on its Raft port and
 //! tells callers that it is waiting. So if all nodes wait for each other, their logs say so.
+//! If they all have the same list, one of them creates the cluster: see [`Waiting::founds`].
 //!
 //! If `-e` was forgotten at the first start, the node created a cluster. It stays alone in that
 //! cluster even if `-e` is given later, because its directory belongs to that cluster. If a node of
@@ -19,6 +20,7 @@ use uuid::Uuid;
 use super::answers::{Answers, describe};
 use super::callers::hear_callers;
 use super::join::JOIN_PAUSE;
+use super::waiting::Waiting;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::machine::Machine;
@@ -27,56 +29,75 @@ use crate::node::member::Member;
 use crate::node::setup::Setup;
 use crate::node::timing::IDENTIFY_LIMIT;
 use crate::quiet::Quiet;
-use crate::raft::NodeId;
 use crate::raft::network::message::{Call, Hello, Request, Response, Return};
 use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
+use crate::transport::Wire;
 
 /// Interval at which a node that is alone in its cluster polls the ensemble.
 const ALONE_INTERVAL: Duration = Duration::from_secs(1);
 
 impl<E: Env> Setup<E> {
-    /// Binds the Raft address, and polls the ensemble until a node returns its cluster id.
+    /// Polls the ensemble until a node returns its cluster id. `None` if this node is to create the
+    /// cluster.
     ///
     /// # Errors
     ///
-    /// [`RunError::Listen`] when the address cannot be bound, [`RunError::Refused`] when a node of
-    /// the ensemble refuses this node.
-    pub(crate) async fn wait_for_cluster(&self) -> Result<(E::Listener, Uuid), RunError> {
-        let listener = self.listen().await?;
-        let node = self.id();
-        let waiting = hear_callers::<E, _>(&listener, |stream| say_waiting::<E>(stream, node));
-        let cluster = Box::pin(self.identify());
-        let cluster = match rt::race::<E, _, _>(cluster, waiting).await {
-            Select2::First(cluster) => cluster?,
+    /// [`RunError::Refused`] when a node of the ensemble refuses this node.
+    pub(crate) async fn wait_for_cluster(
+        &self,
+        listener: &E::Listener,
+    ) -> Result<Option<Uuid>, RunError> {
+        let own = self.waiting();
+        let say = move |stream| say_waiting::<E>(stream, own);
+        let waiting = hear_callers::<E, _>(listener, &self.entrance, say);
+        match rt::race::<E, _, _>(Box::pin(self.identify()), waiting).await {
+            Select2::First(cluster) => cluster,
             Select2::Second(never) => match never {},
-        };
-        Ok((listener, cluster))
+        }
     }
 
-    async fn identify(&self) -> Result<Uuid, RunError> {
-        let mut answers = Answers::<E>::new();
+    fn waiting(&self) -> Waiting {
+        Waiting::new(self.id(), &self.options.ensemble, self.instance)
+    }
+
+    async fn identify(&self) -> Result<Option<Uuid>, RunError> {
+        let (mut answers, own) = (Answers::<E>::new(), self.waiting());
         loop {
+            let mut waiting = Vec::new();
             for addr in &self.options.ensemble {
-                match self.ask_cluster(addr).await {
-                    Ok(Response::Cluster(cluster)) => return Ok(cluster),
+                if *addr == self.options.raft_addr {
+                    waiting.push(Some(own));
+                    continue;
+                }
+                let answer = match self.ask_cluster(addr).await {
+                    Ok(Response::Cluster(cluster)) => return Ok(Some(cluster)),
                     Ok(Response::Refused(reason) | Response::Misdirected(reason)) => {
                         return Err(RunError::Refused(reason));
                     }
-                    Ok(other) => answers.note(addr, describe(other)),
-                    Err(error) => answers.note(addr, error.to_string()),
-                }
+                    Ok(other) => describe(other),
+                    Err(error) => error.to_string(),
+                };
+                waiting.push(Waiting::parse(&answer));
+                answers.note(addr, answer);
+            }
+            if own.founds(&waiting) {
+                tracing::info!("every node of the ensemble is new; this one creates the cluster");
+                return Ok(None);
             }
             answers.write(
-                "waiting for a cluster to join; if there is none yet, start one node without -e",
+                "waiting for a cluster to join; if there is none yet, start one node without -e, \
+                 or start all nodes with the same -e that lists them all",
             );
             rt::sleep::<E>(JOIN_PAUSE).await;
         }
     }
 
     async fn ask_cluster(&self, addr: &str) -> io::Result<Response<E>> {
-        let asked = ask(&self.names, addr, Request::Identify);
-        let late = || io::Error::new(io::ErrorKind::TimedOut, "no answer within a second");
-        rt::timeout::<E, _>(IDENTIFY_LIMIT, asked).await.unwrap_or_else(|| Err(late()))
+        let (asked, limit) =
+            (ask(&self.names, addr, Request::Identify), self.options.raft.stretch(IDENTIFY_LIMIT));
+        let late =
+            || io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {limit:?}"));
+        rt::timeout::<E, _>(limit, asked).await.unwrap_or_else(|| Err(late()))
     }
 }
 
@@ -99,6 +120,10 @@ impl<E: Env, M: Machine> Member<E, M> {
                     Ok(other) => describe(other),
                     Err(error) => error.to_string(),
                 };
+                // The nodes that chose this one as their founder are about to join.
+                if Waiting::parse(&answer).is_some_and(|it| it.list == self.setup.waiting().list) {
+                    continue;
+                }
                 if let Some(omitted_lines) = quiet.note(rt::now::<E>()) {
                     tracing::warn!(
                         addr,
@@ -114,12 +139,12 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 }
 
-/// Tells a caller that node `node` is also waiting for a cluster.
-async fn say_waiting<E: Env>(mut stream: E::Stream, node: NodeId) {
+/// Tells a caller that this node is also waiting for a cluster.
+async fn say_waiting<E: Env>(mut stream: Wire<E::Stream>, own: Waiting) {
     let Ok(Some(hello)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else { return };
     // The caller closes the connection after an error, and calls again.
     while let Ok(Some(call)) = frame::read::<Call<E>>(&mut stream, HELLO_BYTES_MAX).await {
-        let reason = format!("node {node} is also waiting for a cluster");
+        let reason = own.to_string();
         let response = match hello.to {
             // This node's directory is empty: it is not the member that the caller expects.
             Some(_) => Response::Misdirected(reason),

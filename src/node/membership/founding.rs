@@ -29,21 +29,24 @@ use crate::node::setup::Setup;
 use crate::node::timing::LISTEN_HEARTBEATS;
 use crate::raft::NodeId;
 use crate::raft::network::message::Hello;
-use crate::raft::network::{HELLO_BYTES_MAX, frame};
+use crate::raft::network::{Entrance, HELLO_BYTES_MAX, frame};
+use crate::transport::Wire;
 
 impl<E: Env> Setup<E> {
-    /// Binds the Raft address, and listens there for members of another cluster that expect this
-    /// node.
+    /// Listens for members of another cluster that expect this node.
     ///
     /// # Errors
     ///
-    /// [`RunError::Expected`] when such a member calls, [`RunError::Listen`] when the address
-    /// cannot be bound.
-    pub(crate) async fn listen_before_founding(&self) -> Result<E::Listener, RunError> {
-        let listener = self.listen().await?;
+    /// [`RunError::Expected`] when such a member calls.
+    pub(crate) async fn listen_before_founding(
+        &self,
+        listener: &E::Listener,
+    ) -> Result<(), RunError> {
         let limit = self.options.raft.heartbeat_interval * LISTEN_HEARTBEATS;
-        match rt::timeout::<E, _>(limit, expected_by::<E>(&listener, self.id())).await {
-            None => Ok(listener),
+        match rt::timeout::<E, _>(limit, expected_by::<E>(listener, &self.entrance, self.id()))
+            .await
+        {
+            None => Ok(()),
             Some(cluster) => Err(self.expected(cluster)),
         }
     }
@@ -84,9 +87,9 @@ impl<E: Env, M: Machine> Member<E, M> {
 
 /// Waits until a caller at `listener` expects to reach `node` as a member of the caller's cluster.
 /// Returns that cluster. Closes every connection after the hello; the callers connect again later.
-async fn expected_by<E: Env>(listener: &E::Listener, node: NodeId) -> Uuid {
+async fn expected_by<E: Env>(listener: &E::Listener, entrance: &Entrance<E>, node: NodeId) -> Uuid {
     let (sender, mut receiver) = mpsc::channel(1);
-    let hear = |mut stream: E::Stream| {
+    let hear = move |mut stream: Wire<E::Stream>| {
         let sender = sender.clone();
         async move {
             let Ok(Some(hello)) = frame::read::<Hello>(&mut stream, HELLO_BYTES_MAX).await else {
@@ -99,10 +102,10 @@ async fn expected_by<E: Env>(listener: &E::Listener, node: NodeId) -> Uuid {
             }
         }
     };
-    let (heard, hearing) = (receiver.recv(), hear_callers::<E, _>(listener, hear));
+    let (heard, hearing) = (receiver.recv(), hear_callers::<E, _>(listener, entrance, hear));
     match rt::race::<E, _, _>(heard, hearing).await {
         Select2::First(Some(cluster)) => cluster,
-        // This never happens, because this function holds a sender.
+        // This never happens, because `hear` holds a sender.
         Select2::First(None) => std::future::pending().await,
         Select2::Second(never) => match never {},
     }

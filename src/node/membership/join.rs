@@ -47,7 +47,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                     rt::sleep::<E>(RETRY_PAUSE).await;
                 }
             };
-            let _ = rt::timeout::<E, _>(CALL_LIMIT, called).await;
+            let _ = rt::timeout::<E, _>(self.stretch(CALL_LIMIT), called).await;
         }
         let (mut answers, mut failed_moves) = (Answers::<E>::new(), 0);
         // One connection to each address, for all attempts.
@@ -78,7 +78,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                     .or_insert_with(|| self.channel(addr.clone(), None));
                 let request =
                     Request::Join { node: self.id(), peer: peer.clone(), passed_on: false };
-                match channel.call(request, JOIN_LIMIT).await {
+                match channel.call(request, channel.stretch(JOIN_LIMIT)).await {
                     Ok(Response::Joined) => return Ok(()),
                     Ok(Response::Refused(reason)) => return Err(RunError::Refused(reason)),
                     Ok(Response::Unsupported(found)) => {

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `founding` | a node creates no cluster while members of another cluster call it |
 //! | `ensemble` | the nodes that `-e` names |
-//! | `callers`, `answers` | the calls that a waiting node receives, and the answers to its calls |
+//! | `callers`, `answers`, `waiting` | the calls that a waiting node receives, and the answers to its calls |
 //!
 //! Then it asks to join, and the leader makes it a voter:
 //!
@@ -45,3 +45,4 @@ mod moves;
 mod original;
 mod ping;
 mod removed;
+mod waiting;

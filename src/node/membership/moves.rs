@@ -65,7 +65,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             Ping::Silence(reason) => {
                 let last = self.answered(node).unwrap_or(first_asked);
                 let silent = rt::now::<E>().saturating_duration_since(last);
-                (silent < ALIVE_LIMIT).then(|| {
+                (silent < self.stretch(ALIVE_LIMIT)).then(|| {
                     Response::Unavailable(format!(
                         "node {node} may still run at its former address {}, which has been silent \
                          for only {} ms: {reason}",
@@ -103,7 +103,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             channels
                 .map(|(voter, channel)| {
                     let request = Request::Reach { node: self.id(), peer: peer.clone() };
-                    async move { (voter, channel.call(request, PING_ANSWER_LIMIT).await) }
+                    async move {
+                        (voter, channel.call(request, channel.stretch(PING_ANSWER_LIMIT)).await)
+                    }
                 })
                 .collect()
         };
@@ -134,7 +136,11 @@ impl<E: Env, M: Machine> Member<E, M> {
         own: &Peer,
     ) -> Option<Response<E>> {
         let request = Request::Reach { node: self.id(), peer: own.clone() };
-        let reason = match self.channel_to(node, peer).call(request, PING_ANSWER_LIMIT).await {
+        let reason = match self
+            .channel_to(node, peer)
+            .call(request, self.stretch(PING_ANSWER_LIMIT))
+            .await
+        {
             Ok(Response::Instance(instance)) if instance == self.setup.instance => return None,
             Ok(Response::Unavailable(reason)) => reason,
             Ok(other) => format!("it answers {other}"),
@@ -221,7 +227,7 @@ fn refuse_copy<E: Env>(
     let addr = copy.raft.clone();
     // This call runs in a separate task. Otherwise it would delay the response to the copy.
     rt::detach::<E>(async move {
-        drop(channel.call(Request::Copied { addr }, PING_LIMIT).await);
+        drop(channel.call(Request::Copied { addr }, channel.stretch(PING_LIMIT)).await);
     });
     Response::Refused(already_runs(node, &original.raft))
 }

@@ -77,7 +77,7 @@ impl<E: Env, M: Machine> Member<E, M> {
              committed the new address, or {GONE_LIMIT:?} have passed"
         );
         let pinging = Box::pin(async {
-            while !free && rt::now::<E>() - begun < GONE_LIMIT {
+            while !free && rt::now::<E>() - begun < self.stretch(GONE_LIMIT) {
                 rt::sleep::<E>(PING_PAUSE).await;
                 free = self.are_free(&former).await?;
             }
@@ -123,7 +123,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 Ping::Member(instance) if instance != self.setup.instance => {
                     let addr = self.setup.options.raft_addr.clone();
                     // The other process only logs this request.
-                    drop(channel.call(Request::Copied { addr }, PING_LIMIT).await);
+                    drop(channel.call(Request::Copied { addr }, channel.stretch(PING_LIMIT)).await);
                     return Err(self.copy_of(peer));
                 }
                 // The answer came from this process itself, through an alias of its address, or the

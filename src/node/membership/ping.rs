@@ -27,7 +27,7 @@ pub(super) enum Ping {
 
 /// Asks the member at the other end of `channel` for its instance.
 pub(super) async fn ping<E: Env>(channel: &Channel<E>) -> Ping {
-    match channel.call(Request::Instance, PING_LIMIT).await {
+    match channel.call(Request::Instance, channel.stretch(PING_LIMIT)).await {
         Ok(Response::Instance(instance)) => Ping::Member(instance),
         Ok(Response::Misdirected(reason)) => Ping::Other(reason),
         Err(CallError::NotSent(error)) if error.kind() == ErrorKind::ConnectionRefused => {

@@ -81,7 +81,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         for addr in self.member_addrs() {
             let channel = self.channel(addr, None);
             let request = Request::Member { node, directory };
-            match channel.call(request, MEMBER_ANSWER_LIMIT).await {
+            match channel.call(request, channel.stretch(MEMBER_ANSWER_LIMIT)).await {
                 Ok(Response::Member(None)) => return Err(RunError::Removed(node)),
                 Ok(Response::Member(Some(peer))) if peer.raft != self.setup.options.raft_addr => {
                     return self.reclaim(&peer).await;
@@ -96,7 +96,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Answers a node that asks whether it is still a member.
     pub(crate) async fn answer_membership(&self, node: NodeId, directory: Uuid) -> Response<E> {
-        match rt::timeout::<E, _>(MEMBER_LIMIT, self.barrier()).await {
+        match rt::timeout::<E, _>(self.stretch(MEMBER_LIMIT), self.barrier()).await {
             Some(Some(image)) => Response::Member(member(&image, node, directory).cloned()),
             _ => Response::NotLeader(self.leader()),
         }

@@ -52,7 +52,9 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// reports only a success that it has observed.
     pub(crate) async fn upgrade(&self) -> Result<Version, UpgradeError> {
         let mut error = UpgradeError::NoLeader;
-        let upgraded = rt::timeout::<E, _>(REQUEST_DEADLINE, self.until_active(&mut error)).await;
+        let upgraded =
+            rt::timeout::<E, _>(self.stretch(REQUEST_DEADLINE), self.until_active(&mut error))
+                .await;
         upgraded.unwrap_or(Err(error))
     }
 
@@ -82,7 +84,10 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             let before = std::mem::replace(error, UpgradeError::Unknown);
             let is_first = before != UpgradeError::Unknown;
-            match self.ask_for_change(Request::Upgrade(version), REQUEST_DEADLINE).await {
+            match self
+                .ask_for_change(Request::Upgrade(version), self.stretch(REQUEST_DEADLINE))
+                .await
+            {
                 Response::Done => continue,
                 Response::Refused(why) if is_first => return Err(UpgradeError::Outdated(why)),
                 Response::Unavailable(why) if is_first => return Err(UpgradeError::NotNow(why)),
@@ -100,7 +105,11 @@ impl<E: Env, M: Machine> Member<E, M> {
             if peer.directory == self.identity.directory {
                 return (node, Ok(self.supported()));
             }
-            (node, self.probe(peer, &self.network.control(node, peer), FITNESS_LIMIT).await)
+            (
+                node,
+                self.probe(peer, &self.network.control(node, peer), self.stretch(FITNESS_LIMIT))
+                    .await,
+            )
         });
         Survey(join_all(answers.collect::<Vec<_>>()).await)
     }
@@ -143,7 +152,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let founding = self.setup.options.permanent_id.filter(|_| self.has_no_command());
         let label =
             Label::Activate { version, permanent_id: founding.unwrap_or(self.identity.cluster) };
-        self.append(Some(label.encode()), None, Some(term), CHANGE_LIMIT).await
+        self.append(Some(label.encode()), None, Some(term), self.stretch(CHANGE_LIMIT)).await
     }
 
     pub(crate) fn has_no_command(&self) -> bool {

@@ -76,13 +76,14 @@ impl<E: Env, M: Machine> Member<E, M> {
         node: NodeId,
         peer: &Peer,
     ) -> Option<Response<E>> {
-        let supported = match self.probe(peer, &self.channel_to(node, peer), PING_LIMIT).await {
-            Ok(supported) => supported,
-            Err(reason) => {
-                let reason = format!("node {node} does not report its versions: {reason}");
-                return Some(Response::Unavailable(reason));
-            }
-        };
+        let supported =
+            match self.probe(peer, &self.channel_to(node, peer), self.stretch(PING_LIMIT)).await {
+                Ok(supported) => supported,
+                Err(reason) => {
+                    let reason = format!("node {node} does not report its versions: {reason}");
+                    return Some(Response::Unavailable(reason));
+                }
+            };
         // An upgrade that timed out may still be in the log. After a tick, it is applied.
         if !supported.contains(self.supported().newest) && self.tick().await.is_none() {
             return Some(Response::NotLeader(self.leader()));

@@ -64,9 +64,20 @@ impl RaftOptions {
         SNAPSHOT_ROW_CHUNKS * self.snapshot_chunk_bytes
     }
 
+    /// `limit`, a deadline between nodes, for this heartbeat interval. Above
+    /// [`HEARTBEAT_INTERVAL_MAX`], all such deadlines grow by the same factor, and so keep their
+    /// relations.
+    #[must_use]
+    pub fn stretch(&self, limit: Duration) -> Duration {
+        if self.heartbeat_interval <= HEARTBEAT_INTERVAL_MAX {
+            return limit;
+        }
+        limit.mul_f64(self.heartbeat_interval.div_duration_f64(HEARTBEAT_INTERVAL_MAX))
+    }
+
     /// Sets the heartbeat interval and scales the election timeouts with it. Use this for networks
     /// with higher latency. The interval must be longer than the longest round trip between two
-    /// nodes, and at most [`HEARTBEAT_INTERVAL_MAX`].
+    /// nodes, and at most [`HEARTBEAT_INTERVAL_LIMIT`].
     ///
     /// All nodes of a cluster need the same interval. If a majority expects heartbeats more often
     /// than the leader sends them, the majority deposes one leader after another.

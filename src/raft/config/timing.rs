@@ -8,10 +8,14 @@ use std::time::Duration;
 /// [`RaftOptions::with_heartbeat_interval`](super::RaftOptions::with_heartbeat_interval).
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(40);
 
-/// Longest heartbeat interval that a node accepts. With this interval, an election takes up to two
-/// seconds. A read at a follower and a handover need two or more round trips. Their deadlines (see
-/// [`node`](crate::node)) do not allow round trips longer than this interval.
+/// Longest heartbeat interval with the usual deadlines between nodes. With this interval, an
+/// election takes up to two seconds. A longer one [stretches](super::RaftOptions::stretch) the
+/// deadlines.
 pub const HEARTBEAT_INTERVAL_MAX: Duration = Duration::from_millis(150);
+
+/// Longest heartbeat interval that `yakt node` accepts. A client's request at a follower needs two
+/// round trips, and its deadline of three seconds is never stretched.
+pub const HEARTBEAT_INTERVAL_LIMIT: Duration = Duration::from_secs(1);
 
 /// Shortest randomized election timeout (Raft §5.2).
 ///

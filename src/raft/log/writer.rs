@@ -17,7 +17,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::journal::Journal;
 use super::replay::Op;
-use crate::env::{Env, Worker};
+use crate::env::{Env, Worker, rt};
+use crate::metrics::Latency;
 use crate::probe::buggify;
 use crate::raft::config::{BATCH_WRITES_MAX, WAITING_APPENDS_MAX};
 use crate::raft::counter::Counter;
@@ -118,6 +119,7 @@ struct Shared<E: Env> {
     worker: E::Worker,
     observer: Option<Observer>,
     written: Counter,
+    syncs: Latency,
     /// One permit for each append that may wait.
     room: Arc<Semaphore>,
     state: Mutex<WriterState<E>>,
@@ -152,14 +154,19 @@ impl<E: Env> Writer<E> {
         let state =
             WriterState { disk: Disk::Idle(journal), waiting: VecDeque::new(), committed: None };
         let room = Arc::new(Semaphore::new(WAITING_APPENDS_MAX));
-        let written = Counter::default();
-        Self(Arc::new(Shared { worker, observer, written, room, state: Mutex::new(state) }))
+        let (written, syncs) = Default::default();
+        Self(Arc::new(Shared { worker, observer, written, syncs, room, state: Mutex::new(state) }))
     }
 
     /// Counts the written records. Each record takes one sync.
     #[must_use]
     pub fn written_records(&self) -> &Counter {
         &self.0.written
+    }
+
+    /// The time of each record, from its start to the end of its sync.
+    pub(crate) fn syncs(&self) -> &Latency {
+        &self.0.syncs
     }
 
     /// Queues encoded entries. Calls `flushed` when the entries are durable. Waits while too many
@@ -258,6 +265,7 @@ impl<E: Env> Writer<E> {
             change.append_to(&mut ops);
         }
         let counter = self.0.written.clone();
+        let begun = (!ops.is_empty()).then(rt::now::<E>);
         let work = move || {
             if !ops.is_empty() {
                 counter.record(journal.write(&ops)?);
@@ -266,7 +274,12 @@ impl<E: Env> Writer<E> {
             Ok((!closes).then_some(journal))
         };
         let writer = self.clone();
-        self.0.worker.run(work, move |written| writer.written(written, &stored, dones));
+        self.0.worker.run(work, move |written| {
+            if let Some(begun) = begun {
+                writer.0.syncs.record(rt::now::<E>() - begun);
+            }
+            writer.written(written, &stored, dones);
+        });
     }
 
     fn written(

@@ -68,11 +68,11 @@ impl<E: Env> Channel<E> {
     #[must_use]
     pub fn new(names: Names<E>, target: Target) -> Self {
         Self {
+            connect_deadline: names.stretch(CONNECT_DEADLINE),
             names,
             target: Arc::new(target),
             slot: Arc::default(),
             last_attempt: Arc::default(),
-            connect_deadline: CONNECT_DEADLINE,
             observer: None,
             health: None,
             sent: Counter::default(),
@@ -84,6 +84,11 @@ impl<E: Env> Channel<E> {
     #[must_use]
     pub fn with_connect_deadline(self, connect_deadline: Duration) -> Self {
         Self { connect_deadline, ..self }
+    }
+
+    /// See [`RaftOptions::stretch`](crate::raft::config::RaftOptions::stretch).
+    pub(crate) fn stretch(&self, limit: Duration) -> Duration {
+        self.names.stretch(limit)
     }
 
     /// Returns the channel with an observer, which receives all its messages.

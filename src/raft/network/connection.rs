@@ -18,6 +18,7 @@ use crate::probe::buggify;
 use crate::raft::config::{FRAME_BYTES_MAX, QUEUE_FRAMES_MAX, WATCH_INTERVAL};
 use crate::raft::counter::Counter;
 use crate::sync::Mutex;
+use crate::transport::Wire;
 
 /// Queued frames are batched into one write until the batch reaches this many bytes.
 const WRITE_BYTES_MAX: usize = 256 << 10;
@@ -86,7 +87,7 @@ impl<E: Env> Link<E> {
     /// Starts the task that serves `stream`. The task writes `hello` together with the first
     /// request, and counts all frames except `hello` in `sent`.
     pub(super) fn open(
-        stream: E::Stream,
+        stream: Wire<E::Stream>,
         hello: Vec<u8>,
         sent: Counter,
         reporter: Reporter<E>,
@@ -144,7 +145,7 @@ pub(super) fn not_connected() -> CallError {
 
 /// Runs a connection until it breaks or its last [`Link`] is dropped.
 async fn run<E: Env>(
-    stream: E::Stream,
+    stream: Wire<E::Stream>,
     writing: Writing,
     calls: Arc<Mutex<Calls<E>>>,
     closed: oneshot::Receiver<()>,

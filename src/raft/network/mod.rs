@@ -15,7 +15,7 @@
 //! |---|---|
 //! | `peers`, `peer` | openraft's view of the network, with a client for each peer |
 //! | [`client`], `connection` | the calling side: a channel that reopens its connection |
-//! | [`server`], `appends`, `receiving` | the answering side |
+//! | `entrance`, [`server`], `appends`, `receiving` | the answering side |
 //! | [`message`], [`frame`] | the requests and answers, and their bytes |
 //! | [`names`], [`health`] | remembered addresses, and which peers answer |
 
@@ -24,6 +24,7 @@ mod ask;
 pub mod client;
 mod commit_notices;
 mod connection;
+mod entrance;
 pub mod frame;
 pub mod health;
 mod inbox;
@@ -43,6 +44,7 @@ mod slots;
 pub use super::config::HELLO_BYTES_MAX;
 pub use ask::ask;
 pub use client::{CallError, Channel};
+pub use entrance::Entrance;
 pub use moves::Moves;
 pub use names::Names;
 pub use peer::PeerClient;

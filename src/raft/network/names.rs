@@ -29,8 +29,11 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 use crate::env::{Env, rt};
-use crate::raft::config::{ADDRESS_PATIENCE, ADDRESSES_MAX, LOOKUP_INTERVAL, LOOKUP_PATIENCE};
+use crate::raft::config::{
+    ADDRESS_PATIENCE, ADDRESSES_MAX, LOOKUP_INTERVAL, LOOKUP_PATIENCE, RaftOptions,
+};
 use crate::sync::Mutex;
+use crate::transport::{Transport, Wire};
 
 /// Largest number of remembered names. A cluster has far fewer members. The other names are former
 /// addresses.
@@ -41,6 +44,8 @@ const NAMES_MAX: usize = 256;
 #[derive(Clone)]
 pub struct Names<E: Env> {
     env: E,
+    transport: Transport,
+    options: Arc<RaftOptions>,
     known: Arc<Mutex<Known<E>>>,
 }
 
@@ -128,7 +133,19 @@ impl<E: Env> Names<E> {
     #[must_use]
     pub fn new(env: E) -> Self {
         let known = Known { names: BTreeMap::new(), uses: 0 };
-        Self { env, known: Arc::new(Mutex::new(known)) }
+        let (transport, options) = Default::default();
+        Self { env, transport, options, known: Arc::new(Mutex::new(known)) }
+    }
+
+    /// The resolver of a node with this transport and these options.
+    #[must_use]
+    pub fn of_node(self, transport: Transport, options: RaftOptions) -> Self {
+        Self { transport, options: Arc::new(options), ..self }
+    }
+
+    /// See [`RaftOptions::stretch`].
+    pub(super) fn stretch(&self, limit: Duration) -> Duration {
+        self.options.stretch(limit)
     }
 
     /// The environment in which names are resolved.
@@ -143,8 +160,8 @@ impl<E: Env> Names<E> {
     ///
     /// The error of the lookup, if no address is remembered; otherwise the error of the last
     /// address tried.
-    pub async fn connect(&self, addr: &str) -> io::Result<E::Stream> {
-        self.connect_patiently(addr, ADDRESS_PATIENCE).await
+    pub async fn connect(&self, addr: &str) -> io::Result<Wire<E::Stream>> {
+        self.connect_patiently(addr, self.stretch(ADDRESS_PATIENCE)).await
     }
 
     /// Like [`connect`](Self::connect), but waits for up to `patience` at each address except the
@@ -153,7 +170,11 @@ impl<E: Env> Names<E> {
         &self,
         addr: &str,
         patience: Duration,
-    ) -> io::Result<E::Stream> {
+    ) -> io::Result<Wire<E::Stream>> {
+        self.transport.open(self.reach(addr, patience).await?, addr).await
+    }
+
+    async fn reach(&self, addr: &str, patience: Duration) -> io::Result<E::Stream> {
         let mut candidates = self.resolve(addr).await?;
         let Some(last) = candidates.pop() else {
             let message = format!("the name in {addr} has no address");

@@ -82,6 +82,10 @@ impl<E: Env> PeerClient<E> {
         }
     }
 
+    fn append_deadline(&self) -> Duration {
+        self.bulk.stretch(APPEND_DEADLINE)
+    }
+
     fn check_silence(&self) -> Result<(), Rpc<E>> {
         if self.network.is_silent() {
             let error =
@@ -203,8 +207,10 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         self.check_silence()?;
         self.follow();
         let vote = rpc.vote;
-        let answer = self.bulk.call(self.append(rpc), APPEND_DEADLINE).await;
-        match answer.map_err(|error| self.error(error, RPCTypes::AppendEntries, APPEND_DEADLINE))? {
+        let answer = self.bulk.call(self.append(rpc), self.append_deadline()).await;
+        match answer
+            .map_err(|error| self.error(error, RPCTypes::AppendEntries, self.append_deadline()))?
+        {
             Response::Append(result) => {
                 self.note(vote, &result);
                 Ok(result.into())
@@ -234,9 +240,10 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
             }
             self.check_silence()?;
             self.follow();
-            let connected = self.bulk.connect(APPEND_DEADLINE).await;
-            connected
-                .map_err(|error| self.error(error, RPCTypes::AppendEntries, APPEND_DEADLINE))?;
+            let connected = self.bulk.connect(self.append_deadline()).await;
+            connected.map_err(|error| {
+                self.error(error, RPCTypes::AppendEntries, self.append_deadline())
+            })?;
             let peer = &*self;
             let answers = coalesce::<E, _>(input, &self.network.awaited, COMMIT_NOTICE_DELAY_MAX)
                 // `begin` queues the request immediately. Requests are therefore sent in order, and
@@ -245,12 +252,12 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
                 .map(move |request| {
                     let vote = request.vote;
                     let spoken = peer.check_silence();
-                    let begun =
-                        spoken.map(|()| peer.bulk.begin(peer.append(request), APPEND_DEADLINE));
+                    let begun = spoken
+                        .map(|()| peer.bulk.begin(peer.append(request), peer.append_deadline()));
                     async move {
                         let answer = match begun {
                             Ok(answer) => answer.await.map_err(|error| {
-                                peer.error(error, RPCTypes::AppendEntries, APPEND_DEADLINE)
+                                peer.error(error, RPCTypes::AppendEntries, peer.append_deadline())
                             }),
                             Err(silent) => Err(silent),
                         };

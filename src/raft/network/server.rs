@@ -16,11 +16,12 @@ use std::sync::Arc;
 
 use openraft::AsyncRuntime;
 use openraft::raft::VoteResponse;
-use openraft_rt::Select4;
+use openraft_rt::{Select2, Select4};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::appends::append_queue;
+use super::entrance::Entrance;
 use super::frame;
 use super::inbox::{self, Incoming, Room};
 pub use super::local::{LeaderHeard, Local};
@@ -35,6 +36,7 @@ use crate::raft::config::{
 use crate::raft::counter::Counter;
 use crate::raft::observe::{Observer, Step};
 use crate::raft::types::{NodeId, TypeConfig};
+use crate::transport::Wire;
 
 /// The state that all connections of a node share.
 #[derive(Clone)]
@@ -48,6 +50,7 @@ struct Shared {
 /// the requests that do not concern Raft itself.
 pub async fn serve<E: Env, H, F>(
     listener: E::Listener,
+    entrance: Entrance<E>,
     connections_max: usize,
     local: Local<E>,
     handle: H,
@@ -71,7 +74,9 @@ pub async fn serve<E: Env, H, F>(
                     tracing::warn!(%address, connections_max, omitted_lines, "too many connections on the Raft port whose callers have not named this cluster; the oldest one is closed");
                 }
                 let (local, shared, handle) = (local.clone(), shared.clone(), handle.clone());
-                rt::detach::<E>(connection(stream, admitted, local, shared, handle));
+                let entrance = entrance.clone();
+                let entering = async move { entrance.admit(stream, &address).await };
+                rt::detach::<E>(connection(entering, admitted, local, shared, handle));
             }
             Err(error) => {
                 if let Some(omitted_lines) = failures.note(rt::now::<E>()) {
@@ -84,7 +89,7 @@ pub async fn serve<E: Env, H, F>(
 }
 
 async fn connection<E: Env, H, F>(
-    stream: E::Stream,
+    entering: impl Future<Output = Option<Wire<E::Stream>>> + Send,
     admitted: Admitted,
     local: Local<E>,
     shared: Shared,
@@ -93,12 +98,15 @@ async fn connection<E: Env, H, F>(
     H: Fn(Request<E>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Response<E>> + Send + 'static,
 {
+    let Admitted { slot, evicted, .. } = admitted;
+    let mut evicted = Box::pin(until_evicted(evicted));
+    let Select2::First(Some(stream)) = rt::race::<E, _, _>(entering, evicted.as_mut()).await else {
+        return;
+    };
     let (reader, writer) = tokio::io::split(stream);
     let (answers, outgoing) = mpsc::channel(ANSWERS_MAX);
     let (mut stop, sent) = (local.stop.clone(), local.sent.clone());
     let stopped = async move { drop(stop.wait_for(|stop| *stop).await.map(|_| ())) };
-    let Admitted { slot, evicted, .. } = admitted;
-    let evicted = until_evicted(evicted);
     // `select4` would reserve room for each unboxed future five times.
     let reading = Box::pin(read(BufReader::new(reader), slot, local, shared, handle, answers));
     let writing = Box::pin(write(writer, outgoing, sent));

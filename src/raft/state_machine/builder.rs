@@ -1,6 +1,7 @@
 //! Takes a snapshot.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use openraft::RaftSnapshotBuilder;
 use openraft::storage::Snapshot;
@@ -10,6 +11,7 @@ use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::raft::any_machine::NodeSnapshot;
 use crate::raft::database::{Rows, SnapshotData, SnapshotStore};
+use crate::raft::timings::Timings;
 use crate::raft::types::{Membership, SnapshotMeta, TypeConfig};
 
 /// Takes a snapshot of one applied state.
@@ -18,6 +20,7 @@ pub struct SnapshotBuilder<E: Env, M> {
     pub(super) current: AppliedState<rt::Instant<E>, M>,
     /// The snapshot in format 1, if commands of that format may follow.
     pub(super) former: Option<Vec<u8>>,
+    pub(super) timings: Timings,
 }
 
 impl<E: Env, M: Machine> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<E, M> {
@@ -35,10 +38,13 @@ impl<E: Env, M: Machine> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<
             None => state.encode_in_pieces(rows.row_bytes(), |piece| rows.push(piece)),
             Some(bytes) => rows.push_all(&bytes),
         };
+        let begun = rt::now::<E>();
         self.snapshots.save(&meta, encode).await?;
+        self.timings.snapshot.record(rt::now::<E>() - begun);
         let saved = self.snapshots.find().await?;
         let (meta, snapshot) =
             saved.ok_or_else(|| io::Error::other("the snapshot that was just saved is missing"))?;
+        self.timings.snapshot_bytes.store(snapshot.len(), Ordering::Relaxed);
         Ok(Snapshot { meta, snapshot })
     }
 }

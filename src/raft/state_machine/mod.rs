@@ -12,6 +12,7 @@
 
 use std::io;
 use std::ops::Deref;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::{Stream, StreamExt};
@@ -27,6 +28,7 @@ use super::counter::Counter;
 use super::database::{SnapshotData, SnapshotStore};
 use super::incompatible::Incompatible;
 use super::observe::{Observer, Step};
+use super::timings::Timings;
 use super::types::{EntryId, LogEntry, Membership, Reply, SnapshotMeta, TermIndex, TypeConfig};
 use crate::codec::DecodeError;
 use crate::env::{Env, rt};
@@ -118,6 +120,7 @@ pub struct StateMachine<E: Env, M: Machine> {
     /// The number of bytes in `appended` when the latest snapshot was begun.
     snapshotted_bytes: u64,
     due: watch::Sender<()>,
+    timings: Timings,
 }
 
 impl<E: Env, M: Machine> std::fmt::Debug for StateMachine<E, M> {
@@ -159,8 +162,14 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
             appended,
             snapshotted_bytes: 0,
             due,
+            timings: Timings::default(),
         };
         (machine, applied_states, snapshot_due)
+    }
+
+    /// This state machine, with its measurements going to `timings`.
+    pub(crate) fn measured(self, timings: Timings) -> Self {
+        Self { timings, ..self }
     }
 
     /// Receives the reason if this program cannot read an entry or a snapshot.
@@ -256,7 +265,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig<E>>>> + Unpin + OptionalSend,
     {
-        let mut answers = Vec::new();
+        let (mut answers, begun) = (Vec::new(), rt::now::<E>());
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             assert_eq!(
@@ -281,6 +290,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         }
         // Publish before answering, so that a client can read its acknowledged write on this node.
         self.publish();
+        self.timings.apply.record(rt::now::<E>() - begun);
         for (responder, reply) in answers {
             responder.send(reply);
         }
@@ -294,7 +304,8 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         let current = self.current.read(Clone::clone);
         self.observe(Step::SnapshotBegun(current.applied));
         self.note_snapshot();
-        SnapshotBuilder { snapshots: self.snapshots.clone(), current, former: self.former.encode() }
+        let (snapshots, timings) = (self.snapshots.clone(), self.timings.clone());
+        SnapshotBuilder { snapshots, current, former: self.former.encode(), timings }
     }
 
     async fn install_snapshot(
@@ -312,6 +323,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
             self.breaches.report(&breach);
             return Err(io::Error::other(breach));
         }
+        self.timings.snapshot_bytes.store(data.len() as u64, Ordering::Relaxed);
         self.snapshots.save(meta, move |rows| rows.push_all(&data)).await?;
         let (is_starting, clock) = self.current.read(|old| (old.applied.is_none(), old.clock));
         let membership = Arc::new(meta.last_membership.clone());

@@ -87,7 +87,7 @@ fn policy(status: &ClusterStatus) -> String {
     // header.
     let members = status.nodes.iter().filter(|member| member.http.parse::<Authority>().is_ok());
     for member in members.filter(|member| !member.http.contains(['@', '[', ';', ','])) {
-        let _ = write!(policy, " http://{}", member.http);
+        let _ = write!(policy, " http://{0} https://{0}", member.http);
     }
     policy
 }

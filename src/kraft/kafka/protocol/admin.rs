@@ -21,6 +21,7 @@ messages! {
         id: Uuid [7..],
         error: i16,
         message: Option<String>,
+        config_error: i16 [5..] {0},
         partitions: i32 [5..] = -1,
         replication_factor: i16 [5..] = -1,
         configs: Option<Vec<CreatedConfig>> [5..] = Some(Vec::new()),

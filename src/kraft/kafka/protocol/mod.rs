@@ -20,6 +20,7 @@ pub mod brokers;
 pub mod code;
 pub mod quorum;
 pub mod records;
+pub mod security;
 pub mod wire;
 
 use self::wire::{Field, Form, Malformed, Reader, Writer};
@@ -75,11 +76,16 @@ macro_rules! with_apis {
     ($then:ident) => {
         $then! {
             quorum::FetchRequest => FetchResponse, 1, 17..=18, 12, fetch;
+            security::SaslHandshakeRequest => SaslHandshakeResponse, 17, 0..=1, 99, begin_sasl;
             quorum::ApiVersionsRequest => ApiVersionsResponse, 18, 0..=4, 3, api_versions;
             admin::CreateTopicsRequest => CreateTopicsResponse, 19, 2..=7, 5, create_topics;
             admin::DeleteTopicsRequest => DeleteTopicsResponse, 20, 1..=6, 4, delete_topics;
+            security::DescribeAclsRequest => DescribeAclsResponse, 29, 1..=3, 2, describe_acls;
+            security::CreateAclsRequest => CreateAclsResponse, 30, 1..=3, 2, create_acls;
+            security::DeleteAclsRequest => DeleteAclsResponse, 31, 1..=3, 2, delete_acls;
             admin::DescribeConfigsRequest => DescribeConfigsResponse, 32, 1..=4, 4, describe_configs;
             admin::AlterConfigsRequest => AlterConfigsResponse, 33, 0..=2, 2, replace_configs;
+            security::SaslAuthenticateRequest => SaslAuthenticateResponse, 36, 0..=2, 2, sign_in;
             admin::CreatePartitionsRequest => CreatePartitionsResponse, 37, 0..=3, 2, grow_topics;
             admin::ElectLeadersRequest => ElectLeadersResponse, 43, 0..=2, 2, elect_leaders;
             admin::IncrementalAlterConfigsRequest => AlterConfigsResponse, 44, 0..=1, 1, edit_configs;
@@ -87,6 +93,9 @@ macro_rules! with_apis {
                 => AlterPartitionReassignmentsResponse, 45, 0..=1, 0, move_partitions;
             admin::ListPartitionReassignmentsRequest
                 => ListPartitionReassignmentsResponse, 46, 0..=0, 0, list_moves;
+            security::AlterClientQuotasRequest => AlterClientQuotasResponse, 49, 0..=1, 1, alter_quotas;
+            security::AlterUserScramCredentialsRequest
+                => AlterUserScramCredentialsResponse, 51, 0..=0, 0, alter_scram;
             quorum::DescribeQuorumRequest => DescribeQuorumResponse, 55, 0..=2, 0, describe_quorum;
             brokers::AlterPartitionRequest => AlterPartitionResponse, 56, 2..=3, 0, alter_isrs;
             admin::UpdateFeaturesRequest => UpdateFeaturesResponse, 57, 0..=2, 0, update_features;

@@ -1,9 +1,11 @@
 //! The records of `__cluster_metadata`, in their versions for `metadata.version` 25 to 29.
 
+use bytes::Bytes;
 use uuid::Uuid;
 
 use super::brokers::BrokerListener;
 use super::quorum::{Endpoint, FeatureLevels};
+use super::security::EntityPart;
 use super::wire::{Field, Form, Malformed, Reader, Writer, messages};
 
 messages! {
@@ -39,6 +41,20 @@ messages! {
     FeatureLevelRecord { name: String, level: i16 }
     ProducerIdsRecord { broker_id: i32, broker_epoch: i64, next_id: i64 }
     NoOpRecord {}
+    AclRecord {
+        id: Uuid,
+        resource_type: i8,
+        name: String,
+        pattern: i8,
+        principal: String,
+        host: String,
+        operation: i8,
+        permission: i8,
+    }
+    RemoveAclRecord { id: Uuid }
+    QuotaRecord { entity: Vec<EntityPart>, name: String, value_bits: i64, removes: bool }
+    ScramRecord { name: String, mechanism: i8, salt: Bytes, stored_key: Bytes, server_key: Bytes, iterations: i32 }
+    RemoveScramRecord { name: String, mechanism: i8 }
 
     SnapshotHeaderRecord { version: i16, last_timestamp_ms: i64 }
     SnapshotFooterRecord { version: i16 }
@@ -107,9 +123,14 @@ records! {
         Partition(PartitionRecord) = 3, 2;
         Config(ConfigRecord) = 4, 0;
         RemoveTopic(RemoveTopicRecord) = 9, 0;
+        Scram(ScramRecord) = 11, 0;
         FeatureLevel(FeatureLevelRecord) = 12, 0;
+        Quota(QuotaRecord) = 14, 0;
         ProducerIds(ProducerIdsRecord) = 15, 0;
+        Acl(AclRecord) = 18, 0;
+        RemoveAcl(RemoveAclRecord) = 19, 0;
         NoOp(NoOpRecord) = 20, 0;
+        RemoveScram(RemoveScramRecord) = 22, 0;
     }
     control {
         SnapshotHeader(SnapshotHeaderRecord) = 3;

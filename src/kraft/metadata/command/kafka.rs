@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Change, ConfigChange, Incarnation, ReassignPartition, UpdateFeature};
 use crate::kraft::metadata::{
-    ClientResource, ConfigResource, KafkaClusterId, KafkaController, PartitionId, Uuid,
+    Acl, ClientResource, ConfigResource, KafkaClusterId, KafkaController, PartitionId, QuotaEntity,
+    ScramKeys, ScramMechanism, Uuid,
 };
 use crate::raft::NodeId;
 
@@ -41,6 +42,12 @@ pub(crate) enum KafkaChange {
     UpdateFeatures(Vec<UpdateFeature>),
     /// Like [`Change::ReassignPartition`], but refuses another number of replicas (KIP-860).
     ReassignEqually(ReassignPartition),
+    /// Creates or deletes ACLs, unless that is done already.
+    AlterAcls { acls: Vec<Acl>, exist: bool },
+    /// Sets or deletes credentials of one user. A deletion is refused if it finds none of them.
+    AlterScram { user: String, changes: Vec<(ScramMechanism, Option<ScramKeys>)> },
+    /// Sets or removes quotas. A value has the bits of an `f64`.
+    AlterQuotas { entity: QuotaEntity, changes: Vec<(String, Option<u64>)> },
 }
 
 /// The log directory of one replica.

@@ -44,8 +44,10 @@ const CLIENT_PROPERTIES: &[&str] = &[
     "client_source_port",
 ];
 
-/// The endings of the names of Kafka's secret configs. A listener's name may precede them.
+/// The endings of the names of secret configs, in Kafka and in its plug-ins. A listener's name may precede them.
 const SECRET_ENDINGS: &[&str] = &[
+    ".credentials",
+    ".token",
     "jaas.config",
     "keystore.certificate.chain",
     "keystore.key",

@@ -9,7 +9,7 @@ use super::placement::Placement;
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{Row, Slot, Slots, State, TopicNumber};
 use crate::kraft::metadata::{
-    BrokerId, ClientConfig, KafkaClusterId, PartitionId, Record, Timestamp, Uuid,
+    BrokerId, ClientConfig, KafkaClusterId, PartitionId, Record, SecurityRecord, Timestamp, Uuid,
 };
 
 /// Examining this many partitions takes about as long as changing one.
@@ -38,6 +38,8 @@ pub(super) enum Step {
     Controllers(Controllers),
     /// Sets a config of a group or subscription.
     ClientConfig(Arc<ClientConfig>),
+    /// Sets an ACL, a credential, a quota or a secret config.
+    Security(Arc<SecurityRecord>),
     /// Creates partitions of a topic, with consecutive numbers from `next`. Each takes `cost` from
     /// the budget.
     Create { topic: Uuid, next: PartitionId, placement: Peekable<Placement>, cost: usize },
@@ -102,6 +104,10 @@ impl Step {
             }
             Self::ClientConfig(config) => {
                 state.replay_client_config(now, Arc::clone(config));
+                true
+            }
+            Self::Security(record) => {
+                state.replay_security(now, Arc::clone(record));
                 true
             }
             Self::Create { topic, next, placement, cost } => {

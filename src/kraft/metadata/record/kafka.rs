@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::kraft::metadata::{
-    BrokerId, ConfigName, ConfigValue, Host, ListenerName, PartitionRecord, Port, Record, Uuid,
+    BrokerId, ConfigName, ConfigValue, Host, ListenerName, PartitionRecord, Port, Record,
+    SecurityRecord, Uuid,
 };
 use crate::raft::NodeId;
 
@@ -82,4 +83,5 @@ pub(crate) enum KafkaRecord {
     Partition(PartitionRecord, Option<BrokerId>, Vec<Uuid>),
     Controllers(Controllers),
     ClientConfig(Arc<ClientConfig>),
+    Security(Arc<SecurityRecord>),
 }

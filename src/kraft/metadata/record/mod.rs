@@ -24,12 +24,14 @@ use super::Timestamp;
 
 mod broker;
 mod kafka;
+mod security;
 mod setting;
 mod topic;
 
 pub use self::broker::{RegisterBrokerRecord, RegistrationChangeBrokerRecord};
 pub(crate) use self::kafka::{ClientConfig, Controllers, KafkaRecord};
 pub use self::kafka::{ClientResource, KafkaController};
+pub use self::security::{Acl, QuotaEntity, ScramKeys, ScramMechanism, SecurityRecord};
 pub use self::setting::{
     ConfigRecord, FeatureLevelRecord, ProducerIdBlockRecord, ProducerIdsRecord,
 };

@@ -55,6 +55,7 @@ pub(super) use self::chunked::ChunkedList;
 pub use self::kafka::KafkaMode;
 pub(super) use self::kafka::{Content, placeholder};
 use self::kept::KeptRecords;
+pub use self::partitions::PartitionTroubles;
 pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Row, Slot, Slots};
 pub(super) use self::producers::Producers;
 pub(super) use self::recent::RecentChange;

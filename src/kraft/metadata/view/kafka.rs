@@ -98,6 +98,8 @@ impl State {
             let (resource, name, value) = (resource.clone(), name.clone(), Some(value.clone()));
             KafkaRecord::ClientConfig(Arc::new(ClientConfig { resource, name, value }))
         });
-        head.map(KafkaRecord::Plain).chain(topics).chain(configs).chain(clients)
+        let security = self.kafka().into_iter().flat_map(KafkaMode::security_records);
+        let security = security.map(|record| KafkaRecord::Security(record.into()));
+        head.map(KafkaRecord::Plain).chain(topics).chain(configs).chain(clients).chain(security)
     }
 }

@@ -112,6 +112,11 @@ impl State {
         self.partitions.len()
     }
 
+    /// The numbers of partitions that need attention. Costs O(1).
+    pub const fn partition_troubles(&self) -> crate::kraft::metadata::PartitionTroubles {
+        self.partitions.troubles()
+    }
+
     /// The partitions with a reassignment in progress. The iterator owns its contents, so commands
     /// can be applied while it is read.
     pub fn reassigned_partitions(

@@ -2,10 +2,12 @@
 //!
 //! A topic's configs follow the usual rules. A broker checks a change of broker configs before it
 //! forwards the change, so any name is accepted here. Each value is written even if it is unchanged,
-//! because that makes a broker read its key stores again.
+//! because that makes a broker read its key stores again. Secret values are kept apart from the other
+//! configs, so that only brokers get them.
 
 use std::sync::Arc;
 
+use crate::access::Secret;
 use crate::kraft::metadata::config::{
     Proposed, check_client_configs, check_readable, config_definition, edit_list, is_in_file,
     is_list, is_secret,
@@ -16,13 +18,19 @@ use crate::kraft::metadata::decide::{Decider, Decision};
 use crate::kraft::metadata::limits::CONFIG_CHANGES_MAX;
 use crate::kraft::metadata::state::KafkaMode;
 use crate::kraft::metadata::{
-    AlterConfigs, ClientConfig, ClientResource, ConfigChange, ConfigName, ConfigOperation,
-    ConfigRecord, ConfigResource, ConfigValue, KafkaResource, Rejection, RejectionCode,
-    ResourceType, Stamped,
+    AlterConfigs, BrokerId, ClientConfig, ClientResource, ConfigChange, ConfigName,
+    ConfigOperation, ConfigRecord, ConfigResource, ConfigValue, KafkaResource, Rejection,
+    RejectionCode, ResourceType, SecurityRecord, Stamped,
 };
 
 fn not_a_list(name: &ConfigName) -> Rejection {
     invalid_config(format!("config {name} is not a known list; set its whole value"))
+}
+
+/// The broker, or `Some(None)` for all brokers. `None` for a topic.
+#[expect(clippy::option_option, reason = "the inner one is that of the resource")]
+const fn brokers(resource: &ConfigResource) -> Option<Option<BrokerId>> {
+    if let ConfigResource::Broker(id) = resource { Some(*id) } else { None }
 }
 
 impl Decider<'_> {
@@ -39,7 +47,9 @@ impl Decider<'_> {
         }
         let set: Vec<_> = match resource {
             KafkaResource::Cluster(it) => {
-                self.state.configs.of(it).map(|(name, _)| name.clone()).collect()
+                let secret =
+                    brokers(it).into_iter().flat_map(|of| kafka.security.password_names(of));
+                self.state.configs.of(it).map(|(name, _)| name).chain(secret).cloned().collect()
             }
             KafkaResource::Client(it) => kafka.configs_of(it).into_keys().collect(),
         };
@@ -83,11 +93,10 @@ impl Decider<'_> {
         for ConfigChange { name, operation } in changes {
             let definition = config_definition(ResourceType::Broker, name.as_str());
             let value = match (definition.filter(|it| !is_in_file(it.name)), operation) {
-                (_, ConfigOperation::Set(_)) if is_secret(name.as_str()) => {
-                    return Err(invalid_config(format!(
-                        "config {name} is secret, and every reader of the metadata would see it; \
-                         set it in the files of the brokers"
-                    )));
+                (_, operation) if is_secret(name.as_str()) => {
+                    let record = password(resource, name, operation)?;
+                    decision.steps.push_back(Step::Security(record.into()));
+                    continue;
                 }
                 (Some(definition), operation) => {
                     let value = self.changed_value(resource, definition, &operation)?;
@@ -131,6 +140,20 @@ impl Decider<'_> {
         check_client_configs(resource, &configs).map_err(invalid_config)?;
         Ok(decision)
     }
+}
+
+fn password(
+    resource: &ConfigResource,
+    name: ConfigName,
+    operation: ConfigOperation,
+) -> Result<SecurityRecord, Rejection> {
+    let value = match operation {
+        ConfigOperation::Set(value) => Some(value),
+        ConfigOperation::Delete => None,
+        _ => return Err(not_a_list(&name)),
+    };
+    check_readable(&name, value.as_ref()).map_err(invalid_config)?;
+    Ok(SecurityRecord::Password(brokers(resource).flatten(), name, value.map(Secret::new)))
 }
 
 /// `list` with or without the items of `changed`.

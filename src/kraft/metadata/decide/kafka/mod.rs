@@ -5,6 +5,7 @@
 //! | `harm` | the states and changes that Kafka's brokers cannot live with |
 //! | `directories` | log directories |
 //! | `configs` | configs as Kafka's controller takes them |
+//! | `security` | ACLs, SCRAM credentials and client quotas |
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use crate::kraft::metadata::{
 mod configs;
 mod directories;
 mod harm;
+mod security;
 
 /// Like [`decide`](super::decide), for a command of Kafka mode.
 pub(in crate::kraft::metadata) fn decide_for_kafka(
@@ -57,6 +59,11 @@ pub(in crate::kraft::metadata) fn decide_for_kafka(
         }
         KafkaChange::UpdateFeatures(updates) => decider.update_features(updates),
         KafkaChange::ReassignEqually(change) => decider.reassign_equally(change),
+        KafkaChange::AlterAcls { acls, exist } => Ok(decider.alter_acls(kafka, acls, *exist)),
+        KafkaChange::AlterScram { user, changes } => decider.alter_scram(kafka, user, changes),
+        KafkaChange::AlterQuotas { entity, changes } => {
+            Ok(decider.alter_quotas(kafka, entity, changes))
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use crate::kraft::metadata::limits::{KEPT_BYTES_MAX, RECORDS_KEPT_MAX};
 use crate::kraft::metadata::state::kept::weight;
 use crate::kraft::metadata::state::{ChunkedList, Row};
-use crate::kraft::metadata::{KafkaRecord, Record, Timestamp, Uuid};
+use crate::kraft::metadata::{KafkaRecord, Record, SecurityRecord, Timestamp, Uuid};
 use crate::probe::buggify;
 
 /// The number of entries that a simulated node sometimes keeps.
@@ -36,6 +36,7 @@ impl Content {
             Self::Partition { .. } => 0,
             Self::Other(other) => match &**other {
                 KafkaRecord::ClientConfig(config) => config.bytes(),
+                KafkaRecord::Security(record) => SecurityRecord::bytes_of(record),
                 _ => 0,
             },
         }

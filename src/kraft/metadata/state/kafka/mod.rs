@@ -13,17 +13,19 @@ use serde::{Deserialize, Serialize};
 use self::directories::{Directories, WrittenDirectories};
 pub(in crate::kraft::metadata) use self::log::Content;
 use self::log::Log;
+use self::security::Security;
 use super::{Row, Slot, State};
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::{
     BrokerId, ClientConfig, ClientResource, ConfigName, ConfigValue, FeatureLevelRecord,
-    KRAFT_VERSION, KafkaClusterId, KafkaController, KafkaRecord, Record, RecordOffset, Stamped,
-    Timestamp, Uuid,
+    KRAFT_VERSION, KafkaClusterId, KafkaController, KafkaRecord, Record, RecordOffset,
+    SecurityRecord, Stamped, Timestamp, Uuid,
 };
 
 mod directories;
 mod log;
 mod resume;
+mod security;
 
 type ClientConfigs = OrdMap<ClientResource, BTreeMap<ConfigName, ConfigValue>>;
 
@@ -35,6 +37,7 @@ pub struct KafkaMode {
     pub(in crate::kraft::metadata) controllers: Controllers,
     configs: ClientConfigs,
     pub(in crate::kraft::metadata) directories: Directories,
+    pub(crate) security: Security,
     /// Not part of snapshots and digests.
     pub(in crate::kraft::metadata) log: Log,
 }
@@ -47,6 +50,7 @@ pub(super) struct WrittenKafkaMode {
     controllers: Vec<KafkaController>,
     configs: Vec<(ClientResource, BTreeMap<ConfigName, ConfigValue>)>,
     directories: WrittenDirectories,
+    security: Vec<SecurityRecord>,
 }
 
 impl KafkaMode {
@@ -75,6 +79,11 @@ impl KafkaMode {
         })
     }
 
+    /// The ACLs, SCRAM credentials, client quotas and secret configs.
+    pub fn security_records(&self) -> impl Iterator<Item = SecurityRecord> {
+        self.security.records()
+    }
+
     /// The configs of one resource.
     pub(crate) fn configs_of(
         &self,
@@ -90,11 +99,15 @@ impl KafkaMode {
             controllers: self.controllers().cloned().collect(),
             configs: self.configs.clone().into_iter().collect(),
             directories: self.directories.written(),
+            security: self.security_records().collect(),
         }
     }
 
     pub(super) fn restore(written: WrittenKafkaMode) -> Self {
+        let mut security = Security::default();
+        written.security.into_iter().for_each(|record| security.replay(record));
         Self {
+            security,
             cluster_id: written.cluster_id,
             first_offset: written.first_offset,
             controllers: Arc::new(written.controllers.into_iter().map(|c| (c.node, c)).collect()),
@@ -129,6 +142,7 @@ impl State {
             controllers: Controllers::default(),
             configs: ClientConfigs::default(),
             directories,
+            security: Security::default(),
             log: Log::default(),
         });
     }
@@ -160,6 +174,17 @@ impl State {
             kafka.configs.insert(config.resource.clone(), all);
         }
         self.replay_unwatched(now, KafkaRecord::ClientConfig(config));
+    }
+
+    /// Sets or removes an ACL, a credential, a quota or a secret config. Takes one offset.
+    pub(in crate::kraft::metadata) fn replay_security(
+        &mut self,
+        now: Timestamp,
+        record: Arc<SecurityRecord>,
+    ) {
+        let Some(kafka) = &mut self.kafka else { return };
+        kafka.security.replay((*record).clone());
+        self.replay_unwatched(now, KafkaRecord::Security(record));
     }
 
     fn replay_unwatched(&mut self, now: Timestamp, record: KafkaRecord) {

@@ -25,10 +25,12 @@ mod roles;
 mod row;
 mod slot_map;
 mod slot_set;
+mod troubles;
 
 pub(crate) use self::elections::ElectionCounts;
 pub(super) use self::origins::{Origins, WrittenOrigins};
 pub(in crate::kraft::metadata) use self::row::{Lists, Replicas, Row};
+pub use self::troubles::PartitionTroubles;
 
 /// The index of a partition in the vector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -190,6 +192,10 @@ impl Partitions {
 
     pub(in crate::kraft::metadata) const fn elections(&self) -> ElectionCounts {
         self.elections
+    }
+
+    pub(in crate::kraft::metadata) const fn troubles(&self) -> PartitionTroubles {
+        self.index.roles.troubles
     }
 
     /// All partitions, in the order of their slots.

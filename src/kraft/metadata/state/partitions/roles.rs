@@ -9,6 +9,7 @@ use imbl::{OrdMap, OrdSet};
 use super::Slot;
 use super::row::{Lists, Row};
 use super::slot_set::SlotSet;
+use super::troubles::PartitionTroubles;
 use crate::kraft::metadata::BrokerId;
 use crate::kraft::metadata::state::bulk_load;
 
@@ -20,6 +21,7 @@ pub(super) struct Roles {
     leaderless: OrdSet<(BrokerId, Slot)>,
     /// Partitions with a reassignment in progress.
     reassigned: OrdSet<Slot>,
+    pub(super) troubles: PartitionTroubles,
 }
 
 /// The partitions whose ISR contains one particular broker.
@@ -52,8 +54,10 @@ impl Roles {
     pub(super) fn of<'a>(rows: impl Iterator<Item = (Slot, &'a Row)>) -> Self {
         let mut in_sync = BTreeMap::<BrokerId, (Vec<Slot>, u32)>::new();
         let (mut leaderless, mut reassigned) = (Vec::new(), Vec::new());
+        let mut troubles = PartitionTroubles::default();
         for (slot, row) in rows {
             let lists = row.lists();
+            troubles.change(&Lists::NONE, &lists);
             for id in &*lists.isr {
                 let (slots, led) = in_sync.entry(*id).or_default();
                 slots.push(slot);
@@ -73,11 +77,13 @@ impl Roles {
             in_sync: in_sync.collect(),
             leaderless: bulk_load::set(leaderless.into_iter()),
             reassigned: bulk_load::set(reassigned.into_iter()),
+            troubles,
         }
     }
 
     /// Records that the lists of a partition changed from `before` to `after`.
     pub(super) fn change(&mut self, slot: Slot, before: &Lists<'_>, after: &Lists<'_>) {
+        self.troubles.change(before, after);
         let joined = after.isr.iter().filter(|id| !before.isr.contains(id));
         for id in before.isr.iter().chain(joined) {
             self.change_role(*id, slot, Role::of(*id, before), Role::of(*id, after));

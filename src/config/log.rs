@@ -1,4 +1,4 @@
-//! The log of `yakt node`, on standard error: best effort.
+//! The log of a node's process, on standard error: best effort.
 //!
 //! Standard error may be full (`2>/dev/full`), closed (`2> >(head)`), or a pipe that its reader
 //! does not empty. None of these may panic, block or stop a node. So a separate thread writes the
@@ -36,9 +36,19 @@ fn has_colors(output: &impl IsTerminal) -> bool {
     output.is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
 }
 
+/// The form of log lines.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[non_exhaustive]
+pub enum LogFormat {
+    /// A line for people
+    Text,
+    /// A JSON object with `timestamp`, `level`, `message`, `target` and the fields
+    Json,
+}
+
 /// Sends lines to the thread that writes them. All clones share the thread.
-#[derive(Clone)]
-pub(super) struct Log {
+#[derive(Clone, Debug)]
+pub struct Log {
     lines: SyncSender<Vec<u8>>,
     /// Lines that are not written yet.
     waiting: Arc<AtomicUsize>,
@@ -51,24 +61,32 @@ impl Log {
     /// A filter is a list like `warn,yakt=info`. `EnvFilter` could also select by a span's fields,
     /// but it needs two crates for regular expressions. They take longer to build than the rest of
     /// the log.
-    pub(super) fn start(default_filter: &str) -> io::Result<Self> {
+    pub fn start(default_filter: &str, format: LogFormat) -> io::Result<Self> {
         let log = Self::to(io::stderr())?;
         let asked = std::env::var("RUST_LOG").ok().and_then(|filter| filter.parse().ok());
         let filter: Targets = match asked {
             Some(filter) => filter,
             None => default_filter.parse().map_err(io::Error::other)?,
         };
-        tracing_subscriber::fmt()
-            .with_max_level(LevelFilter::TRACE)
-            .with_ansi(has_colors(&io::stderr()))
-            .with_writer(log.clone())
-            .finish()
-            .with(filter)
-            .init();
+        let lines =
+            tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE).with_writer(log.clone());
+        let started = match format {
+            LogFormat::Text => {
+                lines.with_ansi(has_colors(&io::stderr())).finish().with(filter).try_init()
+            }
+            LogFormat::Json => lines.json().flatten_event(true).finish().with(filter).try_init(),
+        };
+        started.map_err(io::Error::other)?;
         let panic_log = log.clone();
         std::panic::set_hook(Box::new(move |panic| {
-            if !yakt::env::panics_are_caught() {
-                panic_log.line(&format!("yakt: {panic}\n{}", std::backtrace::Backtrace::capture()));
+            if !crate::env::panics_are_caught() {
+                let text = format!("yakt: {panic}\n{}", std::backtrace::Backtrace::capture());
+                match format {
+                    LogFormat::Text => panic_log.line(&text),
+                    LogFormat::Json => panic_log.line(
+                        &serde_json::json!({ "level": "ERROR", "message": text }).to_string(),
+                    ),
+                }
                 std::process::exit(PANIC_STATUS);
             }
         }));
@@ -99,13 +117,13 @@ impl Log {
     }
 
     /// Writes `text`, and waits up to [`FLUSH_LIMIT`] for all queued lines to be written.
-    pub(super) fn line(&self, text: &str) {
+    fn line(&self, text: &str) {
         self.queue(format!("{text}\n").as_bytes());
         self.flush();
     }
 
     /// Waits up to [`FLUSH_LIMIT`] for all queued lines to be written.
-    pub(super) fn flush(&self) {
+    pub fn flush(&self) {
         let deadline = Instant::now() + FLUSH_LIMIT;
         while self.waiting.load(Ordering::Acquire) > 0 && Instant::now() < deadline {
             std::thread::sleep(FLUSH_PAUSE);
@@ -178,8 +196,8 @@ mod tests {
     fn a_panic_in_a_task_ends_the_process_unless_it_is_caught() {
         const CHILD: &str = "YAKT_TEST_PANICS";
         if std::env::var_os(CHILD).is_some() {
-            Log::start("warn").unwrap();
-            yakt::env::catch_panic(|| panic!("a damaged page")).unwrap_err();
+            Log::start("warn", LogFormat::Text).unwrap();
+            crate::env::catch_panic(|| panic!("a damaged page")).unwrap_err();
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             // Without the hook, tokio would return the panic as an error, and the child would pass.
             runtime.block_on(runtime.spawn(async { panic!("a broken task") })).unwrap_err();

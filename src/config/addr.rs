@@ -1,19 +1,21 @@
 //! Parses addresses and cluster members on the command line.
 //!
 //! An [`Addr`] names one host, and is passed on to other nodes and clients. A [`Bind`] may also be
-//! the unspecified address, which is valid only for listening. [`http`] takes the URLs that
-//! `yakt up` prints. Invalid text is refused here, before anything starts.
+//! the unspecified address, which is valid only for listening. Invalid text is refused here, before anything starts.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 
-use yakt::raft::NodeId;
+use crate::raft::NodeId;
 
 /// A `HOST:PORT` that reaches one host.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Addr {
-    pub(super) host: String,
-    pub(super) port: u16,
+#[non_exhaustive]
+pub struct Addr {
+    /// A name or an IP address. An IPv6 address has its brackets.
+    pub host: String,
+    /// The port.
+    pub port: u16,
 }
 
 impl FromStr for Addr {
@@ -49,7 +51,7 @@ impl Addr {
 }
 
 /// Parses a host name without a port, as a browser sends it.
-pub(super) fn name(text: &str) -> Result<String, String> {
+pub fn host_name(text: &str) -> Result<String, String> {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
     if text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.chars().all(is_legal) {
         return Ok(text.to_owned());
@@ -59,7 +61,7 @@ pub(super) fn name(text: &str) -> Result<String, String> {
 
 /// A `HOST:PORT` to listen on: an [`Addr`], or the unspecified address with a port.
 #[derive(Clone, Debug)]
-pub(super) struct Bind(Addr);
+pub struct Bind(pub(super) Addr);
 
 impl FromStr for Bind {
     type Err = String;
@@ -78,7 +80,7 @@ impl std::fmt::Display for Bind {
 impl Bind {
     /// The address to advertise to other nodes and clients. An unspecified address such as
     /// `0.0.0.0` is replaced by `host`.
-    pub(super) fn advertised(&self, host: &str) -> Addr {
+    pub fn advertised(&self, host: &str) -> Addr {
         match self.0.ip() {
             Some(ip) if ip.is_unspecified() => Addr { host: host.to_owned(), port: self.0.port },
             _ => self.0.clone(),
@@ -163,22 +165,6 @@ impl FromStr for Member {
     }
 }
 
-/// Parses the HTTP address of a node to ask: `HOST:PORT`, or `http://HOST:PORT/` as `yakt up`
-/// prints it.
-pub(super) fn http(text: &str) -> Result<String, String> {
-    if text.starts_with("https://") {
-        return Err(format!(
-            "nodes do not speak TLS: give HOST:PORT or http://HOST:PORT, not {text}"
-        ));
-    }
-    let addr = text.strip_prefix("http://").unwrap_or(text);
-    let addr = addr.strip_suffix('/').unwrap_or(addr);
-    if addr.is_empty() || addr.contains('/') {
-        return Err(format!("expected HOST:PORT or http://HOST:PORT, but got {text:?}"));
-    }
-    Ok(addr.to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -221,16 +207,6 @@ mod tests {
         ] {
             let bind: Bind = bind.parse().expect(bind);
             assert_eq!(bind.advertised("node-1").to_string(), advertised);
-        }
-    }
-
-    #[test]
-    fn a_url_is_as_good_as_the_address_of_a_node_to_ask() {
-        for text in ["127.0.0.1:1", "http://127.0.0.1:1", "http://127.0.0.1:1/", "127.0.0.1:1/"] {
-            assert_eq!(http(text).as_deref(), Ok("127.0.0.1:1"));
-        }
-        for text in ["https://127.0.0.1:1", "http://127.0.0.1:1/cluster", "http://", ""] {
-            http(text).expect_err(text);
         }
     }
 }

@@ -4,25 +4,24 @@
 //! `DATA/node-K.log`. `up` asks the nodes for their leader, and prints each change. A node that
 //! dies is reported, and started again only with `--restart`.
 
-use std::fs::File;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
 use std::time::Duration;
 
-use hyper::Request;
-use hyper::body::Bytes;
-use tokio::process::{Child, Command};
+use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
 use yakt::api::KafkaStatus;
-use yakt::client::Connection;
-use yakt::env::{TokioEnv, rt};
-use yakt::http::INSTANCE_HEADER;
-use yakt::node::ClusterStatus;
-use yakt::raft::CLAIMED_NAME;
+use yakt::config::{host_name, parse_size};
 
-use super::{CONDEMNED_STATUS, Failure, INCOMPATIBLE_STATUS, REMOVED_STATUS, print};
+use self::process::{Process, is_claimed};
+use self::secure::Secrets;
+use super::remote::Remote;
+use super::{Failure, print};
+
+pub(super) mod demo;
+mod process;
+mod secure;
 
 /// Pause between two checks of the nodes.
 const WATCH_INTERVAL: Duration = Duration::from_millis(100);
@@ -50,6 +49,7 @@ const NODES_MAX: u16 = 99;
 /// Node K uses the port PORT + 10(K-1) for Raft, and the next one for HTTP. Ctrl-C or SIGTERM stops
 /// all nodes. With the same --data, the next start continues the same cluster.
 #[derive(clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct Args {
     /// The number of nodes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
@@ -58,16 +58,27 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 5010, value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
     /// The directory for the nodes' data directories and logs
-    #[arg(long, value_name = "DIR", default_value = "yakt-data")]
+    #[arg(
+        long,
+        value_name = "DIR",
+        default_value = "yakt-data",
+        default_value_if("demo", "true", "yakt-data/demo")
+    )]
     data: PathBuf,
+    /// Also start six brokers that store no records, and create topics; --data is then yakt-data/demo
+    #[arg(long, conflicts_with = "kafka")]
+    demo: bool,
+    /// Use TLS and authentication, with an authority and a token in DIR/tls
+    #[arg(long)]
+    secure: bool,
     /// Restart a node that died, unless it was removed or lacks data that the cluster relies on
     #[arg(long)]
     restart: bool,
     /// The largest size of the metadata in memory, such as 512M or 2GiB: see `yakt node`
-    #[arg(long, value_name = "SIZE", value_parser = super::quota::size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     quota: Option<u64>,
     /// A further host name under which browsers may reach the nodes; may be repeated
-    #[arg(long, value_name = "NAME", value_parser = super::addr::name)]
+    #[arg(long, value_name = "NAME", value_parser = host_name)]
     http_name: Vec<String>,
     /// Serve Kafka's brokers, on each node's Raft port + 2
     #[arg(long, help_heading = "Kafka")]
@@ -76,145 +87,33 @@ pub(crate) struct Args {
     kafka_flags: super::kafka::Flags,
 }
 
-/// One node's process.
-struct Process {
-    id: u16,
-    raft: String,
-    http: String,
-    /// The address for Kafka's brokers.
-    kafka: Option<String>,
-    data: PathBuf,
-    log: PathBuf,
-    /// The other nodes' Raft addresses and data directories.
-    others: Vec<(u16, String, PathBuf)>,
-    /// The flags of `yakt up` that every node gets.
-    flags: Vec<String>,
-    child: Option<Child>,
-    /// The id that the child returns in its answers. Another process that listens at the child's
-    /// address returns another id, or none.
-    instance: Uuid,
-    died: Option<Instant>,
-    /// Whether the node must not be restarted. It was either removed from the cluster, or lacks
-    /// data that the cluster relies on.
-    stays_down: bool,
-}
-
-impl Process {
-    /// The arguments of the node's `yakt node` command line.
-    fn args(&self) -> Vec<String> {
-        let data = self.data.display().to_string();
-        let mut args: Vec<String> =
-            ["node", "-i", &self.id.to_string(), "-a", &self.raft, "--data", &data]
-                .map(str::to_owned)
-                .into();
-        let ensemble = self.ensemble();
-        if !ensemble.is_empty() {
-            args.extend(["-e".to_owned(), ensemble.join(",")]);
-        }
-        args.extend(self.kafka.iter().map(|addr| format!("--kafka={addr}")));
-        args.extend_from_slice(&self.flags);
-        args
-    }
-
-    /// The `-e` list of this node: the other nodes that belong to a cluster. If there are none, the
-    /// list contains only node 1, which creates a cluster. If node 1 later loses its directory, it
-    /// joins the other nodes instead of creating a second cluster.
-    fn ensemble(&self) -> Vec<String> {
-        let claimed: Vec<_> = self.others.iter().filter(|(.., data)| is_claimed(data)).collect();
-        let first: Vec<_> = self.others.iter().filter(|(id, ..)| *id == 1).collect();
-        let asked = if claimed.is_empty() { first } else { claimed };
-        asked.iter().map(|(id, raft, _)| format!("{id}/{raft}")).collect()
-    }
-
-    fn start(&mut self) -> Result<(), Failure> {
-        let log = File::options().create(true).append(true).open(&self.log);
-        let log = log.map_err(|error| format!("cannot open {}: {error}", self.log.display()))?;
-        self.instance = rt::random_uuid::<TokioEnv>();
-        let child = Command::new(std::env::current_exe()?)
-            .args(self.args())
-            .args(["--instance", &self.instance.to_string()])
-            .arg("--stop-with-stdin")
-            .stdin(Stdio::piped())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            // A terminal sends Ctrl-C to the whole process group. A separate group protects the
-            // nodes from it, and `stop_all` stops them.
-            .process_group(0)
-            .kill_on_drop(true)
-            .spawn()?;
-        self.child = Some(child);
-        self.died = None;
-        Ok(())
-    }
-
-    /// Whether the child is ready.
-    async fn is_ready(&self) -> bool {
-        self.get("/readyz").await.is_some()
-    }
-
-    /// The cluster status as reported by the child. After the child has exited, accepts an answer
-    /// from any process at its address, because the user may have restarted the node by hand.
-    async fn status(&self) -> Option<ClusterStatus> {
-        let (instance, answer) = self.ask("/cluster").await?;
-        // Another cluster may answer while the child starts.
-        let is_expected = instance == self.instance || self.child.is_none();
-        serde_json::from_slice(&answer).ok().filter(|_| is_expected)
-    }
-
-    /// The successful answer of the child to a GET request. `None` if another process answers.
-    async fn get(&self, path: &str) -> Option<Bytes> {
-        let (instance, answer) = self.ask(path).await?;
-        (instance == self.instance).then_some(answer)
-    }
-
-    /// Sends a GET request to the node's address. On success, returns the instance id of the
-    /// responding process and the body.
-    async fn ask(&self, path: &str) -> Option<(Uuid, Bytes)> {
-        let mut connection = Connection::new(TokioEnv, &self.http).with_limit(ANSWER_LIMIT);
-        let request = Request::get(path).body(Bytes::new()).ok()?;
-        let answer = connection.send(request).await.ok().filter(|a| a.status().is_success())?;
-        let instance = answer.headers().get(INSTANCE_HEADER)?.to_str().ok()?.parse().ok()?;
-        Some((instance, answer.into_body()))
-    }
-
-    /// Reports the end of the process once. Returns whether it has ended since the last call.
-    fn check(&mut self) -> Result<bool, Failure> {
-        let Some(child) = &mut self.child else { return Ok(false) };
-        let Some(status) = child.try_wait()? else { return Ok(false) };
-        self.child = None;
-        self.died = Some(Instant::now());
-        let why = match status.code().and_then(|code| u8::try_from(code).ok()) {
-            Some(REMOVED_STATUS) => Some("it was removed from the cluster"),
-            Some(INCOMPATIBLE_STATUS) => Some("its data has another version; see its log"),
-            Some(CONDEMNED_STATUS) => Some("its directory contradicts the cluster; see its log"),
-            _ => None,
-        };
-        self.stays_down = why.is_some();
-        if let Some(why) = why {
-            print::news(format_args!("node {} ended: {why}", self.id));
-            return Ok(true);
-        }
-        print::news(format_args!(
-            "node {} ended ({status}); to start it again: {} {}",
-            self.id,
-            std::env::args().next().as_deref().unwrap_or("yakt"),
-            self.args().iter().map(|arg| print::word(arg)).collect::<Vec<_>>().join(" ")
-        ));
-        Ok(true)
-    }
-}
-
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let mut nodes = plan(&args)?;
     std::fs::create_dir_all(&args.data)
         .map_err(|error| format!("cannot create {}: {error}", args.data.display()))?;
+    let secrets =
+        args.secure.then(|| Secrets::prepare(&args.data, args.nodes, args.kafka)).transpose()?;
+    let mut remote =
+        Remote { addrs: nodes.iter().map(|node| node.http.clone()).collect(), ..Remote::default() };
+    if let Some(secrets) = &secrets {
+        (remote.credentials, remote.ca) = (secrets.credentials()?, Some(secrets.ca()));
+    }
+    for node in &mut nodes {
+        node.remote = remote.clone();
+        node.flags.extend(secrets.iter().flat_map(|it| it.node_flags(node.id, args.kafka)));
+    }
+    let mut brokers = Vec::new();
     let stop = super::asked_to_stop();
     let mut stop = std::pin::pin!(stop);
     let result = tokio::select! {
         stopped = &mut stop => stopped.map_err(Failure::from),
-        result = supervise(&mut nodes, args.restart) => result,
+        result = supervise(&mut nodes, &mut brokers, &args, secrets.as_ref()) => result,
     };
     print::news("stopping");
+    brokers
+        .iter_mut()
+        .filter_map(|it| it.child.as_mut())
+        .for_each(|child| drop(child.stdin.take()));
     stop_all(&mut nodes).await;
     result
 }
@@ -256,17 +155,13 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
             .map(|other| (other, raft(other), data(other)))
             .collect(),
         flags: flags.clone(),
+        remote: Remote::default(),
         child: None,
         instance: Uuid::nil(),
         died: None,
         stays_down: false,
     };
     Ok((1..=args.nodes).map(node).collect())
-}
-
-/// Whether the node with the directory `data` belongs to a cluster.
-fn is_claimed(data: &Path) -> bool {
-    std::fs::metadata(data.join(CLAIMED_NAME)).is_ok_and(|file| file.len() > 0)
 }
 
 /// Fails if directories from before a restore or a recovery lie beside the new one.
@@ -313,7 +208,12 @@ async fn kafka_line(nodes: &[Process]) -> Option<String> {
     Some(format!("{purpose}: yakt kafka {command} --addr {}", first.http))
 }
 
-async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> {
+async fn supervise(
+    nodes: &mut [Process],
+    brokers: &mut Vec<demo::Broker>,
+    args: &Args,
+    secrets: Option<&Secrets>,
+) -> Result<(), Failure> {
     let is_new = !nodes.iter().any(|node| is_claimed(&node.data));
     for node in nodes.iter_mut() {
         node.start()?;
@@ -328,16 +228,24 @@ async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> 
         ready.len(),
         started.elapsed().as_secs_f64()
     ));
-    let console = ready.first().map(|node| format!("http://{}/", node.http));
+    let scheme = if args.secure { "https" } else { "http" };
+    let console = ready.first().map(|node| format!("{scheme}://{}/", node.http));
     for node in ready {
         let pid = node.child.as_ref().and_then(Child::id).unwrap_or_default();
         print::news(format_args!(
-            "  node {}: pid {pid}, raft {}, http://{}, log {}",
+            "  node {}: pid {pid}, raft {}, {scheme}://{}, log {}",
             node.id,
             node.raft,
             node.http,
             node.log.display()
         ));
+    }
+    if args.demo {
+        let flags: Vec<_> = secrets.into_iter().flat_map(Secrets::client_flags).collect();
+        demo::start(&nodes[0].remote, &flags, args.data.clone(), brokers).await?;
+    }
+    if let Some(secrets) = secrets {
+        print::news(secrets.advice());
     }
     if let Some(console) = console {
         print::news(format_args!("console: {console}"));
@@ -346,11 +254,15 @@ async fn supervise(nodes: &mut [Process], restart: bool) -> Result<(), Failure> 
         print::news(kafka);
     }
     print::news("Ctrl-C stops all nodes; to see a failover, kill -9 the leader's pid");
+    if args.demo {
+        print::news("to see an outage, kill -9 a broker's pid, and run `yakt health`");
+    }
     let mut shown = String::new();
     loop {
+        brokers.iter_mut().try_for_each(demo::Broker::check)?;
         for node in nodes.iter_mut() {
             node.check()?;
-            if restart
+            if args.restart
                 && !node.stays_down
                 && node.died.is_some_and(|died| died.elapsed() > RESTART_PAUSE)
             {

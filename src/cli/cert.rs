@@ -1,0 +1,248 @@
+//! `yakt cert`: a certificate authority in one directory.
+
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Subcommand;
+use yakt::access::AccessRole;
+use yakt::config::host_name;
+use yakt::env::{Env, TokioEnv, read_text, rt};
+use yakt::transport::authority::{Authority, Key, Validity};
+use yakt::transport::{Certificate, NODE_UNIT};
+
+use super::files::{PRIVATE, PUBLIC, save};
+use super::{Failure, print, table};
+
+/// Days for which an authority is valid by default.
+pub(super) const AUTHORITY_DAYS: u32 = 3_650;
+
+/// Days for which another certificate is valid by default.
+const LEAF_DAYS: u32 = 365;
+
+/// Create a certificate authority, and certificates for nodes, brokers and clients.
+///
+/// The directory holds ca.pem, the authority's key ca.key, the list of revoked certificates crl.pem,
+/// and NAME.pem with each certificate and its key. Keep ca.key away from the nodes.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The directory of the authority
+    #[arg(long, value_name = "DIR", default_value = ".", global = true)]
+    dir: PathBuf,
+    /// Days for which the certificate is valid [default: 365, and 3650 for an authority]
+    #[arg(long, global = true, value_parser = clap::value_parser!(u32).range(1..))]
+    days: Option<u32>,
+    /// Replace a certificate that exists
+    #[arg(long, global = true)]
+    force: bool,
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Create the authority
+    Ca,
+    /// Create the certificate of a node
+    Node {
+        /// A name, such as node-1
+        #[arg(value_parser = name)]
+        name: String,
+        /// Every name and IP address at which nodes, brokers and clients reach it
+        #[arg(long, value_name = "HOST,…", required = true, value_delimiter = ',', value_parser = host)]
+        host: Vec<String>,
+    },
+    /// Create the certificate broker-ID of a broker
+    Broker {
+        /// The broker's id
+        #[arg(value_parser = |id: &str| format!("broker:{id}").parse::<AccessRole>().map(|role| (id.to_owned(), role)))]
+        id: (String, AccessRole),
+        /// Every name and IP address of its own TLS listeners
+        #[arg(long, value_name = "HOST,…", value_delimiter = ',', value_parser = host)]
+        host: Vec<String>,
+    },
+    /// Create the certificate of a person or a program
+    Client {
+        /// The name under which it appears in logs
+        #[arg(value_parser = name)]
+        name: String,
+        /// read, write or admin
+        #[arg(long)]
+        role: AccessRole,
+    },
+    /// Add certificates to crl.pem
+    Revoke {
+        /// Their files, or their names in the directory
+        #[arg(value_name = "FILE", required = true)]
+        files: Vec<PathBuf>,
+    },
+    /// Describe certificates
+    Show {
+        /// Their files, or their names in the directory
+        #[arg(value_name = "FILE", required = true)]
+        files: Vec<PathBuf>,
+    },
+}
+
+fn name(text: &str) -> Result<String, String> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._@".contains(c);
+    if ["ca", "crl"].contains(&text.to_ascii_lowercase().as_str()) {
+        return Err(format!("{text}.pem belongs to the authority; choose another name"));
+    }
+    let is_name = text.starts_with(|c: char| c.is_ascii_alphanumeric()) && text.len() <= 64;
+    let legal = (is_name && text.chars().all(is_legal)).then(|| text.to_owned());
+    legal.ok_or_else(|| "expected up to 64 ASCII letters, digits and -._@".to_owned())
+}
+
+fn host(text: &str) -> Result<String, String> {
+    let text = text.trim();
+    match text.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(ip) => Ok(ip.to_string()),
+        Err(_) => {
+            host_name(text.strip_prefix("*.").unwrap_or(text)).map(|_| text.to_owned()).map_err(
+                |_| "expected a host name or an IP address, without scheme and port".to_owned(),
+            )
+        }
+    }
+}
+
+fn validity(days: u32) -> Validity {
+    Validity::new(TokioEnv.wall_clock(), Duration::from_hours(24) * days)
+}
+
+/// The directory of an authority.
+pub(super) struct Folder(pub(super) PathBuf);
+
+impl Folder {
+    pub(super) fn pem(&self, name: &str) -> PathBuf {
+        self.0.join(format!("{name}.pem"))
+    }
+
+    fn key(&self) -> PathBuf {
+        self.0.join("ca.key")
+    }
+
+    pub(super) fn write(path: &Path, text: &str, mode: u32) -> Result<(), Failure> {
+        save(path, text.as_bytes(), mode)
+            .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+    }
+
+    pub(super) fn create(&self, days: u32) -> Result<(), Failure> {
+        if let Some(path) = [self.pem("ca"), self.key()].iter().find(|path| path.exists()) {
+            return Err(format!(
+                "{} exists, and is never replaced; choose another --dir",
+                path.display()
+            )
+            .into());
+        }
+        std::fs::create_dir_all(&self.0)
+            .map_err(|error| format!("cannot create {}: {error}", self.0.display()))?;
+        // During a rotation, two authorities need different names.
+        let name = format!("YAKt CA {:08x}", rt::random_uuid::<TokioEnv>().as_fields().0);
+        let authority = Authority::create(&name, validity(days), Key::Random)?;
+        Self::write(&self.key(), authority.key().expose(), PRIVATE)?;
+        Self::write(&self.pem("crl"), &authority.revoke("", &[], TokioEnv.wall_clock())?, PUBLIC)?;
+        Self::write(&self.pem("ca"), authority.pem(), PUBLIC)
+    }
+
+    fn open(&self) -> Result<Authority, Failure> {
+        if !self.key().exists() {
+            return Err(format!(
+                "{} does not exist; give the authority's --dir, or run `yakt cert ca`",
+                self.key().display()
+            )
+            .into());
+        }
+        let opened = Authority::open(&read_text(&self.pem("ca"))?, &read_text(&self.key())?);
+        opened.map_err(|error| format!("{}: {error}", self.0.display()).into())
+    }
+
+    pub(super) fn issue(
+        &self,
+        name: &str,
+        unit: &str,
+        hosts: &[String],
+        days: u32,
+    ) -> Result<(), Failure> {
+        let pem = self.open()?.issue(name, unit, hosts, validity(days), Key::Random)?;
+        Self::write(&self.pem(name), pem.expose(), PRIVATE)
+    }
+
+    /// The certificates in `file`, which may also be a name in this directory.
+    fn read(&self, file: &Path) -> Result<Vec<Certificate>, Failure> {
+        let named = [self.0.join(file), self.pem(&file.to_string_lossy())];
+        let path = [file]
+            .into_iter()
+            .chain(named.iter().map(PathBuf::as_path))
+            .find(|it| it.is_file())
+            .unwrap_or(file);
+        let found = Certificate::all_in(&read_text(path)?)
+            .map_err(|error| format!("{}: {error}", path.display()))?;
+        if found.is_empty() {
+            Err(format!("{} has no certificate", path.display()).into())
+        } else {
+            Ok(found)
+        }
+    }
+}
+
+pub(crate) fn run(Args { dir, days, force, command }: Args) -> Result<(), Failure> {
+    let folder = Folder(dir);
+    let (name, unit, hosts) = match command {
+        Command::Ca => {
+            folder.create(days.unwrap_or(AUTHORITY_DAYS))?;
+            return print::result(format_args!(
+                "wrote ca.pem, ca.key and crl.pem in {}",
+                folder.0.display()
+            ));
+        }
+        Command::Node { name, host } => (name, NODE_UNIT.to_owned(), host),
+        Command::Broker { id: (id, role), host } => (format!("broker-{id}"), role.unit(), host),
+        Command::Client { name, role } => (name, role.unit(), Vec::new()),
+        Command::Revoke { files } => return revoke(&folder, &files),
+        Command::Show { files } => return show(&folder, &files),
+    };
+    let path = folder.pem(&name);
+    if path.exists() && !force {
+        return Err(format!("{} exists; give --force to renew it", path.display()).into());
+    }
+    folder.issue(&name, &unit, &hosts, days.unwrap_or(LEAF_DAYS))?;
+    let issued = folder.read(&path)?.swap_remove(0);
+    print::result(format_args!(
+        "wrote {}: {}, valid until {}",
+        path.display(),
+        issued.subject,
+        issued.expiry()
+    ))
+}
+
+fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
+    let first = |file: &PathBuf| Ok(folder.read(file)?.swap_remove(0));
+    let revoked = files.iter().map(first).collect::<Result<Vec<_>, Failure>>()?;
+    if let Some(root) = revoked.iter().find(|it| it.subject == it.issuer) {
+        return Err(format!(
+            "{} is an authority; take it out of the nodes' --tls-ca instead",
+            root.subject
+        )
+        .into());
+    }
+    let path = folder.pem("crl");
+    let earlier = if path.exists() { read_text(&path)? } else { String::new() };
+    Folder::write(
+        &path,
+        &folder.open()?.revoke(&earlier, &revoked, TokioEnv.wall_clock())?,
+        PUBLIC,
+    )?;
+    print::result(format_args!("wrote {}; copy it to each node's --tls-crl", path.display()))
+}
+
+fn show(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
+    let all = files.iter().map(|file| folder.read(file)).collect::<Result<Vec<_>, _>>()?;
+    let row = |it: Certificate| {
+        [it.subject.clone(), it.hosts.join(","), it.expiry().to_string(), it.issuer]
+    };
+    print::result(table::table(
+        ["subject", "hosts", "expires", "issuer"],
+        all.into_iter().flatten().map(row),
+    ))
+}

@@ -1,0 +1,57 @@
+//! `yakt config`: the settings with which `yakt node` would run.
+
+use serde_json::{Map, json};
+use yakt::config::Setting;
+
+use super::{Failure, node, print, table};
+
+/// Print the settings with which `yakt node` would run, and their sources.
+///
+/// It takes the flags, variables and file of `yakt node`, and fails if they are wrong.
+#[derive(clap::Args)]
+#[group(id = "shown")]
+pub(crate) struct Args {
+    /// Print JSON instead of a table
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    node: node::Args,
+}
+
+pub(crate) fn run(args: &Args, settings: Vec<Setting>) -> Result<(), Failure> {
+    let node::Settings { options, http, kafka } = args.node.settings()?;
+    let quota = super::quota::choose(args.node.flags.quota());
+    let derived = |key: &str| match key {
+        "id" => Some(options.id.to_string()),
+        "addr" => Some(options.raft_addr.clone()),
+        "listen" => Some(options.raft_listen.clone().unwrap_or_else(|| options.raft_addr.clone())),
+        "http" => Some(http.clone()),
+        "http-advertise" => Some(options.http_addr.clone()),
+        "data" => Some(options.data.display().to_string()),
+        "quota" => Some(quota.to_string()),
+        "kafka-advertise" => kafka.as_ref().map(|(_, kafka)| kafka.addr.clone()),
+        _ => None,
+    };
+    let has_effect = |key: &str| {
+        (options.tls.is_some() || key != "tls-mode")
+            && (kafka.is_some() || !key.starts_with("kafka-"))
+    };
+    let rows = settings.into_iter().map(|mut setting| {
+        if setting.values.is_empty() {
+            setting.values.extend(derived(&setting.key));
+        }
+        setting.values.retain(|_| has_effect(&setting.key));
+        setting
+    });
+    if args.json {
+        let entry = |it: Setting| {
+            let value = if it.is_list { json!(it.values) } else { json!(it.values.first()) };
+            (it.key, json!({ "value": value, "source": it.source.to_string() }))
+        };
+        return print::result(serde_json::to_string_pretty(
+            &rows.map(entry).collect::<Map<_, _>>(),
+        )?);
+    }
+    let rows = rows.map(|it| [it.key, it.values.join(","), it.source.to_string()]);
+    print::result(table::table(["option", "value", "source"], rows))
+}

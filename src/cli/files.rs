@@ -1,0 +1,29 @@
+//! Writes files whole or not at all.
+
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
+
+use super::print;
+
+/// The mode of a file that only its owner may read.
+pub(super) const PRIVATE: u32 = 0o600;
+
+/// The mode of a file that everybody may read.
+pub(super) const PUBLIC: u32 = 0o644;
+
+/// Replaces `file` in one step, and syncs it.
+pub(super) fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    let partial = file.with_added_extension(format!("partial-{}", std::process::id()));
+    let mut out = OpenOptions::new().write(true).create_new(true).mode(mode).open(&partial)?;
+    let written = out.write_all(bytes).and_then(|()| out.sync_all());
+    if let Err(error) = written.and_then(|()| fs::rename(&partial, file)) {
+        if let Err(kept) = fs::remove_file(&partial) {
+            print::notice(format_args!("cannot remove {}: {kept}\n", partial.display()));
+        }
+        return Err(error);
+    }
+    let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+    File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+}

@@ -1,0 +1,84 @@
+//! `yakt tokens`.
+
+use std::time::Duration;
+
+use clap::Subcommand;
+use yakt::access::AccessRole;
+use yakt::config::parse_duration;
+use yakt::env::{Env, TokioEnv};
+use yakt::http::TokenRequest;
+use yakt::node::random_token;
+
+use super::metadata::Args;
+use super::recovery::date;
+use super::{Failure, print};
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// Create a token, and print its secret. The cluster cannot show the secret again
+    Create {
+        /// The name under which the token appears in logs
+        name: String,
+        /// read, write, admin, or broker:ID for one broker
+        #[arg(long)]
+        role: AccessRole,
+        /// The time after which it expires, such as 90d [default: never]
+        #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+        lifetime: Option<Duration>,
+    },
+    /// List the tokens
+    List,
+    /// Revoke a token
+    Revoke {
+        /// The token's name
+        name: String,
+    },
+    /// Show the name and the role with which this command signs in
+    Whoami,
+    /// Print a random secret for --admin-token-file. This needs no cluster
+    Random,
+}
+
+pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
+    match command {
+        Command::Random => print::result(random_token::<TokioEnv>().expose()),
+        Command::Create { name, role, lifetime } => {
+            let mut request = TokenRequest::new(&name, role);
+            request.lifetime_seconds = lifetime.map(|it| it.as_secs());
+            let created = common.client().await?.add_token(&request).await?;
+            if common.json || common.dry_run {
+                return common.print_change(&created, format_args!("token {name} is created"));
+            }
+            print::result(created.secret.expose())
+        }
+        Command::List => {
+            let tokens = common.client().await?.tokens().await?;
+            let now = TokioEnv.wall_clock().as_micros();
+            common.print_list(["name", "role", "state", "created", "expires"], &tokens, |token| {
+                let state = match token.expires {
+                    _ if token.revoked.is_some() => "revoked",
+                    Some(end) if u128::from(end.micros()) <= now => "expired",
+                    _ => "valid",
+                };
+                let expires = token.expires.map_or_else(|| "never".to_owned(), date);
+                [
+                    token.name.clone(),
+                    token.role.to_string(),
+                    state.to_owned(),
+                    date(token.created),
+                    expires,
+                ]
+            })
+        }
+        Command::Revoke { name } => {
+            let token = common.client().await?.revoke_token(&name).await?;
+            common.print_change(&token, format_args!("token {name} is revoked"))
+        }
+        Command::Whoami => {
+            let caller = common.client().await?.caller().await?;
+            let note = if caller.authenticates { "" } else { "; this node runs without --auth" };
+            common
+                .print_answer(&caller, format_args!("{}, role {}{note}", caller.name, caller.role))
+        }
+    }
+}

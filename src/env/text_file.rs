@@ -1,0 +1,52 @@
+//! Small text files that an operator writes: settings, certificates and tokens.
+
+#![expect(clippy::disallowed_methods, reason = "a simulated node is given these texts")]
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use super::named_file::name;
+
+/// Largest size of such a file. A system's list of authorities has about 200 KB.
+const BYTES_MAX: u64 = 4 << 20;
+
+/// Reads a text file in UTF-8 or UTF-16, with or without a byte order mark.
+///
+/// # Errors
+///
+/// When the file cannot be read, has more than 4 MiB, or is no text. The error names the file.
+pub fn read_text(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
+    let invalid = |what| name(path, io::Error::new(io::ErrorKind::InvalidData, what));
+    if read.map_err(|error| name(path, error))? as u64 > BYTES_MAX {
+        return Err(invalid("the file has more than 4 MiB"));
+    }
+    decode(&bytes).ok_or_else(|| invalid("the file is not text in UTF-8 or UTF-16"))
+}
+
+fn decode(bytes: &[u8]) -> Option<String> {
+    let wide = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, []) = rest.as_chunks() else { return None };
+        char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(str::to_owned),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_encoding_of_windows_gives_the_same_text() {
+        for bytes in [&b"\xef\xbb\xbfa\xc3\xa4"[..], b"\xff\xfea\0\xe4\0", b"\xfe\xff\0a\0\xe4"] {
+            assert_eq!(decode(bytes).as_deref(), Some("aä"));
+        }
+        assert_eq!((decode(b"a\xe4"), decode(b"\xff\xfea")), (None, None));
+    }
+}

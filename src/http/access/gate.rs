@@ -1,0 +1,191 @@
+//! The middleware that checks and measures every request.
+//!
+//! A router may have it twice: from `protect`, and from the server. The inner one then does nothing.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use axum::body::Body;
+use axum::extract::{MatchedPath, Request};
+use axum::http::{Method, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::Route;
+use futures_util::StreamExt;
+use futures_util::future::{BoxFuture, Either, ready};
+use tower::{Layer, Service};
+
+use super::audit::Entry;
+use super::principal::{Principal, bearer};
+use super::routes::Routes;
+use crate::access::{AccessRole, Need};
+use crate::env::{Env, rt};
+use crate::http::problem::{Problem, Refusal};
+use crate::http::{events, metrics, origin};
+use crate::machine::Machine;
+use crate::node::Node;
+use crate::transport::Caller;
+
+/// The label of requests that match no route.
+const UNMATCHED: &str = "unmatched";
+
+const METRICS: &str = "/metrics";
+
+/// The layer for a node's routes.
+pub(crate) struct Gate<E: Env, M: Machine>(Arc<(Node<E, M>, Arc<Routes<E>>)>);
+
+impl<E: Env, M: Machine> Clone for Gate<E, M> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<E: Env, M: Machine> Gate<E, M> {
+    pub(crate) fn new(node: &Node<E, M>) -> Self {
+        Self(Arc::new((node.clone(), Routes::of(node))))
+    }
+
+    async fn pass(self, inner: Route, request: Request) -> Result<Response, Infallible> {
+        let ((node, routes), begun) = (&*self.0, rt::now::<E>());
+        let (method, matched) = (request.method().clone(), request.extensions().get().cloned());
+        let is_metrics = request.uri().path() == METRICS;
+        let unmatched = if is_metrics { METRICS } else { UNMATCHED };
+        let route = matched.as_ref().map_or(unmatched, MatchedPath::as_str);
+        let answer = if node.options().authenticates {
+            self.guard(inner, request, route).await
+        } else {
+            self.answer(inner, request, Principal::UNCHECKED).await
+        };
+        routes.record(&method, route, answer.status(), rt::now::<E>() - begun);
+        Ok(answer)
+    }
+
+    /// Calls the route. Services of earlier releases may have a `/metrics` of their own, so the
+    /// library serves it only if they do not.
+    async fn answer(
+        &self,
+        mut inner: Route,
+        mut request: Request,
+        principal: Principal,
+    ) -> Response {
+        let is_metrics = request.uri().path() == METRICS && request.method() == Method::GET;
+        request.extensions_mut().insert(principal);
+        let Ok(answer) = inner.call(request).await;
+        if is_metrics && answer.status() == StatusCode::NOT_FOUND {
+            return Box::pin(metrics::page(&self.0.0)).await;
+        }
+        answer
+    }
+
+    /// Answers a request of a node with authentication.
+    async fn guard(&self, inner: Route, request: Request, route: &str) -> Response {
+        let (node, routes) = &*self.0;
+        let declared = routes.need(request.method(), route);
+        if declared == Some(Need::Nothing) {
+            return self.answer(inner, request, Principal::anonymous()).await;
+        }
+        if let Some(answer) = origin::preflight(node, &request) {
+            return answer;
+        }
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let caller = request.extensions().get::<Caller>().cloned();
+        let signed = match bearer(request.headers()) {
+            Ok(token) => {
+                Principal::of(node, routes.admin_token, token, caller.clone(), !method.is_safe())
+                    .await
+            }
+            Err(problem) => Err(problem),
+        };
+        let answer = match &signed {
+            Err(problem) => problem.clone().into_response(),
+            Ok(principal) if !principal.role().meets(declared.unwrap_or(Need::Admin)) => {
+                lacking(principal, declared).into_response()
+            }
+            Ok(principal) if method.is_safe() => {
+                self.rechecked(self.answer(inner, request, principal.clone()).await, principal)
+            }
+            Ok(principal) => self.answer(inner, request, principal.clone()).await,
+        };
+        let address = caller.as_ref().map_or("unknown", Caller::address);
+        let entry = Entry { address, method: &method, path: uri.path() };
+        let is_notable = !method.is_safe() || declared.is_none_or(|need| need == Need::Admin);
+        match (answer.extensions().get(), &signed) {
+            (Some(Refusal(reason)), _) => {
+                let name = signed.as_ref().map_or("unknown", Principal::name);
+                entry.log_refusal((&routes.refusals, rt::now::<E>()), name, reason);
+            }
+            (None, Ok(principal)) if is_notable && principal.role() == AccessRole::Admin => {
+                entry.log_change(principal, answer.status());
+            }
+            _ => {}
+        }
+        answer
+    }
+
+    /// The `answer` to a read, unless the node has meanwhile applied the revocation of its caller.
+    /// A stream ends then.
+    fn rechecked(&self, answer: Response, principal: &Principal) -> Response {
+        if let Err(problem) = principal.recheck(&self.0.0) {
+            return problem.into_response();
+        }
+        if answer.headers().get(header::CONTENT_TYPE).is_none_or(|kind| kind != events::MEDIA_TYPE)
+        {
+            return answer;
+        }
+        let (node, principal) = (self.0.0.clone(), principal.clone());
+        answer.map(|body| {
+            let is_valid = move |_: &_| ready(principal.recheck(&node).is_ok());
+            Body::from_stream(body.into_data_stream().take_while(is_valid))
+        })
+    }
+}
+
+fn lacking(principal: &Principal, declared: Option<Need>) -> Problem {
+    match declared {
+        Some(need) => principal.forbidden(format_args!("do this; it needs the role {need}")),
+        None => principal.forbidden("do this; it needs the role admin, or there is no such route"),
+    }
+}
+
+impl<E: Env, M: Machine> Layer<Route> for Gate<E, M> {
+    type Service = Gated<E, M>;
+
+    fn layer(&self, inner: Route) -> Gated<E, M> {
+        Gated { gate: self.clone(), inner: Arc::new(inner) }
+    }
+}
+
+/// A route behind a [`Gate`].
+pub(crate) struct Gated<E: Env, M: Machine> {
+    gate: Gate<E, M>,
+    /// axum clones a service for each request, and a route's clone allocates.
+    inner: Arc<Route>,
+}
+
+impl<E: Env, M: Machine> Clone for Gated<E, M> {
+    fn clone(&self) -> Self {
+        Self { gate: self.gate.clone(), inner: Arc::clone(&self.inner) }
+    }
+}
+
+impl<E: Env, M: Machine> Service<Request> for Gated<E, M> {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = Either<
+        <Route as Service<Request>>::Future,
+        BoxFuture<'static, Result<Response, Infallible>>,
+    >;
+
+    /// Routes are always ready.
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request) -> Self::Future {
+        let mut inner = Route::clone(&self.inner);
+        if request.extensions().get::<Principal>().is_some() {
+            return Either::Left(inner.call(request));
+        }
+        Either::Right(Box::pin(self.gate.clone().pass(inner, request)))
+    }
+}

@@ -1,0 +1,46 @@
+//! Authentication, roles and the audit log of the HTTP API.
+//!
+//! With [`NodeOptions::authenticates`](crate::node::NodeOptions::authenticates), a request needs
+//! `Authorization: Bearer TOKEN`, or a certificate whose unit names a role. A token counts first.
+//! A route needs `admin`, unless the service [declares](declare) otherwise:
+//!
+//! ```
+//! use axum::http::Method;
+//! use axum::routing::get;
+//! use yakt::access::Need;
+//! use yakt::http::access::{Principal, declare};
+//! # use yakt::{env::Env, machine::Machine, node::Node};
+//!
+//! fn routes<E: Env, M: Machine>(node: Node<E, M>) -> axum::Router {
+//!     declare(&node, Method::GET, "/hello", Need::Read);
+//!     let greeting = get(async |caller: Principal| format!("hello, {}\n", caller.name()));
+//!     yakt::http::cluster_router(node).route("/hello", greeting)
+//! }
+//! ```
+//!
+//! [`server::serve`](crate::server::serve) checks every route, also those outside
+//! [`protect`](super::protect). The log's target `yakt::audit` has each refusal, and each change by
+//! an admin.
+
+use axum::http::Method;
+
+use crate::access::Need;
+use crate::env::Env;
+use crate::machine::Machine;
+use crate::node::Node;
+
+mod audit;
+mod gate;
+mod principal;
+mod routes;
+
+pub(crate) use self::gate::Gate;
+pub use self::principal::Principal;
+pub(super) use self::routes::BUILT_IN;
+use self::routes::Routes;
+
+/// Lets the roles that meet `need` call a route of `node`. `path` is the route's whole pattern, such
+/// as `/locks/{name}`. GET includes HEAD.
+pub fn declare<E: Env, M: Machine>(node: &Node<E, M>, method: Method, path: &str, need: Need) {
+    Routes::of(node).declare(method, path, need);
+}

@@ -1,0 +1,151 @@
+//! The caller of a request, and the credentials that prove it.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use axum::extract::FromRequestParts;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, header};
+
+use crate::access::AccessRole;
+use crate::env::Env;
+use crate::http::code::Code;
+use crate::http::problem::Problem;
+use crate::machine::Machine;
+use crate::machine::tokens::Digest;
+use crate::node::Node;
+use crate::node::tokens::{TokenRefusal, digest_of};
+use crate::transport::{Caller, Certificate};
+
+/// The caller of a request. A handler can take it as an argument.
+#[derive(Clone, Debug)]
+pub struct Principal(Option<Arc<Signed>>);
+
+#[derive(Debug)]
+struct Signed {
+    name: String,
+    role: AccessRole,
+    proof: Proof,
+}
+
+#[derive(Debug)]
+enum Proof {
+    /// The route is open, and nothing was checked.
+    Nothing,
+    /// The admin token of the node's options.
+    Options,
+    Token(Digest),
+    Certificate(Caller),
+}
+
+impl Principal {
+    /// Every caller of a node without authentication.
+    pub(super) const UNCHECKED: Self = Self(None);
+
+    /// The caller of an open route.
+    pub(super) fn anonymous() -> Self {
+        Self::new("anonymous".to_owned(), AccessRole::Read, Proof::Nothing)
+    }
+
+    fn new(name: String, role: AccessRole, proof: Proof) -> Self {
+        Self(Some(Arc::new(Signed { name, role, proof })))
+    }
+
+    /// The name of its token, or the subject of its certificate. `anonymous` without
+    /// authentication, and on an open route.
+    pub fn name(&self) -> &str {
+        self.0.as_ref().map_or("anonymous", |signed| &signed.name)
+    }
+
+    /// Its role. Without authentication, every caller is an admin. An open route sees `read`.
+    pub fn role(&self) -> AccessRole {
+        self.0.as_ref().map_or(AccessRole::Admin, |signed| signed.role)
+    }
+
+    /// The refusal of a caller whose role does not allow `action`, such as "delete this lock".
+    pub fn forbidden(&self, action: impl std::fmt::Display) -> Problem {
+        let (name, role) = (self.name(), self.role());
+        Problem::new(Code::FORBIDDEN, format!("{name:?} has the role {role}, and may not {action}"))
+    }
+
+    /// Checks the credentials of a request.
+    pub(super) async fn of<E: Env, M: Machine>(
+        node: &Node<E, M>,
+        admin_token: Option<Digest>,
+        digest: Option<Digest>,
+        caller: Option<Caller>,
+        is_change: bool,
+    ) -> Result<Self, Problem> {
+        let certificate = caller.as_ref().map(Caller::certificate).transpose();
+        match (digest, certificate.map_err(bad_certificate)?.flatten(), &caller) {
+            (Some(_), ..) if digest == admin_token => {
+                Ok(Self::new("(admin token)".to_owned(), AccessRole::Admin, Proof::Options))
+            }
+            (Some(digest), ..) => {
+                let token = node.current_token(&digest, is_change).await??;
+                Ok(Self::new(token.name, token.role, Proof::Token(digest)))
+            }
+            (None, Some(certificate), Some(caller)) => {
+                let proof = Proof::Certificate(caller.clone());
+                Ok(Self::new(certificate.subject.clone(), role_of(certificate)?, proof))
+            }
+            _ => Err(Problem::new(
+                Code::UNAUTHENTICATED,
+                "this node needs a token, as in `Authorization: Bearer TOKEN`, or a client certificate",
+            )),
+        }
+    }
+
+    /// Checks that the credentials are still valid, by the node's own state.
+    pub(super) fn recheck<E: Env, M: Machine>(&self, node: &Node<E, M>) -> Result<(), Problem> {
+        match self.0.as_ref().map(|signed| &signed.proof) {
+            Some(Proof::Token(digest)) => Ok(node.known_token(digest).map(drop)?),
+            Some(Proof::Certificate(caller)) => {
+                caller.certificate().map(drop).map_err(bad_certificate)
+            }
+            None | Some(Proof::Nothing | Proof::Options) => Ok(()),
+        }
+    }
+}
+
+/// The digest of the token in `headers`.
+pub(super) fn bearer(headers: &HeaderMap) -> Result<Option<Digest>, Problem> {
+    let Some(value) = headers.get(header::AUTHORIZATION) else { return Ok(None) };
+    let words = value.to_str().ok().and_then(|value| value.trim().split_once(' '));
+    let token = words.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+    let detail = "the header Authorization must be the word Bearer, a space, and a token";
+    let (_, token) = token.ok_or_else(|| Problem::new(Code::UNAUTHENTICATED, detail))?;
+    Ok(Some(digest_of(token.trim())))
+}
+
+fn role_of(certificate: &Certificate) -> Result<AccessRole, Problem> {
+    let named = certificate.units.iter().find_map(|unit| AccessRole::of_unit(unit));
+    named.or(certificate.is_of_node().then_some(AccessRole::Admin)).ok_or_else(|| {
+        let detail = format!(
+            "the certificate {:?} has no role; it needs OU=yakt-read, yakt-write, yakt-broker-ID or \
+             yakt-admin",
+            certificate.subject
+        );
+        Problem::new(Code::FORBIDDEN, detail)
+    })
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "for `map_err`")]
+fn bad_certificate(why: crate::transport::Untrusted) -> Problem {
+    Problem::new(Code::INVALID_CERTIFICATE, why.to_string())
+}
+
+impl From<TokenRefusal> for Problem {
+    fn from(refusal: TokenRefusal) -> Self {
+        Self::new(Code::INVALID_TOKEN, refusal.to_string())
+    }
+}
+
+impl<S: Send + Sync> FromRequestParts<S> for Principal {
+    type Rejection = Infallible;
+
+    /// A request that has passed no gate gets the fewest rights.
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Infallible> {
+        Ok(parts.extensions.get().cloned().unwrap_or_else(Self::anonymous))
+    }
+}

@@ -1,0 +1,110 @@
+//! Answers about the whole cluster: its health, and plans for moves.
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::kraft::metadata::{BrokerId, PartitionId, RackId, Timestamp, TopicName, Uuid};
+
+/// Largest number of moves, and of stuck partitions, in a [`MovePlan`].
+pub const PLANNED_MAX: usize = 10_000;
+
+/// The numbers of brokers and partitions that need attention.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({
+    "offset": 1_766_016_000.25, "brokers": 6, "fencedBrokers": [3], "topics": 4, "partitions": 48,
+    "offline": 1, "underReplicated": 17, "unbalanced": 8, "moving": 0
+})))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Health {
+    /// The cluster time of the answer.
+    pub offset: Timestamp,
+    /// The brokers that are not closed.
+    pub brokers: usize,
+    /// Those whose status is not `ALIVE`.
+    pub fenced_brokers: Vec<BrokerId>,
+    /// All topics.
+    pub topics: usize,
+    /// All partitions.
+    pub partitions: usize,
+    /// Partitions that have replicas, but no leader.
+    pub offline: usize,
+    /// Partitions with a leader, and fewer in-sync replicas than their replication factor.
+    pub under_replicated: usize,
+    /// Partitions that their first replica does not lead.
+    pub unbalanced: usize,
+    /// Partitions that are being moved.
+    pub moving: usize,
+}
+
+/// The moves that empty a broker, or that even out the brokers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "offset": 1_766_016_000.25, "moves": [], "stuck": [], "brokers": [], "more": false })))]
+#[non_exhaustive]
+pub struct MovePlan {
+    /// The cluster time of the plan.
+    pub offset: Timestamp,
+    /// At most one move for each partition, and none for a partition that is being moved.
+    pub moves: Vec<PlannedMove>,
+    /// The partitions that cannot leave the drained broker.
+    pub stuck: Vec<StuckPartition>,
+    /// The load of each broker.
+    pub brokers: Vec<PlannedLoad>,
+    /// Whether the lists were cut. Ask again after these moves.
+    pub more: bool,
+}
+
+/// One move of a plan. If only the order changes, no data is copied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({
+    "topic": "orders", "topicUUID": "01980a3e-52d1-7c1e-b0a4-3f6f5a1d2c77", "partitionId": 0,
+    "replicas": [1, 2, 3], "target": [1, 2, 6]
+})))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PlannedMove {
+    /// The topic's name.
+    pub topic: TopicName,
+    /// The topic.
+    #[schema(value_type = Uuid)]
+    #[serde(rename = "topicUUID")]
+    pub topic_uuid: Uuid,
+    /// The partition's number.
+    pub partition_id: PartitionId,
+    /// Its replicas now.
+    pub replicas: Vec<BrokerId>,
+    /// Its replicas afterwards.
+    pub target: Vec<BrokerId>,
+}
+
+/// A partition that cannot be moved.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "topic": "logs", "partitionId": 2, "reason": "it has no leader" })))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct StuckPartition {
+    /// The topic's name.
+    pub topic: TopicName,
+    /// The partition's number.
+    pub partition_id: PartitionId,
+    /// The reason, for people.
+    pub reason: String,
+}
+
+/// The load of a broker, now and after all moves.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "brokerId": 3, "rackId": "c", "replicas": [18, 0], "leaders": [8, 0] })))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PlannedLoad {
+    /// The broker.
+    pub broker_id: BrokerId,
+    /// Its rack.
+    pub rack_id: RackId,
+    /// The partitions that it stores, now and afterwards.
+    #[schema(value_type = Vec<usize>, min_items = 2, max_items = 2)]
+    pub replicas: [usize; 2],
+    /// The partitions that it leads now, and those whose first replica it is afterwards.
+    #[schema(value_type = Vec<usize>, min_items = 2, max_items = 2)]
+    pub leaders: [usize; 2],
+}

@@ -1,0 +1,89 @@
+//! The calls about all brokers and partitions.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::calls::{Page, UNKNOWN_TOPIC, optional};
+use super::{Client, ClientError};
+use crate::env::Env;
+use crate::kraft::api::{Health, MovePlan, PartitionName};
+use crate::kraft::metadata::{BrokerId, PartitionHealth, PartitionRecord, Stamped, TopicName};
+
+impl<E: Env> Client<E> {
+    /// The numbers of brokers and partitions that need attention.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn health(&self) -> Result<Health, ClientError> {
+        self.get("/describe_health").await
+    }
+
+    /// The moves that empty the broker `drain`, or that even out the brokers. Changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn plan_moves(&self, drain: Option<BrokerId>) -> Result<MovePlan, ClientError> {
+        self.get(
+            &drain.map_or_else(|| "/plan_moves".to_owned(), |id| format!("/plan_moves?drain={id}")),
+        )
+        .await
+    }
+
+    /// One partition.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn partition(
+        &self,
+        name: PartitionName,
+    ) -> Result<Option<Stamped<PartitionRecord>>, ClientError> {
+        let PartitionName { topic, partition_id } = name;
+        let page = self
+            .get::<Page>(&format!("/describe_topic/{topic}?first={partition_id}&limit=1"))
+            .await;
+        let found = optional(page, UNKNOWN_TOPIC)?
+            .and_then(|page| page.records.partitions.into_iter().next());
+        Ok(found.filter(|it| it.fields.partition_id == partition_id))
+    }
+
+    /// Calls `visit` for each partition in the condition `health` whose topic's name begins with
+    /// `prefix`, by name and number. Sends one request per 1,000 partitions.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn visit_partitions(
+        &self,
+        prefix: &str,
+        health: Option<PartitionHealth>,
+        mut visit: impl FnMut(&TopicName, Stamped<PartitionRecord>),
+    ) -> Result<(), ClientError> {
+        let prefix: String = form_urlencoded::byte_serialize(prefix.as_bytes()).collect();
+        let health = match health {
+            None => "",
+            Some(PartitionHealth::Leaderless) => "&health=leaderless",
+            Some(PartitionHealth::UnderReplicated) => "&health=underReplicated",
+            Some(PartitionHealth::Healthy) => "&health=healthy",
+        };
+        let mut after = String::new();
+        loop {
+            let page: Page =
+                self.get(&format!("/get_partitions?prefix={prefix}{health}{after}")).await?;
+            let names: BTreeMap<_, _> =
+                page.records.topics.iter().map(|it| (it.fields.uuid, &it.fields.name)).collect();
+            for partition in page.records.partitions {
+                let name = names.get(&partition.fields.topic);
+                visit(
+                    name.ok_or(ClientError::Invalid("a partition has no topic".into()))?,
+                    partition,
+                );
+            }
+            let Value::String(next) = page.next else { return Ok(()) };
+            after = format!("&after={next}");
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! `/describe_health` and `/plan_moves`.
+
+use axum::Json;
+use axum::extract::State;
+use serde::Deserialize;
+
+use super::extract::{Consistency, Query};
+use super::problems::of_read;
+use super::schema::{READ, rejections};
+use crate::env::Env;
+use crate::http::Problem;
+use crate::http::description::refusals;
+use crate::kraft::api::{Health, MovePlan};
+use crate::kraft::metadata::{BrokerId, RejectionCode};
+use crate::kraft::service::{Service, ServiceError};
+
+refusals! {
+    HealthRefusals: READ;
+    PlanRefusals: READ, rejections([RejectionCode::UnknownBroker]);
+}
+
+/// The goal of a plan.
+#[derive(Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct PlanQuery {
+    /// The broker to empty. Without it, the plan evens out the active brokers.
+    drain: Option<BrokerId>,
+}
+
+/// Count the brokers and partitions that need attention
+///
+/// This is cheap in a cluster of any size. `/get_partitions` lists the partitions.
+#[utoipa::path(
+    get,
+    path = "/describe_health",
+    operation_id = "describeHealth",
+    tag = "partitions",
+    params(Consistency),
+    responses((status = 200, description = "The counts.", body = Health), HealthRefusals)
+)]
+pub(super) async fn health<E: Env>(
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
+) -> Result<Json<Health>, Problem> {
+    service.health(query.level()).await.map(Json).map_err(of_read)
+}
+
+/// Plan the moves that empty a broker, or that even out the brokers
+///
+/// This changes nothing. Give each move to `/reassign_partition`, a few at a time. A plan spreads
+/// each partition over the racks, and then evens out the numbers of replicas and of first replicas.
+#[utoipa::path(
+    get,
+    path = "/plan_moves",
+    operation_id = "planMoves",
+    tag = "partitions",
+    params(PlanQuery, Consistency),
+    responses((status = 200, description = "The plan.", body = MovePlan), PlanRefusals)
+)]
+pub(super) async fn plan<E: Env>(
+    State(service): State<Service<E>>,
+    Query(PlanQuery { drain }, query, ..): Query<PlanQuery, Consistency>,
+) -> Result<Json<MovePlan>, Problem> {
+    service.plan_moves(drain, query.level()).await.map(Json).map_err(|error| match error {
+        ServiceError::Read(error) => of_read(error),
+        other => other.into(),
+    })
+}

@@ -1,0 +1,58 @@
+//! The endpoints about Kafka's SCRAM users. They work before any broker runs.
+
+use axum::Json;
+use axum::extract::State;
+
+use super::extract::{Consistency, Query};
+use super::schema::{READ, WRITE, rejections};
+use super::write::{Incoming, WriteParams};
+use crate::env::Env;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
+use crate::kraft::api::{AlterScramUserRequest, ScramUser};
+use crate::kraft::metadata::RejectionCode;
+use crate::kraft::service::{Service, scram_users};
+
+refusals! {
+    ListRefusals: READ;
+    AlterRefusals: BODY, WRITE, [Code::UPGRADE_NEEDED],
+        rejections([RejectionCode::KafkaModeOff, RejectionCode::UnknownCredential]);
+}
+
+/// List Kafka's SCRAM users
+#[utoipa::path(
+    get,
+    path = "/get_scram_users",
+    operation_id = "getScramUsers",
+    tag = "kafka",
+    params(Consistency),
+    responses((status = 200, description = "The users, by name.", body = Vec<ScramUser>), ListRefusals)
+)]
+pub(super) async fn list<E: Env>(
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
+) -> Result<Json<Vec<ScramUser>>, Problem> {
+    Ok(Json(scram_users(&query.read(&service).await?.state)))
+}
+
+/// Set or delete the password of a SCRAM user
+///
+/// The cluster stores salted keys, and not the password. Brokers check their clients with these keys,
+/// and nodes check SASL PLAIN with them.
+#[utoipa::path(
+    post,
+    path = "/alter_scram_user",
+    operation_id = "alterScramUser",
+    tag = "kafka",
+    params(WriteParams),
+    request_body = inline(AlterScramUserRequest),
+    responses((status = 204, description = "A majority has the change on disk."), AlterRefusals)
+)]
+pub(super) async fn alter<E: Env>(
+    State(service): State<Service<E>>,
+    request: axum::extract::Request,
+) -> Result<axum::http::StatusCode, Problem> {
+    let (request, options) = Incoming::read_secret::<E>(request, "password").await?.finish()?;
+    service.alter_scram_user(request, options).await?;
+    Ok(axum::http::StatusCode::NO_CONTENT)
+}

@@ -1,0 +1,194 @@
+//! The requests that show, create and delete ACLs.
+
+use super::fault::{Fault, verdict};
+use super::front::Front;
+use super::protocol::code;
+use super::protocol::security::{
+    AclBinding, AclEntry, AclResource, AclResult, CreateAclsRequest, CreateAclsResponse,
+    DeleteAclsRequest, DeleteAclsResponse, DeletedAcl, DescribeAclsRequest, DescribeAclsResponse,
+    FilterResult, acl,
+};
+use super::render::binding;
+use super::session::Call;
+use crate::codec::encoded_len;
+use crate::env::Env;
+use crate::kraft::metadata::{Acl, KafkaChange};
+use crate::kraft::service::View;
+use crate::machine::COMMAND_BYTES_MAX;
+
+/// The rules of one command take at most this many bytes. The largest rule takes 98,400.
+const BATCH_BYTES_MAX: usize = COMMAND_BYTES_MAX - 1_024;
+
+/// Largest number of rules that one request creates or deletes, as in Kafka.
+const CHANGED_MAX: usize = 10_000;
+
+fn invalid(message: impl std::fmt::Display) -> Fault {
+    Fault::new(code::INVALID_REQUEST, message)
+}
+
+fn rule(binding: AclBinding) -> Result<Acl, Fault> {
+    let AclBinding { resource_type, name, pattern, principal, host, operation, permission } =
+        binding;
+    let faults = [
+        (
+            !(acl::TOPIC..=acl::LAST_RESOURCE_TYPE).contains(&resource_type),
+            "an illegal resource type",
+        ),
+        (!matches!(pattern, acl::LITERAL | acl::PREFIXED), "an illegal pattern type"),
+        (!(acl::ALL..=acl::LAST_OPERATION).contains(&operation), "an illegal operation"),
+        (!matches!(permission, acl::ALLOW | acl::DENY), "an illegal permission"),
+        (name.is_empty(), "an empty resource name"),
+        (
+            resource_type == acl::CLUSTER && name != acl::CLUSTER_NAME,
+            "a cluster other than kafka-cluster",
+        ),
+        (!principal.contains(':'), "a principal without a type, such as User:"),
+    ];
+    if let Some((_, fault)) = faults.into_iter().find(|(is_there, _)| *is_there) {
+        return Err(invalid(format!("the ACL has {fault}")));
+    }
+    let (is_prefix, allows) = (pattern == acl::PREFIXED, permission == acl::ALLOW);
+    Ok(Acl { resource_type, name, is_prefix, principal, host, operation, allows })
+}
+
+fn check(filter: &DescribeAclsRequest) -> Result<(), Fault> {
+    let is_known = (acl::ANY..=acl::LAST_RESOURCE_TYPE).contains(&filter.resource_type)
+        && (acl::ANY..=acl::PREFIXED).contains(&filter.pattern)
+        && (acl::ANY..=acl::LAST_OPERATION).contains(&filter.operation)
+        && (acl::ANY..=acl::ALLOW).contains(&filter.permission);
+    is_known.then_some(()).ok_or_else(|| invalid("the filter has an unknown value"))
+}
+
+fn matches(filter: &DescribeAclsRequest, rule: &Acl) -> bool {
+    let number = |wanted: i8, actual: i8| wanted == acl::ANY || wanted == actual;
+    let text =
+        |wanted: &Option<String>, actual: &String| wanted.as_ref().is_none_or(|it| it == actual);
+    let pattern = if rule.is_prefix { acl::PREFIXED } else { acl::LITERAL };
+    let has_name = match (&filter.name, filter.pattern) {
+        (None, acl::MATCH) => true,
+        (Some(name), acl::MATCH) if rule.is_prefix => name.starts_with(&rule.name),
+        (Some(name), acl::MATCH) => *name == rule.name || rule.name == "*",
+        (name, wanted) => number(wanted, pattern) && text(name, &rule.name),
+    };
+    has_name
+        && number(filter.resource_type, rule.resource_type)
+        && text(&filter.principal, &rule.principal)
+        && text(&filter.host, &rule.host)
+        && number(filter.operation, rule.operation)
+        && number(filter.permission, if rule.allows { acl::ALLOW } else { acl::DENY })
+}
+
+impl<E: Env> Front<E> {
+    async fn read_acls(&self, call: &Call<'_>, operation: i8) -> Result<View<E>, Fault> {
+        let view = self.read_for(call, operation).await?;
+        let off =
+            || Fault::new(code::SECURITY_DISABLED, "start every node with --kafka-authorizer");
+        self.options.authorizer.as_ref().map(|_| view).ok_or_else(off)
+    }
+
+    async fn matching(
+        &self,
+        view: &View<E>,
+        filter: &DescribeAclsRequest,
+    ) -> Result<Vec<Acl>, Fault> {
+        check(filter)?;
+        let all = view.state.kafka().into_iter().flat_map(|kafka| kafka.security.acls());
+        let found =
+            || all.map(|(rule, _)| rule).filter(|rule| matches(filter, rule)).cloned().collect();
+        Ok(self.service.queue().run(found).await)
+    }
+
+    /// Creates or deletes `rules`, in as few commands as possible.
+    async fn write_acls(&self, rules: Vec<Acl>, exist: bool) -> Result<(), Fault> {
+        if rules.len() > CHANGED_MAX {
+            return Err(invalid(format!("one request changes at most {CHANGED_MAX} ACLs")));
+        }
+        let mut rules = rules.into_iter().peekable();
+        while rules.peek().is_some() {
+            let mut bytes = 0;
+            let fits = || {
+                bytes += encoded_len(rules.peek()?);
+                rules.next_if(|_| bytes <= BATCH_BYTES_MAX)
+            };
+            let acls = std::iter::from_fn(fits).collect();
+            self.write(KafkaChange::AlterAcls { acls, exist }, false).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn describe_acls(
+        &self,
+        filter: DescribeAclsRequest,
+        call: &Call<'_>,
+    ) -> DescribeAclsResponse {
+        let found =
+            async { self.matching(&self.read_acls(call, acl::DESCRIBE).await?, &filter).await };
+        let found = found.await;
+        let ((error, message), mut resources) = (verdict(&found), Vec::<AclResource>::new());
+        for rule in found.unwrap_or_default() {
+            let AclBinding { resource_type, name, pattern, principal, host, operation, permission } =
+                binding(rule);
+            let entry = AclEntry { principal, host, operation, permission };
+            let is_same = |it: &&mut AclResource| {
+                (it.resource_type, &it.name, it.pattern) == (resource_type, &name, pattern)
+            };
+            match resources.last_mut().filter(is_same) {
+                Some(last) => last.acls.push(entry),
+                None => {
+                    resources.push(AclResource { resource_type, name, pattern, acls: vec![entry] })
+                }
+            }
+        }
+        DescribeAclsResponse { throttle_ms: 0, error, message, resources }
+    }
+
+    pub(super) async fn create_acls(
+        &self,
+        request: CreateAclsRequest,
+        call: &Call<'_>,
+    ) -> CreateAclsResponse {
+        let admitted = self.read_acls(call, acl::ALTER).await.map(drop);
+        let rules = request.acls.into_iter().map(|it| admitted.clone().and_then(|()| rule(it)));
+        let rules: Vec<_> = rules.collect();
+        let written = self.write_acls(rules.iter().flatten().cloned().collect(), true).await;
+        let results = rules.into_iter().map(|rule| verdict(&rule.and(written.clone())));
+        let results = results.map(|(error, message)| AclResult { error, message });
+        CreateAclsResponse { throttle_ms: 0, results: results.collect() }
+    }
+
+    pub(super) async fn delete_acls(
+        &self,
+        request: DeleteAclsRequest,
+        call: &Call<'_>,
+    ) -> DeleteAclsResponse {
+        let (view, mut found, mut all) =
+            (self.read_acls(call, acl::ALTER).await, Vec::new(), Vec::new());
+        for filter in &request.filters {
+            let rules = match &view {
+                Ok(_) if all.len() > CHANGED_MAX => Ok(Vec::new()),
+                Ok(view) => self.matching(view, filter).await,
+                Err(fault) => Err(fault.clone()),
+            };
+            all.extend(rules.iter().flatten().cloned());
+            found.push(rules);
+        }
+        drop(view);
+        let written = self.write_acls(all, false).await;
+        let results = found.into_iter().map(|rules| {
+            let rules = rules.and_then(|rules| written.clone().map(|()| rules));
+            let (error, message) = verdict(&rules);
+            let acls = rules.unwrap_or_default().into_iter().map(binding).map(|it| DeletedAcl {
+                resource_type: it.resource_type,
+                name: it.name,
+                pattern: it.pattern,
+                principal: it.principal,
+                host: it.host,
+                operation: it.operation,
+                permission: it.permission,
+                ..DeletedAcl::default()
+            });
+            FilterResult { error, message, acls: acls.collect() }
+        });
+        DeleteAclsResponse { throttle_ms: 0, results: results.collect() }
+    }
+}

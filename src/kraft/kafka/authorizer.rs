@@ -1,0 +1,141 @@
+//! Decides about requests as Kafka's `StandardAuthorizer` does (KIP-801).
+
+use std::collections::BTreeSet;
+
+use super::fault::Fault;
+use super::front::Front;
+use super::protocol::code;
+use super::protocol::security::acl;
+use super::session::Call;
+use crate::env::Env;
+use crate::kraft::metadata::{Acl, State};
+use crate::kraft::service::View;
+use crate::quote::quoted;
+
+/// The names of the operations from `ALL` on, as `kafka-acls.sh` takes them.
+const OPERATIONS: [&str; 10] = [
+    "All",
+    "Read",
+    "Write",
+    "Create",
+    "Delete",
+    "Alter",
+    "Describe",
+    "ClusterAction",
+    "DescribeConfigs",
+    "AlterConfigs",
+];
+
+/// The settings of the authorizer. Every node needs the same ones.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Authorizer {
+    /// Kafka's `super.users`: principals such as `User:broker-1`, which may do everything.
+    pub super_users: BTreeSet<String>,
+    /// Kafka's `allow.everyone.if.no.acl.found`.
+    pub allows_without_acl: bool,
+}
+
+/// The type and the name of a resource.
+pub(super) type Resource<'a> = (i8, &'a str);
+
+pub(super) const CLUSTER: Resource<'static> = (acl::CLUSTER, acl::CLUSTER_NAME);
+
+/// Whether `rule` is about `operation`. Only a permission implies others.
+fn covers(rule: &Acl, operation: i8) -> bool {
+    let implies = match operation {
+        acl::DESCRIBE => {
+            matches!(rule.operation, acl::READ | acl::WRITE | acl::DELETE | acl::ALTER)
+        }
+        acl::DESCRIBE_CONFIGS => rule.operation == acl::ALTER_CONFIGS,
+        _ => false,
+    };
+    rule.operation == acl::ALL || rule.operation == operation || (rule.allows && implies)
+}
+
+impl Authorizer {
+    /// A denial wins. Without a rule for the resource, the default decides.
+    fn allows(
+        &self,
+        state: &State,
+        call: &Call<'_>,
+        operation: i8,
+        (kind, name): Resource<'_>,
+    ) -> bool {
+        if self.super_users.contains(call.principal) {
+            return true;
+        }
+        let Some(kafka) = state.kafka() else { return false };
+        let named =
+            |name: &str| kafka.security.acls_named(kind, name).into_iter().flat_map(|it| it.keys());
+        let starts = name.char_indices().map(|(at, c)| &name[..at + c.len_utf8()]);
+        let rules = starts.flat_map(named).filter(|rule| rule.is_prefix || rule.name == name);
+        let mut rules = rules.chain(named("*").filter(|rule| !rule.is_prefix)).peekable();
+        if rules.peek().is_none() {
+            return self.allows_without_acl;
+        }
+        let applies = |rule: &&Acl| {
+            (rule.principal == call.principal || rule.principal == "User:*")
+                && (rule.host == call.host || rule.host == "*")
+                && covers(rule, operation)
+        };
+        rules.filter(applies).map(|rule| rule.allows).min() == Some(true)
+    }
+}
+
+impl<E: Env> Front<E> {
+    /// Whether `call` may do `operation`. Without an authorizer, it may do everything.
+    pub(super) fn allows(
+        &self,
+        state: &State,
+        call: &Call<'_>,
+        operation: i8,
+        on: Resource<'_>,
+    ) -> bool {
+        self.options.authorizer.as_ref().is_none_or(|it| it.allows(state, call, operation, on))
+    }
+
+    /// Like [`allows`](Self::allows), but logs a refusal, and returns its error.
+    pub(super) fn authorize(
+        &self,
+        state: &State,
+        call: &Call<'_>,
+        operation: i8,
+        on: Resource<'_>,
+    ) -> Result<(), Fault> {
+        if self.allows(state, call, operation, on) {
+            return Ok(());
+        }
+        let (code, kind) = match on.0 {
+            acl::TOPIC => (code::TOPIC_AUTHORIZATION_FAILED, "topic"),
+            acl::GROUP => (code::GROUP_AUTHORIZATION_FAILED, "group"),
+            _ => (code::CLUSTER_AUTHORIZATION_FAILED, "cluster"),
+        };
+        let name =
+            (acl::ALL..).zip(OPERATIONS).find(|(it, _)| *it == operation).map_or("", |it| it.1);
+        let lack = format!("{} lacks the permission {name} on", quoted(call.principal));
+        self.log_refusal(call.principal, call.host, &format!("{lack} the {kind} {}", quoted(on.1)));
+        // The answer does not name the resource, because the caller may know only its id.
+        Err(Fault::new(code, format!("{lack} this {kind}")))
+    }
+
+    /// Like [`lead`](Self::lead), for a request that needs `operation` on the cluster.
+    pub(super) fn lead_for(&self, call: &Call<'_>, operation: i8) -> Result<View<E>, Fault> {
+        let view = self.lead()?;
+        self.authorize(&view.state, call, operation, CLUSTER).map(|()| view)
+    }
+
+    /// Like [`read`](Self::read), for a request that needs `operation` on the cluster.
+    pub(super) async fn read_for(&self, call: &Call<'_>, operation: i8) -> Result<View<E>, Fault> {
+        self.lead_for(call, operation)?;
+        self.read().await
+    }
+
+    /// Checks `operation` on the cluster by this node's own state, for requests that every node
+    /// answers.
+    pub(super) fn authorize_here(&self, call: &Call<'_>, operation: i8) -> Result<(), Fault> {
+        // A node without a state tells nobody anything.
+        let view = self.service.node().image().filter(|view| view.state.kafka().is_some());
+        view.map_or(Ok(()), |view| self.authorize(&view.state, call, operation, CLUSTER))
+    }
+}

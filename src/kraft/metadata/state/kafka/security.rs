@@ -1,0 +1,78 @@
+//! The ACLs, SCRAM credentials, client quotas and secret configs that brokers need.
+
+use imbl::OrdMap;
+use serde::Serialize;
+
+use crate::access::Secret;
+use crate::kraft::metadata::{
+    Acl, BrokerId, ConfigName, ConfigValue, QuotaEntity, ScramKeys, ScramMechanism, SecurityRecord,
+    Uuid,
+};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Security {
+    /// By the type and the name of their resource.
+    acls: OrdMap<i8, OrdMap<String, OrdMap<Acl, Uuid>>>,
+    pub(crate) scram: OrdMap<(String, ScramMechanism), ScramKeys>,
+    pub(crate) quotas: OrdMap<(QuotaEntity, String), u64>,
+    pub(crate) passwords: OrdMap<(Option<BrokerId>, ConfigName), Secret<ConfigValue>>,
+    /// A rough estimate of the memory of all objects.
+    pub(crate) bytes: usize,
+}
+
+/// Sets or removes one object, and keeps `bytes` current.
+fn put<K, V>(map: &mut OrdMap<K, V>, bytes: &mut usize, key: K, value: Option<V>)
+where
+    K: Ord + Clone + Serialize,
+    V: Clone + Serialize,
+{
+    let size = |value: &V| SecurityRecord::bytes_of(&(&key, value));
+    *bytes += value.as_ref().map_or(0, size);
+    *bytes -= map.remove(&key).as_ref().map_or(0, size);
+    map.extend(value.map(|value| (key, value)));
+}
+
+impl Security {
+    pub(super) fn replay(&mut self, record: SecurityRecord) {
+        let Self { acls, scram, quotas, passwords, bytes } = self;
+        match record {
+            SecurityRecord::Acl(acl, id, exists) => {
+                let (named, name) = (acls.entry(acl.resource_type).or_default(), acl.name.clone());
+                let mut rules = named.remove(&name).unwrap_or_default();
+                put(&mut rules, bytes, acl, exists.then_some(id));
+                named.extend((!rules.is_empty()).then_some((name, rules)));
+            }
+            SecurityRecord::Scram(user, mechanism, keys) => {
+                put(scram, bytes, (user, mechanism), keys)
+            }
+            SecurityRecord::Quota(entity, name, bits) => put(quotas, bytes, (entity, name), bits),
+            SecurityRecord::Password(of, name, value) => put(passwords, bytes, (of, name), value),
+        }
+    }
+
+    /// All rules with their ids, sorted by resource.
+    pub(crate) fn acls(&self) -> impl Iterator<Item = (&Acl, &Uuid)> {
+        self.acls.values().flat_map(OrdMap::values).flatten()
+    }
+
+    /// The rules that have exactly this `name`.
+    pub(crate) fn acls_named(&self, resource_type: i8, name: &str) -> Option<&OrdMap<Acl, Uuid>> {
+        self.acls.get(&resource_type)?.get(name)
+    }
+
+    /// The names of the secret configs of one broker, or of all.
+    pub(crate) fn password_names(&self, of: Option<BrokerId>) -> impl Iterator<Item = &ConfigName> {
+        self.passwords.keys().filter(move |(owner, _)| *owner == of).map(|(_, name)| name)
+    }
+
+    /// The records that lead to this state.
+    pub(crate) fn records(&self) -> impl Iterator<Item = SecurityRecord> {
+        let acls = self.acls().map(|(acl, id)| SecurityRecord::Acl(acl.clone(), *id, true));
+        let scram = self.scram.clone().into_iter();
+        let quotas = self.quotas.clone().into_iter();
+        let passwords = self.passwords.clone().into_iter();
+        acls.chain(scram.map(|((user, kind), keys)| SecurityRecord::Scram(user, kind, Some(keys))))
+            .chain(quotas.map(|((of, name), bits)| SecurityRecord::Quota(of, name, Some(bits))))
+            .chain(passwords.map(|((of, name), it)| SecurityRecord::Password(of, name, Some(it))))
+    }
+}

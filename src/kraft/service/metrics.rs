@@ -1,0 +1,44 @@
+//! The metrics of the metadata. A scrape costs O(brokers + configs).
+
+use crate::kraft::metadata::{BrokerStatus, State};
+use crate::metrics::Scrape;
+
+/// The statuses of a live broker.
+const LIVE: [BrokerStatus; 3] = [BrokerStatus::Fenced, BrokerStatus::Unfenced, BrokerStatus::Alive];
+
+pub(super) fn add(to: &mut Scrape, state: &State) {
+    let count = |status| state.brokers().filter(|it| it.fields.broker_status == status).count();
+    let brokers = LIVE.map(|status| (vec![("status", status.to_string())], count(status) as u64));
+    to.gauges("yakt_brokers", "Brokers that are not closed, by status", brokers.into_iter());
+    to.gauge("yakt_topics", "Topics", state.topic_count());
+    to.gauge("yakt_partitions", "Partitions", state.partition_count());
+    to.gauge("yakt_producers", "Producers", state.producer_count());
+    let (troubles, elections) = (state.partition_troubles(), state.election_counts());
+    to.gauge("yakt_offline_partitions", "Partitions without a leader", troubles.offline);
+    let help = "Partitions with a leader, and fewer in-sync replicas than their replication factor";
+    to.gauge("yakt_under_replicated_partitions", help, troubles.under_replicated);
+    let help = "Elections of a replica that was not in sync, in the whole cluster";
+    to.counter("yakt_unclean_elections", help, elections.unclean);
+    let help = "Leaderships returned to the preferred leader, in the whole cluster";
+    to.counter("yakt_preferred_elections", help, elections.preferred);
+
+    // The names that Prometheus' JMX exporter gives to the metrics of Kafka's controller.
+    let fenced = count(BrokerStatus::Fenced);
+    for (name, help, value) in [
+        ("activecontrollercount", "Whether this node leads", usize::from(to.leads())),
+        ("activebrokercount", "Brokers that are not fenced", state.brokers().count() - fenced),
+        ("fencedbrokercount", "Fenced brokers", fenced),
+        ("globaltopiccount", "Topics", state.topic_count()),
+        ("globalpartitioncount", "Partitions", state.partition_count()),
+        ("offlinepartitionscount", "Partitions without a leader", troubles.offline),
+        (
+            "preferredreplicaimbalancecount",
+            "Partitions without their preferred leader",
+            troubles.unbalanced,
+        ),
+    ] {
+        to.gauge(&format!("kafka_controller_kafkacontroller_{name}"), help, value);
+    }
+    let name = "kafka_controller_controllerstats_uncleanleaderelections";
+    to.counter(name, "Elections of a replica that was not in sync", elections.unclean);
+}

@@ -1,0 +1,135 @@
+//! The health of the whole cluster, and plans for moves.
+
+use std::collections::BTreeMap;
+
+use self::layout::{Broker, Layout, Partition};
+use super::{Service, ServiceError};
+use crate::env::Env;
+use crate::kraft::api::{Health, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition};
+use crate::kraft::metadata::{
+    BrokerId, BrokerStatus, PartitionRecord, Rejection, RejectionCode, State, Timestamp,
+};
+use crate::node::{Consistency, ReadError};
+
+mod layout;
+
+impl<E: Env> Service<E> {
+    /// The numbers of brokers and partitions that need attention. Costs O(brokers).
+    ///
+    /// # Errors
+    ///
+    /// See [`ReadError`].
+    pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
+        let state = &self.read_with_time(consistency).await?.state;
+        let fenced = state.brokers().filter(|it| it.fields.broker_status != BrokerStatus::Alive);
+        let troubles = state.partition_troubles();
+        Ok(Health {
+            offset: state.last_stamp(),
+            brokers: state.brokers().count(),
+            fenced_brokers: fenced.map(|it| it.fields.broker_id).collect(),
+            topics: state.topic_count(),
+            partitions: state.partition_count(),
+            offline: troubles.offline,
+            under_replicated: troubles.under_replicated,
+            unbalanced: troubles.unbalanced,
+            moving: troubles.moving,
+        })
+    }
+
+    /// Plans the moves that empty the broker `drain`, or that even out the active brokers. Changes
+    /// nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn plan_moves(
+        &self,
+        drain: Option<BrokerId>,
+        consistency: Consistency,
+    ) -> Result<MovePlan, ServiceError> {
+        // A plan holds a copy of all replica lists, so only one is made at a time.
+        let _turn = self.0.planning.lock().await;
+        let view = self.read_with_time(consistency).await?;
+        if let Some(id) = drain.filter(|id| view.state.broker(&(*id).into()).is_none()) {
+            return Err(Rejection::new(
+                RejectionCode::UnknownBroker,
+                format!("there is no broker {id}"),
+            )
+            .into());
+        }
+        let planned = self
+            .node()
+            .env()
+            .blocking(move || plan(&view.state, view.state.last_stamp(), drain))
+            .await;
+        Ok(planned.map_err(|_| ReadError::Stopping)?)
+    }
+}
+
+fn plan(state: &State, offset: Timestamp, drain: Option<BrokerId>) -> MovePlan {
+    // A broker that is unregistered may still be a replica.
+    let drained = drain.and_then(|id| state.broker(&id.into()));
+    let known: BTreeMap<_, _> =
+        state.brokers().chain(drained).map(|it| (it.fields.broker_id, &it.fields)).collect();
+    let racks: BTreeMap<_, _> = known.values().map(|it| &it.rack_id).zip(0..).collect();
+    let brokers = known.iter().map(|(id, it)| {
+        let is_active = it.broker_status == BrokerStatus::Alive && !it.in_controlled_shutdown;
+        (*id, Broker { rack: racks[&it.rack_id], is_target: is_active && Some(*id) != drain })
+    });
+    let (mut names, mut partitions, mut stored) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for record in state.partitions() {
+        let PartitionRecord { topic, partition_id, mut replicas, removing, adding, leader, .. } =
+            record.fields;
+        for id in &replicas {
+            *stored.entry(*id).or_insert(0) += 1;
+        }
+        replicas.retain(|id| !removing.contains(id));
+        let is_moving = !removing.is_empty() || !adding.is_empty();
+        // A move cannot name an unregistered broker.
+        let is_unknown = replicas.iter().any(|id| !known.contains_key(id));
+        let obstacle = match leader {
+            None => Some("it has no leader from which a broker could copy it"),
+            Some(_) => {
+                is_unknown.then_some("another replica is unregistered; choose the brokers yourself")
+            }
+        };
+        names.push((topic, partition_id, obstacle, is_moving));
+        partitions.push(Partition { replicas, is_fixed: is_moving || obstacle.is_some() });
+    }
+    let mut layout = Layout::new(brokers.collect(), partitions);
+    match drain {
+        Some(id) => layout.drain(id),
+        None => layout.rebalance(),
+    }
+    let (mut moves, mut stuck, mut more) = (Vec::new(), Vec::new(), false);
+    for (place, (topic_uuid, partition_id, obstacle, is_moving)) in names.into_iter().enumerate() {
+        let Some(topic) = state.topic(&topic_uuid).map(|it| &it.fields.name) else { continue };
+        let target = layout.replicas(place);
+        let stays = !is_moving && drain.is_some_and(|id| target.contains(&id));
+        match layout.origin(place) {
+            Some(_) if moves.len() == PLANNED_MAX => more = true,
+            Some(origin) => moves.push(PlannedMove {
+                topic: topic.clone(),
+                topic_uuid,
+                partition_id,
+                replicas: origin.to_vec(),
+                target: target.to_vec(),
+            }),
+            None if stays && stuck.len() == PLANNED_MAX => more = true,
+            None if stays => {
+                let reason =
+                    obstacle.unwrap_or("every other active broker has a replica of it").to_owned();
+                stuck.push(StuckPartition { topic: topic.clone(), partition_id, reason });
+            }
+            None => {}
+        }
+    }
+    moves.sort_by(|a, b| (&a.topic, a.partition_id).cmp(&(&b.topic, b.partition_id)));
+    let brokers = known.iter().map(|(id, it)| PlannedLoad {
+        broker_id: *id,
+        rack_id: it.rack_id.clone(),
+        replicas: [stored.get(id).copied().unwrap_or(0), layout.stored(*id)],
+        leaders: [state.partitions_led_by(*id), layout.led(*id)],
+    });
+    MovePlan { offset, moves, stuck, brokers: brokers.collect(), more }
+}

@@ -1,0 +1,219 @@
+//! Accepts and dials the connections of every listener, with or without TLS.
+//!
+//! A listener passes each new stream to its node's transport. It gets the stream to use, and the
+//! [`Caller`]. Without [`TlsOptions`], the stream is unchanged.
+//!
+//! With TLS, the first two bytes tell whether a caller speaks it. So one port serves both kinds of
+//! callers while a cluster changes: see [`TlsMode`].
+//!
+//! | listener | the caller's certificate | if it is not valid |
+//! |---|---|---|
+//! | Raft | required, with the unit [`NODE_UNIT`] | the answer has the reason |
+//! | HTTP | optional | each request gets 401, with the reason |
+//! | Kafka | optional | the handshake fails with the matching alert |
+//!
+//! Certificates are checked again after a reload, and every ten seconds. So a revocation or an
+//! expiry also ends the rights of open connections. TLS sessions are never resumed.
+
+#![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the other listeners use the rest"))]
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::env::{Env, Stream, rt};
+
+#[cfg(not(feature = "tls"))]
+mod absent;
+#[cfg(feature = "authority")]
+pub mod authority;
+mod certificate;
+mod rewound;
+#[cfg(feature = "tls")]
+mod tls;
+mod wire;
+
+#[cfg(not(feature = "tls"))]
+use self::absent as tls;
+pub use self::certificate::{Certificate, NODE_UNIT, Untrusted};
+use self::rewound::Rewound;
+#[cfg(feature = "tls")]
+pub use self::tls::Pem;
+pub use self::tls::TlsOptions;
+use self::tls::{Presented, Tls};
+pub use self::wire::Wire;
+
+/// The first bytes of every TLS connection: a handshake record of version 3.x.
+const TLS_START: [u8; 2] = [0x16, 0x03];
+
+/// Longest time that a caller may take for its first bytes and its handshake.
+pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+
+/// The use of TLS on one port. A running cluster passes through all three, in this order.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "config", derive(clap::ValueEnum))]
+pub enum TlsMode {
+    /// Accept callers with and without TLS, and call other nodes without it
+    Allow,
+    /// Accept callers with and without TLS, and call other nodes with it
+    Prefer,
+    /// Use only TLS
+    #[default]
+    Require,
+}
+
+/// The way in which a listener treats a certificate that is not valid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scrutiny {
+    /// The handshake succeeds, and the listener asks [`Caller::certificate`] for each request.
+    PerRequest,
+    /// The handshake succeeds, and the listener asks once. Reads fail while it is not valid.
+    AfterHandshake,
+    /// The handshake fails. Later reads fail while it is not valid.
+    InHandshake,
+}
+
+/// The other end of an accepted connection. An HTTP request has it as an extension.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    address: Arc<str>,
+    is_encrypted: bool,
+    presented: Option<Arc<Presented>>,
+}
+
+impl Caller {
+    /// Its IP address, without the port.
+    pub fn address(&self) -> &str {
+        &self.address
+    }
+
+    /// Whether it speaks TLS.
+    pub const fn is_encrypted(&self) -> bool {
+        self.is_encrypted
+    }
+
+    /// Its certificate, if it has sent one.
+    ///
+    /// # Errors
+    ///
+    /// When that certificate is not valid now.
+    pub fn certificate(&self) -> Result<Option<&Certificate>, Untrusted> {
+        self.presented.as_deref().map(Presented::check).transpose()
+    }
+}
+
+/// The TLS settings of one node or client. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Transport(Option<Arc<Tls>>);
+
+impl Transport {
+    /// The transport of a client. It reads the certificates now.
+    pub fn of_client<E: Env>(env: &E, options: Option<TlsOptions>) -> Self {
+        Self(options.map(|options| Arc::new(Tls::new(env, options, None))))
+    }
+
+    /// The transport of the node that its peers reach at `addr`.
+    pub(crate) fn of_node<E: Env>(env: &E, options: Option<TlsOptions>, addr: &str) -> Self {
+        Self(options.map(|options| Arc::new(Tls::new(env, options, Some(host_of(addr))))))
+    }
+
+    /// The reason why the certificates could not be loaded, if they never were.
+    pub fn fault(&self) -> Option<String> {
+        self.0.as_ref()?.fault()
+    }
+
+    /// The mode of the Raft port. `None` without TLS.
+    pub(crate) fn mode(&self) -> Option<TlsMode> {
+        self.0.as_ref().map(|tls| tls.mode())
+    }
+
+    /// The mode of the HTTP port. `None` without TLS.
+    pub(crate) fn http_mode(&self) -> Option<TlsMode> {
+        self.0.as_ref().map(|tls| tls.http_mode())
+    }
+
+    /// The own certificate, and the authority that expires first, each with its option's name.
+    pub(crate) fn certificates(&self) -> Vec<(&'static str, Certificate)> {
+        self.0.as_ref().map(|tls| tls.certificates()).unwrap_or_default()
+    }
+
+    /// Whether the files have changed, but cannot be used.
+    pub(crate) fn has_failed_reload(&self) -> bool {
+        self.0.as_ref().is_some_and(|tls| tls.has_failed_reload())
+    }
+
+    /// Reloads the certificates whenever they change, and warns before they expire.
+    pub(crate) async fn keep_current<E: Env>(&self, env: &E) -> std::convert::Infallible {
+        match &self.0 {
+            Some(tls) => Box::pin(tls.keep_current(env)).await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Makes the handshake of a new connection from `address`, if its caller begins one.
+    pub(crate) async fn accept<E: Env, S: Stream>(
+        &self,
+        stream: S,
+        address: &str,
+        scrutiny: Scrutiny,
+        limit: Duration,
+    ) -> io::Result<(Wire<S>, Caller)> {
+        let mut caller = Caller { address: address.into(), is_encrypted: false, presented: None };
+        let Some(tls) = &self.0 else { return Ok((Wire::plain(Rewound::new(stream)), caller)) };
+        let accepting = Box::pin(async {
+            let (stream, start) = Rewound::peek(stream).await?;
+            if start != TLS_START {
+                return Ok((Wire::plain(stream), caller));
+            }
+            let (stream, presented) = tls.accept(stream, scrutiny).await?;
+            (caller.is_encrypted, caller.presented) = (true, presented);
+            Ok((Wire::secured(stream), caller))
+        });
+        rt::timeout::<E, _>(limit, accepting).await.ok_or(io::ErrorKind::TimedOut)?
+    }
+
+    /// Makes the handshake on a new connection to `addr`, a `HOST:PORT`, if the mode asks for one.
+    /// A node accepts only the certificate of another node. The caller needs its own deadline.
+    ///
+    /// # Errors
+    ///
+    /// An error of the connection, or one of the kind `InvalidData` if TLS fails.
+    pub async fn open<S: Stream>(&self, stream: S, addr: &str) -> io::Result<Wire<S>> {
+        let stream = Rewound::new(stream);
+        match self.0.as_ref().filter(|tls| tls.mode() != TlsMode::Allow) {
+            Some(tls) => Box::pin(tls.open(stream, host_of(addr))).await.map(Wire::secured),
+            None => Ok(Wire::plain(stream)),
+        }
+    }
+
+    /// Connects to `addr`, a `HOST:PORT`, with the certificates that are in the files now. The
+    /// caller needs its own deadline.
+    ///
+    /// # Errors
+    ///
+    /// See [`open`](Self::open).
+    #[expect(clippy::manual_async_fn, reason = "callers cannot prove `Send` for every `Env`")]
+    pub fn dial<E: Env>(
+        &self,
+        env: &E,
+        addr: &str,
+    ) -> impl Future<Output = io::Result<Wire<E::Stream>>> + Send {
+        async move {
+            if let Some(tls) = &self.0 {
+                Box::pin(tls.reload(env)).await;
+            }
+            self.open(rt::dial(env, addr).await?, addr).await
+        }
+    }
+}
+
+/// Whether other machines can reach a listener whose bound address is `addr`.
+pub(crate) fn is_exposed(addr: &str) -> bool {
+    addr.parse::<std::net::SocketAddr>().is_ok_and(|addr| !addr.ip().to_canonical().is_loopback())
+}
+
+/// The host of `HOST:PORT`, as a certificate names it.
+fn host_of(addr: &str) -> String {
+    let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host).trim_matches(['[', ']']);
+    host.split('%').next().unwrap_or(host).to_owned()
+}

@@ -1,0 +1,72 @@
+//! The source of certificates, and the modes of the ports.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use crate::access::Secret;
+use crate::env::read_text;
+use crate::transport::TlsMode;
+
+/// The texts of PEM files.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Pem {
+    /// The trusted authorities.
+    pub ca: String,
+    /// The own certificate, its intermediate authorities, and its private key. A client may have
+    /// none.
+    pub identity: Secret,
+    /// Lists of revoked certificates. May be empty.
+    pub crl: String,
+}
+
+impl Pem {
+    /// These texts, without revoked certificates.
+    pub fn new(ca: impl Into<String>, identity: impl Into<String>) -> Self {
+        Self { ca: ca.into(), identity: Secret::new(identity.into()), crl: String::new() }
+    }
+}
+
+/// The certificates of a node or a client.
+///
+/// ```
+/// use yakt::node::NodeOptions;
+/// use yakt::transport::TlsOptions;
+///
+/// let mut options = NodeOptions::new(1, "node-1:5010", "node-1:5011", "data");
+/// options.tls = Some(TlsOptions::from_files("ca.pem".into(), vec!["node-1.pem".into()], None));
+/// ```
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct TlsOptions {
+    pub(super) source: Arc<dyn Fn() -> io::Result<Pem> + Send + Sync>,
+    /// The mode of the Raft port.
+    pub mode: TlsMode,
+    /// The mode of the HTTP port, if it differs.
+    pub http_mode: Option<TlsMode>,
+}
+
+impl TlsOptions {
+    /// Certificates that `source` returns. A node calls it twice a second, and a client before each
+    /// connection. It may block.
+    pub fn new(source: impl Fn() -> io::Result<Pem> + Send + Sync + 'static) -> Self {
+        Self { source: Arc::new(source), mode: TlsMode::Require, http_mode: None }
+    }
+
+    /// Certificates in files. The `identity` files together contain a certificate and its key.
+    pub fn from_files(ca: PathBuf, identity: Vec<PathBuf>, crl: Option<PathBuf>) -> Self {
+        Self::new(move || {
+            let own =
+                identity.iter().map(|path| read_text(path)).collect::<io::Result<Vec<_>>>()?;
+            let crl = crl.as_deref().map(read_text).transpose()?.unwrap_or_default();
+            Ok(Pem { crl, ..Pem::new(read_text(&ca)?, own.join("\n")) })
+        })
+    }
+}
+
+impl std::fmt::Debug for TlsOptions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("TlsOptions").field("mode", &self.mode).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,90 @@
+//! A TLS connection, and the certificate of its other end.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use rustls::pki_types::CertificateDer;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio_rustls::TlsStream;
+
+use super::Tls;
+use crate::sync::Mutex;
+use crate::transport::rewound::{Rewound, write_through};
+use crate::transport::{Certificate, Untrusted};
+
+/// The certificates that the other end of a connection has sent.
+#[derive(Debug)]
+pub(in crate::transport) struct Presented {
+    tls: Arc<Tls>,
+    chain: Vec<CertificateDer<'static>>,
+    /// The dialled host, if the other end is a server.
+    host: Option<String>,
+    certificate: Result<Certificate, Untrusted>,
+    /// The result of the last check, and the [round](Tls::round) in which it was made.
+    checked: Mutex<Option<(u64, Result<(), Untrusted>)>>,
+}
+
+impl Presented {
+    pub(super) fn new(
+        tls: &Arc<Tls>,
+        chain: &[CertificateDer<'static>],
+        host: Option<String>,
+    ) -> Option<Arc<Self>> {
+        let certificate = Certificate::of(chain.first()?);
+        let (tls, chain, checked) = (Arc::clone(tls), chain.to_vec(), Mutex::default());
+        Some(Arc::new(Self { tls, chain, host, certificate, checked }))
+    }
+
+    /// The certificate, if it is valid.
+    pub(in crate::transport) fn check(&self) -> Result<&Certificate, Untrusted> {
+        let (round, mut checked) = (self.tls.round(), self.checked.lock());
+        checked.take_if(|(of, _)| *of != round);
+        let (_, verdict) = checked.get_or_insert_with(|| {
+            let material = self.tls.material().map_err(Untrusted);
+            (round, material.and_then(|it| it.verify(&self.chain, self.host.as_deref())))
+        });
+        verdict.clone()?;
+        self.certificate.as_ref().map_err(Clone::clone)
+    }
+}
+
+pub(in crate::transport) struct Secured<S> {
+    pub(super) stream: TlsStream<Rewound<S>>,
+    /// Reads fail while this is not valid.
+    pub(super) enforced: Option<Arc<Presented>>,
+}
+
+pub(in crate::transport) fn into_raw<S>(secured: Secured<S>) -> Rewound<S> {
+    match secured.stream {
+        TlsStream::Client(stream) => stream.into_inner().0,
+        TlsStream::Server(stream) => stream.into_inner().0,
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Secured<S> {
+    fn is_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secured<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if let Some(Err(why)) = self.enforced.as_deref().map(Presented::check) {
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::PermissionDenied, why)));
+        }
+        Poll::Ready(match ready!(Pin::new(&mut self.stream).poll_read(context, buffer)) {
+            // Many programs close without TLS's last message. Every protocol here has lengths of its
+            // own, and so detects a truncated message.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(()),
+            read => read,
+        })
+    }
+}
+
+write_through!(Secured, this => &mut this.stream);
