@@ -1,5 +1,4 @@
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.Collections;
 import java.util.List;
 import java.util.Map;
@@ -91,11 +90,14 @@ class Requests {
                       oneIn(2)
                           ? null
                           : some(
-                              () ->
-                                  new ListPartitionReassignmentsRequestData
-                                          .ListPartitionReassignmentsTopics()
-                                      .setName(topic())
-                                      .setPartitionIndexes(List.of(0, 1, 7)))),
+                                  () ->
+                                      new ListPartitionReassignmentsRequestData
+                                              .ListPartitionReassignmentsTopics()
+                                          .setName(topic())
+                                          .setPartitionIndexes(List.of(0, 1, 7)))
+                              .stream()
+                              .distinct()
+                              .toList()),
               0);
       case 3, 4 -> replaceConfigs();
       default -> updateFeatures();
@@ -322,9 +324,9 @@ class Requests {
     if (known != null && isr.equals(Controller.sorted(known.replicas))) {
       isr.removeIf(id -> id != sender && oneIn(4));
     }
-    // Kafka counts another order of the same members as a change.
+    // The controllers order an ISR differently, and count another order as a change.
     if (known != null && isr.stream().sorted().toList().equals(Controller.sorted(known.isr))) {
-      isr = new ArrayList<>(Arrays.stream(known.isr).boxed().toList());
+      isr = new ArrayList<>(List.of(sender));
     }
     var change =
         new AlterPartitionRequestData.PartitionData()
