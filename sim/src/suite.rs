@@ -291,6 +291,7 @@ mod tests {
         let own = [
             "ten_minutes",
             "watchers",
+            "secured",
             "fleet",
             "polling_fleet",
             "mixed",

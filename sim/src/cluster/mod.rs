@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
+use yakt::node::NodeOptions;
 use yakt::raft::NodeId;
 use yakt::raft::config::RaftOptions;
 use yakt::sync::Mutex;
@@ -51,12 +52,16 @@ pub struct Cluster {
     /// Whether a joining node is given only the address of the founder (node 1), instead of all
     /// addresses.
     founder_only: bool,
+    /// See [`Cluster::configured_by`].
+    configure: Option<Configure>,
     size: NodeId,
     service: &'static dyn Service,
     inner: Arc<Mutex<Inner>>,
     /// See [`Cluster::attach`].
     attached: Arc<OnceLock<Attachment>>,
 }
+
+type Configure = Arc<dyn Fn(&mut NodeOptions) + Send + Sync>;
 
 /// A value that a service attaches to a run.
 type Attachment = Arc<dyn Any + Send + Sync>;
@@ -168,6 +173,7 @@ impl Cluster {
             exchanges,
             raft: RaftOptions::default(),
             founder_only: false,
+            configure: None,
             size: service.nodes(),
             service,
             inner: Arc::default(),
@@ -220,6 +226,11 @@ impl Cluster {
     #[must_use]
     pub fn knowing_founder_only(self, founder_only: bool) -> Self {
         Self { founder_only, ..self }
+    }
+
+    /// The same cluster, in which `configure` changes the options of each process before its start.
+    pub(crate) fn configured_by(self, configure: Configure) -> Self {
+        Self { configure: Some(configure), ..self }
     }
 
     /// The same cluster with another number of nodes. Call this before any node is started.

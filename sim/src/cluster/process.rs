@@ -85,6 +85,7 @@ impl Cluster {
         let mut options = NodeOptions::new(id, self.raft_addr(id), http(id), "/data");
         options.ensemble = ensemble;
         options.raft = self.raft.clone();
+        self.configure.iter().for_each(|configure| configure(&mut options));
         options.observed(self.watch.observer(id))
     }
 

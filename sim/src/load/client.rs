@@ -13,6 +13,7 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use yakt::env::rt;
+use yakt::transport::{TlsOptions, Transport};
 
 use crate::check::backups::{BACKUP_PATH, summarize};
 use crate::record::exchanges::Exchanges;
@@ -114,18 +115,20 @@ impl Client {
         request: &Request,
     ) -> Result<(u64, Answer), NoAnswer> {
         let deadline = rt::now::<SimEnv>() + self.patience;
+        let (token, tls) = self.exchanges.signed_in().map(|it| (it.token, it.tls)).unzip();
         let mut connection = match self.connections.remove(addr) {
             Some(kept) if kept.sender.is_ready() => kept,
             _ => {
                 let connected =
-                    rt::timeout::<SimEnv, _>(CONNECT_PATIENCE, connect(&self.env, addr)).await;
+                    rt::timeout::<SimEnv, _>(CONNECT_PATIENCE, connect(&self.env, addr, tls)).await;
                 let sender = connected.flatten().ok_or(NoAnswer::NotSent)?;
                 Connection { number: self.exchanges.connect(), sender }
             }
         };
         let left = deadline.saturating_duration_since(rt::now::<SimEnv>());
         let exchanged =
-            rt::timeout::<SimEnv, _>(left, exchange(&mut connection.sender, addr, request)).await;
+            rt::timeout::<SimEnv, _>(left, exchange(&mut connection.sender, addr, token, request))
+                .await;
         let (answer, encoding) = exchanged.flatten().ok_or(NoAnswer::Lost)?;
         if let Some(encoding) = encoding {
             self.exchanges.decoded(encoding);
@@ -141,8 +144,12 @@ fn nanos() -> u64 {
     u64::try_from(madsim::time::TimeHandle::current().elapsed().as_nanos()).unwrap_or(u64::MAX)
 }
 
-async fn connect(env: &SimEnv, addr: &str) -> Option<SendRequest<Full<Bytes>>> {
-    let stream = rt::dial(env, addr).await.ok()?;
+async fn connect(
+    env: &SimEnv,
+    addr: &str,
+    tls: Option<TlsOptions>,
+) -> Option<SendRequest<Full<Bytes>>> {
+    let stream = Transport::of_client(env, tls).dial(env, addr).await.ok()?;
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
     // The task ends with the connection. The connection's errors also reach the sender.
     rt::detach::<SimEnv>(async move { drop(connection.await) });
@@ -152,10 +159,14 @@ async fn connect(env: &SimEnv, addr: &str) -> Option<SendRequest<Full<Bytes>>> {
 async fn exchange(
     connection: &mut SendRequest<Full<Bytes>>,
     addr: &str,
+    token: Option<&str>,
     request: &Request,
 ) -> Option<(Answer, Option<String>)> {
     let mut builder =
         hyper::Request::builder().method(&request.method).uri(&request.path).header("host", addr);
+    if let Some(token) = token {
+        builder = builder.header("authorization", format!("Bearer {token}"));
+    }
     if let Some(key) = &request.key {
         builder = builder.header("idempotency-key", key);
     }

@@ -30,6 +30,7 @@ mod kafka;
 #[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
 mod model;
 mod oracle;
+mod secured;
 mod ten_minutes;
 mod watchers;
 pub mod workload;
@@ -206,8 +207,18 @@ impl System for MetadataService {
             "a hundred readers wait for changes at one node, and one stops reading",
             |run| Box::pin(watchers::play(run)),
         );
+        let secured = Scenario::scripted(
+            self,
+            "secured",
+            "TLS and authentication begin, the authority changes, and credentials are revoked",
+            |run| Box::pin(secured::play(run)),
+        );
         let fleets = [fleet::SCENARIO, fleet::POLLING_SCENARIO, fleet::MIXED_SCENARIO];
-        [&[ten_minutes, watchers], &fleets[..], &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO]]
-            .concat()
+        [
+            &[ten_minutes, watchers, secured],
+            &fleets[..],
+            &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO],
+        ]
+        .concat()
     }
 }

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use rand::RngExt;
-use yakt::raft::config::{HEARTBEAT_INTERVAL_MAX, RaftOptions};
+use yakt::raft::config::{HEARTBEAT_INTERVAL_LIMIT, HEARTBEAT_INTERVAL_MAX, RaftOptions};
 
 use super::run::Run;
 use crate::record::Violation;
@@ -12,11 +12,13 @@ use crate::record::hosts::host;
 
 /// Latency between two nodes in one direction, in milliseconds. For each pair of nodes, it varies
 /// by up to an eighth. The round trip is too long for the default heartbeat interval, but short
-/// enough for the maximum interval.
+/// enough for an interval of 150 ms.
 const LATENCY: std::ops::Range<u64> = 25..63;
 
-pub(super) async fn play(run: Run) -> Result<Run, Violation> {
-    let options = RaftOptions::DEFAULT.with_heartbeat_interval(HEARTBEAT_INTERVAL_MAX);
+pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
+    let intervals = [HEARTBEAT_INTERVAL_MAX, 3 * HEARTBEAT_INTERVAL_MAX, HEARTBEAT_INTERVAL_LIMIT];
+    let interval = intervals[run.rng.random_range(0..intervals.len())];
+    let options = RaftOptions::DEFAULT.with_heartbeat_interval(interval);
     let mut run = run.with_options(options);
     let net = run.cluster.world().net().clone();
     for (one, other) in

@@ -142,6 +142,14 @@ struct History {
     connections: u64,
     latest: u64,
     encodings: BTreeSet<String>,
+    sign_in: Option<SignIn>,
+}
+
+/// The way in which the clients of a secured cluster sign in.
+#[derive(Clone, Debug)]
+pub(crate) struct SignIn {
+    pub(crate) token: &'static str,
+    pub(crate) tls: yakt::transport::TlsOptions,
 }
 
 impl History {
@@ -153,6 +161,15 @@ impl History {
 }
 
 impl Exchanges {
+    /// Makes all clients that record here sign in, from their next request on.
+    pub(crate) fn sign_in(&self, sign_in: SignIn) {
+        self.lock().sign_in = Some(sign_in);
+    }
+
+    pub(crate) fn signed_in(&self) -> Option<SignIn> {
+        self.lock().sign_in.clone()
+    }
+
     /// Records that `request` is sent. The returned number identifies it for [`end`](Self::end).
     pub fn begin(&self, client: &str, addr: &str, request: &Request, now: u64) -> usize {
         let mut history = self.lock();

@@ -36,6 +36,14 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
         "kafka_mode_off",
         "its clusters are unused when the mode begins; a test of processes has the rest",
     ),
+    ("tls_required", "only the scenario `secured` has credentials, and it judges these answers"),
+    ("unauthenticated", "see above"),
+    ("invalid_token", "see above"),
+    ("invalid_certificate", "see above"),
+    ("forbidden", "see above; a test of processes asks every route with every role"),
+    ("unknown_token", "see above"),
+    ("token_conflict", "see above"),
+    ("unknown_credential", "only the scenario `kafka` has SCRAM users"),
     ("last_voter", "the operator of a run never removes the last voter"),
     ("POST /alter_configs answers 409 broker_closed", "the brokers of the fleet always return"),
     (
@@ -44,8 +52,21 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ),
 ];
 
-/// Name prefixes of the points that only the scenario `kafka` reaches. No sweep must reach them.
-pub(super) const KAFKA: &[&str] = &["GET /describe_kafka", "POST /enable_kafka"];
+/// Name prefixes of the points that only the scenarios `kafka` and `secured`, or tests of processes,
+/// reach. No sweep must reach them.
+pub(super) const ELSEWHERE: &[&str] = &[
+    "GET /describe_kafka",
+    "POST /enable_kafka",
+    "GET /get_scram_users",
+    "POST /alter_scram_user",
+    "GET /cluster/caller",
+    "GET /cluster/elections",
+    "GET /cluster/tokens",
+    "POST /cluster/tokens",
+    "DELETE /cluster/tokens/",
+    "GET /describe_health",
+    "GET /plan_moves",
+];
 
 /// Name prefixes of the points that only the scenario `fleet` reaches. It also sends every
 /// `validateOnly`.

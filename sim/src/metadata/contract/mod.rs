@@ -351,8 +351,8 @@ fn is_of_fleet(point: &str) -> bool {
 /// The chosen points, without the [`EXCEPTIONS`].
 fn due(is_chosen: impl Fn(&str) -> bool) -> Vec<String> {
     let is_due = |point: &&String| {
-        let is_of_kafka = lists::KAFKA.iter().any(|start| point.starts_with(start));
-        is_chosen(point) && !is_of_kafka && !EXCEPTIONS.iter().any(|(end, _)| point.ends_with(end))
+        let is_elsewhere = lists::ELSEWHERE.iter().any(|start| point.starts_with(start));
+        is_chosen(point) && !is_elsewhere && !EXCEPTIONS.iter().any(|(end, _)| point.ends_with(end))
     };
     POINTS.points.iter().filter(is_due).cloned().collect()
 }

@@ -6,6 +6,7 @@
 //! 3. A broker completes a controlled shutdown (`check_departure`).
 //! 4. The nodes' clocks jump, their leader dies, and no live broker is fenced (`check_succession`).
 //! 5. A broker dies or is cut off, and its partitions get other leaders in time (`check_death`).
+//!    The answers about health and moves then fit the state (`overview`).
 //! 6. In some runs: the broker returns, and leads its partitions again (`check_balance`).
 
 use std::collections::BTreeSet;
@@ -75,7 +76,8 @@ pub(super) async fn check(fleet: &Fleet) -> Checked {
     check_producer_ids(&fleet.cluster.exchanges().all()).map_err(Violation::safety)?;
     check_departure(fleet).await?;
     check_succession(fleet).await?;
-    check_death(fleet).await
+    check_death(fleet).await?;
+    super::overview::check(fleet).await
 }
 
 /// Waits until every partition has its preferred leader, although no operator asks for that.

@@ -58,6 +58,7 @@ mod forged;
 mod judge;
 mod log;
 mod manners;
+mod overview;
 mod partition;
 mod plan;
 mod polls;

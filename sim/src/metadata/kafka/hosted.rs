@@ -64,6 +64,9 @@ impl Server for WithKafka {
             let mut options = KafkaOptions::new(&addr);
             options.cluster_id = CLUSTER_ID.parse().ok();
             options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");
+            let mut authorizer = kafka::Authorizer::default();
+            authorizer.super_users.insert(format!("User:{}", super::security::OPERATOR));
+            options.authorizer = Some(authorizer);
             let brokers = node.env().listen(&addr).await;
             let brokers = brokers.map_err(|source| RunError::Listen { addr, source })?;
             kafka::run(node, http, brokers, options).await

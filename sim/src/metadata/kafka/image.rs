@@ -8,7 +8,10 @@ use std::collections::BTreeMap;
 use yakt::kraft::kafka::protocol::brokers::BrokerListener;
 use yakt::kraft::kafka::protocol::quorum::FeatureLevels;
 use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
-use yakt::metadata::{self, BrokerId, BrokerStatus, ClientResource, ConfigResource, State, Uuid};
+use yakt::metadata::{
+    self, BrokerId, BrokerStatus, ClientResource, ConfigResource, QuotaEntity, ScramMechanism,
+    SecurityRecord, State, Uuid,
+};
 
 /// Kafka's id of a topic as the owner of configs.
 const TOPIC: i8 = 2;
@@ -23,6 +26,11 @@ pub(super) struct Image {
     pub(super) partitions: BTreeMap<(Uuid, i32), PartitionRecord>,
     configs: BTreeMap<(i8, String, String), String>,
     next_producer_id: i64,
+    /// The numbers and the texts of each ACL.
+    acls: BTreeMap<Uuid, ([i8; 4], [String; 3])>,
+    quotas: BTreeMap<(QuotaEntity, String), u64>,
+    /// The salt and the two keys of each user and mechanism.
+    users: BTreeMap<(String, i8), [Vec<u8>; 3]>,
 }
 
 fn int(number: impl Into<u32>) -> i32 {
@@ -99,7 +107,7 @@ impl Image {
         });
         let partitions = state.partitions().map(|it| partition(state, &it.fields));
         let block = state.producer_id_block();
-        Self {
+        let mut image = Self {
             features: levels.map(|(name, level)| (name.to_owned(), level.cast_signed())).collect(),
             voters: voters.map(|it| (int(it.id), format!("{}:{}", it.host, it.port))).collect(),
             brokers: state
@@ -110,6 +118,43 @@ impl Image {
             partitions: partitions.map(|it| ((it.topic, it.index), it)).collect(),
             configs: configs.chain(of_clients).collect(),
             next_producer_id: block.map_or(0, |it| it.fields.next_producer_id.get().cast_signed()),
+            ..Self::default()
+        };
+        state
+            .kafka()
+            .into_iter()
+            .flat_map(metadata::KafkaMode::security_records)
+            .for_each(|it| image.add(it));
+        image
+    }
+
+    fn add(&mut self, record: SecurityRecord) {
+        match record {
+            SecurityRecord::Acl(it, id, _) => {
+                let numbers = [
+                    it.resource_type,
+                    3 + i8::from(it.is_prefix),
+                    it.operation,
+                    2 + i8::from(it.allows),
+                ];
+                self.acls.insert(id, (numbers, [it.name, it.principal, it.host]));
+            }
+            SecurityRecord::Quota(entity, name, bits) => {
+                self.quotas.extend(bits.map(|bits| ((entity, name), bits)))
+            }
+            SecurityRecord::Scram(name, mechanism, keys) => {
+                let keys = keys.map(|it| {
+                    [it.salt, it.stored_key.expose().clone(), it.server_key.expose().clone()]
+                });
+                let number = if mechanism == ScramMechanism::Sha256 { 1 } else { 2 };
+                self.users.extend(keys.map(|keys| ((name, number), keys)));
+            }
+            SecurityRecord::Password(broker, name, value) => {
+                let key =
+                    (4, broker.map(|id| id.to_string()).unwrap_or_default(), name.to_string());
+                self.configs.extend(value.map(|value| (key, value.expose().to_string())));
+            }
+            other => panic!("the image has no place for {other:?}"),
         }
     }
 
@@ -160,6 +205,29 @@ impl Image {
                     return Err("there are no voters".to_owned());
                 }
             }
+            LogRecord::Acl(it) => {
+                let numbers = [it.resource_type, it.pattern, it.operation, it.permission];
+                let (id, acl) = (it.id, (numbers, [it.name, it.principal, it.host]));
+                if self.acls.values().any(|known| *known == acl)
+                    || self.acls.insert(id, acl).is_some()
+                {
+                    return Err(format!("the ACL {id} exists already"));
+                }
+            }
+            LogRecord::RemoveAcl(it) => {
+                drop(self.acls.remove(&it.id).ok_or(format!("{it:?} is unknown"))?)
+            }
+            LogRecord::Quota(it) => {
+                let key =
+                    (it.entity.into_iter().map(|part| (part.kind, part.name)).collect(), it.name);
+                self.quotas.remove(&key);
+                self.quotas.extend((!it.removes).then_some((key, it.value_bits.cast_unsigned())));
+            }
+            LogRecord::Scram(it) => {
+                let keys = [it.salt, it.stored_key, it.server_key].map(Vec::from);
+                self.users.insert((it.name, it.mechanism), keys);
+            }
+            LogRecord::RemoveScram(it) => drop(self.users.remove(&(it.name, it.mechanism))),
             LogRecord::NoOp(_)
             | LogRecord::SnapshotHeader(_)
             | LogRecord::SnapshotFooter(_)

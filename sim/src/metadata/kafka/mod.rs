@@ -5,11 +5,12 @@
 //! - No answer would stop a real broker.
 //! - The metadata that a broker has replayed equals the nodes' state at that offset.
 //! - The answers to brokers and tools agree with that state.
+//! - A client without an ACL changes nothing.
 //! - After the faults, every broker is registered, unfenced and up to date.
 //!
 //! | module | content |
 //! |---|---|
-//! | `tools` | the requests of operators, and the faults of brokers |
+//! | `tools`, `security` | the requests of operators, and the faults of brokers |
 //! | `broker`, `follower` | a broker's requests, and its copy of the log |
 //! | `hosted`, `site`, `link` | a node, the brokers of one run, and a connection |
 //! | `judge`, `image` | the nodes' states, and the metadata as a broker has it |
@@ -47,6 +48,7 @@ mod hosted;
 mod image;
 mod judge;
 mod link;
+mod security;
 mod site;
 mod tools;
 

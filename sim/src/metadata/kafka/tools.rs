@@ -19,6 +19,7 @@ use yakt::raft::NodeId;
 
 use super::broker;
 use super::link::{Link, listener};
+use super::security::{self, GUEST, OPERATOR};
 use super::site::{BROKERS, Disk, Site, host};
 use crate::cluster::service::Pinned;
 use crate::load::client::Client;
@@ -68,6 +69,14 @@ enum Action {
     },
     Unregister {
         broker: i32,
+    },
+    /// Changes an ACL, a quota or a SCRAM user.
+    Secure {
+        number: u32,
+    },
+    /// The guest tries to delete a topic, and to give itself an ACL.
+    Trespass {
+        topic: u32,
     },
     /// An HTTP request: one that would harm the brokers, or one that turns Kafka mode on again.
     Http {
@@ -122,7 +131,7 @@ pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operatio
 /// `newest` is the number of the operator's last topic.
 fn draw_request(rng: &mut SeededRng, newest: &mut u32) -> Action {
     let (topic, broker) = (*newest - rng.random_range(0..TOPICS), rng.random_range(1..=BROKERS));
-    match rng.random_range(0..43) {
+    match rng.random_range(0..52) {
         0..6 => {
             *newest += 1;
             Action::Create { topic: *newest, replicas: rng.random_range(1..=3) }
@@ -134,6 +143,8 @@ fn draw_request(rng: &mut SeededRng, newest: &mut u32) -> Action {
         28..37 => Action::Configure { topic, number: rng.random_range(0..1_000) },
         37..39 => Action::SetFeature { level: rng.random_range(0..2) },
         39..42 => Action::Http { number: rng.random_range(0..1_000) },
+        42..49 => Action::Secure { number: rng.random_range(0..1_000) },
+        49..51 => Action::Trespass { topic },
         _ => Action::Unregister { broker },
     }
 }
@@ -143,10 +154,11 @@ fn name(topic: u32) -> String {
 }
 
 fn config_edit(topic: u32, number: u32) -> IncrementalAlterConfigsRequest {
-    let (kind, name, config) = match number % 4 {
+    let (kind, name, config) = match number % 5 {
         0 => (resource::TOPIC, name(topic), "retention.ms"),
         1 => (resource::BROKER, String::new(), "listener.name.main.max.connections"),
         2 => (resource::GROUP, "readers".to_owned(), "consumer.session.timeout.ms"),
+        3 => (resource::BROKER, "1".to_owned(), "listener.name.main.ssl.key.password"),
         _ => (resource::CLIENT_METRICS, "all".to_owned(), "interval.ms"),
     };
     let value = (!number.is_multiple_of(3)).then(|| (50_000 + number).to_string());
@@ -179,17 +191,27 @@ impl Tool {
         Self { site, link: Link::new(client.env().clone()), client }
     }
 
-    /// Sends `request` as a broker forwards it. The error is the envelope's, or `None` if the outcome
-    /// is unknown.
     async fn forward<R: Request>(
         &mut self,
+        addr: &str,
+        request: R,
+    ) -> Result<R::Response, Option<i16>> {
+        self.forward_for(OPERATOR, addr, request).await
+    }
+
+    /// Sends the `request` of `user` as a broker forwards it. The error is the envelope's, or `None` if the outcome
+    /// is unknown.
+    async fn forward_for<R: Request>(
+        &mut self,
+        user: &str,
         addr: &str,
         request: R,
     ) -> Result<R::Response, Option<i16>> {
         let version = *R::API.versions.end();
         let envelope = EnvelopeRequest {
             request: encode_request(&request, version, 9).into(),
-            ..Default::default()
+            principal: Some(security::principal(user)),
+            client_address: vec![10, 0, 0, 9].into(),
         };
         let answer = self.link.call(addr, &envelope).await.ok_or(None)?;
         let response =
@@ -245,6 +267,25 @@ impl Tool {
             }
             Action::Unregister { broker } => {
                 drop(self.forward(addr, UnregisterBrokerRequest { broker_id: broker }).await?);
+            }
+            Action::Secure { number } => match number % 4 {
+                0 => drop(self.forward(addr, security::create_acl(number)).await?),
+                1 => drop(self.forward(addr, security::delete_acls(number)).await?),
+                2 => drop(self.forward(addr, security::alter_quota(number)).await?),
+                _ => drop(self.forward(addr, security::alter_user(number)).await?),
+            },
+            Action::Trespass { topic } => {
+                let topics = vec![TopicRef { name: Some(name(topic)), ..Default::default() }];
+                let deleted = self
+                    .forward_for(GUEST, addr, DeleteTopicsRequest { topics, ..Default::default() })
+                    .await?;
+                let granted = self.forward_for(GUEST, addr, security::create_acl(topic)).await?;
+                let errors = [deleted.topics[0].error, granted.results[0].error];
+                let is_right = errors
+                    == [code::TOPIC_AUTHORIZATION_FAILED, code::CLUSTER_AUTHORIZATION_FAILED];
+                self.site.judged(|judge| {
+                    judge.demand(is_right, || format!("a guest gets the errors {errors:?}"))
+                });
             }
             Action::Break { broker, fault, millis } => {
                 self.disturb(broker, fault, Duration::from_millis(millis)).await;

@@ -1,0 +1,82 @@
+//! Checks `/describe_health` and `/plan_moves` against a plain count of the partitions.
+
+use std::collections::BTreeSet;
+
+use yakt::api::{Health, MovePlan};
+use yakt::client::Client;
+use yakt::metadata::{BrokerId, BrokerStatus, PartitionRecord, State};
+
+use super::Fleet;
+use crate::check::judge::machine;
+use crate::record::Violation;
+use crate::record::hosts::http;
+
+/// Asks about each broker. Answers count only if no record was written meanwhile.
+pub(super) async fn check(fleet: &Fleet) -> Result<(), Violation> {
+    let latest =
+        || fleet.cluster.latest_state().map(|state| State::clone(machine::<State>(state.as_ref())));
+    let brokers: Vec<_> =
+        latest().iter().flat_map(State::brokers).map(|it| Some(it.fields.broker_id)).collect();
+    for drain in brokers.into_iter().chain([None]) {
+        let (before, nodes) = (latest(), (1..=fleet.cluster.size()).map(http));
+        let asked = fleet.cluster.world().start("planner", move |env| async move {
+            let client = Client::new(env, nodes);
+            client.health().await.ok().zip(client.plan_moves(drain).await.ok())
+        });
+        let answers = asked
+            .await
+            .ok()
+            .flatten()
+            .ok_or_else(|| Violation::liveness("overview: no node answers"))?;
+        let is_unchanged =
+            |state: &State| before.as_ref().map(State::next_offset) == Some(state.next_offset());
+        if let Some(state) = latest().filter(is_unchanged) {
+            let judged =
+                judge_health(&state, &answers.0).and(judge_plan(&state, drain, &answers.1));
+            judged.map_err(|what| Violation::safety(format!("overview: {what}")))?;
+        }
+    }
+    Ok(())
+}
+
+fn judge_health(state: &State, health: &Health) -> Result<(), String> {
+    let count =
+        |is: fn(&PartitionRecord) -> bool| state.partitions().filter(|it| is(&it.fields)).count();
+    let counted = [
+        state.brokers().count() - state.active_brokers().count(),
+        count(|it| it.leader.is_none() && !it.replicas.is_empty()),
+        count(|it| it.leader.is_some() && it.isr.len() < it.replicas.len() - it.adding.len()),
+        count(|it| !it.adding.is_empty() || !it.removing.is_empty()),
+    ];
+    let told =
+        [health.fenced_brokers.len(), health.offline, health.under_replicated, health.moving];
+    if counted == told { Ok(()) } else { Err(format!("{health:?}, but the state has {counted:?}")) }
+}
+
+fn judge_plan(state: &State, drain: Option<BrokerId>, plan: &MovePlan) -> Result<(), String> {
+    let is_active = |id: &BrokerId| {
+        state.broker(&(*id).into()).is_some_and(|it| it.fields.broker_status == BrokerStatus::Alive)
+    };
+    for it in &plan.moves {
+        let now = state.partition(&it.topic_uuid, it.partition_id).map(|it| it.fields.replicas);
+        let is_right = now.as_ref() == Some(&it.replicas)
+            && BTreeSet::from_iter(&it.target).len() == it.replicas.len()
+            && it
+                .target
+                .iter()
+                .all(|id| Some(*id) != drain && (is_active(id) || it.replicas.contains(id)));
+        if !is_right {
+            return Err(format!("{it:?} is planned for {now:?}"));
+        }
+    }
+    let Some(id) = drain else { return Ok(()) };
+    let is_held = |it: &PartitionRecord| {
+        it.replicas.contains(&id) && it.adding.is_empty() && it.removing.is_empty()
+    };
+    let held = state.partitions().filter(|it| is_held(&it.fields)).count();
+    if held == plan.moves.len() + plan.stuck.len() {
+        Ok(())
+    } else {
+        Err(format!("broker {id} has {held} replicas, but {plan:?}"))
+    }
+}

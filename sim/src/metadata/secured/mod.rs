@@ -1,0 +1,185 @@
+//! A cluster turns on TLS and authentication, replaces its authority, and revokes credentials, while
+//! clients work and nodes fail.
+//!
+//! The promises under test, beside those of every run:
+//!
+//! - A new authority needs neither a restart nor an election.
+//! - A token works at every node after its creation. After its revocation, no node accepts it for a
+//!   change or for a linearizable read, even one that was cut off meanwhile.
+//! - Expired, foreign and revoked credentials are refused with their cause, and change nothing.
+//! - A node with a certificate of a client, or of another authority, does not become a member.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use rand::RngExt;
+use yakt::access::{AccessRole, Secret};
+use yakt::env::rt;
+use yakt::node::NodeOptions;
+use yakt::raft::NodeId;
+use yakt::transport::{NODE_UNIT, TlsMode};
+
+use self::keys::{ADMIN_TOKEN, Keys};
+use self::visits::{Pass, Visitor};
+use crate::play::run::Run;
+use crate::record::Violation;
+use crate::record::exchanges::SignIn;
+use crate::record::hosts::host;
+use crate::world::env::SimEnv;
+
+mod keys;
+mod visits;
+
+/// Time in which every node has loaded new files.
+const RELOAD_TIME: Duration = Duration::from_secs(3);
+
+pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
+    let size = run.cluster.size();
+    let keys = Arc::new(Keys::new(run.rng.random(), size));
+    let of_nodes = Arc::clone(&keys);
+    let configure = move |options: &mut NodeOptions| of_nodes.configure(options);
+    run.cluster = run.cluster.configured_by(Arc::new(configure));
+    let is_born_secure = run.one_in(3);
+    if is_born_secure {
+        (1..=size).for_each(|id| keys.set_stage(id, TlsMode::Require, true));
+        sign_clients_in(&run, &keys);
+    }
+    run.cluster.form(size).await?;
+    let workload = run.start_clients(3, size);
+    if !is_born_secure {
+        roll(&mut run, &keys, TlsMode::Allow, false).await?;
+        sign_clients_in(&run, &keys);
+        roll(&mut run, &keys, TlsMode::Prefer, false).await?;
+        roll(&mut run, &keys, TlsMode::Require, true).await?;
+    }
+    let visitor = Visitor { cluster: run.cluster.clone(), keys: Arc::clone(&keys) };
+    for number in 0..2 {
+        revoke_token(&mut run, &visitor, &format!("token-{number}")).await?;
+    }
+    let former = keys.client(0, AccessRole::Admin, true);
+    rotate(&mut run, &keys).await?;
+    let revoked = keys.client(1, AccessRole::Write, true);
+    visitor.is_admitted(Pass::Certificate(revoked.clone())).await?;
+    keys.revoke(&revoked);
+    rt::sleep::<SimEnv>(RELOAD_TIME).await;
+    let expired = keys.client(1, AccessRole::Admin, false);
+    for (pass, cause) in [
+        (Pass::Nothing, "unauthenticated"),
+        (Pass::Plaintext, "tls_required"),
+        (Pass::Token(Secret::new("yakt_guessed".to_owned())), "invalid_token"),
+        (Pass::Certificate(former), "authority"),
+        (Pass::Certificate(revoked), "revoked"),
+        (Pass::Certificate(expired), "expired"),
+    ] {
+        visitor.is_refused(pass, cause).await?;
+    }
+    intrude(&mut run, &keys).await?;
+    run.finish(workload).await
+}
+
+fn sign_clients_in(run: &Run, keys: &Arc<Keys>) {
+    run.cluster.exchanges().sign_in(SignIn { token: ADMIN_TOKEN, tls: keys.of_client(None) });
+}
+
+/// Restarts one node after the other with new flags.
+async fn roll(
+    run: &mut Run,
+    keys: &Keys,
+    mode: TlsMode,
+    authenticates: bool,
+) -> Result<(), Violation> {
+    let (size, first) = (run.cluster.size(), run.rng.random_range(0..run.cluster.size()));
+    for id in (0..size).map(|step| (first + step) % size + 1) {
+        if run.one_in(3) {
+            run.terminate(id);
+        } else {
+            run.cluster.stop_and_wait(id).await?;
+        }
+        keys.set_stage(id, mode, authenticates);
+        run.cluster.start(id);
+        run.cluster.settle_under_load(size).await?;
+    }
+    Ok(())
+}
+
+/// Kills a node, or cuts it off from the other nodes, but not from clients.
+async fn disturb(run: &mut Run) -> Result<NodeId, Violation> {
+    let leader = run.cluster.wait_for_leader().await?;
+    let id = if run.one_in(2) { leader } else { run.rng.random_range(1..=run.cluster.size()) };
+    if run.one_in(3) {
+        run.terminate(id);
+        return Ok(id);
+    }
+    for other in (1..=run.cluster.size()).filter(|other| *other != id).map(host) {
+        run.cluster.world().net().block(&host(id), &other);
+        run.cluster.world().net().block(&other, &host(id));
+    }
+    Ok(id)
+}
+
+async fn revoke_token(run: &mut Run, visitor: &Visitor, name: &str) -> Result<(), Violation> {
+    let (name, secret) = visitor.create_token(name).await?;
+    visitor.is_admitted(Pass::Token(secret.clone())).await?;
+    let disturbed = disturb(run).await?;
+    visitor.revoke_token(&name).await?;
+    // The node returns while it holds requests that it has admitted with its old state.
+    let (cluster, outage) = (run.cluster.clone(), run.rng.random_range(0..3_000));
+    let repair = async {
+        rt::sleep::<SimEnv>(Duration::from_millis(outage)).await;
+        cluster.world().net().heal();
+        cluster.start(disturbed);
+    };
+    let pass = Pass::Token(secret);
+    futures_util::future::join(visitor.never_succeeds(pass.clone()), repair).await.0?;
+    run.cluster.settle_under_load(run.cluster.size()).await?;
+    visitor.is_refused(pass, "revoked").await
+}
+
+/// Replaces the authority in the manual's three steps. In half of the runs, a node fails in each.
+async fn rotate(run: &mut Run, keys: &Keys) -> Result<(), Violation> {
+    let (size, is_calm) = (run.cluster.size(), run.one_in(2));
+    let leaders = run.cluster.watch().leaders();
+    keys.let_clients_trust(&[0, 1]);
+    for (trusted, issuer) in [(&[0, 1][..], 0), (&[0, 1], 1), (&[1], 1)] {
+        let disturbed = if is_calm { None } else { Some(disturb(run).await?) };
+        for id in 1..=size {
+            keys.install(id, trusted, issuer);
+            run.pause(0..1_500).await;
+        }
+        rt::sleep::<SimEnv>(RELOAD_TIME).await;
+        run.cluster.world().net().heal();
+        disturbed.into_iter().for_each(|id| run.cluster.start(id));
+        run.cluster.settle_under_load(size).await?;
+    }
+    if is_calm && run.cluster.watch().leaders() != leaders {
+        return Err(Violation::liveness("security: a new authority caused an election"));
+    }
+    Ok(())
+}
+
+/// A node that has no right to join tries for a while.
+async fn intrude(run: &mut Run, keys: &Arc<Keys>) -> Result<(), Violation> {
+    const HOST: &str = "intruder";
+    let (size, service) = (run.cluster.size(), run.cluster.service());
+    let identity = match run.rng.random_range(0..3) {
+        0 => None,
+        1 => Some(keys.issue(0, HOST, NODE_UNIT, true)),
+        _ => Some(keys.issue(1, HOST, &AccessRole::Admin.unit(), true)),
+    };
+    let mut options =
+        NodeOptions::new(size + 1, format!("{HOST}:5010"), format!("{HOST}:5011"), "/data");
+    options.ensemble = (1..=size).map(|id| run.cluster.raft_addr(id)).collect();
+    options.tls = identity.map(|identity| keys.of_client(Some(identity)));
+    drop(run.cluster.world().start(HOST, move |env| async move {
+        let ended = service.node(env, options).run().await;
+        tracing::debug!(?ended, "the intruder gives up");
+    }));
+    run.pause(3_000..6_000).await;
+    run.cluster.world().kill(HOST);
+    let members =
+        (1..=size).filter_map(|id| run.cluster.node(id)).flat_map(|node| node.status().nodes);
+    match members.map(|member| member.id).max() {
+        Some(id) if id > size => Err(Violation::safety("security: an intruder became a member")),
+        _ => Ok(()),
+    }
+}
