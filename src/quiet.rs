@@ -54,9 +54,10 @@ impl<I: Copy + Sub<I, Output = Duration>> Quiet<I> {
 #[cfg(feature = "http")]
 const REFUSALS_MAX: usize = 1_024;
 
-/// A [`Quiet`] for each distinct refusal, and one for all those beyond [`REFUSALS_MAX`].
+/// A [`Quiet`] for each distinct refusal, and one for all those beyond 1,024.
 #[cfg(feature = "http")]
-pub(crate) struct Refusals<I>(
+#[derive(Debug)]
+pub struct Refusals<I>(
     crate::sync::Mutex<(std::collections::BTreeMap<String, Quiet<I>>, Quiet<I>)>,
 );
 
@@ -70,7 +71,7 @@ impl<I> Default for Refusals<I> {
 #[cfg(feature = "http")]
 impl<I: Copy + Sub<I, Output = Duration>> Refusals<I> {
     /// See [`Quiet::note`].
-    pub(crate) fn note(&self, now: I, refusal: String) -> Option<u64> {
+    pub fn note(&self, now: I, refusal: String) -> Option<u64> {
         let (known, overflow) = &mut *self.0.lock();
         if known.len() < REFUSALS_MAX || known.contains_key(&refusal) {
             return known.entry(refusal).or_default().note(now);

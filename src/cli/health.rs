@@ -19,11 +19,25 @@ pub(crate) struct Args {
     /// Print JSON instead of text
     #[arg(long)]
     json: bool,
+    /// Only check that the asked node can serve requests, for the probe of a container
+    #[arg(long, conflicts_with = "json")]
+    ready: bool,
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let remote = args.remote.open()?;
-    let (node, _) = remote.first_node().await;
+    let (node, addr) = remote.first_node().await;
+    if args.ready {
+        let answer = remote
+            .connection(addr)
+            .send(hyper::Request::get("/readyz").body([].as_slice().into())?)
+            .await?;
+        if answer.status().is_success() {
+            return print::result("ready");
+        }
+        let problem: serde_json::Value = serde_json::from_slice(answer.body())?;
+        return Err(format!("not ready: {}", problem["detail"].as_str().unwrap_or_default()).into());
+    }
     let cluster = node.cluster().await?;
     let (nodes, current) = tokio::join!(survey(&remote, &cluster), node.health());
     let mut problems = Vec::new();
@@ -67,7 +81,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         }
         problems.iter().try_for_each(|problem| print::result(format_args!("- {problem}")))?;
     }
-    if problems.is_empty() { Ok(()) } else { Err(Reported.into()) }
+    if problems.is_empty() { Ok(()) } else { Err(Reported(std::process::ExitCode::FAILURE).into()) }
 }
 
 fn troubles(health: &Health) -> impl Iterator<Item = String> {

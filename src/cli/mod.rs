@@ -137,10 +137,10 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 /// Exit status after wrong flags, as clap has it.
 const USAGE_STATUS: u8 = 2;
 
-/// A failure that the command's result has explained.
+/// A failure that the command's output has explained.
 #[derive(Debug, thiserror::Error)]
 #[error("see above")]
-struct Reported;
+struct Reported(ExitCode);
 
 /// Parses the command line. The options of a node also come from the environment and a file.
 fn parse() -> (Cli, Vec<Setting>) {
@@ -239,7 +239,6 @@ fn failed(error: &Failure) -> ExitCode {
     }
     if let Some(ConfigError::Usage(_)) = error.downcast_ref() {
         print::notice("For more information, try '--help'.\n");
-        return ExitCode::from(USAGE_STATUS);
     }
     match error.downcast_ref().and_then(ClientError::code) {
         Some("tls_required") => print::notice("Give --tls-ca FILE, or set YAKT_TLS_CA.\n"),
@@ -253,6 +252,16 @@ fn failed(error: &Failure) -> ExitCode {
             "Start the node, or give the HTTP address of another one. Unless --http says \
              otherwise, a node's HTTP port is its Raft port + 1.\n",
         );
+    }
+    exit_code(error)
+}
+
+fn exit_code(error: &Failure) -> ExitCode {
+    if let Some(Reported(code)) = error.downcast_ref() {
+        return *code;
+    }
+    if let Some(ConfigError::Usage(_)) = error.downcast_ref() {
+        return ExitCode::from(USAGE_STATUS);
     }
     match error.downcast_ref() {
         Some(RunError::Removed(_)) => ExitCode::from(REMOVED_STATUS),

@@ -2,12 +2,13 @@
 
 use tokio::io::AsyncReadExt;
 use uuid::Uuid;
-use yakt::config::{Addr, Bind, LogFormat, NodeFlags};
+use yakt::config::{Addr, Bind, ConfigError, LogFormat, NodeFlags};
 use yakt::env::{Env, TokioEnv};
 use yakt::kraft::kafka::KafkaOptions;
 use yakt::node::{Node, NodeOptions, RunError};
+use yakt::transport::Transport;
 
-use super::Failure;
+use super::{Failure, Reported};
 
 /// The beginning of the names of a node's environment variables.
 pub(super) const VARIABLES: &str = "YAKT_NODE_";
@@ -87,8 +88,24 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if let Err(error) = spared {
         tracing::warn!(%error, "cannot save address space; set MALLOC_ARENA_MAX=1");
     }
+    let result = match serve(&args).await {
+        // A collector of JSON lines would lose a plain one.
+        Err(error) if args.flags.log_format() == LogFormat::Json => {
+            tracing::error!(%error, "failed");
+            Err(Reported(super::exit_code(&error)).into())
+        }
+        result => result,
+    };
+    log.flush();
+    result
+}
+
+async fn serve(args: &Args) -> Result<(), Failure> {
     let (stop_with_stdin, quota) = (args.stop_with_stdin, args.flags.quota());
     let Settings { mut options, http, mut kafka } = args.settings()?;
+    if let Some(fault) = Transport::of_client(&TokioEnv, options.tls.clone()).fault() {
+        return Err(ConfigError::Usage(format!("TLS cannot be used: {fault}")).into());
+    }
     let of_brokers = kafka.as_mut().map(|(_, kafka)| &mut kafka.connections);
     options.connections = super::limits::connections(options.connections, of_brokers);
     options.quota = super::quota::choose(quota);
@@ -112,15 +129,9 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         Some((addr, kafka)) => Box::pin(run_with_kafka(node, [&http, &addr], kafka)).await,
         None => Box::pin(yakt::server::run(node, &http)).await,
     };
-    match &result {
-        Ok(()) => tracing::info!("stopped"),
-        // A collector of JSON lines would lose the plain last line.
-        Err(error) if args.flags.log_format() == LogFormat::Json => {
-            tracing::error!(%error, "failed")
-        }
-        Err(_) => {}
+    if result.is_ok() {
+        tracing::info!("stopped");
     }
-    log.flush();
     Ok(result?)
 }
 

@@ -81,7 +81,7 @@ pub(crate) fn encode_as<T: Serialize + ?Sized>(format: u8, value: &T) -> Vec<u8>
 }
 
 /// The number of bytes that [`encode_versioned`] returns for `value`. 0 if encoding would fail.
-pub(crate) fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
+pub fn encoded_len<T: Serialize + ?Sized>(value: &T) -> usize {
     postcard::serialize_with_flavor(&(FORMAT_VERSION, value), Size::default()).unwrap_or(0)
 }
 

@@ -72,6 +72,7 @@ struct ReadHead {
 /// The end of a snapshot, after the machine. It is optional, because the first builds with format
 /// version 4 did not write it.
 #[derive(Serialize)]
+#[expect(clippy::ref_option_ref, reason = "serde passes a reference to the field")]
 struct Tail<'a> {
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
     terms: Option<&'a Terms>,

@@ -48,7 +48,9 @@ impl<E: Env, M: Machine> Node<E, M> {
         to.gauge("yakt_quota_bytes", help, signed(self.quota()));
         self.add_process(&mut to);
         let sources = self.parts.sources.lock().clone();
-        sources.iter().for_each(|source| source(&mut to, state));
+        for source in sources {
+            source(&mut to, state);
+        }
         to
     }
 

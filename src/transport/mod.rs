@@ -47,7 +47,7 @@ pub use self::wire::Wire;
 const TLS_START: [u8; 2] = [0x16, 0x03];
 
 /// Longest time that a caller may take for its first bytes and its handshake.
-pub(crate) const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
+pub const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 
 /// The use of TLS on one port. A running cluster passes through all three, in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -64,7 +64,8 @@ pub enum TlsMode {
 
 /// The way in which a listener treats a certificate that is not valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Scrutiny {
+#[non_exhaustive]
+pub enum Scrutiny {
     /// The handshake succeeds, and the listener asks [`Caller::certificate`] for each request.
     PerRequest,
     /// The handshake succeeds, and the listener asks once. Reads fail while it is not valid.
@@ -123,7 +124,7 @@ impl Transport {
     }
 
     /// The mode of the Raft port. `None` without TLS.
-    pub(crate) fn mode(&self) -> Option<TlsMode> {
+    pub fn mode(&self) -> Option<TlsMode> {
         self.0.as_ref().map(|tls| tls.mode())
     }
 
@@ -151,7 +152,11 @@ impl Transport {
     }
 
     /// Makes the handshake of a new connection from `address`, if its caller begins one.
-    pub(crate) async fn accept<E: Env, S: Stream>(
+    ///
+    /// # Errors
+    ///
+    /// When the handshake fails, or takes longer than `limit`.
+    pub async fn accept<E: Env, S: Stream>(
         &self,
         stream: S,
         address: &str,
@@ -208,7 +213,7 @@ impl Transport {
 }
 
 /// Whether other machines can reach a listener whose bound address is `addr`.
-pub(crate) fn is_exposed(addr: &str) -> bool {
+pub fn is_exposed(addr: &str) -> bool {
     addr.parse::<std::net::SocketAddr>().is_ok_and(|addr| !addr.ip().to_canonical().is_loopback())
 }
 

@@ -296,7 +296,13 @@ class Requests {
     var request = new CreatePartitionsRequestData().setValidateOnly(oneIn(3)).setTimeoutMs(60_000);
     for (var name : some(this::topic)) {
       var first = partition(name, 0);
-      if (first != null && first.removingReplicas.length > 0) {
+      // Kafka takes the replication factor from an arbitrary partition.
+      if (first != null
+          && image.topics().getTopic(name).partitions().values().stream()
+              .anyMatch(
+                  it ->
+                      it.removingReplicas.length > 0
+                          || it.replicas.length != first.replicas.length)) {
         continue;
       }
       var ids = replicas(first == null || oneIn(8) ? 2 : first.replicas.length);

@@ -58,6 +58,23 @@ class Faults(Case):
             traffic.advance()
             self.assertEqual([broker.runs() for broker in brokers], [True] * 3)
 
+        def assign(assignments):
+            for number, replicas in enumerate(assignments):
+                self.yakt("partitions", "move", "t", number, "--to", ",".join(map(str, replicas)))
+            until("the partitions have moved", lambda: [it["replicas"] for it in self.partitions("t")] == assignments)
+
+        def stored(broker):
+            return sum(broker in it["replicas"] for it in self.partitions("t"))
+
+        assign([[1, 2]] * 4)
+        self.yakt("rebalance", "--max-moves", 2)
+        self.assertGreaterEqual(stored(3), 2)
+        traffic.advance()
+        self.assertIn("is empty", self.yakt("brokers", "drain", 1))
+        self.assertEqual(stored(1), 0)
+        assign(lists)
+        recover()
+
         for number in range(3):
             leader = self.nodes[self.leader()]
             leader.kill()

@@ -1,7 +1,6 @@
 """YAKt answers random requests as Kafka's own controller does."""
 
 import os
-import secrets
 
 from harness import (
     CLUSTER_ID,
@@ -17,6 +16,8 @@ from harness import (
 )
 
 HOUR_MS = 3_600_000
+# `.ci/release` tries new seeds.
+SEED = 357125111
 
 
 class Oracle(Case):
@@ -53,7 +54,7 @@ class Oracle(Case):
             ]
         )
         until("Kafka's controller starts", lambda: "Kafka Server started" in kafka.output())
-        seed = os.environ.get("YAKT_SEED") or secrets.randbelow(10**9)
+        seed = os.environ.get("YAKT_SEED") or SEED
         print(f"YAKT_SEED={seed}", end=" ", flush=True)
         command = [*java(USUAL, "error")[:-1], f"{classpath(USUAL)}:{self.folder}", "Oracle"]
         count = os.environ.get("YAKT_REQUESTS", "3000")

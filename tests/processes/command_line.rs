@@ -173,7 +173,7 @@ fn bad_flags_are_refused_with_help() {
         &["status", "https://127.0.0.1:5011"],
         &["node", "-i", "1", "-a", "127.0.0.1:5010", "--http", "5011"],
         &["node", "-i", "1", "-a", "127.0.0.1:5010", "--heartbeat-interval", "39"],
-        &["node", "-i", "1", "-a", "127.0.0.1:5010", "--heartbeat-interval", "151"],
+        &["node", "-i", "1", "-a", "127.0.0.1:5010", "--heartbeat-interval", "1001"],
         &["node", "-i", "1", "-a", "127.0.0.1:5010", "--nonsense"],
         &["up", "--nodes", "0"],
         &["up", "--nodes", "100"],

@@ -80,7 +80,7 @@ fn a_client_from_the_future_learns_the_versions_and_connections_are_limited() {
     too_new[7] = 99;
     let answer = exchange(&mut first, &too_new).expect("an answer");
     // The error 35, and a list in the form of version 0.
-    assert_eq!(answer[..10], [0, 0, 0, 7, 0, 35, 0, 0, 0, 22]);
+    assert_eq!(answer[..10], [0, 0, 0, 7, 0, 35, 0, 0, 0, 29]);
     assert_eq!(exchange(&mut connect(), &API_VERSIONS), None);
     drop(first);
     wait_for("the slot is free", || exchange(&mut connect(), &API_VERSIONS));

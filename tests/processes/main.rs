@@ -28,6 +28,9 @@
 //! | `watches` | watchers of a cut-off node, and places from another history |
 //! | `replicas` | placement, moves, elections, repeated registrations and shutdowns |
 //! | `kafka` | Kafka mode, and bad frames on its listener |
+//! | `security` | certificates, tokens, and every route and Kafka request with every role |
+//! | `settings` | flags, variables and files; one command line for all nodes; JSON logs |
+//! | `tools` | the commands of operators, on the cluster of `yakt up --demo` |
 //! | `machines` | networks that drop packets, and wrong clocks; needs root |
 //! | `readme` | the commands of the README |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
@@ -70,10 +73,13 @@ mod recovery;
 mod releases;
 mod replicas;
 mod scratch;
+mod security;
+mod settings;
 mod shared;
 #[path = "../manual/shell.rs"]
 mod shell;
 mod templates;
+mod tools;
 mod watches;
 mod writers;
 

@@ -69,6 +69,15 @@ pub(crate) fn inspect(cluster: &Cluster, path: &str) -> Value {
 fn every_marked_block_has_a_test() {
     let mut marks = blocks::marks(OPERATIONS);
     marks.retain(|mark| !mark.is_empty());
-    let tested = ["backup", "restore", "recover", "upgrade", "inspect"];
-    assert_eq!(marks, tested.map(|name| format!("test: {name}")));
+    // `tests/kafka/test_manual.py` runs these.
+    let secured = [
+        "certificates",
+        "secured file",
+        "secured node",
+        "sign in",
+        "secured broker",
+        "secured use",
+    ];
+    let tested = secured.into_iter().chain(["backup", "restore", "recover", "upgrade", "inspect"]);
+    assert_eq!(marks, Vec::from_iter(tested.map(|name| format!("test: {name}"))));
 }

@@ -41,7 +41,9 @@ impl Credentials {
         let header = token.map(|token| HeaderValue::try_from(format!("Bearer {}", token.expose())));
         let illegal = |_| invalid("the token has illegal characters".to_owned());
         let mut authorization = header.transpose().map_err(illegal)?;
-        authorization.iter_mut().for_each(|header| header.set_sensitive(true));
+        if let Some(header) = &mut authorization {
+            header.set_sensitive(true);
+        }
         let transport = Transport::of_client(env, tls);
         match transport.fault() {
             Some(fault) => Err(invalid(format!("TLS cannot be used: {fault}"))),

@@ -116,7 +116,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             member: OnceLock::from(self.clone()),
             service: Arc::clone(&self.service),
             // A service proposes and reads. It serves neither metrics nor routes.
-            sources: Default::default(),
+            sources: crate::node::metrics::Sources::default(),
             routes: OnceLock::new(),
         };
         Node { parts: Arc::new(parts) }

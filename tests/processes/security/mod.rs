@@ -1,0 +1,212 @@
+//! Certificates and tokens, as `yakt cert` and `yakt tokens` make them.
+
+#![expect(clippy::unwrap_used, reason = "a helper of tests fails its test")]
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use yakt::env::TokioEnv;
+use yakt::transport::authority::{Authority, Key, Validity};
+use yakt::transport::{TlsOptions, Transport};
+
+use crate::client::Request;
+use crate::cluster::{Cluster, wait_for};
+use crate::procedure::{self, refuses, succeeds};
+use crate::{scratch_dir, yakt};
+
+mod kafka;
+mod routes;
+
+const ADMIN: [&str; 2] = ["--tls-ca=ca.pem", "--token-file=admin.token"];
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+fn file(cluster: &Cluster, name: &str) -> PathBuf {
+    cluster.directory.path().join(name)
+}
+
+/// Nodes that have their files, but do not run yet.
+fn planned(size: u64) -> Cluster {
+    let cluster = Cluster::plan(yakt(), scratch_dir(), size);
+    succeeds(&cluster, &["cert", "ca"]);
+    for node in cluster.nodes() {
+        succeeds(
+            &cluster,
+            &words(&format!("cert node node-{} --host {}", node.id, node.raft.ip())),
+        );
+    }
+    std::fs::write(file(&cluster, "admin.token"), succeeds(&cluster, &["tokens", "random"]))
+        .unwrap();
+    cluster
+}
+
+fn start(cluster: &mut Cluster, id: u64, flags: &[&str]) {
+    let mut command = cluster.command(id);
+    command
+        .current_dir(cluster.directory.path())
+        .arg(format!("--tls-cert=node-{id}.pem"))
+        .args(flags);
+    command.args(words("--tls-ca=ca.pem --tls-crl=crl.pem --auth --admin-token-file=admin.token"));
+    cluster.run(id, command);
+}
+
+/// One secured node with a listener for brokers.
+fn single(flags: &[&str]) -> Cluster {
+    let mut cluster = planned(1);
+    let kafka = format!("--kafka={}", kafka::listener(&cluster));
+    start(&mut cluster, 1, &[&[kafka.as_str()], flags].concat());
+    wait_for("Kafka mode is on", || attempt(&cluster, "kafka config", &ADMIN).ok());
+    cluster
+}
+
+/// The output of the command `line` about node 1.
+fn attempt(cluster: &Cluster, line: &str, flags: &[&str]) -> Result<String, String> {
+    let mut command = procedure::yakt(cluster, &words(line));
+    let output =
+        command.args(flags).env("YAKT_ADDR", cluster.node(1).http.to_string()).output().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+fn admin(cluster: &Cluster, line: &str) -> String {
+    attempt(cluster, line, &ADMIN).unwrap().trim().to_owned()
+}
+
+fn tls(cluster: &Cluster, identity: Option<&str>) -> TlsOptions {
+    let identity = identity.map(|name| file(cluster, &format!("{name}.pem")));
+    TlsOptions::from_files(file(cluster, "ca.pem"), Vec::from_iter(identity), None)
+}
+
+fn transport(cluster: &Cluster, identity: Option<&str>) -> Transport {
+    Transport::of_client(&TokioEnv, Some(tls(cluster, identity)))
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> T {
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(work)
+}
+
+#[test]
+fn bad_credentials_are_refused_with_their_cause_and_no_log_has_a_secret() {
+    let cluster = single(&[]);
+    let read = |name: &str| std::fs::read_to_string(file(&cluster, name)).unwrap();
+    let yesterday = Validity::new(Duration::from_secs(1_700_000_000), Duration::from_hours(1));
+    let expired = Authority::open(&read("ca.pem"), &read("ca.key")).unwrap().issue(
+        "old",
+        "yakt-admin",
+        &[],
+        yesterday,
+        Key::Random,
+    );
+    std::fs::write(file(&cluster, "old.pem"), expired.unwrap().expose()).unwrap();
+    for line in [
+        "cert ca --dir other",
+        "cert client eve --role admin --dir other",
+        "cert client bob --role read",
+    ] {
+        succeeds(&cluster, &words(line));
+    }
+    let [brief, gone] = ["brief --lifetime 1s", "gone"]
+        .map(|it| admin(&cluster, &format!("tokens create {it} --role read")));
+    let [brief_flag, gone_flag] = [&brief, &gone].map(|token| format!("--token={token}"));
+    for flag in ["--tls-cert=bob.pem", &gone_flag] {
+        attempt(&cluster, "topics list", &[ADMIN[0], flag]).unwrap();
+    }
+    succeeds(&cluster, &["cert", "revoke", "bob"]);
+    admin(&cluster, "tokens revoke gone");
+    for (flags, cause) in [
+        (&[ADMIN[1]][..], "needs TLS"),
+        (&[ADMIN[0]], "--token-file"),
+        (&["--tls-ca=other/ca.pem", ADMIN[1]], "authority"),
+        (&[ADMIN[0], "--tls-cert=other/eve.pem"], "authority"),
+        (&[ADMIN[0], "--tls-cert=old.pem"], "expired"),
+        (&[ADMIN[0], "--tls-cert=bob.pem"], "revoked"),
+        (&[ADMIN[0], "--token=yakt_of_another_cluster"], "invalid_token"),
+        (&[ADMIN[0], &brief_flag], "expired"),
+        (&[ADMIN[0], &gone_flag], "revoked"),
+    ] {
+        let said = wait_for(cause, || attempt(&cluster, "topics list", flags).err());
+        assert!(said.contains(cause), "{flags:?}: {said}");
+    }
+    std::fs::write(file(&cluster, "password"), "correct horse\r\n").unwrap();
+    admin(&cluster, "kafka users set alice --password-file password");
+    assert!(admin(&cluster, "kafka users list").contains("SCRAM-SHA-256,SCRAM-SHA-512"));
+    let log = cluster.node(1).log();
+    assert!(
+        log.lines()
+            .any(|line| line.contains("/cluster/tokens/gone") && line.contains("admin token")),
+        "{log}"
+    );
+    for secret in [brief.as_str(), &gone, read("admin.token").trim(), "correct horse"] {
+        assert!(!log.contains(secret) && !admin(&cluster, "tokens list --json").contains(secret));
+    }
+}
+
+#[test]
+fn a_running_cluster_turns_on_tls_and_replaces_its_authority() {
+    let mut cluster = planned(3);
+    cluster.restart_all();
+    cluster.wait_until_whole();
+    Request::post("/create_topic", &serde_json::json!({ "name": "before" }))
+        .ask(cluster.node(1).http)
+        .expect(201);
+    let is_healthy = |cluster: &Cluster| attempt(cluster, "health", &ADMIN).ok();
+    for mode in ["allow", "prefer", "require"] {
+        for id in 1..=3 {
+            cluster.terminate(id);
+            start(&mut cluster, id, &[&format!("--tls-mode={mode}")]);
+            wait_for("all nodes are up", || is_healthy(&cluster));
+        }
+    }
+    let read = |name: &str| std::fs::read_to_string(file(&cluster, name)).unwrap();
+    let reloads = || {
+        cluster
+            .nodes()
+            .iter()
+            .map(|node| node.log().matches("reloaded the certificates").count())
+            .collect::<Vec<_>>()
+    };
+    let install = |files: Vec<(String, String)>| {
+        let before = reloads();
+        for (name, text) in files {
+            std::fs::write(file(&cluster, &name), text).unwrap();
+        }
+        wait_for("all nodes load the files", || {
+            reloads().iter().zip(&before).all(|(now, then)| now > then).then_some(())
+        });
+    };
+    succeeds(&cluster, &words("cert ca --dir new"));
+    std::fs::write(file(&cluster, "old-ca.pem"), read("ca.pem")).unwrap();
+    install(vec![("ca.pem".into(), read("ca.pem") + &read("new/ca.pem"))]);
+    let renewed = cluster.nodes().iter().map(|node| {
+        succeeds(
+            &cluster,
+            &words(&format!("cert node node-{} --host {} --dir new", node.id, node.raft.ip())),
+        );
+        (format!("node-{}.pem", node.id), read(&format!("new/node-{}.pem", node.id)))
+    });
+    install(renewed.collect());
+    install(vec![("ca.pem".into(), read("new/ca.pem"))]);
+    wait_for("all nodes are up", || is_healthy(&cluster));
+    admin(&cluster, "topics delete before");
+    assert!(
+        attempt(&cluster, "status", &["--tls-ca=old-ca.pem", ADMIN[1]])
+            .unwrap_err()
+            .contains("authority")
+    );
+    // A secured node that refuses this command still runs.
+    cluster.kill(3);
+    refuses(&cluster, &["recover", "--yes", "node-3"], "may still run");
+}
+
+#[test]
+fn a_node_beyond_loopback_warns_without_tls() {
+    let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
+    let mut command = cluster.command(1);
+    command.arg(format!("--http=0.0.0.0:{}", cluster.node(1).http.port()));
+    cluster.run(1, command);
+    cluster.wait_until_ready(1);
+    let log = cluster.node(1).log();
+    assert!(log.lines().any(|line| line.contains("WARN") && line.contains("TLS")), "{log}");
+}

@@ -1,0 +1,135 @@
+//! Every route with every role. A unit test keeps the list of the API equal to that of the router.
+
+use hyper::body::Bytes;
+use serde_json::{Value, json};
+use yakt::access::Secret;
+use yakt::client::{Connection, Credentials};
+use yakt::env::TokioEnv;
+
+use super::{admin, block_on, single, tls, words};
+use crate::cluster::Cluster;
+use crate::procedure::succeeds;
+
+const ROLES: [&str; 4] = ["read", "write", "broker:7", "admin"];
+
+const OPEN: &str = "/ /console/{file} /healthz /readyz";
+
+const READ: &str = "/broker_mgmt/{previous_offset} /client_mgmt/{previous_offset} /cluster /cluster/caller \
+    /cluster/elections /cluster/watch /describe_brokers /describe_configs /describe_health /describe_kafka \
+    /describe_topic/{topic} /docs /get_active_brokers /get_broker_by_id/{broker_id} /get_brokers /get_features \
+    /get_partitions /get_producers /get_reassignments /get_topic_by_name/{topic_name} /get_topics /metrics \
+    /openapi.json /plan_moves /watch/{offset}";
+
+const WRITE: &str = "/alter_configs /create_partition /create_partitions /create_topic /delete_topic/{topic} \
+    /elect_leaders /reassign_partition /register_producer";
+
+const BROKER: &str = "/allocate_producer_ids /alter_partition /broker_heartbeat /register_broker /register_producer \
+    /unregister_broker/{broker_id} /update_broker";
+
+/// A route that is in no list is only for admins.
+fn may(role: Option<&str>, path: &str) -> bool {
+    let is_in = |list: &str| words(list).contains(&path);
+    match role {
+        None => is_in(OPEN),
+        Some(role) => {
+            role == "admin"
+                || is_in(OPEN)
+                || is_in(READ)
+                || (role == "write" && is_in(WRITE))
+                || (role == "broker:7" && is_in(BROKER))
+        }
+    }
+}
+
+/// The status and the body. The status is 200 for an answer that does not end.
+fn ask(
+    cluster: &Cluster,
+    credentials: &Credentials,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> (u16, Value) {
+    let connection = Connection::new(TokioEnv, cluster.node(1).http.to_string());
+    let request = hyper::Request::builder()
+        .method(method)
+        .uri(path)
+        .header("content-type", "application/json");
+    let request =
+        request.body(if body.is_null() { Bytes::new() } else { body.to_string().into() }).unwrap();
+    let is_stream = path.contains("watch");
+    let limit = std::time::Duration::from_secs(if is_stream { 3 } else { 60 });
+    match block_on(connection.with_credentials(credentials.clone()).with_limit(limit).send(request))
+    {
+        Ok(answer) => {
+            (answer.status().as_u16(), serde_json::from_slice(answer.body()).unwrap_or_default())
+        }
+        Err(error) if is_stream && error.may_have_arrived() => (200, Value::Null),
+        Err(error) => panic!("{path}: {error}"),
+    }
+}
+
+#[test]
+fn every_route_admits_exactly_its_roles() {
+    let cluster = single(&[]);
+    let credentials = |token: Option<String>, identity| {
+        Credentials::new(&TokioEnv, token.map(Secret::new), Some(tls(&cluster, identity))).unwrap()
+    };
+    let mut callers = vec![(None, credentials(None, None))];
+    let names = ROLES.map(|role| role.replace(':', "-"));
+    for (role, name) in ROLES.into_iter().zip(&names) {
+        succeeds(&cluster, &["cert", "client", name, "--role", role]);
+        let token = admin(&cluster, &format!("tokens create {name} --role {role}"));
+        callers.extend([
+            (Some(role), credentials(Some(token), None)),
+            (Some(role), credentials(None, Some(name))),
+        ]);
+    }
+    let (_, api) = ask(&cluster, &callers[1].1, "GET", "/openapi.json", &Value::Null);
+    let paths = api["paths"].as_object().unwrap().iter();
+    let routes = paths.flat_map(|(path, methods)| {
+        methods.as_object().unwrap().keys().map(move |it| (it.to_uppercase(), path.as_str()))
+    });
+    let routes: Vec<_> = routes.chain([("GET".to_owned(), "/unknown")]).collect();
+    assert!(routes.len() > 50);
+    let check = |(role, credentials): &(Option<&str>, Credentials)| {
+        for (method, route) in &routes {
+            let parts = route.split('/').map(|part| if part.starts_with('{') { "7" } else { part });
+            let query = if method == "GET" { "" } else { "?validateOnly=true" };
+            let path = parts.collect::<Vec<_>>().join("/") + query;
+            let (status, answer) = ask(&cluster, credentials, method, &path, &Value::Null);
+            let refusal = (!may(*role, route)).then_some(if role.is_some() { 403 } else { 401 });
+            let is_unknown = *route == "/unknown" && role.is_some() && status == 404;
+            assert!(
+                is_unknown || Some(status).filter(|it| [401, 403].contains(it)) == refusal,
+                "{role:?} {method} {path}: {status} {answer}"
+            );
+        }
+    };
+    std::thread::scope(|scope| {
+        callers.iter().for_each(|caller| drop(scope.spawn(|| check(caller))))
+    });
+
+    let [broker, writer] = [&callers[5].1, &callers[3].1];
+    let uuid = "01980a3e-52d1-7c1e-b0a4-3f6f5a1d2c77";
+    for id in [7, 8] {
+        for (path, body) in [
+            (
+                "/register_broker".to_owned(),
+                json!({ "brokerId": id, "brokerHost": "h", "brokerPort": 1 }),
+            ),
+            ("/update_broker".to_owned(), json!({ "brokerId": id, "brokerStatus": "ALIVE" })),
+            ("/broker_heartbeat".to_owned(), json!({ "brokerId": id, "brokerEpoch": 1 })),
+            ("/allocate_producer_ids".to_owned(), json!({ "brokerId": id, "brokerEpoch": 1 })),
+            (format!("/unregister_broker/{id}"), Value::Null),
+            (
+                "/alter_partition".to_owned(),
+                json!({ "topicUUID": uuid, "partitionId": 0, "brokerId": id, "brokerEpoch": 1, "leaderEpoch": 0, "partitionEpoch": 0, "ISR": [id] }),
+            ),
+        ] {
+            let (status, answer) = ask(&cluster, broker, "POST", &path, &body);
+            assert_eq!(status == 403, id == 8, "{path}: {answer}");
+        }
+    }
+    let of_brokers = json!({ "resourceType": "BROKER", "resourceName": "", "configs": [{ "name": "num.partitions", "operation": "SET", "value": "2" }] });
+    assert_eq!(ask(&cluster, writer, "POST", "/alter_configs", &of_brokers).0, 403);
+}
