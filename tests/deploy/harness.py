@@ -1,0 +1,230 @@
+"""The machines and containers of the examples, as child processes on loopback.
+
+Each host has its own loopback address. nss_wrapper resolves the examples' host names to these, so the
+names and the certificates stay as they are. Only ports, paths and 0.0.0.0 are replaced.
+"""
+
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import re
+import shlex
+import shutil
+import socket
+import ssl
+import subprocess
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+import files
+
+PROGRAM = os.environ["YAKT_PROGRAM"]
+# These ports are below the range from which the system chooses.
+RAFT = int(os.environ.get("YAKT_DEPLOY_PORT", "29010"))
+HTTP, KAFKA, PROXY, PROMETHEUS = RAFT + 1, RAFT + 2, RAFT + 3, RAFT + 4
+PATIENCE = 120
+NETWORKS = itertools.count(1)
+
+
+def run(command, **options):
+    words = [str(word) for word in command]
+    return subprocess.run(words, capture_output=True, text=True, timeout=PATIENCE, check=False, **options)
+
+
+def output(done):
+    assert done.returncode == 0, f"{done.args} failed:\n{done.stdout}{done.stderr}"
+    return done.stdout + done.stderr
+
+
+def until(what, condition):
+    """The first true value of `condition`. A server that does not answer counts as false."""
+    deadline, last = time.monotonic() + PATIENCE, None
+    while time.monotonic() < deadline:
+        try:
+            if last := condition():
+                return last
+        except (OSError, http.client.HTTPException) as error:
+            last = error
+        time.sleep(0.1)
+    raise AssertionError(f"it never happened that {what}: {last!r}")
+
+
+class Host:
+    """A machine or a container. Its files are below `root`, and it runs one server."""
+
+    def __init__(self, site, name):
+        self.site, self.name, self.root = site, name, site.folder / name
+        self.ip = f"127.29.{site.network}.{len(site.hosts) + 1}"
+        self.command, self.variables, self.child = [], {}, None
+        self.root.mkdir()
+        site.hosts.append(self)
+
+    def local(self, text):
+        """`text` with this host's paths, ports and address."""
+        text = text.replace("/usr/local/bin/yakt", PROGRAM).replace("0.0.0.0", self.ip)
+        text = re.sub(r"(?<![\w/.-])/(etc|var|data)\b", lambda path: f"{self.root}{path[0]}", text)
+        return re.sub(r":501([012])\b", lambda port: f":{RAFT + int(port[1])}", text)
+
+    def path(self, path):
+        path = self.root / path.lstrip("/")
+        path.parent.mkdir(parents=True, exist_ok=True)
+        return path
+
+    def environment(self):
+        names = [f"{self.ip} localhost\n", *(f"{host.ip} {host.name}\n" for host in self.site.hosts)]
+        hosts = self.root / f"hosts-{len(names)}"
+        if not hosts.exists():
+            hosts.write_text("".join(names))
+        return {
+            "PATH": f"{self.site.folder / 'bin'}:{os.environ['PATH']}",
+            "HOSTNAME": self.name.split(".")[0],
+            "LD_PRELOAD": os.environ["YAKT_NSS_WRAPPER"],
+            "NSS_WRAPPER_HOSTS": str(hosts),
+            # Otherwise Prometheus uses Go's resolver, and not the C library's.
+            "GODEBUG": "netdns=cgo",
+        } | {name: self.local(value) for name, value in self.variables.items()}
+
+    def execute(self, *words):
+        return run([self.local(word) for word in words], env=self.environment(), cwd=self.root)
+
+    def start(self):
+        words = [self.local(str(word)) for word in self.command]
+        with (self.root / "log").open("ab") as log:
+            self.begin = log.tell()
+            options = {"env": self.environment(), "cwd": self.root, "stdin": subprocess.DEVNULL}
+            self.child = subprocess.Popen(words, stdout=log, stderr=log, **options)
+
+    def log(self):
+        """The log since the last start."""
+        return (self.root / "log").read_bytes()[self.begin :].decode(errors="replace")
+
+    def wait(self):
+        return self.child.wait(PATIENCE)
+
+    def stop(self):
+        self.child.terminate()
+        return self.wait()
+
+    def connect(self, port, name=None, identity=None):
+        raw = socket.create_connection((self.ip, port), PATIENCE)
+        context = ssl.create_default_context(cafile=self.site.pki / "ca.pem")
+        if identity:
+            context.load_cert_chain(identity)
+        return context.wrap_socket(raw, server_hostname=name or self.name)
+
+    @contextlib.contextmanager
+    def open(self, method, path, body=None, token=None, headers=None, port=HTTP):
+        assert self.child.poll() is None, f"{self.name} has stopped:\n{self.log()[-2000:]}"
+        with contextlib.closing(http.client.HTTPConnection(self.name, port)) as connection:
+            connection.sock = self.connect(port)
+            headers = {"Content-Type": "application/json"} | (headers or {})
+            if token:
+                headers["Authorization"] = f"Bearer {token}"
+            connection.request(method, path, body and json.dumps(body), headers)
+            with connection.getresponse() as answer:
+                yield answer
+
+    def ask(self, *request, **options):
+        """The status and the body. Asks again after 503 and 504: a busy machine causes elections."""
+
+        def answer():
+            with self.open(*request, **options) as it:
+                if it.status in (503, 504):
+                    raise OSError(it.read())
+                return it.status, it.read().decode()
+
+        return until(f"{self.name} answers {request}", answer)
+
+    def cluster(self):
+        status, body = self.ask("GET", "/cluster", token=self.site.token())
+        assert status == 200, body
+        return json.loads(body)
+
+
+class Site:
+    """The hosts of one test, and the operator's machine, on which the README's commands run."""
+
+    def __init__(self, folder):
+        self.folder, self.network, self.hosts, self.nodes = folder, next(NETWORKS), [], []
+        (folder / "bin").mkdir()
+        (folder / "bin/yakt").symlink_to(PROGRAM)
+        self.operator = Host(self, "operator")
+        self.pki = self.operator.root / "pki"
+
+    def shell(self, script):
+        return self.operator.execute("bash", "-euc", script)
+
+    def token(self):
+        return (self.pki / "admin.token").read_text().strip()
+
+    def add_node(self, name, command, variables):
+        node = Host(self, name)
+        node.command, node.variables = command, variables
+        self.nodes.append(node)
+        return node
+
+    def add_machines(self, variables=None):
+        """Installs the unit's files on the five machines of yakt.toml."""
+        output(self.shell(files.readme("systemd")))
+        unit, settings = files.unit(), files.text("yakt.toml")
+        for name in re.findall(r'"\d+/(.+):\d+"', settings):
+            node = self.add_node(name, shlex.split(unit["ExecStart"]), variables or {})
+            node.path(f"/var/lib/{unit['StateDirectory']}").mkdir()
+            node.path("/etc/yakt/yakt.toml").write_text(node.local(settings))
+            shutil.copy(self.pki / f"{name.split('.')[0]}.pem", node.path("/etc/yakt/node.pem"))
+            for file in ("ca.pem", "admin.token"):
+                shutil.copy(self.pki / file, node.path("/etc/yakt"))
+
+    def start(self):
+        for node in self.nodes:
+            node.start()
+        return self.wait_for_cluster()
+
+    def wait_for_cluster(self):
+        """The id of the one cluster in which all five nodes are ready voters."""
+        for node in self.nodes:
+            node.ask("GET", "/readyz")
+            until("five nodes vote", lambda node=node: sum(it["voter"] for it in node.cluster()["nodes"]) == 5)
+        ids = {node.cluster()["clusterId"] for node in self.nodes}
+        assert len(ids) == 1, f"the nodes are in several clusters: {ids}"
+        return ids.pop()
+
+    def create_topic(self, host, name, **options):
+        request = {"token": self.token(), "headers": {"Idempotency-Key": name}} | options
+        status, body = host.ask("POST", "/create_topic", {"name": name}, **request)
+        assert status < 300, body
+
+    def has_topic(self, host, name, **options):
+        return host.ask("GET", f"/get_topic_by_name/{name}", token=self.token(), **options)[0] == 200
+
+    def close(self):
+        for child in (host.child for host in self.hosts if host.child):
+            child.kill()
+            child.wait()
+
+
+class Case(unittest.TestCase):
+    """A test with its own site. The folder stays after a failure."""
+
+    def run(self, result=None):
+        self.site = Site(Path(tempfile.mkdtemp(prefix="yakt-deploy-")))
+        faults = len(result.failures) + len(result.errors)
+        try:
+            return super().run(result)
+        finally:
+            self.site.close()
+            if faults == len(result.failures) + len(result.errors):
+                shutil.rmtree(self.site.folder)
+            else:
+                print(f"the logs are in {self.site.folder}")
+
+    def assert_secured(self, node):
+        self.assertEqual(node.ask("GET", "/cluster")[0], 401)
+        plain = http.client.HTTPConnection(node.ip, HTTP, timeout=PATIENCE)
+        with contextlib.closing(plain), contextlib.suppress(ConnectionError, http.client.HTTPException):
+            plain.request("GET", "/healthz")
+            self.assertNotEqual(plain.getresponse().status, 200)

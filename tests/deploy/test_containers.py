@@ -1,0 +1,152 @@
+"""The command lines of the Containerfile, compose.yaml and kubernetes.yaml. No engine runs them."""
+
+import json
+import shutil
+
+import files
+from harness import HTTP, Case, output, until
+
+IMAGE = files.image()
+ENTRYPOINT = json.loads(IMAGE["ENTRYPOINT"][-1])
+VARIABLES = dict(it.split("=", 1) for it in IMAGE["ENV"])
+
+
+class Compose(Case):
+    def test_five_containers_form_a_cluster_and_only_a_stopped_one_is_unhealthy(self):
+        site, (compose,) = self.site, files.yaml("compose.yaml")
+        output(site.shell(files.readme("compose")))
+        volumes = []
+        for name, service in compose["services"].items():
+            self.assertEqual(service["hostname"], name)
+            node = site.add_node(name, ENTRYPOINT + service["command"], VARIABLES | service["environment"])
+            for source, target, *_ in (it.split(":") for it in service["volumes"]):
+                if source in compose["volumes"]:
+                    volumes.append((source, target))
+                    node.path(target).mkdir()
+                else:
+                    node.path(target).symlink_to(site.operator.root / source)
+        self.assertEqual(sorted(volumes), [(name, VARIABLES["YAKT_NODE_DATA"]) for name in compose["volumes"]])
+
+        form, *check = compose["x-node"]["healthcheck"]["test"]
+        self.assertEqual(form, "CMD")
+        site.start()
+        self.assert_secured(site.nodes[0])
+        self.assertIn("yakt-5", output(site.nodes[0].execute("yakt", "status")))
+        site.nodes[4].stop()
+        self.assertNotEqual(site.nodes[4].execute(*check).returncode, 0)
+        for node in site.nodes[:4]:
+            until(f"{node.name} is healthy", lambda node=node: node.execute(*check).returncode == 0)
+
+
+class Kubernetes(Case):
+    def setUp(self):
+        self.headless, self.api, self.budget, self.set = files.yaml("kubernetes.yaml")
+        self.pod = self.set["spec"]["template"]["spec"]
+        (self.container,) = self.pod["containers"]
+
+    def add_pods(self):
+        site, spec, metadata = self.site, self.set["spec"], self.set["metadata"]
+        output(site.shell(files.readme("kubernetes")))
+        mounts = {it["name"]: it["mountPath"] for it in self.container["volumeMounts"]}
+        self.volume = mounts[spec["volumeClaimTemplates"][0]["metadata"]["name"]]
+        variables = VARIABLES | {it["name"]: it["value"] for it in self.container["env"]}
+        for ordinal in range(spec["replicas"]):
+            name = f"{metadata['name']}-{ordinal}.{spec['serviceName']}.{metadata['namespace']}.svc"
+            pod = site.add_node(name, ENTRYPOINT + self.container["args"], variables)
+            self.give_empty_volume(pod)
+            for file in ("ca.pem", "node.pem", "admin.token"):
+                shutil.copy(site.pki / file, pod.path(f"{mounts['secrets']}/{file}"))
+        return site.nodes
+
+    def give_empty_volume(self, pod):
+        shutil.rmtree(pod.path(self.volume), ignore_errors=True)
+        # A new ext4 file system contains this folder.
+        pod.path(f"{self.volume}/lost+found").mkdir()
+
+    def remove_node_1(self, pod):
+        def is_removed():
+            pod.execute("yakt", "remove", "--node", "1")
+            return all(it["id"] != 1 for it in pod.cluster()["nodes"])
+
+        until("node 1 is removed", is_removed)
+
+    def passes(self, pod, probe):
+        request = self.container[probe]["httpGet"]
+        ports = {it["name"]: it["containerPort"] for it in self.container["ports"]}
+        self.assertEqual((request["scheme"], pod.local(f":{ports[request['port']]}")), ("HTTPS", f":{HTTP}"))
+        with pod.open("GET", request["path"]) as answer:
+            return answer.status == 200
+
+    def assert_alive_but_not_ready(self, pod):
+        for probe in ("startupProbe", "livenessProbe"):
+            until(f"the {probe} passes", lambda probe=probe: self.passes(pod, probe))
+        self.assertFalse(self.passes(pod, "readinessProbe"))
+
+    def test_the_objects_fit_together(self):
+        spec = self.set["spec"]
+        selectors = [it["spec"]["selector"] for it in (self.headless, self.api)]
+        selectors += [it["spec"]["selector"]["matchLabels"] for it in (self.budget, self.set)]
+        self.assertEqual(selectors, [spec["template"]["metadata"]["labels"]] * 4)
+        self.assertEqual(spec["serviceName"], self.headless["metadata"]["name"])
+        self.assertEqual(self.headless["spec"]["clusterIP"], "None")
+        self.assertIs(self.headless["spec"]["publishNotReadyAddresses"], True)
+        self.assertLess(self.budget["spec"]["maxUnavailable"], spec["replicas"] / 2)
+        user = self.pod["securityContext"]
+        self.assertEqual(IMAGE["USER"], [f"{user['runAsUser']}:{user['runAsGroup']}"])
+        self.assertNotEqual(user["runAsUser"], 0)
+
+    def test_the_pods_return_after_a_full_stop(self):
+        site, pods = self.site, self.add_pods()
+        cluster = site.start()
+        self.assert_secured(pods[0])
+        pods[0].connect(HTTP, f"{self.api['metadata']['name']}.{self.api['metadata']['namespace']}.svc").close()
+        site.create_topic(pods[0], "orders")
+        for pod in pods:
+            pod.child.terminate()
+        self.assertEqual([pod.wait() for pod in pods], [0] * 5)
+        for line in pods[0].log().splitlines():
+            json.loads(line)
+
+        # The default policy would wait here for ever.
+        pods[0].start()
+        self.assert_alive_but_not_ready(pods[0])
+        self.assertEqual(self.set["spec"]["podManagementPolicy"], "Parallel")
+        for pod in pods[1:]:
+            pod.start()
+        self.assertEqual(site.wait_for_cluster(), cluster)
+        for pod in pods:
+            until("the pod is ready", lambda pod=pod: self.passes(pod, "readinessProbe"))
+        self.assertTrue(site.has_topic(pods[4], "orders"))
+
+    def test_the_first_pod_with_an_emptied_volume_joins_and_founds_no_second_cluster(self):
+        site, (first, *others) = self.site, self.add_pods()
+        cluster = site.start()
+        site.create_topic(first, "orders")
+        first.stop()
+        self.remove_node_1(others[0])
+        self.give_empty_volume(first)
+
+        # While no other pod answers, the cluster looks most like a new one.
+        for pod in others:
+            pod.child.terminate()
+        for pod in others:
+            pod.wait()
+        first.start()
+        until("the first pod waits", lambda: "waiting for a cluster" in first.log())
+        self.assert_alive_but_not_ready(first)
+        for pod in others:
+            pod.start()
+        self.assertEqual(site.wait_for_cluster(), cluster)
+        self.assertTrue(site.has_topic(first, "orders"))
+
+    def test_a_pod_that_lost_its_volume_is_refused_until_its_member_is_removed(self):
+        site, (first, second, *_) = self.site, self.add_pods()
+        cluster = site.start()
+        first.stop()
+        self.give_empty_volume(first)
+        first.start()
+        self.assertEqual(first.wait(), 1)
+        self.assertIn("is a member with another data directory", first.log())
+        self.remove_node_1(second)
+        first.start()
+        self.assertEqual(site.wait_for_cluster(), cluster)
