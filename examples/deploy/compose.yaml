@@ -18,10 +18,9 @@ x-node: &node
     YAKT_ADDR: "localhost:5011"
     YAKT_TLS_CA: /etc/yakt/ca.pem
     YAKT_TOKEN_FILE: /etc/yakt/admin.token
-  # This small read succeeds if this node reaches a leader. `yakt health` would fail in all
-  # containers when one node or broker is down.
+  # Without --ready, the check would fail in all containers when one node or broker is down.
   healthcheck:
-    test: ["CMD", "/usr/local/bin/yakt", "features", "list"]
+    test: ["CMD", "/usr/local/bin/yakt", "health", "--ready"]
     interval: 10s
     start_period: 30s
   restart: unless-stopped

@@ -238,9 +238,8 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
 
 fn show(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
     let all = files.iter().map(|file| folder.read(file)).collect::<Result<Vec<_>, _>>()?;
-    let row = |it: Certificate| {
-        [it.subject.clone(), it.hosts.join(","), it.expiry().to_string(), it.issuer]
-    };
+    let row =
+        |it: Certificate| [it.subject.clone(), it.hosts.join(","), it.expiry().clone(), it.issuer];
     print::result(table::table(
         ["subject", "hosts", "expires", "issuer"],
         all.into_iter().flatten().map(row),

@@ -20,7 +20,7 @@ fn escaped(text: &str, kept: &[char]) -> String {
     let mut safe = String::with_capacity(text.len());
     for c in text.chars() {
         if is_unsafe(c) && !kept.contains(&c) {
-            safe += &format!("\\u{:04x}", u32::from(c));
+            safe.extend(format!("\\u{:04x}", u32::from(c)).chars());
         } else {
             safe.push(c);
         }

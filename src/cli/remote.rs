@@ -42,7 +42,7 @@ impl std::str::FromStr for Url {
 #[derive(Clone, Default, clap::Args)]
 #[group(id = "remote")]
 pub(super) struct Flags {
-    /// The HTTP addresses of nodes. If one does not answer, the next one is asked [env: YAKT_ADDR]
+    /// The HTTP addresses of nodes. If one does not answer, the next one is asked [env: `YAKT_ADDR`]
     /// [default: 127.0.0.1:5011]
     #[arg(
         long,
@@ -52,19 +52,19 @@ pub(super) struct Flags {
         help_heading = "Connection"
     )]
     addr: Vec<Url>,
-    /// A file with a token [env: YAKT_TOKEN_FILE]
+    /// A file with a token [env: `YAKT_TOKEN_FILE`]
     #[arg(long, value_name = "FILE", global = true, help_heading = "Connection")]
     token_file: Option<PathBuf>,
-    /// A token. Other users of this machine can see flags [env: YAKT_TOKEN]
+    /// A token. Other users of this machine can see flags [env: `YAKT_TOKEN`]
     #[arg(long, global = true, conflicts_with = "token_file", help_heading = "Connection")]
     token: Option<String>,
-    /// The authorities of the nodes' certificates; it turns TLS on [env: YAKT_TLS_CA]
+    /// The authorities of the nodes' certificates; it turns TLS on [env: `YAKT_TLS_CA`]
     #[arg(long, value_name = "FILE", global = true, help_heading = "Connection")]
     tls_ca: Option<PathBuf>,
-    /// A certificate with which to sign in [env: YAKT_TLS_CERT]
+    /// A certificate with which to sign in [env: `YAKT_TLS_CERT`]
     #[arg(long, value_name = "FILE", global = true, help_heading = "Connection")]
     tls_cert: Option<PathBuf>,
-    /// Its private key, if that is in another file [env: YAKT_TLS_KEY]
+    /// Its private key, if that is in another file [env: `YAKT_TLS_KEY`]
     #[arg(long, value_name = "FILE", global = true, help_heading = "Connection")]
     tls_key: Option<PathBuf>,
 }

@@ -72,10 +72,9 @@ struct ReadHead {
 /// The end of a snapshot, after the machine. It is optional, because the first builds with format
 /// version 4 did not write it.
 #[derive(Serialize)]
-#[expect(clippy::ref_option_ref, reason = "serde passes a reference to the field")]
-struct Tail<'a> {
+struct Tail<'a, T: Serialize> {
     #[serde(skip_serializing_if = "Option::is_none", serialize_with = "without_tag")]
-    terms: Option<&'a Terms>,
+    terms: Option<T>,
     /// Only format 5 has tokens.
     #[serde(skip_serializing_if = "Tokens::is_empty")]
     tokens: &'a Tokens,

@@ -243,7 +243,8 @@ impl<E: Env, M: Machine> Node<E, M> {
         &self.parts.routes
     }
 
-    pub(crate) fn transport(&self) -> &crate::transport::Transport {
+    /// The TLS settings of this node, for a further listener of its service.
+    pub fn transport(&self) -> &crate::transport::Transport {
         &self.parts.setup.transport
     }
 

@@ -19,7 +19,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             Some(member) if !setup.is_stopping() => member.leader_commits(limit).await,
             _ => None,
         };
-        let is_member = member.is_some_and(|member| member.is_member());
+        let is_member = member.is_some_and(super::member::Member::is_member);
         if commits == Some(true) && is_member {
             return Ok(());
         }

@@ -26,6 +26,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         Self(Kind::Plain(stream))
     }
 
+    pub(crate) const fn is_encrypted(&self) -> bool {
+        matches!(self.0, Kind::Secured(_))
+    }
+
     pub(super) fn secured(stream: Secured<S>) -> Self {
         Self(Kind::Secured(Box::new(stream)))
     }

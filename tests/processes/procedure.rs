@@ -79,5 +79,5 @@ fn every_marked_block_has_a_test() {
         "secured use",
     ];
     let tested = secured.into_iter().chain(["backup", "restore", "recover", "upgrade", "inspect"]);
-    assert_eq!(marks, Vec::from_iter(tested.map(|name| format!("test: {name}"))));
+    assert_eq!(marks, tested.map(|name| format!("test: {name}")).collect::<Vec<_>>());
 }

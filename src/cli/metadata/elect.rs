@@ -91,9 +91,12 @@ pub(super) async fn run(
     {
         return Err(format!("the topic has no partition {id}").into());
     }
-    let is_needed = |listing: &Listing, it: &PartitionRecord| match args.unclean {
-        true => Condition::of(it) == Condition::Offline,
-        false => listing.leader(it) != it.replicas.first().copied(),
+    let is_needed = |listing: &Listing, it: &PartitionRecord| {
+        if args.unclean {
+            Condition::of(it) == Condition::Offline
+        } else {
+            listing.leader(it) != it.replicas.first().copied()
+        }
     };
     let mut needed = std::mem::take(&mut before.rows);
     needed.retain(|(_, it)| {

@@ -33,6 +33,7 @@ pub(super) struct Args<C: Subcommand> {
 
 /// The options of every command about the metadata.
 #[derive(clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(super) struct Common {
     /// Print JSON instead of a table
     #[arg(long, global = true)]

@@ -134,7 +134,7 @@ async fn running(
     for (id, answer) in join_all(asked).await {
         match answer {
             Ok(status) if status.cluster_id == Some(survivor.summary().cluster_id) => {
-                running.push(status)
+                running.push(status);
             }
             Err(error @ (ClientError::Refused { .. } | ClientError::Untrusted(_))) => {
                 return Err(format!(

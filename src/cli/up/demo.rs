@@ -12,13 +12,18 @@ use tokio::time::{sleep, timeout};
 use yakt::api::{AlterPartitionRequest, CreateTopicRequest, RegisterBrokerRequest};
 use yakt::client::{BrokerSession, Client, ClientError, SessionState};
 use yakt::env::TokioEnv;
-use yakt::metadata::{BrokerId, BrokerRef, PartitionHealth, PartitionId, Uuid};
+use yakt::metadata::{
+    BrokerId, BrokerRef, PartitionHealth, PartitionId, PartitionRecord, RegisterBrokerRecord,
+    Stamped, Uuid,
+};
 
+use super::secure::Secrets;
 use super::{START_LIMIT, WATCH_INTERVAL, process};
 use crate::cli::remote::{self, Remote};
 use crate::cli::{Failure, asked_to_stop, node, print};
 
-const BROKERS: u16 = 6;
+/// The number of brokers. With `--secure`, as many of Kafka's get certificates.
+pub(super) const BROKERS: u16 = 6;
 
 const RACKS: [&str; 3] = ["a", "b", "c"];
 
@@ -85,8 +90,8 @@ async fn replicate(
 ) -> Result<(), ClientError> {
     let mut led = Vec::new();
     let own = Some(session.record().fields.uuid);
-    let keep = |_: &_, it: yakt::metadata::Stamped<yakt::metadata::PartitionRecord>| {
-        led.extend(Some(it.fields).filter(|it| it.leader == own))
+    let keep = |_: &_, it: Stamped<PartitionRecord>| {
+        led.extend(Some(it.fields).filter(|it| it.leader == own));
     };
     client.visit_partitions("", Some(PartitionHealth::UnderReplicated), keep).await?;
     let active =
@@ -145,7 +150,7 @@ impl Broker {
 /// Starts the brokers, and creates the topics in a cluster that has none.
 pub(super) async fn start(
     remote: &Remote,
-    flags: &[String],
+    secrets: Option<&Secrets>,
     data: PathBuf,
     brokers: &mut Vec<Broker>,
 ) -> Result<(), Failure> {
@@ -166,12 +171,12 @@ pub(super) async fn start(
             format!("--id={id}"),
             format!("--addr={}", remote.addrs.join(",")),
         ];
-        args.extend_from_slice(flags);
+        args.extend(secrets.iter().flat_map(|it| it.broker_flags(id)));
         let child = process::spawn(&args, &data.join(format!("broker-{id}.log")))?;
         brokers.push(Broker { id, args, child: Some(child) });
     }
     let registered = async {
-        let is_new = |it: &&yakt::metadata::Stamped<yakt::metadata::RegisterBrokerRecord>| {
+        let is_new = |it: &&Stamped<RegisterBrokerRecord>| {
             earlier.iter().all(|old| old.fields.uuid != it.fields.uuid)
         };
         while client.active_brokers().await?.iter().filter(is_new).count() < BROKERS.into() {

@@ -91,8 +91,10 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let mut nodes = plan(&args)?;
     std::fs::create_dir_all(&args.data)
         .map_err(|error| format!("cannot create {}: {error}", args.data.display()))?;
-    let secrets =
-        args.secure.then(|| Secrets::prepare(&args.data, args.nodes, args.kafka)).transpose()?;
+    let secrets = args
+        .secure
+        .then(|| Secrets::prepare(&args.data, args.nodes, args.kafka || args.demo))
+        .transpose()?;
     let mut remote =
         Remote { addrs: nodes.iter().map(|node| node.http.clone()).collect(), ..Remote::default() };
     if let Some(secrets) = &secrets {
@@ -241,8 +243,7 @@ async fn supervise(
         ));
     }
     if args.demo {
-        let flags: Vec<_> = secrets.into_iter().flat_map(Secrets::client_flags).collect();
-        demo::start(&nodes[0].remote, &flags, args.data.clone(), brokers).await?;
+        demo::start(&nodes[0].remote, secrets, args.data.clone(), brokers).await?;
     }
     if let Some(secrets) = secrets {
         print::news(secrets.advice());

@@ -9,18 +9,16 @@ use yakt::env::TokioEnv;
 use yakt::node::random_token;
 use yakt::transport::{NODE_UNIT, TlsOptions};
 
+use super::demo::BROKERS;
 use crate::cli::cert::{AUTHORITY_DAYS, Folder};
 use crate::cli::files::PRIVATE;
 use crate::cli::{Failure, print};
-
-/// Kafka's brokers 1 to this id get certificates, and are super users.
-const BROKERS: u32 = 3;
 
 pub(super) struct Secrets(Folder);
 
 impl Secrets {
     /// Creates the files that are missing.
-    pub(super) fn prepare(data: &Path, nodes: u16, has_kafka: bool) -> Result<Self, Failure> {
+    pub(super) fn prepare(data: &Path, nodes: u16, has_brokers: bool) -> Result<Self, Failure> {
         let secrets = Self(Folder(std::path::absolute(data.join("tls"))?));
         let folder = &secrets.0;
         if !folder.pem("ca").exists() {
@@ -28,7 +26,7 @@ impl Secrets {
         }
         let mut wanted = vec![("admin".to_owned(), AccessRole::Admin.unit())];
         wanted.extend((1..=nodes).map(|id| (format!("node-{id}"), NODE_UNIT.to_owned())));
-        for id in (1..=BROKERS).filter(|_| has_kafka) {
+        for id in (1..=BROKERS).filter(|_| has_brokers) {
             wanted.push((
                 format!("broker-{id}"),
                 format!("broker:{id}").parse::<AccessRole>()?.unit(),
@@ -61,12 +59,10 @@ impl Secrets {
         Ok(Credentials::new(&TokioEnv, Some(read_secret(&self.token())?), Some(tls))?)
     }
 
-    /// The flags of a command that signs in as an admin.
-    pub(super) fn client_flags(&self) -> [String; 2] {
-        [
-            format!("--tls-ca={}", self.ca().display()),
-            format!("--token-file={}", self.token().display()),
-        ]
+    /// The flags of a command that signs in as the broker `id`.
+    pub(super) fn broker_flags(&self, id: u16) -> [String; 2] {
+        let own = self.0.pem(&format!("broker-{id}"));
+        [format!("--tls-ca={}", self.ca().display()), format!("--tls-cert={}", own.display())]
     }
 
     pub(super) fn node_flags(&self, id: u16, has_kafka: bool) -> Vec<String> {

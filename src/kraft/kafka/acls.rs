@@ -135,7 +135,7 @@ impl<E: Env> Front<E> {
             match resources.last_mut().filter(is_same) {
                 Some(last) => last.acls.push(entry),
                 None => {
-                    resources.push(AclResource { resource_type, name, pattern, acls: vec![entry] })
+                    resources.push(AclResource { resource_type, name, pattern, acls: vec![entry] });
                 }
             }
         }

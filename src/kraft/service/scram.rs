@@ -37,9 +37,10 @@ impl<E: Env> Service<E> {
     ) -> Result<(), ServiceError> {
         let AlterScramUserRequest { name: user, password, mechanism, delete } = request;
         let invalid = |reason: String| Err(ServiceError::Invalid(reason));
-        for (field, text) in
-            [("name", Some(&user)), ("password", password.as_ref().map(|it| it.expose()))]
-        {
+        for (field, text) in [
+            ("name", Some(&user)),
+            ("password", password.as_ref().map(crate::access::Secret::expose)),
+        ] {
             if text
                 .is_some_and(|it| it.is_empty() || it.len() > TEXT_BYTES_MAX || it.contains('\0'))
             {

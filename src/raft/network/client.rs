@@ -180,7 +180,9 @@ impl<E: Env> Channel<E> {
         let hello = Hello { cluster: self.target.cluster, to: self.target.member };
         let hello = frame::encode(&hello)?;
         let reporter = Reporter { addr: self.target.addr.clone(), health: self.health.clone() };
-        let link = Link::open(stream, hello, self.sent.clone(), reporter);
+        // If each late vote cost a new handshake, busy machines would miss the next vote, too.
+        let patience = if stream.is_encrypted() { self.connect_deadline } else { Duration::ZERO };
+        let link = Link::open(stream, hello, self.sent.clone(), reporter, patience);
         *self.slot.lock() = Some(link);
         Ok(())
     }

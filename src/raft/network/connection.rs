@@ -57,6 +57,8 @@ struct Calls<E: Env> {
     heard: rt::Instant<E>,
     /// Whether any answer arrived on this connection.
     answered: bool,
+    /// No call counts as overdue before this time.
+    patience: Duration,
 }
 
 /// A call that has no answer yet.
@@ -73,7 +75,9 @@ impl<E: Env> Calls<E> {
     fn is_dead(&self) -> bool {
         let now = rt::now::<E>();
         let mut waiting = self.waiting.iter().flat_map(BTreeMap::values);
-        waiting.any(|call| now - call.begun > call.limit && self.heard <= call.begun)
+        waiting.any(|call| {
+            now - call.begun > call.limit.max(self.patience) && self.heard <= call.begun
+        })
     }
 
     /// Whether calls are waiting and no answer has ever arrived. If a connection ends in this
@@ -85,12 +89,14 @@ impl<E: Env> Calls<E> {
 
 impl<E: Env> Link<E> {
     /// Starts the task that serves `stream`. The task writes `hello` together with the first
-    /// request, and counts all frames except `hello` in `sent`.
+    /// request, and counts all frames except `hello` in `sent`. It waits at least `patience` for
+    /// an answer before it gives the connection up.
     pub(super) fn open(
         stream: Wire<E::Stream>,
         hello: Vec<u8>,
         sent: Counter,
         reporter: Reporter<E>,
+        patience: Duration,
     ) -> Self {
         let (frames, queue) = mpsc::channel(QUEUE_FRAMES_MAX);
         let (closer, closed) = oneshot::channel();
@@ -99,6 +105,7 @@ impl<E: Env> Link<E> {
             waiting: Some(BTreeMap::new()),
             heard: rt::now::<E>(),
             answered: false,
+            patience,
         }));
         let writing = Writing { hello, queue, sent };
         rt::detach::<E>(run(stream, writing, Arc::clone(&calls), closed, reporter));

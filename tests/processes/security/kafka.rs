@@ -187,7 +187,7 @@ fn every_request_needs_its_acl() {
     ));
     let calls = calls();
     assert_eq!(
-        BTreeSet::from_iter(calls.iter().map(|(call, _)| call.key)),
+        calls.iter().map(|(call, _)| call.key).collect::<BTreeSet<_>>(),
         APIS.iter().map(|api| api.key).collect()
     );
     let users = [

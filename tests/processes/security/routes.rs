@@ -106,7 +106,9 @@ fn every_route_admits_exactly_its_roles() {
         }
     };
     std::thread::scope(|scope| {
-        callers.iter().for_each(|caller| drop(scope.spawn(|| check(caller))))
+        for caller in &callers {
+            scope.spawn(|| check(caller));
+        }
     });
 
     let [broker, writer] = [&callers[5].1, &callers[3].1];

@@ -140,7 +140,7 @@ impl Image {
                 self.acls.insert(id, (numbers, [it.name, it.principal, it.host]));
             }
             SecurityRecord::Quota(entity, name, bits) => {
-                self.quotas.extend(bits.map(|bits| ((entity, name), bits)))
+                self.quotas.extend(bits.map(|bits| ((entity, name), bits)));
             }
             SecurityRecord::Scram(name, mechanism, keys) => {
                 let keys = keys.map(|it| {
@@ -215,7 +215,7 @@ impl Image {
                 }
             }
             LogRecord::RemoveAcl(it) => {
-                drop(self.acls.remove(&it.id).ok_or(format!("{it:?} is unknown"))?)
+                drop(self.acls.remove(&it.id).ok_or(format!("{it:?} is unknown"))?);
             }
             LogRecord::Quota(it) => {
                 let key =

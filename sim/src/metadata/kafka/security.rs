@@ -52,7 +52,7 @@ pub(super) fn delete_acls(number: u32) -> DeleteAclsRequest {
 pub(super) fn alter_quota(number: u32) -> AlterClientQuotasRequest {
     let entity = vec![EntityPart {
         kind: "user".to_owned(),
-        name: (number % 3 > 0).then(|| GUEST.to_owned()),
+        name: (!number.is_multiple_of(3)).then(|| GUEST.to_owned()),
     }];
     let value_bits = f64::from(1_000 + number).to_bits().cast_signed();
     let changes = vec![QuotaChange {

@@ -284,7 +284,7 @@ impl Tool {
                 let is_right = errors
                     == [code::TOPIC_AUTHORIZATION_FAILED, code::CLUSTER_AUTHORIZATION_FAILED];
                 self.site.judged(|judge| {
-                    judge.demand(is_right, || format!("a guest gets the errors {errors:?}"))
+                    judge.demand(is_right, || format!("a guest gets the errors {errors:?}"));
                 });
             }
             Action::Break { broker, fault, millis } => {

@@ -39,6 +39,13 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     let of_nodes = Arc::clone(&keys);
     let configure = move |options: &mut NodeOptions| of_nodes.configure(options);
     run.cluster = run.cluster.configured_by(Arc::new(configure));
+    if run.one_in(3) {
+        // A handshake adds a round trip, and a vote has time for few.
+        let least = Duration::from_millis(run.rng.random_range(5..15));
+        for (from, to) in (1..=size).flat_map(|from| (1..=size).map(move |to| (from, to))) {
+            run.cluster.world().net().set_latency(&host(from), &host(to), least..least + least / 8);
+        }
+    }
     let is_born_secure = run.one_in(3);
     if is_born_secure {
         (1..=size).for_each(|id| keys.set_stage(id, TlsMode::Require, true));
@@ -148,7 +155,9 @@ async fn rotate(run: &mut Run, keys: &Keys) -> Result<(), Violation> {
         }
         rt::sleep::<SimEnv>(RELOAD_TIME).await;
         run.cluster.world().net().heal();
-        disturbed.into_iter().for_each(|id| run.cluster.start(id));
+        if let Some(id) = disturbed {
+            run.cluster.start(id);
+        }
         run.cluster.settle_under_load(size).await?;
     }
     if is_calm && run.cluster.watch().leaders() != leaders {

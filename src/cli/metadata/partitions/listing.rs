@@ -85,7 +85,7 @@ impl Listing {
     ) -> Result<Self, Failure> {
         let mut rows = Vec::new();
         let keep = |name: &TopicName, it: Stamped<_>| {
-            rows.extend(is_wanted(name, &it.fields).then(|| (name.clone(), it)))
+            rows.extend(is_wanted(name, &it.fields).then(|| (name.clone(), it)));
         };
         client.visit_partitions(prefix, health, keep).await?;
         Self::of(client, rows).await

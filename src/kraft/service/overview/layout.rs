@@ -292,7 +292,7 @@ mod tests {
     fn clusters() -> impl Strategy<Value = (Vec<usize>, Vec<Vec<usize>>)> {
         (1..4_usize, 4..9_usize).prop_flat_map(|(racks, brokers)| {
             let replicas =
-                prop::sample::subsequence(Vec::from_iter(0..brokers), 1..=3).prop_shuffle();
+                prop::sample::subsequence((0..brokers).collect::<Vec<_>>(), 1..=3).prop_shuffle();
             (prop::collection::vec(0..racks, brokers), prop::collection::vec(replicas, 0..60))
         })
     }
@@ -318,7 +318,7 @@ mod tests {
         #[test]
         fn a_drain_copies_each_replica_once_and_keeps_the_racks((racks, partitions) in clusters()) {
             let mut layout = layout(&racks, Some(0), &partitions);
-            let (held, before) = (layout.stored(id(0)), Vec::from_iter((0..partitions.len()).map(|it| racks_of(&layout, it))));
+            let (held, before) = (layout.stored(id(0)), (0..partitions.len()).map(|it| racks_of(&layout, it)).collect::<Vec<_>>());
             layout.drain(id(0));
             prop_assert_eq!((layout.stored(id(0)), copies(&layout), layout.origins.len()), (0, held, held));
             let left = BTreeSet::from_iter(&racks[1..]).len();

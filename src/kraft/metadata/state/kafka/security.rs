@@ -43,7 +43,7 @@ impl Security {
                 named.extend((!rules.is_empty()).then_some((name, rules)));
             }
             SecurityRecord::Scram(user, mechanism, keys) => {
-                put(scram, bytes, (user, mechanism), keys)
+                put(scram, bytes, (user, mechanism), keys);
             }
             SecurityRecord::Quota(entity, name, bits) => put(quotas, bytes, (entity, name), bits),
             SecurityRecord::Password(of, name, value) => put(passwords, bytes, (of, name), value),
