@@ -3,6 +3,8 @@
 // another origin, and the nodes would refuse it.
 
 import { computed, signal } from "@preact/signals";
+import { asciiJson, plain } from "../shared/text";
+import { caller, credentials, noteRefusal, token } from "./session";
 import type { Problem } from "./types";
 
 /** Longest time that a read may take. A node answers after 3 s, whatever happens. */
@@ -12,6 +14,10 @@ const CHANGE_LIMIT_MS = 15_000;
 
 /** The address of the node that served the page. */
 export const HOME = location.origin;
+
+/** The origin of a member's HTTP address. All members use TLS, or none. */
+export const originAt = (address: string): string => `${location.protocol}//${address}`;
+export const hostOf = (origin: string): string => plain(origin.replace(/^https?:\/\//, ""));
 
 /** The other nodes that can be asked, as origins. `cluster.ts` keeps the list. */
 export const others = signal<string[]>([]);
@@ -36,6 +42,16 @@ async function parsed(answer: Response): Promise<any> {
   );
 }
 
+/** Sends one request to one node, with the user's token. */
+export async function send(node: string, path: string, request: RequestInit = {}): Promise<Response> {
+  const sent = token.peek();
+  const headers = { ...request.headers, ...credentials(sent) };
+  const answer = await fetch(node + path, { signal: AbortSignal.timeout(READ_LIMIT_MS), ...request, headers });
+  // Another member may not know a new token yet.
+  if (answer.status === 401 && (node === HOME || node === source.value)) await noteRefusal(answer, sent);
+  return answer;
+}
+
 /** Reads `path` from the first node that answers, and returns the answer. */
 export async function ask(path: string, signal?: AbortSignal): Promise<Response> {
   const nodes = [...new Set([source.value, HOME, ...others.value])];
@@ -43,10 +59,7 @@ export async function ask(path: string, signal?: AbortSignal): Promise<Response>
   for (const node of nodes) {
     const limit = AbortSignal.timeout(READ_LIMIT_MS);
     try {
-      const answer = await fetch(node + path, {
-        signal: signal ? AbortSignal.any([signal, limit]) : limit,
-        credentials: "omit",
-      });
+      const answer = await send(node, path, { signal: signal ? AbortSignal.any([signal, limit]) : limit });
       // Another node may know a leader.
       if (answer.status !== 503 || node === nodes.at(-1)) {
         if (answer.ok) source.value = node;
@@ -76,7 +89,7 @@ export async function change({ method, path, body }: Change, key: string): Promi
   const headers: Record<string, string> = { "Idempotency-Key": key };
   if (body !== undefined) headers["Content-Type"] = "application/json";
   const request = { method, headers, body: JSON.stringify(body), signal: AbortSignal.timeout(CHANGE_LIMIT_MS) };
-  return parsed(await fetch(HOME + path, request));
+  return parsed(await send(HOME, path, request));
 }
 
 /** A random key for one intended change. `randomUUID` does not exist on pages without TLS. */
@@ -84,10 +97,13 @@ export function newKey(): string {
   return Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) => n.toString(36)).join("-");
 }
 
-/** The command line for a request. */
-export function curl(path: string, change?: Change): string {
-  const url = `'${source.value}${path}'`;
+/** One word for a POSIX shell. */
+const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;
+
+/** The command line for a request to the node at `origin`. It names a variable instead of the secret token. */
+export function curl(path: string, change?: Change, origin: string = source.value): string {
+  const url = quoted(origin + path) + (caller.value?.authenticates ? ' -H "Authorization: Bearer $YAKT_TOKEN"' : "");
   if (!change) return path.startsWith("/watch") || path.endsWith("/watch") ? `curl -sN ${url}` : `curl -s ${url}`;
-  const body = change.body === undefined ? "" : ` -H 'Content-Type: application/json' -d '${JSON.stringify(change.body)}'`;
+  const body = change.body === undefined ? "" : ` -H 'Content-Type: application/json' -d ${quoted(asciiJson(change.body))}`;
   return `curl -s -X ${change.method} ${url}${body}`;
 }

@@ -4,9 +4,11 @@
 // dead node when the connection breaks. All times are those at which the page learned of an event,
 // by the clock of the browser.
 
-import { computed, signal } from "@preact/signals";
+import { computed, effect, signal, untracked } from "@preact/signals";
 import type { Election, Lane, Role, Span, Vote } from "../shared/lanes";
-import { HOME, others, source } from "./api";
+import { HOME, originAt, others, source } from "./api";
+import { refusal } from "./session";
+import { listen } from "./stream";
 import type { Member, Status } from "./types";
 
 /** The part of the past that the page remembers. */
@@ -33,11 +35,6 @@ export const statuses = signal<ReadonlyMap<number, Status>>(new Map());
 export const lanes = signal<ReadonlyMap<number, Lane>>(new Map());
 export const votes = signal<readonly Vote[]>([]);
 export const elections = signal<readonly Election[]>([]);
-/** The votes that may have decided an election. A node that reports later only accepts the leader. */
-export const ballots = computed(() => {
-  const ends = new Map(elections.value.map(({ term, to }) => [term, to]));
-  return votes.value.filter((vote) => vote.at <= (ends.get(vote.term) ?? Infinity));
-});
 /** The present leader. `ended` is the time at which it was lost. */
 export const reign = signal<{ leader: number; term: number; since: number; ended: number | null } | null>(null);
 /** The time at which the page began to watch. */
@@ -54,7 +51,7 @@ export const best = computed<Status | null>(() => {
 export const members = signal<readonly Member[]>([]);
 
 /** The address at which the page reaches a member. */
-const originOf = (node: Member) => (node.id === home.value ? HOME : `http://${node.http}`);
+export const originOf = (node: Member) => (node.id === home.value ? HOME : originAt(node.http));
 
 /** The commits per second, from two statuses of the leader. */
 export const rate = signal(0);
@@ -156,7 +153,7 @@ const arrivals = new Map<number, number>();
 const watchers = new Map<string, Watcher>();
 
 class Watcher {
-  private events: EventSource | null = null;
+  private disconnect = () => {};
   private timer = 0;
   private failures = 0;
 
@@ -168,9 +165,10 @@ class Watcher {
   }
 
   private connect() {
-    this.events = new EventSource(`${this.origin}/cluster/watch`);
-    this.events.onmessage = (event) => this.receive(JSON.parse(event.data));
-    this.events.onerror = () => this.fail();
+    this.disconnect = listen(this.origin, "/cluster/watch", {
+      onEvent: ({ name, data }) => { if (name === "message") this.receive(JSON.parse(data)); },
+      onEnd: () => this.fail(),
+    });
     this.expect();
   }
 
@@ -192,7 +190,7 @@ class Watcher {
   }
 
   private fail() {
-    this.events?.close();
+    this.disconnect();
     clearTimeout(this.timer);
     if (this.id !== null) lose(this.id);
     if (this.origin === source.value) {
@@ -204,7 +202,7 @@ class Watcher {
   }
 
   close() {
-    this.events?.close();
+    this.disconnect();
     clearTimeout(this.timer);
   }
 }
@@ -227,7 +225,7 @@ function follow() {
 
 export function watch() {
   let timer = 0;
-  const begin = () => watchers.set(HOME, new Watcher(HOME, null));
+  const begin = () => { watchers.set(HOME, new Watcher(HOME, null)); };
   const end = () => {
     watchers.forEach((watcher) => watcher.close());
     watchers.clear();
@@ -236,10 +234,10 @@ export function watch() {
     statuses.value = new Map();
     reign.value = null;
   };
-  begin();
+  effect(() => { untracked(refusal.value ? end : begin); });
   document.addEventListener("visibilitychange", () => {
     clearTimeout(timer);
     if (document.hidden) timer = setTimeout(end, HIDDEN_MAX_MS);
-    else if (watchers.size === 0) begin();
+    else if (watchers.size === 0 && !refusal.value) begin();
   });
 }

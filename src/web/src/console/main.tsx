@@ -1,36 +1,66 @@
 // The frame of the page: its navigation, theme and views.
 
 import { render } from "preact";
-import { signal } from "@preact/signals";
+import { effect, signal } from "@preact/signals";
+import { plain } from "../shared/text";
 import { ThemeButton } from "../shared/theme";
-import { HOME, homeAnswers, source } from "./api";
+import { get, HOME, homeAnswers, hostOf, source } from "./api";
 import { best, home, watch } from "./cluster";
-import { Confirmation } from "./ui";
-import { Brokers } from "./views/brokers";
+import { recall } from "./history";
+import { isBusy, progress } from "./mover";
+import { Confirmation } from "./operation";
+import { caller, refusal } from "./session";
+import type { Caller } from "./types";
+import { refresh } from "./ui";
+import { Brokers } from "./views/broker";
 import { Changes } from "./views/changes";
 import { Cluster } from "./views/cluster";
 import { Configs } from "./views/configs";
+import { Moves } from "./views/moves";
 import { Partitions } from "./views/partitions";
+import { headline } from "./views/plan";
 import { Polls } from "./views/polls";
 import { Producers } from "./views/producers";
+import { SignIn, User } from "./views/signin";
+import { Topics } from "./views/topics";
 import "../shared/shared.css";
 import "./page.css";
 
 const views = [
-  ["cluster", "Cluster", Cluster], ["brokers", "Brokers", Brokers], ["partitions", "Partitions", Partitions], ["configs", "Configs", Configs],
-  ["producers", "Producers", Producers], ["changes", "Changes", Changes], ["polls", "Ten-minute rule", Polls],
+  ["cluster", "Cluster", Cluster], ["brokers", "Brokers", Brokers], ["topics", "Topics", Topics], ["partitions", "Partitions", Partitions],
+  ["moves", "Moves", Moves], ["configs", "Configs", Configs], ["producers", "Producers", Producers],
+  ["changes", "Changes", Changes], ["polls", "Ten-minute rule", Polls],
 ] as const;
 
 const path = signal<string[]>([]);
-const route = () => { path.value = location.hash.replace(/^#\/?/, "").split("/").filter(Boolean).map(decodeURIComponent); };
+/** A shared address may have been cut off inside an escape. */
+const decoded = (part: string): string => { try { return decodeURIComponent(part); } catch { return part; } };
+const route = () => { path.value = location.hash.replace(/^#\/?/, "").split("/").filter(Boolean).map(decoded); };
 
 /** Scrolls the navigation of a narrow window to the present view. */
 const reveal = (link: HTMLElement | null) => link?.scrollIntoView({ block: "nearest", inline: "center" });
 
+/** Leads back to the plan that this tab carries out. */
+function PlanBanner() {
+  const state = progress.value;
+  const [view, id, tab] = path.value;
+  if (!state || !isBusy() || view === "moves" || (view === "brokers" && id === String(state.broker) && tab === "drain")) return null;
+  return <p class="banner busy">{headline(state)}: {state.done} of {state.total} moves finished. <a href="#/moves">Follow it</a></p>;
+}
+
 function Page() {
   const [current = "cluster", ...rest] = path.value;
   const [id, title, View] = views.find(([name]) => name === current) ?? views[0];
-  document.title = `${title} · YAKt`;
+  if (refusal.value) {
+    document.title = "Sign in · YAKt";
+    return (
+      <>
+        <header class="top locked"><span class="mark"><b>YAKt</b></span><ThemeButton /></header>
+        <main id="main" data-view="sign-in"><SignIn refusal={refusal.value} /></main>
+      </>
+    );
+  }
+  document.title = [...rest.slice(0, 1).map(plain), title, "YAKt"].join(" · ");
   return (
     <>
       <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); document.getElementById("main")!.focus(); }}>Skip to the content</a>
@@ -40,14 +70,16 @@ function Page() {
           {views.map(([name, title]) => <a href={`#/${name}`} aria-current={name === id ? "page" : undefined} ref={name === id ? reveal : undefined}>{title}</a>)}
         </nav>
         <span class="node" title={`Cluster ${best.value?.clusterId ?? ""}`}>{home.value === null ? "" : `node ${home.value}`}</span>
+        <User />
         <ThemeButton />
       </header>
       {!homeAnswers.value && (
         <p class="banner" role="alert">
-          The node of this page, {HOME.replace("http://", "")}, does not answer. The page continues with {source.value.replace("http://", "")}.{" "}
+          The node of this page, {hostOf(HOME)}, does not answer. The page continues with {hostOf(source.value)}.{" "}
           <a href={`${source.value}/${location.hash}`}>Open the page of that node</a> to make changes.
         </p>
       )}
+      <PlanBanner />
       <main id="main" tabIndex={-1} data-view={id}><View path={rest} /></main>
       <footer class="bottom"><a href="/docs">HTTP API</a><span>{best.value?.version && `YAKt ${best.value.version}`}</span></footer>
       <Confirmation />
@@ -56,6 +88,13 @@ function Page() {
 }
 
 addEventListener("hashchange", route);
+addEventListener("beforeunload", (event) => { if (isBusy()) event.preventDefault(); });
+document.addEventListener("visibilitychange", refresh);
+// Asks who the user is once the page's own node answers. A node of an older release has no such route.
+effect(() => {
+  if (home.value !== null && !caller.peek()) get<Caller>("/cluster/caller").then((user) => { caller.value = user; }, () => {});
+});
 route();
 watch();
+recall();
 render(<Page />, document.getElementById("page")!);

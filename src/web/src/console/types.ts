@@ -63,6 +63,49 @@ export interface Lists {
   };
 }
 
+export interface Caller {
+  name: string;
+  role: string;
+  /** Whether the node checks tokens at all. */
+  authenticates: boolean;
+}
+
+export interface ClusterHealth {
+  brokers: number;
+  fencedBrokers: number[];
+  topics: number;
+  partitions: number;
+  offline: number;
+  underReplicated: number;
+  unbalanced: number;
+  moving: number;
+}
+
+export interface PlannedMove {
+  topic: string;
+  topicUUID: string;
+  partitionId: number;
+  replicas: number[];
+  target: number[];
+}
+
+export interface Plan {
+  moves: PlannedMove[];
+  stuck: { topic: string; partitionId: number; reason: string }[];
+  /** The pairs are the numbers now and after the plan. */
+  brokers: { brokerId: number; rackId: string | null; replicas: [number, number]; leaders: [number, number] }[];
+  more: boolean;
+}
+
+/** One term, as one node has seen it. */
+export interface TermSeen {
+  term: number;
+  votedFor: number | null;
+  leader: number | null;
+  began: number;
+  ended: number | null;
+}
+
 /** An error of the API (RFC 9457). */
 export interface Problem {
   code: string;

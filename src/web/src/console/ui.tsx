@@ -1,13 +1,13 @@
 // Small parts that several views of the console share.
 
 import type { ComponentChildren } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { signal } from "@preact/signals";
+import { useEffect, useState } from "preact/hooks";
+import { plain } from "../shared/text";
 import { Command, Icon } from "../shared/ui";
-import { ApiError, change, curl, HOME, homeAnswers, newKey, source, type Change } from "./api";
+import { ApiError, curl, type Change } from "./api";
 
 /** The request behind a view, as a command to copy. */
-export const Curl = ({ path, change }: { path: string; change?: Change }) => <Command text={curl(path, change)} />;
+export const Curl = ({ path, change, origin }: { path: string; change?: Change; origin?: string }) => <Command text={curl(path, change, origin)} />;
 
 export function Heading({ title, children, path }: { title: string; children?: ComponentChildren; path?: string }) {
   return (
@@ -22,7 +22,7 @@ export function Heading({ title, children, path }: { title: string; children?: C
 /** `silence` is the text for a request without an answer. */
 export function Failure({ error, silence = "No node answers. The page tries again." }: { error: unknown; silence?: string }) {
   if (!error) return null;
-  const text = error instanceof ApiError ? error.message : silence;
+  const text = error instanceof ApiError ? plain(error.message) : silence;
   return <p class="failure" role="status"><Icon name="TriangleAlert" /> {text}</p>;
 }
 
@@ -31,92 +31,32 @@ export function usePolled<T>(key: string, interval: number, load: (signal: Abort
   const [state, setState] = useState<{ key: string; value?: T; error?: unknown }>({ key });
   useEffect(() => {
     const stop = new AbortController();
-    let timer = 0;
+    let [timer, latest] = [0, 0];
     const round = async () => {
+      clearTimeout(timer);
+      const number = ++latest;
+      // A round from before a change must not overwrite one from after it.
+      const isLatest = () => number === latest && !stop.signal.aborted;
       try {
         // A hidden page does not need fresh data.
         if (!document.hidden) {
           const value = await load(stop.signal);
-          if (!stop.signal.aborted) setState({ key, value });
+          if (isLatest()) setState({ key, value });
         }
       } catch (error) {
-        if (!stop.signal.aborted) setState((last) => ({ ...last, key, error }));
+        if (isLatest()) setState((last) => ({ key, value: last.key === key ? last.value : undefined, error }));
       }
-      if (!stop.signal.aborted) timer = setTimeout(round, interval);
+      if (isLatest()) timer = setTimeout(round, interval);
     };
     round();
-    const refresh = () => { if (!document.hidden) { clearTimeout(timer); round(); } };
-    refreshed.add(refresh);
-    return () => { stop.abort(); clearTimeout(timer); refreshed.delete(refresh); };
+    refreshed.add(round);
+    return () => { stop.abort(); clearTimeout(timer); refreshed.delete(round); };
   }, [key, interval]);
   return state.key === key ? state : { key };
 }
 
-/** Called after each change that the page has made. */
-const refreshed = new Set<() => void>();
+/** Called after each change that the page has made, and when a hidden page is shown again. */
+export const refreshed = new Set<() => void>();
 
-// ---- Operations ----
-
-export interface Operation {
-  /** The question in the title, such as `Make node 2 the leader?` */
-  title: string;
-  /** The effects, one paragraph each. */
-  effects: string[];
-  /** The word on the button. */
-  verb: string;
-  danger?: boolean;
-  /** Whether the page cannot make this change. The effects say why. */
-  blocked?: boolean;
-  change: Change;
-}
-
-const pending = signal<Operation | null>(null);
-
-/** Asks for a confirmation, and then makes the change. */
-export const propose = (operation: Operation) => { pending.value = operation; };
-
-/** The dialog that confirms an operation. */
-export function Confirmation() {
-  const operation = pending.value;
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [state, setState] = useState<{ key: string; busy: boolean; error?: unknown }>({ key: "", busy: false });
-  useEffect(() => {
-    if (!operation) return;
-    setState({ key: newKey(), busy: false });
-    dialog.current?.showModal();
-  }, [operation]);
-  if (!operation) return null;
-  const close = () => { dialog.current?.close(); pending.value = null; };
-  const confirm = async () => {
-    if (state.busy) return;
-    setState({ ...state, busy: true, error: undefined });
-    try {
-      await change(operation.change, state.key);
-      close();
-      refreshed.forEach((refresh) => refresh());
-    } catch (error) {
-      // The same key is sent again, so a second attempt is safe even if the first one took effect.
-      setState({ ...state, busy: false, error });
-    }
-  };
-  return (
-    <dialog ref={dialog} aria-labelledby="operation" onClose={() => { pending.value = null; }}>
-      <h2 id="operation">{operation.title}</h2>
-      {operation.effects.map((effect) => <p>{effect}</p>)}
-      <Curl path={operation.change.path} change={operation.change} />
-      {!homeAnswers.value && (
-        <p class="failure"><Icon name="TriangleAlert" /> <span>
-          The node of this page, {HOME.replace("http://", "")}, does not answer. Browsers send changes only to that node.{" "}
-          <a href={`${source.value}/${location.hash}`}>Continue on the page of {source.value.replace("http://", "")}</a>
-        </span></p>
-      )}
-      <Failure error={state.error} silence="The node of this page did not answer. The change may or may not have been made. You can safely try again." />
-      <footer>
-        <button onClick={close}>Cancel</button>
-        <button class={operation.danger ? "danger" : "primary"} disabled={state.busy || operation.blocked || !homeAnswers.value} onClick={confirm}>
-          {state.busy ? "Working …" : operation.verb}
-        </button>
-      </footer>
-    </dialog>
-  );
-}
+/** Loads the data of all views again. */
+export const refresh = (): void => refreshed.forEach((reload) => reload());

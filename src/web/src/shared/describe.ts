@@ -1,8 +1,9 @@
 // Changes of the metadata in words. A record has the complete new value of its object. So the words
 // for a change need the previous record of the object, if the page has seen it.
 
-import { list } from "./format";
+import { count, list, plural } from "./format";
 import type { Broker, Envelope, Partition, ProducerBlock, Topic } from "./records";
+import { plain } from "./text";
 
 /** The names of the objects that a record refers to by their UUIDs. */
 export interface Names {
@@ -29,7 +30,7 @@ export const isRepetition = ({ name }: Envelope) => name === "RegistrationChange
 const brokersText = (ids: number[]) => `${ids.length === 1 ? "broker" : "brokers"} ${list(ids)}`;
 
 function partition(now: Partition, names: Names, before?: Partition): string {
-  const name = `Partition ${names.topic(now.topicUUID)} / ${now.partitionId}`;
+  const name = `Partition ${plain(names.topic(now.topicUUID))} / ${now.partitionId}`;
   const leader = (uuid: string) => (uuid ? `broker ${names.broker(uuid)}` : "no leader");
   if (!before) {
     if (now.partitionEpoch === 0) return `${name} was created on ${brokersText(now.replicas)}. Its leader is ${leader(now.leader)}.`;
@@ -55,16 +56,17 @@ const statuses: Record<string, string> = {
 /** Describes a record. `before` is the previous record of the same object. */
 export function describe(record: Envelope, names: Names, before?: Envelope): string {
   const fields = record.fields;
+  const field = (name: string): string => plain(String(fields[name]));
   switch (record.name) {
     case "RegisterBrokerRecord": {
       const broker = fields as unknown as Broker;
-      const address = `${broker.brokerHost}:${broker.brokerPort}`;
-      if (!before && broker.epoch === 0) return `Broker ${broker.brokerId} registered at ${address}${broker.rackId ? `, in rack ${broker.rackId}` : ""}.`;
+      const address = `${plain(broker.brokerHost)}:${broker.brokerPort}`;
+      if (!before && broker.epoch === 0) return `Broker ${broker.brokerId} registered at ${address}${broker.rackId ? `, in rack ${plain(broker.rackId)}` : ""}.`;
       const text = `Broker ${broker.brokerId} (${address})`;
       return broker.inControlledShutdown ? `${text} is shutting down.` : `${text} ${statuses[broker.brokerStatus] ?? broker.brokerStatus}.`;
     }
-    case "TopicRecord": return `Topic ${(fields as unknown as Topic).name} was created.`;
-    case "RemoveTopicRecord": return `Topic ${fields.name} was deleted, with its partitions and configs.`;
+    case "TopicRecord": return `Topic ${plain((fields as unknown as Topic).name)} was created.`;
+    case "RemoveTopicRecord": return `Topic ${field("name")} was deleted, with its partitions and configs.`;
     case "PartitionRecord": return partition(fields as unknown as Partition, names, before?.fields as unknown as Partition | undefined);
     case "ProducerIdsRecord": return `Broker ${names.broker(String(fields.brokerId))} got the producer id ${fields.producerId}.`;
     case "ProducerIdBlockRecord": {
@@ -72,10 +74,27 @@ export function describe(record: Envelope, names: Names, before?: Envelope): str
       return `Broker ${names.broker(block.brokerId)} got the producer ids ${block.firstProducerId} to ${block.nextProducerId - 1}.`;
     }
     case "ConfigRecord": {
-      const resource = fields.resourceType === "TOPIC" ? `topic ${fields.resourceName}` : fields.resourceName ? `broker ${fields.resourceName}` : "all brokers";
-      return fields.value === null ? `${fields.name} of ${resource} has its default again.` : `${fields.name} of ${resource} is now “${fields.value}”.`;
+      const resource = fields.resourceType === "TOPIC" ? `topic ${field("resourceName")}` : fields.resourceName ? `broker ${field("resourceName")}` : "all brokers";
+      return fields.value === null ? `${field("name")} of ${resource} has its default again.` : `${field("name")} of ${resource} is now “${field("value")}”.`;
     }
-    case "FeatureLevelRecord": return `Feature ${fields.name} is now at level ${fields.featureLevel}.`;
+    case "FeatureLevelRecord": return `Feature ${field("name")} is now at level ${fields.featureLevel}.`;
     default: return record.name;
   }
+}
+
+/** Describes one change in a line: its cause, and the number of its effects. `texts` describe its `records`. */
+export function describeChange(records: readonly Envelope[], texts: readonly string[], names: Names): string {
+  if (records.length === 1) return texts[0]!;
+  const partitions = records.filter(({ name }) => name === "PartitionRecord").map(({ fields }) => fields as unknown as Partition);
+  const causes = texts.filter((_, i) => records[i]!.name !== "PartitionRecord");
+  const topics = [...new Set(partitions.map(({ topicUUID }) => topicUUID))];
+  const where = topics.length === 1 ? plain(names.topic(topics[0]!)) : plural(topics.length, "topic");
+  const created = partitions.length === 1 ? "was created" : "were created";
+  const offline = partitions.filter(({ leader }) => !leader).length;
+  return [
+    causes[0],
+    partitions.length && `${plural(partitions.length, "partition")} of ${where} ${partitions.every((p) => p.partitionEpoch === 0) ? created : "changed"}.`,
+    offline && `${count(offline)} ${offline === 1 ? "has" : "have"} no leader.`,
+    causes.length > 1 && `The change has ${plural(causes.length - 1, "further record")}.`,
+  ].filter(Boolean).join(" ");
 }

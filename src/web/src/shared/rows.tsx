@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useReducer, useRef } from "preact/hooks";
 
-/** The height of a row in pixels. */
+/** The usual height of a row in pixels. */
 const ROW = 34;
 /** The largest number of visible rows: see `.list .body`. */
 const VISIBLE_ROWS = 22;
@@ -17,6 +17,8 @@ interface Props {
   head: string[];
   /** The CSS class that sets the widths of the columns. */
   layout: string;
+  /** The height of a row in pixels. */
+  height?: number;
   /** The number of rows that are known. */
   size: number;
   /** Whether more rows may follow. */
@@ -38,7 +40,7 @@ interface Props {
   empty: ComponentChildren;
 }
 
-export function Rows({ size, marked = -1, ...props }: Props) {
+export function Rows({ size, marked = -1, height = ROW, ...props }: Props) {
   const frame = useRef<HTMLDivElement>(null);
   /** The number of rows before the first one that is drawn. */
   const skipped = useRef(0);
@@ -50,7 +52,7 @@ export function Rows({ size, marked = -1, ...props }: Props) {
   if (skipped.current >= size) skipped.current = 0;
 
   const visible = (): [number, number] => {
-    const begin = skipped.current + Math.max(0, Math.floor(top.current / ROW) - SPARE_ROWS);
+    const begin = skipped.current + Math.max(0, Math.floor(top.current / height) - SPARE_ROWS);
     return [begin, begin + VISIBLE_ROWS + 2 * SPARE_ROWS];
   };
   useEffect(() => props.onShow?.(...visible()), []);
@@ -59,9 +61,9 @@ export function Rows({ size, marked = -1, ...props }: Props) {
     const element = frame.current!;
     const drawn = Math.min(DRAWN_MAX, size - skipped.current);
     const half = DRAWN_MAX / 2;
-    const move = (rows: number) => { skipped.current += rows; element.scrollTop -= rows * ROW; };
-    if (element.scrollTop > (drawn - 200) * ROW && drawn === DRAWN_MAX) move(half);
-    else if (element.scrollTop < 200 * ROW && skipped.current > 0) move(-Math.min(half, skipped.current));
+    const move = (rows: number) => { skipped.current += rows; element.scrollTop -= rows * height; };
+    if (element.scrollTop > (drawn - 200) * height && drawn === DRAWN_MAX) move(half);
+    else if (element.scrollTop < 200 * height && skipped.current > 0) move(-Math.min(half, skipped.current));
     top.current = element.scrollTop;
     props.onShow?.(...visible());
     draw(0);
@@ -76,7 +78,7 @@ export function Rows({ size, marked = -1, ...props }: Props) {
       return jump(0);
     }
     // The head hides the first visible row.
-    const [place, room] = [(marked - skipped.current) * ROW, element.clientHeight - 2 * ROW];
+    const [place, room] = [(marked - skipped.current) * height, element.clientHeight - 2 * height];
     if (place < top.current || place > top.current + room) element.scrollTop = place - room / 2;
   }, [marked, size, jumps]);
 
@@ -86,7 +88,7 @@ export function Rows({ size, marked = -1, ...props }: Props) {
     const cells = props.row(i);
     rows.push(
       <div key={i} role="row" aria-rowindex={i + 2} class={`row ${props.tone?.(i) ?? ""}`} aria-current={i === marked || undefined}
-        style={{ transform: `translateY(${(i - skipped.current) * ROW}px)` }}
+        style={{ height: `${height}px`, transform: `translateY(${(i - skipped.current) * height}px)` }}
         onClick={() => props.onPick?.(i)} onDblClick={() => props.onOpen?.(i)}
         onPointerEnter={() => props.onPoint?.(i)} onPointerLeave={() => props.onPoint?.(null)}>
         {cells?.map((cell) => <span role="cell" title={typeof cell === "string" ? cell : undefined}>{cell}</span>) ?? <span role="cell" class="soft">…</span>}
@@ -98,7 +100,7 @@ export function Rows({ size, marked = -1, ...props }: Props) {
       data-rows={size} data-kept={props.kept}>
       <div class="body" ref={frame} tabIndex={0} role="rowgroup" aria-label={`${props.label}, scrollable`} onScroll={scroll}>
         <div class="head row" role="row" aria-rowindex={1}>{props.head.map((text) => <span role="columnheader">{text}</span>)}</div>
-        <div class="space" role="presentation" style={{ height: `${Math.min(DRAWN_MAX, size - skipped.current) * ROW}px` }}>{rows}</div>
+        <div class="space" role="presentation" style={{ height: `${Math.min(DRAWN_MAX, size - skipped.current) * height}px` }}>{rows}</div>
       </div>
       {size === 0 && !props.isOpen && <div class="empty">{props.empty}</div>}
     </div>

@@ -19,12 +19,15 @@ export function Icon({ name }: { name: keyof typeof icons }) {
   return <svg class="icon" viewBox="0 0 24 24" aria-hidden="true">{strokes(icons[name])}</svg>;
 }
 
-/** Copies `text`. Pages without TLS, and some browsers, allow only the older way. */
-async function copy(text: string) {
+/**
+ * Copies `text`. Pages without TLS, and some browsers, allow only the older way. That needs an element in
+ * `parent`, because an open dialog makes the rest of the page inert.
+ */
+async function copy(text: string, parent: Element) {
   try { return await navigator.clipboard.writeText(text); } catch { /* The older way remains. */ }
   const area = document.createElement("textarea");
   area.value = text;
-  document.body.append(area);
+  parent.append(area);
   area.select();
   document.execCommand("copy");
   area.remove();
@@ -41,7 +44,7 @@ export function Command({ text }: { text: string }) {
   return (
     <div class="command">
       <code>{text}</code>
-      <button class="quiet" onClick={() => copy(text).then(() => setCopied(true))}>
+      <button type="button" class="quiet" onClick={(event) => copy(text, event.currentTarget.parentElement!).then(() => setCopied(true))}>
         <Icon name={copied ? "Check" : "Copy"} />
         <span>{copied ? "Copied" : "Copy"}</span>
       </button>

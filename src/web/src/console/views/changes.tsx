@@ -1,22 +1,27 @@
 // The changes of the metadata as they happen, and those of the last ten minutes.
 //
+// One row is one change, with all its records.
+//
 // The view keeps at most `KEPT_MAX` changes, and drops only changes older than the visible page. If
 // there are none, it closes the stream until the user turns to a newer page.
 
 import { useSignal } from "@preact/signals";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { isRepetition } from "../../shared/describe";
-import { count, plural, time, timeAndMillis } from "../../shared/format";
-import type { Envelope } from "../../shared/records";
+import { plural, time } from "../../shared/format";
 import { Choice, Icon, SearchBox } from "../../shared/ui";
 import { source } from "../api";
 import { loadBrokers } from "../brokers";
-import { describeNext, forgetRecords, learnTopics } from "../changes";
+import { describeBatch, forgetRecords, learnTopics } from "../changes";
 import { now } from "../cluster";
+import { listen, type StreamEvent } from "../stream";
 import { Heading } from "../ui";
+import { ChangeRow, type Item } from "./change";
 
 /** Changes that are kept. */
 const KEPT_MAX = 2_000;
+/** Fewer changes are kept if they have this many records. One change may have 10,000. */
+const RECORDS_MAX = 50_000;
 /** Changes on one page. */
 const DRAWN_MAX = 300;
 const RETRY_MS = 1_000;
@@ -30,13 +35,8 @@ const kinds = [
   ["PartitionRecord", "Partitions"], ["ConfigRecord,FeatureLevelRecord", "Configs"], ["ProducerIdsRecord,ProducerIdBlockRecord", "Producers"],
 ] as const;
 
-interface Item {
-  id: string;
-  offset: number;
-  term: number | null;
-  text: string;
-  record: Envelope;
-}
+const isAtCapacity = (items: Item[]): boolean =>
+  items.length >= KEPT_MAX || (items.length > 0 && items.at(-1)!.recordsBefore - items[0]!.recordsBefore >= RECORDS_MAX);
 
 const pathOf = (next: number | null, since: number, kind: string) => {
   const parameters = new URLSearchParams();
@@ -77,12 +77,12 @@ export function Changes() {
   const [items, setItems] = useState<Item[]>([]);
   const [connected, setConnected] = useState(false);
   const [hasGap, setHasGap] = useState(false);
-  const [open, setOpen] = useState<string | null>(null);
+  const [open, setOpen] = useState<number | null>(null);
   const kept = useRef<Item[]>([]);
-  const isFull = (items: Item[]) => items.length === KEPT_MAX && items[0]!.offset >= (anchor.value ?? Infinity);
+  const isFull = (items: Item[]) => isAtCapacity(items) && items[0]!.offset >= (anchor.value ?? Infinity);
 
   useEffect(() => {
-    let [events, timer, closed, next]: [EventSource | null, number, boolean, number | null] = [null, 0, false, null];
+    let [disconnect, timer, closed, next]: [(() => void) | null, number, boolean, number | null] = [null, 0, false, null];
     kept.current = [];
     forgetRecords();
     setLive(true);
@@ -91,41 +91,40 @@ export function Changes() {
     let work = loadBrokers().then(() => {}, () => {});
     // Closes the stream, and opens it again after the batches that have already arrived.
     const suspend = () => {
-      if (!events) return;
-      events.close();
-      events = null;
+      if (!disconnect) return;
+      disconnect();
+      disconnect = null;
       clearTimeout(timer);
       work = work.then(connect);
     };
-    const connect = () => {
+    let recordsBefore = 0;
+    const keep = async ({ offset, term, records: all }: Pick<Item, "offset" | "term" | "records">) => {
+      const records = all.filter((record) => !isRepetition(record));
+      if (!records.length) return;
+      await learnTopics(records);
+      while (!closed && isAtCapacity(kept.current)) {
+        if (!isFull(kept.current)) { kept.current.shift(); continue; }
+        suspend();
+        await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
+      }
       if (closed) return;
-      events = new EventSource(source.value + pathOf(next, start.since, kind));
-      events.onopen = () => setConnected(true);
-      events.addEventListener("batch", (event) => {
-        next = Number(event.lastEventId);
-        const { offset, term, records } = JSON.parse(event.data) as { offset: number; term: number | null; records: Envelope[] };
-        // One batch after another, because the words depend on the order.
-        work = work.then(() => learnTopics(records)).then(async () => {
-          for (const [i, record] of records.entries()) {
-            if (isRepetition(record)) continue;
-            while (!closed && isFull(kept.current)) {
-              suspend();
-              await new Promise((resolve) => setTimeout(resolve, REFRESH_MS));
-            }
-            if (closed) return;
-            kept.current.push({ id: `${offset}.${i}`, offset: offset + i, term, text: describeNext(record), record });
-            if (kept.current.length > KEPT_MAX) kept.current.shift();
-          }
-        });
-      });
-      // The node no longer has the changes after `next`. The objects that follow are not changes.
-      events.addEventListener("ready", (event) => { next = Number(event.lastEventId); setHasGap(true); });
-      const again = () => { events?.close(); setConnected(false); clearTimeout(timer); timer = setTimeout(connect, RETRY_MS); };
-      events.addEventListener("end", again);
-      events.onerror = again;
+      kept.current.push({ offset, term, records, recordsBefore, ...describeBatch(records) });
+      recordsBefore += records.length;
+    };
+    const again = () => { disconnect?.(); disconnect = null; setConnected(false); clearTimeout(timer); timer = setTimeout(connect, RETRY_MS); };
+    const onEvent = ({ name, data, id }: StreamEvent) => {
+      if (name === "batch" || name === "ready") next = Number(id);
+      // One batch after another, because the words depend on the order.
+      if (name === "batch") work = work.then(() => keep(JSON.parse(data)));
+      // The node no longer has the changes after `next`. The objects that it sends instead are not changes.
+      if (name === "ready") setHasGap(true);
+      if (name === "end") again();
+    };
+    const connect = () => {
+      if (!closed) disconnect = listen(source.value, pathOf(next, start.since, kind), { onOpen: () => setConnected(true), onEvent, onEnd: again });
     };
     connect();
-    return () => { closed = true; events?.close(); clearTimeout(timer); };
+    return () => { closed = true; disconnect?.(); clearTimeout(timer); };
   }, [kind, start]);
 
   // Many changes are drawn together. While the view is paused, they wait.
@@ -138,13 +137,13 @@ export function Changes() {
   }, [live]);
 
   const wanted = text.trim().toLowerCase();
-  const shown = wanted ? items.filter((item) => item.text.toLowerCase().includes(wanted)) : items;
+  const shown = wanted ? items.filter((item) => [item.text, ...item.texts].some((text) => text.toLowerCase().includes(wanted))) : items;
   const from = anchor.value;
   const first = from === null ? Math.max(0, shown.length - DRAWN_MAX) : shown.filter((item) => item.offset < from).length;
   const page = shown.slice(first, first + DRAWN_MAX).reverse();
   // Without a further match among the kept changes, the next page begins after them.
   const newer = shown[first + DRAWN_MAX]?.offset ?? (isFull(items) ? items.at(-1)!.offset + 1 : null);
-  const mayHaveDropped = items.length === KEPT_MAX;
+  const mayHaveDropped = isAtCapacity(items) || (items[0]?.recordsBefore ?? 0) > 0;
   const showOldest = () => { anchor.value = 0; if (mayHaveDropped) setStart({ ...start }); };
   // Another filter may match changes before the present page.
   const rewind = () => { if (from !== null) showOldest(); };
@@ -153,7 +152,7 @@ export function Changes() {
       <Heading title="Changes" path={pathOf(null, start.since, kind)}>
         {plural(shown.length, "change")} since {time(start.since * 1_000)}.{" "}
         {hasGap && "Some are missing, because the node no longer had them. "}
-        {mayHaveDropped && `The view keeps ${count(KEPT_MAX)} at a time. `}
+        {mayHaveDropped && "The view keeps only this many at a time. "}
         {!live ? "Paused. New ones wait until you continue." : newer !== null ? "More follow on newer pages."
           : connected ? "New ones appear at the top." : "Connecting …"}
       </Heading>
@@ -174,20 +173,7 @@ export function Changes() {
       {page.length === 0 ? <p class="empty">No such change {from === null ? "yet" : "on this page"}.</p> : (
         <ol class="changes">
           {page.map((item) => (
-            <li key={item.id} data-name={item.record.name}>
-              <button class="change" aria-expanded={open === item.id} onClick={() => setOpen(open === item.id ? null : item.id)}>
-                <time>{timeAndMillis(item.record.timestamp * 1_000)}</time>
-                <span>{item.text}</span>
-                <small>{count(item.offset)}</small>
-                <Icon name={open === item.id ? "ChevronDown" : "ChevronRight"} />
-              </button>
-              {open === item.id && (
-                <div class="record">
-                  <p>Record {count(item.offset)}{item.term !== null && `, written in term ${item.term}`}.</p>
-                  <pre tabIndex={0}>{JSON.stringify(item.record, null, 2)}</pre>
-                </div>
-              )}
-            </li>
+            <ChangeRow key={item.offset} item={item} wanted={wanted} isOpen={open === item.offset} onToggle={() => setOpen(open === item.offset ? null : item.offset)} />
           ))}
         </ol>
       )}

@@ -1,12 +1,17 @@
-// The nodes, the leader and the elections.
+// The first page: the health, the nodes, the leader and the elections.
 
 import { useState, useEffect } from "preact/hooks";
 import { Elections } from "../../shared/elections";
 import { count, date, duration, plural, timeAndMillis } from "../../shared/format";
 import { gap, RoleBadge, type Election } from "../../shared/lanes";
-import { ballots, best, elections, home, lanes, members, now, rate, reign, statuses } from "../cluster";
+import { plain } from "../../shared/text";
+import { originAt } from "../api";
+import { best, elections, home, lanes, members, now, originOf, rate, reign, statuses } from "../cluster";
+import { allElections, ballots, voters, type KnownElection } from "../history";
+import { propose } from "../operation";
 import type { Member } from "../types";
-import { Curl, propose } from "../ui";
+import { Curl } from "../ui";
+import { Health } from "./health";
 import { Timeline, type View } from "./timeline";
 
 /** Renders a component again every `interval` milliseconds. */
@@ -22,14 +27,14 @@ function Headline() {
   const present = reign.value;
   useClock(present?.ended != null ? 50 : 1_000);
   const last = elections.value.at(-1);
-  if (!present) return <h1>Looking for the leader …</h1>;
+  if (!present) return <h2>Looking for the leader …</h2>;
   const { leader, term, since, ended } = present;
   if (ended !== null) {
     const voters = members.value.filter((node) => node.voter);
     const isMajority = voters.filter((node) => statuses.value.has(node.id)).length > voters.length / 2;
     return (
       <>
-        <h1 class="bad">No leader for {duration(now() - ended)}</h1>
+        <h2 class="bad">No leader for {duration(now() - ended)}</h2>
         <p>Node {leader} led until {timeAndMillis(ended)}. {isMajority ? "The others are electing a new leader." : "The others elect a new leader as soon as a majority answers."}</p>
       </>
     );
@@ -38,7 +43,7 @@ function Headline() {
   const isSeen = last?.to === since;
   return (
     <>
-      <h1>Node {leader} leads</h1>
+      <h2>Node {leader} leads</h2>
       <p>
         In term {count(term)}, since {date(since)} {isSeen ? "" : "or earlier "}({isSeen ? "" : "over "}{duration(now() - since)}).
         {last && <> Before that, the cluster had no leader for <strong>{gap(last)}</strong>.</>}
@@ -59,8 +64,12 @@ function Facts() {
   );
 }
 
-function cause({ before, lost }: Election) {
-  if (before === null) return "";
+/** The time of day is ambiguous for an election of another day. */
+const when = (at: number): string => (new Date(at).toDateString() === new Date(now()).toDateString() ? timeAndMillis(at) : date(at));
+
+function cause({ before, lost, recalled }: KnownElection) {
+  if (before === null) return "The earliest term that the nodes remember";
+  if (recalled) return `Not seen by this page. Node ${before} led before`;
   return lost ? `Node ${before} stopped answering` : `Node ${before} gave up the lead`;
 }
 
@@ -68,12 +77,12 @@ function Seen({ zoom }: { zoom: (election: Election) => void }) {
   return (
     <section>
       <h2>Elections</h2>
-      {elections.value.length === 0 ? (
-        <p class="soft">None since this page was opened. To see one, end the leader's process: <code>kill -9</code> with the pid that{" "}
+      {allElections.value.length === 0 ? (
+        <p class="soft">The nodes remember none. To see one, end the leader's process: <code>kill -9</code> with the pid that{" "}
           <code>yakt up</code> printed. Or hand over the lead in the table above.</p>
       ) : (
-        <Elections elections={[...elections.value].reverse()} votes={ballots.value} voters={members.value.filter((node) => node.voter).length}
-          time={timeAndMillis} cause={cause} onShow={zoom} />
+        <Elections elections={[...allElections.value].reverse()} votes={ballots.value} voters={voters.value}
+          time={when} cause={cause} onShow={zoom} />
       )}
     </section>
   );
@@ -101,11 +110,11 @@ function NodeRow({ node }: { node: Member }) {
       <td class="number">{status ? status.snapshot ? `up to ${count(status.snapshot)}` : "none" : "–"}</td>
       <td>{copy ? copy.unreachable ? <span class="bad">no</span> : "yes" : "–"}</td>
       <td>{status?.version || "–"}{versions && <small class="versions"> format {range("format")}, machine {range("machine")}</small>}</td>
-      <td class="address"><a href={`http://${node.http}/`}>{node.http}</a></td>
+      <td class="address"><a class="clipped" href={`${originAt(node.http)}/`} title={plain(node.http)}>{plain(node.http)}</a></td>
       <td class="actions">
         <button class="quiet" disabled={leads || !node.voter || !status} aria-label={`Make leader: node ${node.id}`} onClick={() => transfer(node.id)}>Make leader</button>
         <button class="quiet" disabled={!status} aria-label={`Snapshot on node ${node.id}`} onClick={() => snapshot(node)}>Snapshot</button>
-        <button class="quiet" aria-label={`Remove node ${node.id}`} onClick={() => remove(node)}>Remove</button>
+        <button class="quiet risky" aria-label={`Remove node ${node.id}`} onClick={() => remove(node)}>Remove</button>
       </td>
     </tr>
   );
@@ -132,9 +141,9 @@ function snapshot(node: Member) {
     effects: own
       ? [`The node writes everything that it has applied (up to entry ${count(applied)}) to its disk, and then deletes most of these entries from its log.`,
         "Other nodes are not affected. Nodes also take snapshots by themselves."]
-      : [`Browsers send changes only to the node of this page. Open the page of node ${node.id} with its address in the table, and repeat this there.`],
+      : [`Browsers send changes only to the node of this page. Run this command, or repeat this on the page of node ${node.id}.`],
     verb: "Take a snapshot",
-    blocked: !own,
+    elsewhere: own ? undefined : originOf(node),
     change: { method: "POST", path: "/cluster/snapshot" },
   });
 }
@@ -164,6 +173,7 @@ export function Cluster() {
   };
   return (
     <>
+      <Health />
       <header class="heading hero">
         <div role="status"><Headline /></div>
         <Facts />

@@ -3,6 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { count, date, duration } from "../../shared/format";
+import { asciiJson } from "../../shared/text";
 import { Badge, Choice } from "../../shared/ui";
 import { ask } from "../api";
 import { now } from "../cluster";
@@ -113,7 +114,7 @@ function Lists({ title, records }: { title: string; records?: Records }) {
       {lists.map(([name, items]) => (
         <details>
           <summary><code>{name}</code> <strong>{count(items.length)}</strong></summary>
-          <pre tabIndex={0}>{items.slice(0, SHOWN_MAX).map((item) => JSON.stringify(item, null, 1)).join("\n")}{items.length > SHOWN_MAX && "\n…"}</pre>
+          <pre tabIndex={0}>{items.slice(0, SHOWN_MAX).map((item) => asciiJson(item, 1)).join("\n")}{items.length > SHOWN_MAX && "\n…"}</pre>
         </details>
       ))}
     </>

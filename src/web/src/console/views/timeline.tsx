@@ -5,11 +5,12 @@ import { duration, timeAndMillis, time } from "../../shared/format";
 import { Ballot, Gaps, LANE, Legend, name, NEAR_MS, scale, Spans, ticks, useWidth } from "../../shared/lanes";
 import { point, Tip, unpoint } from "../../shared/tip";
 import { Icon } from "../../shared/ui";
-import { ballots, begun, elections, lanes, MEMORY_MS, now } from "../cluster";
+import { begun, MEMORY_MS, now } from "../cluster";
+import { allElections, allLanes, ballots } from "../history";
 
 const TOP = 30;
 const AXIS = 22;
-const SPANS = [1_000, 2_000, 10_000, 60_000, 300_000, 900_000];
+const SPANS = [1_000, 2_000, 10_000, 60_000, 300_000, 900_000, 3_600_000, 21_600_000];
 /** The timeline moves this often. */
 const FRAME_MS = 100;
 
@@ -31,13 +32,13 @@ export function Timeline({ view, onView }: { view: View; onView: (view: View) =>
   }, [view.to === null]);
 
   const present = now();
-  const oldest = Math.max(begun, present - MEMORY_MS);
+  const oldest = Math.min(Math.max(begun, present - MEMORY_MS), allElections.value[0]?.from ?? Infinity);
   // On a new page, the lanes grow from the left.
   const to = view.to ?? Math.max(present, oldest + view.span);
   const from = to - view.span;
   const place = scale(from, to, width);
   const { x } = place;
-  const rows = [...lanes.value.values()].sort((a, b) => a.id - b.id);
+  const rows = allLanes.value;
   const row = new Map(rows.map((lane, i) => [lane.id, TOP + i * LANE]));
   const height = TOP + rows.length * LANE + AXIS;
 
@@ -92,7 +93,7 @@ export function Timeline({ view, onView }: { view: View; onView: (view: View) =>
                 {x(at) > 28 && x(at) < width - 28 && <text x={x(at)} y={height - 6}>{view.span < 8_000 ? `${timeAndMillis(at).slice(6, -1)} s` : time(at)}</text>}
               </g>
             ))}
-            <Gaps elections={elections.value} scale={place} y={TOP} height={rows.length * LANE} />
+            <Gaps elections={allElections.value} scale={place} y={TOP} height={rows.length * LANE} />
             {rows.map((lane) => <Spans lane={lane} y={row.get(lane.id)!} scale={place} end={Math.min(present, to)} time={timeAndMillis} />)}
             {ballots.value.map((vote) => (
               <Ballot vote={vote} scale={place} y1={row.get(vote.voter)} y2={row.get(vote.candidate)} isNear={view.span <= NEAR_MS} time={timeAndMillis} />

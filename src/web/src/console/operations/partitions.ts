@@ -1,0 +1,81 @@
+// The dialogs that elect leaders of partitions, and move partitions.
+
+import { list, plural } from "../../shared/format";
+import { plain } from "../../shared/text";
+import type { Change } from "../api";
+import { brokers, isActive } from "../brokers";
+import { reassignment } from "../mover";
+import { propose } from "../operation";
+import { runningReplicas, type NamedPartition } from "../partitions";
+
+/** The largest number of partitions in one request for elections. */
+export const ELECTIONS_MAX = 1_000;
+
+const name = ({ topic, partitionId }: NamedPartition): string => `${plain(topic)} / ${partitionId}`;
+const brokersText = (ids: number[]): string => `${ids.length === 1 ? "broker" : "brokers"} ${list(ids)}`;
+const activeIds = (): number[] => brokers.value.filter(isActive).map((broker) => broker.brokerId);
+
+const election = (electionType: "PREFERRED" | "UNCLEAN", partitions: NamedPartition[]): Change => ({
+  method: "POST", path: "/elect_leaders",
+  body: { electionType, partitions: partitions.map(({ topicUUID, partitionId }) => ({ topicUUID, partitionId })) },
+});
+
+export function electPreferred(partitions: NamedPartition[]): void {
+  propose({
+    title: partitions.length === 1 ? `Make broker ${partitions[0]!.replicas[0]} the leader of ${name(partitions[0]!)}?`
+      : `Elect the preferred leaders of ${plural(partitions.length, "partition")}?`,
+    effects: ["The first replica of a partition is its preferred leader. It is in sync, so no record is lost.",
+      ...(partitions.length === ELECTIONS_MAX ? ["More partitions may be left afterwards. Repeat this for them."] : [])],
+    verb: "Elect",
+    needs: "write",
+    change: election("PREFERRED", partitions),
+  });
+}
+
+/** Offers the next step for a partition without a leader. */
+export function repair(partition: NamedPartition): void {
+  const running = runningReplicas(partition);
+  const safe = `The safe repair is to bring back ${brokersText(partition.ISR)}, which has all records. The partition then gets a leader by itself.`;
+  if (running.length) {
+    return propose({
+      title: `Hold an unclean election for ${name(partition)}?`,
+      warning: "Records may be lost for good, even acknowledged ones.",
+      effects: [`Broker ${running[0]} becomes the leader, although it is not in sync. Every record that it lacks is lost.`, safe],
+      verb: "Elect and accept the loss",
+      danger: true,
+      needs: "write",
+      change: election("UNCLEAN", [partition]),
+    });
+  }
+  move(partition, {
+    title: `Begin ${name(partition)} again on other brokers?`,
+    warning: "No replica is running. If you continue on other brokers, all records of the partition are lost.",
+    effects: [safe, "If that is impossible, move the partition to running brokers. Then choose Repair again, to make one of them the leader."],
+    initial: activeIds().slice(0, partition.replicas.length - partition.addingReplicas.length),
+  });
+}
+
+export function move(partition: NamedPartition, texts?: { title: string; warning: string; effects: string[]; initial: number[] }): void {
+  const initial = texts?.initial ?? partition.replicas.filter((id) => !partition.removingReplicas.includes(id));
+  propose({
+    title: texts?.title ?? `Move ${name(partition)}?`,
+    warning: texts?.warning,
+    effects: [...texts?.effects ?? ["The new replicas copy the records. The old ones are removed when the new ones are in sync."],
+      `Running brokers: ${list(activeIds()) || "none"}.`],
+    fields: [{ name: "replicas", label: "Brokers, the preferred leader first", initial: initial.join(", "), pattern: " *[0-9]+([, ]+[0-9]+)* *" }],
+    verb: "Move it",
+    danger: texts !== undefined,
+    needs: "write",
+    change: ({ replicas }) => reassignment(partition, (replicas.match(/\d+/g) ?? []).map(Number)),
+  });
+}
+
+export function cancelMove(partition: NamedPartition): void {
+  propose({
+    title: `Cancel the move of ${name(partition)}?`,
+    effects: ["The partition keeps the replicas from before the move. The new replicas delete their copies."],
+    verb: "Cancel the move",
+    needs: "write",
+    change: reassignment(partition, null),
+  });
+}

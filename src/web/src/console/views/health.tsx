@@ -1,0 +1,91 @@
+// The health of the whole cluster, with links to the objects that need attention.
+
+import type { ComponentChildren, JSX } from "preact";
+import { count, list, plural } from "../../shared/format";
+import { Icon, type Tone } from "../../shared/ui";
+import { get } from "../api";
+import { best, lanes, members, reign, statuses } from "../cluster";
+import { brokerPage, PartitionName } from "../links";
+import { firstPartitions } from "../partitions";
+import type { ClusterHealth, Member } from "../types";
+import { Failure, usePolled } from "../ui";
+
+/** Objects that a tile links to. */
+const NAMED_MAX = 3;
+
+export const loadHealth = (stop: AbortSignal): Promise<ClusterHealth> => get("/describe_health?consistency=stale", stop);
+
+/** Whether a node is down. Behind a proxy, the page reaches only one node, and relies on the leader for the others. */
+function isDown({ id, unreachable }: Member): boolean {
+  if (unreachable && id !== best.value?.leader) return true;
+  return !statuses.value.has(id) && lanes.value.get(id)?.spans.at(-1)?.state === "lost";
+}
+
+function Tile(props: { title: string; href?: string; tone: Tone; value: number | undefined; of?: number; children?: ComponentChildren }): JSX.Element {
+  return (
+    <li class={`tile ${props.value ? props.tone : ""}`}>
+      {props.href ? <a class="title" href={props.href}>{props.title}</a> : <span class="title">{props.title}</span>}
+      <span class="figure">{props.value === undefined ? "–" : count(props.value)}{props.of !== undefined && <small> of {count(props.of)}</small>}</span>
+      <span class="objects">{props.children}</span>
+    </li>
+  );
+}
+
+/** The problems in words, the worst first. */
+function problemsOf(health: ClusterHealth | undefined, down: Member[]): string[] {
+  const some = (n: number | undefined, noun: string, state: string): string => (n ? `${plural(n, noun)} ${n === 1 ? "is" : "are"} ${state}` : "");
+  return [
+    reign.value?.ended != null || best.value?.leader === null ? "The cluster has no leader" : "",
+    some(health?.offline, "partition", "offline"),
+    some(down.length, "node", "down"),
+    some(health?.fencedBrokers.length, "broker", "fenced"),
+    some(health?.underReplicated, "partition", "under-replicated"),
+  ].filter(Boolean);
+}
+
+export function Health(): JSX.Element {
+  const { value, error } = usePolled("health", 1_000, async (stop) => {
+    const health = await loadHealth(stop);
+    return { health, offline: health.offline ? await firstPartitions({ only: "offline" }, Math.min(NAMED_MAX, health.offline), stop) : [] };
+  });
+  const health = value?.health;
+  const down = members.value.filter(isDown);
+  const [worst, ...others] = problemsOf(health, down);
+  const isKnown = health && !error && best.value;
+  const tone = worst || error ? "bad" : isKnown ? "good" : "";
+  const fenced = health?.fencedBrokers ?? [];
+  return (
+    <section class="health" data-tone={tone} aria-label="Health">
+      <header class="heading">
+        <div role="status">
+          <h1 class={tone}>
+            {tone && <Icon name={tone === "bad" ? "TriangleAlert" : "Check"} />}{" "}
+            {worst ?? (error ? "The health is unknown" : isKnown ? "The cluster is healthy" : "Checking the cluster …")}
+          </h1>
+          <p>
+            {others.length > 0 && <strong>Also, {list(others)}. </strong>}
+            {health && <>The cluster has <a href="#/brokers">{plural(health.brokers, "broker")}</a>, <a href="#/topics">{plural(health.topics, "topic")}</a> and{" "}
+              <a href="#/partitions">{plural(health.partitions, "partition")}</a>.</>}
+          </p>
+        </div>
+      </header>
+      <Failure error={error} />
+      <ul class="tiles">
+        <Tile title="Nodes down" tone="bad" value={best.value ? down.length : undefined} of={members.value.length}>
+          {down.map(({ id }) => (
+            <a href="#/cluster" onClick={() => document.querySelector(`tr[data-node="${id}"]`)?.scrollIntoView({ block: "center" })}>Node {id}</a>
+          ))}
+        </Tile>
+        <Tile title="Fenced brokers" href="#/brokers" tone="bad" value={health && fenced.length} of={health?.brokers}>
+          {fenced.slice(0, NAMED_MAX).map((id) => <a href={brokerPage(id)}>Broker {id}</a>)}{fenced.length > NAMED_MAX && "…"}
+        </Tile>
+        <Tile title="Offline partitions" href="#/partitions/offline" tone="bad" value={health?.offline}>
+          {value?.offline.map((partition) => <PartitionName topic={partition.topic} id={partition.partitionId} />)}{(health?.offline ?? 0) > NAMED_MAX && "…"}
+        </Tile>
+        <Tile title="Under-replicated" href="#/partitions/under-replicated" tone="bad" value={health?.underReplicated} />
+        <Tile title="Not on preferred leader" href="#/partitions/unbalanced" tone="plain" value={health?.unbalanced} />
+        <Tile title="Moves" href="#/moves" tone="accent" value={health?.moving} />
+      </ul>
+    </section>
+  );
+}
