@@ -6,13 +6,16 @@ import { plain } from "../shared/text";
 import { Command, Icon } from "../shared/ui";
 import { ApiError, curl, type Change } from "./api";
 
+/** A longer title is set smaller. The name of a topic may have 249 characters. */
+const TITLE_LONG = 60;
+
 /** The request behind a view, as a command to copy. */
 export const Curl = ({ path, change, origin }: { path: string; change?: Change; origin?: string }) => <Command text={curl(path, change, origin)} />;
 
 export function Heading({ title, children, path }: { title: string; children?: ComponentChildren; path?: string }) {
   return (
     <header class="heading">
-      <h1>{title}</h1>
+      <h1 class={title.length > TITLE_LONG ? "long" : ""}>{title}</h1>
       {children && <p>{children}</p>}
       {path && <Curl path={path} />}
     </header>

@@ -50,6 +50,9 @@ export function Health(): JSX.Element {
   });
   const health = value?.health;
   const down = members.value.filter(isDown);
+  // Only the leader knows about the nodes that the page cannot reach.
+  const unseen = best.value?.leader === best.value?.node ? 0
+    : members.value.filter((node) => !isDown(node) && lanes.value.get(node.id)?.spans.at(-1)?.state === "unseen").length;
   const [worst, ...others] = problemsOf(health, down);
   const isKnown = health && !error && best.value;
   const tone = worst || error ? "bad" : isKnown ? "good" : "";
@@ -75,6 +78,7 @@ export function Health(): JSX.Element {
           {down.map(({ id }) => (
             <a href="#/cluster" onClick={() => document.querySelector(`tr[data-node="${id}"]`)?.scrollIntoView({ block: "center" })}>Node {id}</a>
           ))}
+          {unseen > 0 && <span>{unseen} not visible from here</span>}
         </Tile>
         <Tile title="Fenced brokers" href="#/brokers" tone="bad" value={health && fenced.length} of={health?.brokers}>
           {fenced.slice(0, NAMED_MAX).map((id) => <a href={brokerPage(id)}>Broker {id}</a>)}{fenced.length > NAMED_MAX && "…"}
