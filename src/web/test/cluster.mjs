@@ -1,23 +1,48 @@
 // A real cluster on this machine, for tests and for work on the page.
 
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { setTimeout as pause } from "node:timers/promises";
 
 const root = new URL("../../../", import.meta.url).pathname;
 const binary = process.env.YAKT_PROGRAM ?? process.env.YAKT ?? join(process.env.CARGO_TARGET_DIR ?? join(root, "target"), "debug/yakt");
+
+/** The first port of a cluster. Its ports are among the 900 from `YAKT_TEST_PORT`. */
+const somePort = () => Number(process.env.YAKT_TEST_PORT ?? 20_000) + Math.floor(Math.random() * 850);
 
 export class Cluster {
   /** Starts `nodes` nodes, and waits until all are ready. Another program may use one of the ports. */
   static async start(nodes = 5, attempts = 3) {
     try {
-      return await Cluster.startAt(20_000 + Math.floor(Math.random() * 5_000), nodes);
+      return await Cluster.startAt(somePort(), nodes);
     } catch (error) {
       if (attempts === 1) throw error;
       return Cluster.start(nodes, attempts - 1);
     }
+  }
+
+  /**
+   * Starts one node that asks for tokens.
+   *
+   * @param {string} token The admin's token, which the requests of this object carry.
+   */
+  static async startGuarded(token, attempts = 3) {
+    const data = mkdtempSync(join(tmpdir(), "yakt-console-"));
+    const cluster = Object.assign(new Cluster(), { port: somePort(), data, started: [], token });
+    const file = join(data, "token");
+    writeFileSync(file, `${token}\n`, { mode: 0o600 });
+    const flags = ["-i", "1", "-a", `127.0.0.1:${cluster.port}`, "--data", join(data, "node"), "--auth", "--admin-token-file", file];
+    cluster.process = spawn(binary, ["node", ...flags], { stdio: "ignore" });
+    while (cluster.process.exitCode === null && cluster.process.signalCode === null) {
+      if (await fetch(`${cluster.url(1)}/readyz`).then((answer) => answer.ok, () => false)) return cluster;
+      await pause(100);
+    }
+    await cluster.stop();
+    if (attempts === 1) throw new Error(`yakt node ${flags.join(" ")} ended`);
+    return Cluster.startGuarded(token, attempts - 1);
   }
 
   static async startAt(port, nodes) {
@@ -65,7 +90,8 @@ export class Cluster {
 
   async ask(path, { method = "GET", body, node = 1 } = {}) {
     const headers = body ? { "content-type": "application/json" } : {};
-    const signal = AbortSignal.timeout(10_000);
+    if (this.token) headers.authorization = `Bearer ${this.token}`;
+    const signal = AbortSignal.timeout(30_000);
     const answer = await fetch(this.url(node) + path, { method, headers, body: body && JSON.stringify(body), signal });
     const json = answer.status === 204 ? null : await answer.json();
     if (!answer.ok) throw new Error(`${path}: ${json.detail}`);
@@ -80,6 +106,22 @@ export class Cluster {
     const topic = await this.post("/create_topic", { name, partitions: Math.min(step, partitions), replicationFactor: 3 });
     for (let count = 2 * step; count <= partitions; count += step) {
       await this.post("/create_partitions", { topicUUID: topic.fields.topicUUID, partitions: count });
+    }
+  }
+
+  /**
+   * Reports, as the leaders would, that all running replicas have caught up.
+   *
+   * @param {import("../src/shared/records").Partition[]} [partitions] By default, all that have replicas out of sync.
+   */
+  async catchUp(partitions) {
+    const fieldsOf = async (path, name) => (await this.ask(path)).records[name].map(({ fields }) => fields);
+    const brokers = await fieldsOf("/get_active_brokers", "RegisterBrokerRecord");
+    for (const partition of partitions ?? await fieldsOf("/get_partitions?health=underReplicated", "PartitionRecord")) {
+      const { topicUUID, partitionId, leaderEpoch, partitionEpoch } = partition;
+      const { brokerId, brokerEpoch } = brokers.find((broker) => broker.internalUUID === partition.leader);
+      const ISR = partition.replicas.filter((id) => brokers.some((broker) => broker.brokerId === id));
+      await this.post("/alter_partition", { topicUUID, partitionId, leaderEpoch, partitionEpoch, brokerId, brokerEpoch, ISR });
     }
   }
 

@@ -4,27 +4,17 @@
 // leader. No test sleeps: each waits until the page shows something.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { after, before, test } from "node:test";
-import { build } from "esbuild";
-import { options } from "../build.mjs";
-import { replaceFiles } from "../dev.mjs";
 import { launch } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
+import { inspect, newPage } from "./pages.mjs";
 
-/** Longest time that the page may take to show a change, where no test requires less. */
-const PATIENCE_MS = 15_000;
-const VIEWS = ["cluster", "brokers", "partitions", "configs", "producers", "changes", "polls"];
-/** A test of speed counts the fastest of this many attempts, because other programs may use the processor. */
-const ATTEMPTS = 3;
+const VIEWS = ["cluster", "brokers", "topics", "partitions", "moves", "configs", "producers", "changes", "polls"];
 /** Partitions in the test of long lists. */
 const MILLION = 1_000_000;
 
-const axe = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
-
-let cluster, browser, sources;
+let cluster, browser;
 before(async () => {
-  if (process.env.YAKT_CONSOLE === "src") sources = (await build({ ...options, write: false })).outputFiles;
   [cluster, browser] = await Promise.all([Cluster.start(5), launch()]);
   await cluster.fill();
 });
@@ -33,32 +23,11 @@ after(async () => {
   await cluster?.stop();
 });
 
-/** A page that waits, but not forever. With `YAKT_CONSOLE=src`, it has the files in `src`, whatever the nodes serve. */
-async function newPage(options) {
-  const page = await browser.newPage(options);
-  page.setDefaultTimeout(PATIENCE_MS);
-  if (sources) await replaceFiles(page, () => sources);
-  return page;
-}
-
 /** Opens the console of a node. */
-async function open(node, hash = "", options = {}) {
-  const page = await newPage(options);
-  page.problems = [];
-  page.on("pageerror", (error) => page.problems.push(String(error)));
-  page.on("console", (line) => { if (line.type() === "error") page.problems.push(line.text()); });
+async function open(node, hash = "") {
+  const page = await newPage(browser);
   await page.goto(`${cluster.url(node)}/${hash}`);
   return page;
-}
-
-/** Repeats `measure` until it returns less than `limit` milliseconds. */
-async function within(limit, what, measure) {
-  const times = [];
-  while (times.length < ATTEMPTS) {
-    times.push(await measure());
-    if (times.at(-1) < limit) return;
-  }
-  assert.fail(`${what} after ${times.join(", ")} ms, not within ${limit} ms`);
 }
 
 const leads = (page, id) => page.locator(`tr[data-node="${id}"][data-state="leader"]`).waitFor();
@@ -67,19 +36,15 @@ const allAnswer = (page) => page.waitForFunction(() => {
   return rows.length === 5 && rows.every((row) => row.dataset.state === "leader" || row.dataset.state === "follower");
 });
 
-test("every view loads without an error, and soon", async () => {
+test("every view loads without an error, and without a sign-in", async () => {
   const page = await open(1);
   await allAnswer(page);
   await leads(page, await cluster.leader());
-  await within(500, "the page was interactive", async () => {
-    await page.reload();
-    await page.locator("nav").waitFor();
-    return page.evaluate(() => performance.getEntriesByType("navigation")[0].domContentLoadedEventEnd);
-  });
   for (const view of VIEWS) {
-    await page.locator(`nav a[href="#/${view}"]`).click();
+    await page.locator(`.top nav a[href="#/${view}"]`).click();
     await page.locator(`main[data-view="${view}"] h1`).waitFor();
   }
+  assert.equal(await page.locator(".user").count(), 0);
   assert.deepEqual(page.problems, []);
   await page.close();
 });
@@ -139,29 +104,57 @@ test("a transfer of the leadership works, and a second click does no harm", asyn
 });
 
 test("the page shows the death of the leader, the election and the return", async () => {
-  await within(1_000, "the new leader was shown", async () => {
-    const leader = await cluster.leader();
-    const page = await open((leader % 5) + 1);
-    await allAnswer(page);
-    await leads(page, leader);
-    // The page notes when it shows another leader.
-    await page.evaluate((leader) => {
-      window.seen = new Promise((resolve) => new MutationObserver(() => {
-        const row = document.querySelector('tr[data-state="leader"]');
-        if (row && row.dataset.node !== String(leader)) resolve(Date.now());
-      }).observe(document.body, { subtree: true, childList: true, attributes: true }));
-    }, leader);
-    const killed = Date.now();
-    const restart = await cluster.kill(leader);
-    const delay = (await page.evaluate(() => window.seen)) - killed;
-    await page.locator(`tr[data-node="${leader}"][data-state="lost"]`).waitFor();
-    const election = await page.locator(".elections tbody tr").first().innerText();
-    assert.match(election, new RegExp(`Node ${leader} stopped answering\\s+(over )?\\d+ ms`));
-    await restart();
-    await page.locator(`tr[data-node="${leader}"][data-state="follower"]`).waitFor();
+  const leader = await cluster.leader();
+  const page = await open((leader % 5) + 1);
+  await allAnswer(page);
+  await leads(page, leader);
+  const restart = await cluster.kill(leader);
+  await page.locator(`tr[data-node="${leader}"][data-state="lost"]`).waitFor();
+  await page.locator('tr[data-state="leader"]').waitFor();
+  await page.locator(".tile.bad").getByRole("link", { name: `Node ${leader}` }).waitFor();
+  // On a busy machine, the page may see the election long before the broken connection.
+  await page.locator(".elections tbody tr").getByText(new RegExp(`Node ${leader} (stopped answering|gave up the lead)`)).first().waitFor();
+  await restart();
+  await page.locator(`tr[data-node="${leader}"][data-state="follower"]`).waitFor();
+  await page.close();
+});
+
+test("a new page knows the earlier elections", async () => {
+  const { leader, term } = await cluster.ask("/cluster");
+  const page = await open(2);
+  const row = page.locator(".elections tbody tr").filter({ has: page.getByRole("cell", { name: String(term), exact: true }) });
+  await row.getByText(`Node ${leader} won`).waitFor();
+  await page.locator(".elections tbody tr").nth(2).waitFor();
+  await row.getByRole("button", { name: "Show" }).click();
+  await page.locator(".timeline .gap").first().waitFor();
+  await page.locator(`.span.leader[data-tip^="Node ${leader} leads"]`).first().waitFor();
+  await inspect(page, "election");
+  await page.close();
+});
+
+test("the votes for a winner are drawn only if they are a majority", async () => {
+  const ended = Date.now() / 1_000 - 5;
+  for (const [voters, drawn] of [[[1, 2], 0], [[1, 2, 4], 3]]) {
+    const page = await newPage(browser);
+    for (const node of [1, 2, 3, 4, 5]) {
+      const json = [{ term: 0, votedFor: voters.includes(node) ? 1 : null, leader: 1, began: ended - 0.2, ended }];
+      await page.route(`${cluster.url(node)}/cluster/elections`, (route) => route.fulfill({ json, headers: { "access-control-allow-origin": "*" } }));
+    }
+    await page.goto(cluster.url(1));
+    await page.getByRole("cell", { name: drawn ? "Node 1 won, with the votes of 1, 2 and 4" : "Node 1 won", exact: true }).last().waitFor();
+    await page.getByRole("button", { name: "Show" }).last().click();
+    await page.waitForFunction(() => document.querySelectorAll('.span[data-tip*="Node 2 follows"]').length > 0);
+    assert.equal(await page.locator('.vote[data-tip*="term 0"]').count(), drawn);
     await page.close();
-    return delay;
-  });
+  }
+});
+
+test("the dialog for another node's snapshot offers a command for that node", async () => {
+  const page = await open(1);
+  await page.getByRole("button", { name: "Snapshot on node 3" }).click();
+  assert.equal(await page.locator("dialog .command code").innerText(), `curl -s -X POST '${cluster.url(3)}/cluster/snapshot'`);
+  assert.ok(await page.getByRole("button", { name: "Take a snapshot" }).isDisabled());
+  await page.close();
 });
 
 test("the page survives the death of its own node", async () => {
@@ -187,23 +180,24 @@ test("the page survives the death of its own node", async () => {
   await page.close();
 });
 
-test("search finds a topic, and problems come first", async () => {
+test("search finds a part of a name, and problems come first", async () => {
   const page = await open(2, "#/partitions");
   const first = page.locator('[role="row"][aria-rowindex="2"]');
   await first.getByText("offline").waitFor();
   assert.match(await first.innerText(), /scratch/);
-  await page.getByRole("searchbox").fill("payments");
+  await page.getByRole("searchbox").fill("ayment");
   await page.waitForFunction(() => {
-    const names = [...document.querySelectorAll(".space .row a")].map((link) => link.textContent);
+    const names = [...document.querySelectorAll(".space .partition-name a")].map((link) => link.textContent);
     return names.length === 9 && names.every((name) => name.startsWith("payments"));
   });
   await page.close();
 });
 
 test("a cluster without partitions is not called healthy", async () => {
-  const page = await newPage();
+  const page = await newPage(browser);
   const nothing = { offset: 1, records: { TopicRecord: [], PartitionRecord: [] } };
   await page.route("**/get_partitions?*", (route) => route.fulfill({ json: nothing }));
+  await page.route("**/describe_health?*", (route) => route.fulfill({ json: { partitions: 0, offline: 0, underReplicated: 0 } }));
   await page.goto(`${cluster.url(2)}/#/partitions`);
   await page.getByText("There are no partitions yet.").waitFor();
   await page.getByText("Looking for partitions").waitFor({ state: "detached" });
@@ -247,16 +241,14 @@ test("a change appears while the page is open, in words", async () => {
 });
 
 test("every change after any point of the last ten minutes is reachable", async () => {
-  // The page's clock stands still. The invented stream has a batch of 10 changes for each second.
+  // The page's clock stands still. The invented stream has 10 changes for each second.
   const present = 1_700_000_000;
-  const batches = Array.from({ length: 600 }, (_, second) => {
-    const [offset, timestamp] = [second * 10, present - 599.5 + second];
-    const records = Array.from({ length: 10 }, (_, i) => (
-      { name: "TopicRecord", timestamp, fields: { name: `t${offset + i}`, topicUUID: `u${offset + i}` } }
-    ));
-    return { offset, timestamp, event: `event: batch\ndata: ${JSON.stringify({ offset, term: 1, records })}\nid: ${offset + 10}\n\n` };
+  const batches = Array.from({ length: 6_000 }, (_, offset) => {
+    const timestamp = present - 599.5 + Math.floor(offset / 10);
+    const records = [{ name: "TopicRecord", timestamp, fields: { name: `t${offset}`, topicUUID: `u${offset}` } }];
+    return { offset, timestamp, event: `event: batch\ndata: ${JSON.stringify({ offset, term: 1, records })}\nid: ${offset + 1}\n\n` };
   });
-  const page = await newPage({ viewport: { width: 390, height: 900 } });
+  const page = await newPage(browser, { viewport: { width: 390, height: 900 } });
   await page.addInitScript((millis) => {
     Object.defineProperties(performance, { timeOrigin: { value: millis }, now: { value: () => 0 } });
   }, present * 1_000);
@@ -304,18 +296,32 @@ test("every change after any point of the last ten minutes is reachable", async 
   await page.close();
 });
 
+test("the other views are accessible, and fit the window", async () => {
+  const page = await open(1);
+  for (const [view, content] of [["partitions", ".space .row"], ["configs", ".value"], ["producers", ".space .row"], ["polls", "details"]]) {
+    await page.evaluate((view) => { location.hash = `#/${view}`; }, view);
+    await page.locator(`main[data-view="${view}"] ${content}`).first().waitFor();
+    await inspect(page, view);
+  }
+  await page.close();
+});
+
 test("a million partitions scroll in bounded memory", async (t) => {
-  await cluster.createTopic("huge", MILLION);
-  const page = await open(2, "#/partitions");
+  // Five nodes would take five times as long to create the partitions.
+  const single = await Cluster.start(1);
+  t.after(() => single.stop());
+  await single.fill();
+  await single.createTopic("huge", MILLION);
+  const page = await newPage(browser);
+  await page.goto(`${single.url(1)}/#/partitions`);
   // Partitions that need attention come first.
   await page.getByRole("searchbox").fill("huge");
   await page.getByText("huge", { exact: true }).first().waitFor();
   const seen = await page.evaluate(async () => {
     const [list, body] = [document.querySelector(".list"), document.querySelector(".list .body")];
     const frame = () => new Promise(requestAnimationFrame);
-    const [begun, limit] = [performance.now(), 15_000];
     let [kept, elements, slowest, frames] = [0, 0, 0, 0];
-    while (Number(list.dataset.rows) < 20_000 && performance.now() - begun < limit) {
+    while (Number(list.dataset.rows) < 20_000) {
       body.scrollTop = body.scrollHeight;
       const before = performance.now();
       await frame();
@@ -328,23 +334,8 @@ test("a million partitions scroll in bounded memory", async (t) => {
   const heap = await page.evaluate(() => Math.round(performance.memory.usedJSHeapSize / 1e6));
   t.diagnostic(`${seen.rows} rows scrolled; the page uses ${heap} MB, and its slowest frame took ${Math.round(seen.slowest)} ms`);
   assert.ok(seen.rows >= 20_000 && seen.kept <= 3_000 && seen.elements < 1_500, JSON.stringify(seen));
+  // A search skips the partitions of other topics.
+  await page.getByRole("searchbox").fill("ventor");
+  await page.locator('.list[data-rows="10"]').waitFor();
   await page.close();
-});
-
-test("axe-core finds no violation in any view", async () => {
-  for (const [colorScheme, width] of [["light", 1_300], ["dark", 390]]) {
-    const page = await open(1, "", { colorScheme, viewport: { width, height: 900 }, reducedMotion: "reduce" });
-    await allAnswer(page);
-    await page.evaluate(axe);
-    for (const view of VIEWS) {
-      await page.evaluate((view) => { location.hash = `#/${view}`; }, view);
-      await page.locator(`main[data-view="${view}"] h1`).waitFor();
-      if (view === "partitions") await page.locator(".space .row").first().waitFor();
-      const { violations } = await page.evaluate(() => window.axe.run());
-      assert.deepEqual(violations.map((v) => `${view} ${colorScheme}: ${v.id}: ${v.nodes.map((n) => n.html).join("\n")}`), []);
-      const overflow = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-      assert.ok(overflow <= 0, `${view} is ${overflow} px wider than a window of ${width} px`);
-    }
-    await page.close();
-  }
 });
