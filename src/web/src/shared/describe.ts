@@ -43,7 +43,8 @@ function partition(now: Partition, names: Names, before?: Partition): string {
   }
   const joined = now.ISR.filter((id) => !before.ISR.includes(id));
   const left = before.ISR.filter((id) => !now.ISR.includes(id));
-  if (joined.length) changes.push(`${brokersText(joined)} caught up`);
+  if (now.recovering && !before.recovering) changes.push("the election was unclean, so records may be lost");
+  else if (joined.length) changes.push(`${brokersText(joined)} caught up`);
   if (left.length) changes.push(`${brokersText(left)} left the in-sync replicas`);
   if (String(now.replicas) !== String(before.replicas)) changes.push(`its replicas are now ${list(now.replicas)}`);
   return `${name}: ${changes.join("; ") || "its epoch changed"}.`;

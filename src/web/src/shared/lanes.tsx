@@ -48,7 +48,7 @@ export interface Election {
 }
 
 /** The time without a leader in words. */
-export const gap = ({ from, to, late }: Election) => `${late ? "over " : ""}${duration(to - from)}`;
+export const gap = ({ from, to, late }: Election) => (late && to - from < 1 ? "unknown" : `${late ? "over " : ""}${duration(to - from)}`);
 
 /** The height of a lane, and of the bar in it. */
 export const LANE = 34;
@@ -149,7 +149,7 @@ export function Gaps({ elections, scale, y, height }: { elections: readonly Elec
           const half = text.length * 4;
           return { text, half, middle: Math.min(scale.width - half, Math.max(half, left + size / 2)) };
         };
-        const label = [`${gap(election)} without a leader`, gap(election)].map(place).find(({ half, middle }) => middle - half >= free);
+        const label = (gap(election) === "unknown" ? ["election"] : [`${gap(election)} without a leader`, gap(election)]).map(place).find(({ half, middle }) => middle - half >= free);
         if (label) free = label.middle + label.half + 8;
         return (
           <g class="gap">

@@ -26,7 +26,9 @@ const Json = ({ record }: { record: Envelope }): JSX.Element => <pre tabIndex={0
 
 function Records({ item, wanted }: { item: Item; wanted: string }): JSX.Element {
   const [limit, setLimit] = useState(RECORDS_STEP);
-  const all = item.records.map((record, i) => ({ record, text: item.texts[i]! }));
+  const rank = (record: Envelope): number => Number(record.name === "PartitionRecord");
+  // The cause comes before its effects on partitions, although the log may have it last.
+  const all = item.records.map((record, i) => ({ record, text: item.texts[i]! })).sort((a, b) => rank(a.record) - rank(b.record));
   // A search that found the change by some of its records shows only those.
   const shown = item.text.toLowerCase().includes(wanted) ? all : all.filter(({ text }) => text.toLowerCase().includes(wanted));
   return (

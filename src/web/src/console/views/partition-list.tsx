@@ -53,7 +53,7 @@ export function partitionCells(row: NamedPartition): ComponentChildren[] {
 }
 
 export const ReplicaLegend = (): JSX.Element => (
-  <span class="replicas key soft"><span class="behind">id</span> not in sync <span>+id</span> being added <span>−id</span> being removed</span>
+  <span class="replicas key soft"><span class="behind">id</span> not in sync <span>+id</span> joins <span>−id</span> leaves</span>
 );
 
 export function PartitionList({ search, empty }: { search: Search; empty: ComponentChildren }): JSX.Element {

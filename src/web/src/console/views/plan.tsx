@@ -86,6 +86,9 @@ export function PlanReview({ broker, plan, onStart }: { broker: number | null; p
   return (
     <>
       <Obstacles title="cannot move" items={plan.stuck} />
+      {plan.stuck.length > 0 && broker !== null && (
+        <p>Broker {broker} keeps these replicas. If a partition has no leader, <a href="#/partitions/offline">repair it</a> first.</p>
+      )}
       {plan.moves.length > 0 && (
         <div class="panel">
           <h2>The plan has {plural(plan.moves.length, "move")}</h2>

@@ -93,7 +93,8 @@ export function Timeline({ view, onView }: { view: View; onView: (view: View) =>
                 {x(at) > 28 && x(at) < width - 28 && <text x={x(at)} y={height - 6}>{view.span < 8_000 ? `${timeAndMillis(at).slice(6, -1)} s` : time(at)}</text>}
               </g>
             ))}
-            <Gaps elections={allElections.value} scale={place} y={TOP} height={rows.length * LANE} />
+            {/* The start of a cluster is no outage. */}
+            <Gaps elections={allElections.value.filter(({ before }) => before !== null)} scale={place} y={TOP} height={rows.length * LANE} />
             {rows.map((lane) => <Spans lane={lane} y={row.get(lane.id)!} scale={place} end={Math.min(present, to)} time={timeAndMillis} />)}
             {ballots.value.map((vote) => (
               <Ballot vote={vote} scale={place} y1={row.get(vote.voter)} y2={row.get(vote.candidate)} isNear={view.span <= NEAR_MS} time={timeAndMillis} />
