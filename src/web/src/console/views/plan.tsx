@@ -11,6 +11,7 @@ import { cancelPlan, isBusy, progress, startPlan, type Progress } from "../mover
 import { lacking } from "../session";
 import type { Plan } from "../types";
 import { Curl, Failure } from "../ui";
+import { ElectPreferred } from "./partition-list";
 
 /** Each move copies a whole partition, and competes with the clients for disks and the network. */
 const IN_FLIGHT_DEFAULT = 5;
@@ -50,6 +51,12 @@ export function PlanProgress({ state }: { state: Progress }): JSX.Element {
       {phase === "cancelled" && <p class="soft">Finished moves stay. Plan again to resume.</p>}
       <Failure error={state.error} />
       <Obstacles title="did not move" items={skipped.map(({ move, reason }) => ({ ...move, reason }))} />
+      {phase === "finished" && state.broker === null && (
+        <>
+          <p class="soft">A move that only reorders replicas keeps the leader. The cluster elects the preferred leaders within five minutes.</p>
+          <div class="tools"><ElectPreferred search={{}} /></div>
+        </>
+      )}
       {phase === "running" && <button onClick={cancelPlan}>Cancel the remaining moves</button>}
     </div>
   );
