@@ -29,7 +29,7 @@ const TWICE_EVERY: u64 = 10;
 
 /// Scenarios with runs that take seconds of real time, because they simulate hours or a full load.
 const LONG: &[&str] =
-    &["hours", "standard", "ten_minutes", "watchers", "polling_fleet", "kafka_upgrade"];
+    &["hours", "standard", "ten_minutes", "watchers", "secured", "polling_fleet", "kafka_upgrade"];
 
 /// The number of seeds to run for each scenario in `LONG`.
 const SEEDS_LONG: u64 = 6;

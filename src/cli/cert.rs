@@ -66,9 +66,9 @@ enum Command {
         /// The name under which it appears in logs
         #[arg(value_parser = name)]
         name: String,
-        /// read, write or admin
+        /// read, write or admin. Without a role, the certificate works only for Kafka
         #[arg(long)]
-        role: AccessRole,
+        role: Option<AccessRole>,
     },
     /// Add certificates to crl.pem
     Revoke {
@@ -175,7 +175,13 @@ impl Folder {
             .into_iter()
             .chain(named.iter().map(PathBuf::as_path))
             .find(|it| it.is_file())
-            .unwrap_or(file);
+            .ok_or_else(|| {
+                format!(
+                    "there is neither {} nor {}; check --dir",
+                    file.display(),
+                    named[1].display()
+                )
+            })?;
         let found = Certificate::all_in(&read_text(path)?)
             .map_err(|error| format!("{}: {error}", path.display()))?;
         if found.is_empty() {
@@ -198,7 +204,9 @@ pub(crate) fn run(Args { dir, days, force, command }: Args) -> Result<(), Failur
         }
         Command::Node { name, host } => (name, NODE_UNIT.to_owned(), host),
         Command::Broker { id: (id, role), host } => (format!("broker-{id}"), role.unit(), host),
-        Command::Client { name, role } => (name, role.unit(), Vec::new()),
+        Command::Client { name, role } => {
+            (name, role.map_or_else(|| "kafka".to_owned(), AccessRole::unit), Vec::new())
+        }
         Command::Revoke { files } => return revoke(&folder, &files),
         Command::Show { files } => return show(&folder, &files),
     };
@@ -233,7 +241,11 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
         &folder.open()?.revoke(&earlier, &revoked, TokioEnv.wall_clock())?,
         PUBLIC,
     )?;
-    print::result(format_args!("wrote {}; copy it to each node's --tls-crl", path.display()))
+    print::result(format_args!(
+        "revoked {}; copy {} to each node's --tls-crl",
+        revoked.iter().map(|it| it.subject.as_str()).collect::<Vec<_>>().join(" and "),
+        path.display()
+    ))
 }
 
 fn show(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {

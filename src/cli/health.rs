@@ -1,11 +1,13 @@
 //! `yakt health`: everything that needs attention, and an exit code.
 
+use futures_util::future::join_all;
 use serde_json::json;
 use yakt::api::Health;
+use yakt::node::{ClusterStatus, MemberStatus};
 
 use super::metadata::ids;
-use super::remote::Positional;
-use super::status::{Liveness, survey};
+use super::remote::{Positional, Remote};
+use super::status::{Liveness, SURVEY_LIMIT, survey};
 use super::{Failure, Reported, counted, print};
 
 /// Check the nodes, the brokers and the partitions.
@@ -55,6 +57,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     for (id, node) in nodes.iter().filter(|(_, it)| it.liveness != Liveness::Up) {
         problems.push(format!("node {id}: {}; see `yakt status`", node.liveness));
     }
+    problems.extend(open_nodes(&remote, &cluster).await);
     problems.extend(health.iter().flat_map(troubles));
     if args.json {
         let answer = json!({
@@ -82,6 +85,19 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         problems.iter().try_for_each(|problem| print::result(format_args!("- {problem}")))?;
     }
     if problems.is_empty() { Ok(()) } else { Err(Reported(std::process::ExitCode::FAILURE).into()) }
+}
+
+/// Names the nodes that admit everybody, if other nodes do not.
+async fn open_nodes(remote: &Remote, cluster: &ClusterStatus) -> Option<String> {
+    let ask = async |node: &MemberStatus| {
+        let caller = remote.node(&node.http).with_limit(SURVEY_LIMIT).caller().await;
+        Some((node.id, caller.ok()?.authenticates))
+    };
+    let answers = join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten();
+    let (closed, open): (Vec<_>, Vec<_>) = answers.partition(|(_, authenticates)| *authenticates);
+    let open: Vec<_> = open.iter().map(|(id, _)| id.to_string()).collect();
+    (!closed.is_empty() && !open.is_empty())
+        .then(|| format!("nodes without --auth admit everybody as an admin: {}", open.join(",")))
 }
 
 fn troubles(health: &Health) -> impl Iterator<Item = String> {

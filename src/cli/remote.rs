@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use yakt::access::Secret;
-use yakt::client::{Client, Connection, Credentials};
+use yakt::client::{Client, ClientError, Connection, Credentials};
 use yakt::config::{ConfigError, read_secret};
 use yakt::env::TokioEnv;
 use yakt::transport::TlsOptions;
@@ -123,7 +123,11 @@ impl Flags {
             (ca, is_plain) => ca.filter(|_| !is_plain),
         };
         let tls = ca.clone().map(|ca| TlsOptions::from_files(ca, identity, None));
-        let credentials = Credentials::new(&TokioEnv, self.token()?, tls)?;
+        let credentials =
+            Credentials::new(&TokioEnv, self.token()?, tls).map_err(|error| match error {
+                ClientError::InvalidRequest(why) => Failure::from(why),
+                other => other.into(),
+            })?;
         Ok(Remote { addrs: urls.into_iter().map(|url| url.addr).collect(), credentials, ca })
     }
 

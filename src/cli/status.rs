@@ -12,7 +12,7 @@ use super::remote::{Positional, Remote};
 use super::{Failure, print, table};
 
 /// Longest time that another member may take to answer.
-const SURVEY_LIMIT: Duration = Duration::from_secs(1);
+pub(super) const SURVEY_LIMIT: Duration = Duration::from_secs(1);
 
 /// Show the nodes of a cluster, and whether they run.
 #[derive(clap::Args)]
@@ -70,6 +70,10 @@ pub(super) async fn survey(remote: &Remote, cluster: &ClusterStatus) -> BTreeMap
         let liveness = match (leader, has_answered, &known.unreachable) {
             (Some(_), true, Some(_)) => Liveness::CutOff,
             (Some(_), _, None) | (None, true, _) => Liveness::Up,
+            // A follower in touch with a leader probes every member, too.
+            (None, false, None) if cluster.leader.is_some() && known.versions.is_some() => {
+                Liveness::Up
+            }
             _ => Liveness::Down,
         };
         let failure = known.unreachable.clone().map(|failure| (judge.node, failure));

@@ -33,7 +33,7 @@ fn framed<const N: usize>(columns: [&str; N], rows: Vec<[String; N]>) -> String 
 
 /// One line for each row, with at least two spaces between cells. A heading is one word.
 fn plain<const N: usize>(columns: [&str; N], mut rows: Vec<[String; N]>) -> String {
-    rows.insert(0, columns.map(|name| name.replace([' ', '-'], "_").to_uppercase()));
+    rows.insert(0, columns.map(|name| name.replace([' ', '-'], "_")));
     let widths: Vec<_> =
         (0..N).map(|n| rows.iter().map(|row| row[n].chars().count()).max()).collect();
     let line = |row: &[String; N]| {

@@ -83,6 +83,7 @@ fn the_outage_of_the_manual_is_found_and_repaired() {
     assert_eq!(operator.json("topics list --unavailable").as_array().unwrap().len(), 1);
     operator.expect(false, "partitions elect logs --unclean", "no replica is active");
     operator.expect(false, "partitions elect orders", "its first replica 3 is not active");
+    operator.expect(true, "brokers remove 3 --dry-run", "1 partition will be offline");
     operator.expect(false, "brokers drain 3 --max-moves 20", "1 partition cannot leave");
     operator.expect(true, &format!("partitions move logs {number} --to 1"), "moves");
     operator.expect(true, "partitions moves", &format!("logs {number} 1,3"));
@@ -132,11 +133,8 @@ fn a_drain_keeps_its_limit_and_can_be_resumed_and_cancelled() {
 #[test]
 fn changes_follow_their_options_and_text_stays_text() {
     let operator = Operator::with_brokers(1);
-    operator.expect(
-        true,
-        "configs set brokers num.partitions=4 metric.reporters=\u{1b}[2J\u{9b}x",
-        "2 configs",
-    );
+    operator.expect(true, "configs set broker:1 ssl.protocol=\u{1b}[2J\u{9b}x", "1 config");
+    operator.expect(true, "configs set brokers num.partitions=4", "1 config");
     operator.expect(true, "topics create t --dry-run", "could be created");
     operator.expect(
         true,
@@ -149,11 +147,11 @@ fn changes_follow_their_options_and_text_stays_text() {
     operator.expect(true, "configs describe topic:t --stale", "retention.ms 604800000 7d");
     operator.expect(true, "topics delete u --if-exists", "no topic u");
     for line in [
-        "configs describe brokers",
+        "configs describe broker:1",
         "brokers list",
         "brokers describe 1",
         "brokers list --json",
-        "configs describe brokers --json",
+        "configs describe broker:1 --json",
     ] {
         let said = operator.expect(true, line, "\\u");
         assert!(!said.contains(['\u{1b}', '\u{9b}', '\u{202e}', '│']), "{line}: {said}");

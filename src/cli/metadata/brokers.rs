@@ -60,18 +60,16 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             moves::run(&common, &client, Some(id), &pace).await
         }
         Command::Remove { broker } => {
-            if common.asks() {
-                let held = stored(&client, find(&client, broker).await?.fields.broker_id)
-                    .await?
-                    .rows
-                    .len();
+            if let Some(found) = client.broker(broker).await? {
+                warn_of_replicas(&client, found.fields.broker_id).await?;
                 common.confirm(format_args!(
-                    "Broker {broker} has {}. Unregister it for good?",
-                    counted(held, "replica")
+                    "Unregister broker {broker} ({})?",
+                    found.fields.broker_status
                 ))?;
             }
             let record = client.unregister_broker(broker).await?;
-            common.print_change(&record, format_args!("broker {broker} is closed"))
+            common
+                .print_change(&record, format_args!("broker {broker} is unregistered, and closed"))
         }
     }
 }
@@ -85,6 +83,23 @@ async fn find(
 
 async fn stored(client: &Client<TokioEnv>, id: BrokerId) -> Result<Listing, Failure> {
     Listing::read(client, "", None, |_, partition| partition.replicas.contains(&id)).await
+}
+
+async fn warn_of_replicas(client: &Client<TokioEnv>, id: BrokerId) -> Result<(), Failure> {
+    let rows = stored(client, id).await?.rows;
+    let last = rows.iter().filter(|(_, it)| it.fields.isr == [id]).count();
+    if !rows.is_empty() {
+        print::notice(format_args!(
+            "broker {id} still has {}. {} without it. `yakt brokers drain {id}` moves them first.\n",
+            counted(rows.len(), "replica"),
+            if last == 0 {
+                "No partition is offline".to_owned()
+            } else {
+                counted(last, "partition") + " will be offline"
+            },
+        ));
+    }
+    Ok(())
 }
 
 async fn describe(

@@ -143,7 +143,7 @@ impl<E: Env, M: Machine> Gate<E, M> {
 fn lacking(principal: &Principal, declared: Option<Need>) -> Problem {
     match declared {
         Some(need) => principal.forbidden(format_args!("do this; it needs the role {need}")),
-        None => principal.forbidden("do this; it needs the role admin, or there is no such route"),
+        None => principal.forbidden("do this; it needs the role admin"),
     }
 }
 

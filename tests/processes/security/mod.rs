@@ -195,6 +195,13 @@ fn a_running_cluster_turns_on_tls_and_replaces_its_authority() {
             .unwrap_err()
             .contains("authority")
     );
+    cluster.terminate(2);
+    let mut open = cluster.command(2);
+    open.current_dir(cluster.directory.path()).args(words("--tls-cert=node-2.pem --tls-ca=ca.pem"));
+    cluster.run(2, open);
+    wait_for("the open node is named", || {
+        attempt(&cluster, "health", &ADMIN).err().filter(|said| said.contains("as an admin: 2"))
+    });
     // A secured node that refuses this command still runs.
     cluster.kill(3);
     refuses(&cluster, &["recover", "--yes", "node-3"], "may still run");

@@ -60,7 +60,14 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let uuid = find(&client, &topic).await?.topic.fields.uuid;
             let request = ReassignPartitionRequest { topic: uuid, partition_id, replicas };
             let record = client.reassign_partition(&request).await?;
-            common.print_change(&record, format_args!("partition {partition} of {topic} moves"))
+            let waits = record.fields.leader.is_none();
+            let note = if waits {
+                " once it has a leader; see `yakt partitions elect --help`"
+            } else {
+                ""
+            };
+            common
+                .print_change(&record, format_args!("partition {partition} of {topic} moves{note}"))
         }
         Command::Cancel { topic, partition } => {
             let partition_id = PartitionId::try_from(partition)?;

@@ -209,7 +209,8 @@ mod tests {
             });
             status.nodes.push(serde_json::from_value(member).unwrap());
         }
-        let expected = "connect-src 'self' http://10.0.0.1:5011 http://node-2:80";
+        let expected = "connect-src 'self' http://10.0.0.1:5011 https://10.0.0.1:5011 \
+                        http://node-2:80 https://node-2:80";
         assert!(policy(&status).ends_with(expected), "{}", policy(&status));
     }
 }
