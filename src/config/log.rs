@@ -122,7 +122,7 @@ impl Log {
         self.flush();
     }
 
-    /// Waits up to [`FLUSH_LIMIT`] for all queued lines to be written.
+    /// Waits briefly for all queued lines to be written.
     pub fn flush(&self) {
         let deadline = Instant::now() + FLUSH_LIMIT;
         while self.waiting.load(Ordering::Acquire) > 0 && Instant::now() < deadline {

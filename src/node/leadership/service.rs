@@ -117,6 +117,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             service: Arc::clone(&self.service),
             // A service proposes and reads. It serves neither metrics nor routes.
             sources: crate::node::metrics::Sources::default(),
+            #[cfg(feature = "http")]
             routes: OnceLock::new(),
         };
         Node { parts: Arc::new(parts) }
