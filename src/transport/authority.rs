@@ -66,7 +66,7 @@ pub enum Key {
 impl Key {
     fn create(self) -> Result<KeyPair, rcgen::Error> {
         match self {
-            Self::Random => KeyPair::generate(),
+            Self::Random => KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256),
             Self::Seeded(seed) => KeyPair::try_from([&ED25519_START[..], &seed].concat()),
         }
     }
@@ -209,5 +209,15 @@ impl Authority {
             key_identifier_method: KeyIdMethod::Sha256,
         };
         Ok(list.signed_by(&self.issuer)?.pem()?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_random_key_has_the_fast_curve() {
+        assert_eq!(Key::Random.create().unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
     }
 }

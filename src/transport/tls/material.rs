@@ -60,11 +60,20 @@ fn unusable(error: rustls::Error) -> String {
     }
 }
 
+fn provider() -> rustls::crypto::CryptoProvider {
+    use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange; it needs no CMake")]
+    let mut provider = rustls::crypto::ring::default_provider();
+    // rustls prefers P-384, for which ring has only slow, portable code. A new leader makes many
+    // handshakes on the thread that must send its heartbeats.
+    provider.kx_groups = vec![X25519, SECP256R1, SECP384R1];
+    provider
+}
+
 impl Material {
     /// `host` is that of the node. A client has none.
     pub(super) fn new(pem: &Pem, clock: &Arc<Clock>, host: Option<&str>) -> Result<Self, String> {
-        #[expect(deprecated, reason = "ring has no post-quantum key exchange; it needs no CMake")]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(provider());
         let authorities = chain(&pem.ca).map_err(|error| format!("the authorities: {error}"))?;
         let described = authorities.iter().filter_map(|it| Certificate::of(it).ok());
         let authority = described.min_by_key(|it| it.not_after);
