@@ -30,10 +30,17 @@ def is_lenient(name: str, value: object) -> bool:
     return name in SCALARS and value is not None
 
 
+def may_be_mistyped_move(case: Any) -> bool:
+    """Whether a move has an unknown field instead of `replicas`. It must not count as a cancellation."""
+    if case.path != "/reassign_partition" or not isinstance(case.body, dict):
+        return False
+    return "replicas" not in case.body and not case.body.keys() <= {"topicUUID", "partitionId", "validateOnly"}
+
+
 def filter_case(_context: object, case: Any) -> bool:
-    """Drops the cases that count as illegal, but may be legal in a lenient form."""
+    """Drops the cases that count as illegal, but may be legal in a lenient form, and mistyped moves."""
     is_negative = case.meta is not None and case.meta.generation.mode.is_negative
-    return not (is_negative and is_lenient("", case.body))
+    return not (is_lenient("", case.body) if is_negative else may_be_mistyped_move(case))
 
 
 schemathesis.hook(filter_case)
