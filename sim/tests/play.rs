@@ -32,12 +32,12 @@ use yakt_sim::record::steps::StepKind;
 use yakt_sim::record::{Verdict, Violation};
 use yakt_sim::{SimEnv, World, WorldConfig, simulate};
 
-/// A run of one second without clients, with `faults` at its start.
+/// A run without clients, with `faults` at its start. It outlasts a few split votes.
 fn short(faults: Vec<Fault>) -> Schedule {
     let drawn = find(SYSTEM, "standard").unwrap().draw(1).unwrap();
     Schedule {
         settings: yakt_sim::faults::Settings {
-            duration_millis: 1_000,
+            duration_millis: 3_000,
             clock_millis: vec![],
             drift_ppm: vec![],
             ..drawn.settings

@@ -4,8 +4,6 @@
 //! node that removed itself answers with the last status that it knew. The status does not show
 //! snapshots, so the request for a snapshot is answered with 204 and no body.
 
-use std::time::Duration;
-
 use axum::Json;
 use axum::extract::{Request, State};
 use axum::http::{StatusCode, header};
@@ -23,6 +21,7 @@ use super::extract::{Member, MemberPath};
 use super::fields::Reading;
 use super::instance::{Instance, instance};
 use super::problem::Problem;
+use super::ready_limit::ready_limit;
 use super::tokens;
 use super::validation::{self, Validation, WITHOUT_BODY};
 use crate::env::Env;
@@ -288,10 +287,6 @@ async fn healthy() -> &'static str {
     "ok\n"
 }
 
-/// Longest time that `/readyz` waits for the leader to confirm its leadership. It is shorter than
-/// the usual timeout of a probe, 1 s. Heartbeats above 150 ms stretch it.
-pub const READY_LIMIT: Duration = Duration::from_millis(900);
-
 /// Check that the node can serve requests
 ///
 /// The node is ready if it reaches a leader that confirms its leadership and can commit entries.
@@ -310,9 +305,4 @@ async fn ready<E: Env, M: Machine>(
         Ok(()) => Ok((instance(&node), "ok\n")),
         Err(reason) => Err(Problem::new(Code::NOT_READY, reason)),
     }
-}
-
-/// [`READY_LIMIT`] for the heartbeats of `node`.
-pub(super) fn ready_limit<E: Env, M: Machine>(node: &Node<E, M>) -> Duration {
-    node.options().raft.stretch(READY_LIMIT)
 }

@@ -5,7 +5,7 @@ use axum::http::header;
 use axum::response::{IntoResponse, Response};
 use prometheus_client::encoding::prometheus_text::CONTENT_TYPE;
 
-use super::cluster::ready_limit;
+use super::ready_limit::ready_limit;
 use crate::env::Env;
 use crate::machine::Machine;
 use crate::node::Node;

@@ -73,6 +73,7 @@ mod origin;
 mod overload;
 mod problem;
 pub mod query;
+mod ready_limit;
 mod rebinding;
 pub mod server;
 mod slots;
@@ -82,11 +83,12 @@ mod warning;
 
 use only::only;
 
-pub use cluster::{READY_LIMIT, cluster_description, cluster_routes};
+pub use cluster::{cluster_description, cluster_routes};
 pub use code::Code;
 pub use instance::INSTANCE_HEADER;
 pub use metrics::metrics;
 pub use problem::Problem;
+pub use ready_limit::READY_LIMIT;
 pub use tokens::{CallerStatus, NewToken, TokenRequest};
 pub use warning::warn_of_ignored;
 

@@ -61,12 +61,12 @@ fn unusable(error: rustls::Error) -> String {
 }
 
 fn provider() -> rustls::crypto::CryptoProvider {
-    use rustls::crypto::ring::kx_group::{SECP256R1, SECP384R1, X25519};
+    use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
     #[expect(deprecated, reason = "ring has no post-quantum key exchange; it needs no CMake")]
     let mut provider = rustls::crypto::ring::default_provider();
-    // rustls prefers P-384, for which ring has only slow, portable code. A new leader makes many
-    // handshakes on the thread that must send its heartbeats.
-    provider.kx_groups = vec![X25519, SECP256R1, SECP384R1];
+    // A server of rustls chooses P-384 wherever it can, and ring has only slow, portable code for
+    // it. A new leader makes many handshakes on the thread that must send its heartbeats.
+    provider.kx_groups = vec![X25519, SECP256R1];
     provider
 }
 
