@@ -45,7 +45,7 @@ def spec():
         "leader": {"method": "GET", "path": "/cluster", "eq": ["leader", "node"]},
         "write": {"method": "POST", "path": "/create_topic", "body": f'{{"name":"t-@n@-{PAD}"}}', "ok_substr": "topicUUID"},
         "reads": {"linearizable read": read, "local read": {**read, "path": read["path"] + "?consistency=stale"}},
-        "bench": [str(ROOT / "target/release/yakt"), "bench", "--connections", "{conns}", "--duration", "{secs}", "--mix", "writes=1", "--json", "{target}"],
+        "bench": [str(ROOT / "target/release/yakt"), "bench", "--connections", "{conns}", "--duration", "{secs}", "--mix", "writes=1", "--keep", "--json", "{target}"],
     }
 
 

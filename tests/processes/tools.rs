@@ -133,7 +133,6 @@ fn a_drain_keeps_its_limit_and_can_be_resumed_and_cancelled() {
 #[test]
 fn changes_follow_their_options_and_text_stays_text() {
     let operator = Operator::with_brokers(1);
-    operator.expect(true, "configs set broker:1 ssl.protocol=\u{1b}[2J\u{9b}x", "1 config");
     operator.expect(true, "configs set brokers num.partitions=4", "1 config");
     operator.expect(true, "topics create t --dry-run", "could be created");
     operator.expect(
@@ -146,14 +145,13 @@ fn changes_follow_their_options_and_text_stays_text() {
     operator.expect(true, "topics delete t --dry-run", "nothing was changed");
     operator.expect(true, "configs describe topic:t --stale", "retention.ms 604800000 7d");
     operator.expect(true, "topics delete u --if-exists", "no topic u");
-    for line in [
-        "configs describe broker:1",
-        "brokers list",
-        "brokers describe 1",
-        "brokers list --json",
-        "configs describe broker:1 --json",
+    for (succeeds, line) in [
+        (true, "brokers list"),
+        (true, "brokers describe 1"),
+        (true, "brokers list --json"),
+        (false, "cert show \u{1b}[2J\u{9b}x"),
     ] {
-        let said = operator.expect(true, line, "\\u");
+        let said = operator.expect(succeeds, line, "\\u");
         assert!(!said.contains(['\u{1b}', '\u{9b}', '\u{202e}', '│']), "{line}: {said}");
     }
     assert_eq!(operator.json("brokers list")[0]["fields"]["brokerHost"], "a\u{202e}b");
