@@ -1,13 +1,16 @@
-"""Keeps schemathesis from expecting a refusal of the lenient forms in docs/api.md.
+"""Tells schemathesis the rules of docs/api.md, "Input", that no schema can state.
 
 A node reads "7" as a number, and 7 as a config's value. A schema cannot allow the first without
-losing the number's range, so the API's description says both in words.
+losing the number's range. A node also refuses an unknown name that resembles a known one.
+
+The hook drops only these two verdicts. Every other check still judges the same answer.
 """
 
 import re
 from typing import Any
 
 import schemathesis  # type: ignore[import-not-found]
+from schemathesis.openapi import checks  # type: ignore[import-not-found]
 
 NUMBER_OR_FLAG = re.compile(r"\s*([-+]?\d+(\.\d+)?(e[-+]?\d+)?|true|false)\s*", re.IGNORECASE)
 
@@ -30,17 +33,20 @@ def is_lenient(name: str, value: object) -> bool:
     return name in SCALARS and value is not None
 
 
-def may_be_mistyped_move(case: Any) -> bool:
-    """Whether a move has an unknown field instead of `replicas`. It must not count as a cancellation."""
-    if case.path != "/reassign_partition" or not isinstance(case.body, dict):
+def repeats_fields(body: object) -> bool:
+    """Whether an envelope repeats one of its fields beside `fields`, with the same value."""
+    if not isinstance(body, dict) or not isinstance(body.get("fields"), dict):
         return False
-    return "replicas" not in case.body and not case.body.keys() <= {"topicUUID", "partitionId", "validateOnly"}
+    return any(name != "name" and name in body and body[name] == it for name, it in body["fields"].items())
 
 
-def filter_case(_context: object, case: Any) -> bool:
-    """Drops the cases that count as illegal, but may be legal in a lenient form, and mistyped moves."""
-    is_negative = case.meta is not None and case.meta.generation.mode.is_negative
-    return not (is_lenient("", case.body) if is_negative else may_be_mistyped_move(case))
+def filter_failure(_context: object, failure: object, case: Any, response: Any) -> bool:
+    """Whether `failure` counts."""
+    if isinstance(failure, checks.AcceptedNegativeData):
+        return not (is_lenient("", case.body) or repeats_fields(case.body))
+    if isinstance(failure, checks.RejectedPositiveData):
+        return " is unknown; " not in response.text
+    return True
 
 
-schemathesis.hook(filter_case)
+schemathesis.hook(filter_failure)

@@ -123,7 +123,10 @@ impl<T: RecordRequest> PartialSchema for Body<T> {
     fn schema() -> RefOr<Schema> {
         let name =
             ObjectBuilder::new().schema_type(Type::String).enum_values(Some([T::Record::NAME]));
+        let misplaced = names_of::<T>().iter().filter(|field| !ENVELOPE.contains(field));
+        let misplaced: Vec<_> = misplaced.map(|field| json!({ "required": [field] })).collect();
         let envelope = ObjectBuilder::new()
+            .extensions(Some(Extensions::from_iter([("not", json!({ "anyOf": misplaced }))])))
             .description(Some(format!("The same fields in a {}'s envelope.", T::Record::NAME)))
             .property("type", ignored())
             .property("name", name)
