@@ -50,6 +50,9 @@ fn times(number: &str, unit: u128) -> Option<u64> {
 
 /// Parses a duration such as `7d`, `1.5h`, `1h30m` or `500ms`. A number needs its unit.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
+    if text.split(|c: char| !c.is_alphabetic()).any(|unit| unit == "M") {
+        return Err("M could be minutes or months; write m, or a number of days".to_owned());
+    }
     let wrong = || "expected a duration such as 7d or 1h30m; the units are ms, s, m, h, d and w";
     millis(&text.to_ascii_lowercase()).map(Duration::from_millis).ok_or_else(|| wrong().to_owned())
 }
@@ -91,7 +94,7 @@ mod tests {
         {
             assert_eq!(parse_duration(text), Ok(Duration::from_millis(millis)), "{text}");
         }
-        for text in ["", "7", "d", "-1d", "1h30", "1y", "99999999999999999w"] {
+        for text in ["", "7", "d", "-1d", "1h30", "1y", "1M", "99999999999999999w"] {
             assert!(parse_duration(text).is_err(), "{text}");
         }
     }

@@ -40,6 +40,11 @@ pub struct Validation {
     validate_only: Option<bool>,
 }
 
+/// Whether `name` stands for `validateOnly`, or resembles it.
+pub fn is_its_name(name: &str) -> bool {
+    resembles_validate_only(name)
+}
+
 /// Whether the query in `head` asks for a check. It is the only parameter of a write. A parameter
 /// that stands for one of the body's `fields` is refused, because it would have no effect.
 pub fn in_query(head: &Parts, fields: &[&'static str], reading: &Reading) -> Result<bool, Problem> {

@@ -75,6 +75,11 @@ fn a_doubtful_name_is_refused_and_changes_nothing() {
     }
     let cancel = json!({"topicUUID": uuid, "partitionId": 0, "replicas": null});
     assert!(detail(&post(addr, "/reassign_partition?replicas=4", &cancel)).contains("in the body"));
+    let bare = json!({"topicUUID": uuid, "partitionId": 0});
+    assert!(detail(&post(addr, "/reassign_partition?to=4", &bare)).contains("mean replicas?"));
+    let config = json!({"name": "retention.ms", "operation": "SET", "value": "1", "dryRun": true});
+    let nested = json!({"resourceType": "TOPIC", "resourceName": "t", "configs": [config]});
+    assert!(detail(&post(addr, "/alter_configs", &nested)).contains("at the top of the body"));
     let both = json!({"topicUUID": uuid, "partitionId": 0, "replicas": null, "newReplicas": [4]});
     assert!(detail(&post(addr, "/reassign_partition", &both)).contains("did you mean replicas?"));
     assert!(
@@ -82,9 +87,12 @@ fn a_doubtful_name_is_refused_and_changes_nothing() {
             .contains("no envelope")
     );
     assert_eq!(partitions(addr, "t")[0]["addingReplicas"], json!([2, 3]));
-    for (path, known) in
-        [("/get_partitions?helth=leaderless", "health"), ("/watch/0?kind=TopicRecord", "kinds")]
-    {
+    for (path, known) in [
+        ("/get_partitions?helth=leaderless", "health"),
+        ("/get_partitions?offline=true", "health"),
+        ("/plan_moves?broker=1", "drain"),
+        ("/watch/0?kind=TopicRecord", "kinds"),
+    ] {
         assert!(detail(&Request::get(path).ask(addr)).ends_with(&format!("did you mean {known}?")));
     }
     for (body, cause) in [
@@ -94,6 +102,9 @@ fn a_doubtful_name_is_refused_and_changes_nothing() {
         (json!({"name": "x", "checkOnly": true}), "did you mean validateOnly?"),
         (json!({"name": "x", "options": {"validateOnly": true}}), "beside it"),
         (json!({"name": "x", "retention.ms": 5}), "send it in `configs`"),
+        (json!({"name": "x", "retentionMs": 5}), "send it in `configs`"),
+        (json!({"name": "x", "cleanup_policy": "compact"}), "send it in `configs`"),
+        (json!({"name": "x", "settings": {}}), "did you mean configs?"),
         (json!({"fields": {"name": "x"}, "partitions": 2}), "belongs into `fields`"),
     ] {
         let detail = detail(&post(addr, "/create_topic", &body));

@@ -184,12 +184,12 @@ pub(super) async fn reassign<E: Env>(
     let known = names_of::<ReassignPartitionRequest>();
     write.take_validation(known)?;
     write.reading.respell(&mut write.members, known)?;
-    // Without `replicas`, the request cancels. So any other field may be meant as the replicas.
+    // Without `replicas`, the request cancels. So any other name may be meant as the replicas.
     if !write.members.contains_key("replicas")
         && !write.members.contains_key("fields")
-        && let Some(other) = write.members.keys().find(|name| !known.contains(&name.as_str()))
+        && let Some(other) = write.unknown_name(known)
     {
-        let other = quoted(other);
+        let other = quoted(&other);
         let detail = format!(
             "{other} is unknown; did you mean replicas? To cancel a move, send replicas as null"
         );

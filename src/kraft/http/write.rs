@@ -19,7 +19,7 @@ use crate::http::fields::{Reading, names_of};
 use crate::http::idempotency::key_of;
 use crate::http::validation::{self, Validation};
 use crate::http::{Code, Problem, warn_of_ignored};
-use crate::kraft::metadata::Record;
+use crate::kraft::metadata::{Record, ResourceType, config_definitions};
 use crate::kraft::service::{Service, WriteOptions};
 use crate::machine::{IDEMPOTENCY_KEY_BYTES_MAX, IdempotencyKey};
 use crate::quote::quoted;
@@ -96,6 +96,13 @@ impl Incoming {
         Ok(())
     }
 
+    /// A name in the query or the body that is neither `known` nor `validateOnly`.
+    pub(super) fn unknown_name(&self, known: &[&str]) -> Option<String> {
+        let query = form_urlencoded::parse(self.head.uri.query().unwrap_or_default().as_bytes());
+        let mut names = self.members.keys().cloned().chain(query.map(|(name, _)| name.into()));
+        names.find(|name| !known.contains(&name.as_str()) && !validation::is_its_name(name))
+    }
+
     /// Reads the members as a `T`.
     pub(super) fn finish<T: DeserializeOwned>(mut self) -> Result<(T, WriteOptions), Problem> {
         let known = names_of::<T>();
@@ -106,6 +113,11 @@ impl Incoming {
         self.options.validate_only |= validation::in_query(&self.head, known, &self.reading)?;
         self.take_validation(known)?;
         let request = parse_with(&Value::Object(self.members), &mut self.reading)?;
+        if let Some(name) = self.reading.ignored().iter().find(|it| validation::is_its_name(it)) {
+            let detail =
+                format!("{} is unknown; send validateOnly at the top of the body", quoted(name));
+            return Err(Problem::new(Code::INVALID_FIELD, detail));
+        }
         if known.contains(&"configs")
             && let Some(config) = self.reading.ignored().iter().find(|name| is_config(name))
         {
@@ -117,9 +129,15 @@ impl Incoming {
     }
 }
 
-/// Whether `name` is written like a config, such as `retention.ms`.
+/// Whether `name` is written like a config, or is a topic's config in another style, such as
+/// `retentionMs`.
 fn is_config(name: &str) -> bool {
-    name.contains('.') && name.chars().all(|c| c.is_ascii_lowercase() || c == '.')
+    fn letters(name: &str) -> impl Iterator<Item = char> {
+        name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase())
+    }
+    let mut known = config_definitions(ResourceType::Topic).iter();
+    (name.contains('.') && name.chars().all(|c| c.is_ascii_lowercase() || c == '.'))
+        || known.any(|config| letters(config.name).eq(letters(name)))
 }
 
 /// A write whose body has the fields of a `T`.
