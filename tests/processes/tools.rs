@@ -180,3 +180,52 @@ fn a_follower_and_a_watch_report_dead_nodes() {
     operator.wait("health", "the quorum does not serve");
     operator.expect(true, "topics list --stale", "seen");
 }
+
+#[test]
+fn brokers_that_leave_together_get_no_replicas_and_a_lost_target_gets_no_more() {
+    let operator = Operator::with_brokers(4);
+    let topics = [("a", json!([[1], [2]])), ("b", json!([[1, 2]])), ("c", json!([[1, 2, 3]]))];
+    for (name, assignments) in topics {
+        operator.post("/create_topic", &json!({ "name": name, "assignments": assignments }));
+    }
+    let plan = operator.json("brokers drain 1 2 --dry-run");
+    let targets = plan["moves"].as_array().unwrap().iter().map(|it| it["target"].to_string());
+    let stay: Vec<_> = targets.map(|target| target.contains(['1', '2'])).collect();
+    assert_eq!(stay, [false, false, false, true], "{plan}");
+    assert_eq!(plan["stuck"][0]["topic"], "c");
+    operator.expect(false, "brokers drain 1,2 --dry-run", "1 partition cannot leave");
+    operator.expect(false, "brokers drain 1 9 --dry-run", "no broker 9");
+
+    for name in ["a", "b", "c"] {
+        operator.expect(true, &format!("topics delete {name}"), "deleted");
+    }
+    operator.post("/create_topic", &json!({ "name": "u", "assignments": [[1], [1], [1]] }));
+    let log = operator.0.directory.path().join("drain.log");
+    let _drain = Process::start(&mut operator.command("brokers drain 1 --max-moves 1"), &log);
+    let moving = || operator.json("partitions moves").get(0).map(|it| it["fields"].clone());
+    let mut first = wait_for("a move begins", moving);
+    let kept = first["addingReplicas"][0].clone();
+    for id in [2, 3, 4].into_iter().filter(|id| kept != *id) {
+        operator.post("/update_broker", &json!({ "brokerId": id, "brokerStatus": "FENCED" }));
+    }
+    let leader = operator.json("brokers describe 1")["broker"]["fields"].clone();
+    first["ISR"] = first["replicas"].clone();
+    for field in ["brokerId", "brokerEpoch"] {
+        first[field] = leader[field].clone();
+    }
+    let fields = "topicUUID partitionId leaderEpoch partitionEpoch ISR brokerId brokerEpoch";
+    let caught_up = fields.split(' ').map(|it| (it.to_owned(), first[it].clone()));
+    operator.post("/alter_partition", &Value::Object(caught_up.collect()));
+    assert_eq!(wait_for("the next move begins", moving)["addingReplicas"], json!([kept]));
+}
+
+#[test]
+fn a_name_that_is_the_uuid_of_another_topic_means_the_named_one() {
+    let operator = Operator::with_brokers(1);
+    let first = operator.json("topics create precious");
+    let uuid = first["fields"]["topicUUID"].as_str().unwrap();
+    operator.expect(true, &format!("topics create {uuid} --partitions 2"), "is created");
+    assert_eq!(operator.json(&format!("topics describe {uuid}")).as_array().unwrap().len(), 2);
+    operator.expect(true, &format!("topics delete {uuid}"), "is deleted");
+    assert_eq!(operator.json("topics list"), json!([first]));
+}

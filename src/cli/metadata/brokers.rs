@@ -18,10 +18,11 @@ pub(crate) enum Command {
         /// The broker's id
         broker: BrokerRef,
     },
-    /// Move all replicas off a broker. The same command resumes after an interruption
+    /// Move all replicas off brokers. The same command resumes after an interruption
     Drain {
-        /// The broker's id
-        broker: BrokerRef,
+        /// The brokers' ids. Name all that will leave, so that none gets the replicas of another
+        #[arg(value_name = "BROKER", value_delimiter = ',', required = true)]
+        brokers: Vec<BrokerRef>,
         #[command(flatten)]
         pace: moves::Pace,
     },
@@ -55,9 +56,14 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Describe { broker } => {
             describe(&common, &client, find(&client, broker).await?).await
         }
-        Command::Drain { broker, pace } => {
-            let id = find(&client, broker).await?.fields.broker_id;
-            moves::run(&common, &client, Some(id), &pace).await
+        Command::Drain { brokers, pace } => {
+            let mut drain = Vec::new();
+            for broker in brokers {
+                drain.push(find(&client, broker).await?.fields.broker_id);
+            }
+            drain.sort();
+            drain.dedup();
+            moves::run(&common, &client, &drain, &pace).await
         }
         Command::Remove { broker } => {
             if let Some(found) = client.broker(broker).await? {

@@ -53,7 +53,12 @@ pub(super) struct Common {
 
 impl Common {
     pub(super) async fn client(&self) -> Result<Client<TokioEnv>, Failure> {
-        let client = self.remote.open()?.client();
+        let mut remote = self.remote.open()?;
+        if self.dry_run {
+            // During an upgrade, the next node may run a release that would make the change.
+            remote.addrs = vec![remote.first_node().await.1.to_owned()];
+        }
+        let client = remote.client();
         let client = if self.stale { client.with_stale_reads() } else { client };
         if self.dry_run { super::dry(client).await } else { Ok(client) }
     }

@@ -10,7 +10,7 @@ use yakt::api::{ElectionType, MovePlan, PartitionName, PlannedMove, ReassignPart
 use yakt::client::{Client, ClientError};
 use yakt::config::parse_duration;
 use yakt::env::TokioEnv;
-use yakt::metadata::{BrokerId, BrokerRef, PartitionRecord};
+use yakt::metadata::{BrokerId, BrokerRef};
 
 use super::elect::{self, name_of};
 use super::partitions::{Listing, Troubled};
@@ -43,20 +43,20 @@ pub(crate) struct Pace {
     /// Fail after this time, such as 2h; the running moves go on
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Duration>,
-    /// Cancel the running moves: those off this broker, or all for `yakt rebalance`
+    /// Cancel the running moves: those off these brokers, or all for `yakt rebalance`
     #[arg(long)]
     cancel: bool,
 }
 
 pub(crate) async fn rebalance(Args { pace, common }: Args) -> Result<(), Failure> {
-    run(&common, &common.client().await?, None, &pace).await
+    run(&common, &common.client().await?, &[], &pace).await
 }
 
-/// Empties the broker `drain`, or evens out all brokers.
+/// Empties the brokers `drain`. Without any, it evens out all brokers.
 pub(super) async fn run(
     common: &Common,
     client: &Client<TokioEnv>,
-    drain: Option<BrokerId>,
+    drain: &[BrokerId],
     pace: &Pace,
 ) -> Result<(), Failure> {
     if common.stale && !common.dry_run {
@@ -100,10 +100,14 @@ pub(super) async fn run(
     let done = counted(job.done, "move");
     match drain {
         _ if common.json => Ok(()),
-        Some(id) => print::result(format_args!(
+        [] => print::result(format_args!("the brokers are balanced after {done}")),
+        [id] => print::result(format_args!(
             "broker {id} is empty after {done}. Stop it, and run `yakt brokers remove {id}`"
         )),
-        None => print::result(format_args!("the brokers are balanced after {done}")),
+        _ => print::result(format_args!(
+            "brokers {} are empty after {done}. Stop each, and run `yakt brokers remove ID`",
+            ids(drain)
+        )),
     }
 }
 
@@ -152,7 +156,7 @@ fn stuck(plan: &MovePlan) -> Result<(), Failure> {
 
 struct Job<'a> {
     client: &'a Client<TokioEnv>,
-    drain: Option<BrokerId>,
+    drain: &'a [BrokerId],
     limit: usize,
     done: usize,
     begun: Instant,
@@ -161,8 +165,9 @@ struct Job<'a> {
 }
 
 impl Job<'_> {
-    fn concerns(&self, partition: &PartitionRecord) -> bool {
-        self.drain.is_none_or(|id| partition.replicas.contains(&id))
+    /// Whether this job is about one of `brokers`.
+    fn concerns(&self, brokers: &[BrokerId]) -> bool {
+        self.drain.is_empty() || brokers.iter().any(|id| self.drain.contains(id))
     }
 
     async fn reassign(
@@ -181,15 +186,19 @@ impl Job<'_> {
 
     async fn cancel(&self, common: &Common) -> Result<(), Failure> {
         let mut running = self.client.reassignments().await?;
-        running.retain(|it| self.drain.is_none_or(|id| it.fields.removing.contains(&id)));
+        running.retain(|it| self.concerns(&it.fields.removing));
         if !running.is_empty() {
             common.confirm(format_args!("Cancel {}?", counted(running.len(), "move")))?;
         }
-        let mut cancelled = Vec::new();
+        let (mut cancelled, mut refused) = (Vec::new(), 0);
         for name in running.iter().map(|it| name_of(&it.fields)) {
             match self.reassign(name, None).await {
                 Ok(()) => cancelled.push(name),
                 Err(error) if matches!(error.code(), Some("no_reassignment" | "unknown_topic")) => {
+                }
+                Err(error @ ClientError::Refused { status: 409, .. }) => {
+                    print::notice(format_args!("{error}\n"));
+                    refused += 1;
                 }
                 Err(error) => return Err(error.into()),
             }
@@ -197,7 +206,15 @@ impl Job<'_> {
         common.print_change(
             &cancelled,
             format_args!("cancelled {}", counted(cancelled.len(), "move")),
-        )
+        )?;
+        match refused {
+            0 => Ok(()),
+            _ => Err(format!(
+                "{} cannot be cancelled; see `yakt partitions moves`",
+                counted(refused, "move")
+            )
+            .into()),
+        }
     }
 
     /// Carries out `plan`, and then plans again, because partitions may have been added or changed.
@@ -214,9 +231,25 @@ impl Job<'_> {
         let astray =
             partitions.filter(|it| listing.leader(it) != it.replicas.first().copied()).map(name_of);
         let astray: Vec<_> =
-            astray.filter(|name| self.drain.is_none() || self.moved.contains(name)).collect();
+            astray.filter(|name| self.drain.is_empty() || self.moved.contains(name)).collect();
         elect::request(self.client, ElectionType::Preferred, &astray).await?;
         stuck(&plan)
+    }
+
+    /// Whether the partition is unchanged since the plan, and its new brokers are still active.
+    /// Otherwise the next plan deals with it.
+    async fn is_current(
+        &self,
+        name: PartitionName,
+        planned: &PlannedMove,
+    ) -> Result<bool, ClientError> {
+        for id in planned.target.iter().filter(|id| !planned.replicas.contains(id)) {
+            if !self.client.broker((*id).into()).await?.is_some_and(|it| it.fields.is_active()) {
+                return Ok(false);
+            }
+        }
+        let now = self.client.partition(name).await?;
+        Ok(now.is_some_and(|it| it.fields.replicas == planned.replicas))
     }
 
     /// Makes the `waiting` moves, and waits for the end of all moves that concern this job. Returns
@@ -229,7 +262,7 @@ impl Job<'_> {
             let own: BTreeSet<_> = running
                 .iter()
                 .map(|it| &it.fields)
-                .filter(|it| self.concerns(it))
+                .filter(|it| self.concerns(&it.replicas))
                 .map(name_of)
                 .collect();
             for (name, planned) in
@@ -264,13 +297,7 @@ impl Job<'_> {
             for planned in waiting.drain(..free) {
                 let name =
                     PartitionName { topic: planned.topic_uuid, partition_id: planned.partition_id };
-                // The next plan deals with a partition that has changed since this one.
-                if self
-                    .client
-                    .partition(name)
-                    .await?
-                    .is_some_and(|it| it.fields.replicas == planned.replicas)
-                {
+                if self.is_current(name, &planned).await? {
                     self.reassign(name, Some(&planned.target)).await?;
                     begun.insert(name, planned);
                 }

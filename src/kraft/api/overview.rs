@@ -21,7 +21,7 @@ pub struct Health {
     pub offset: Timestamp,
     /// The brokers that are not closed.
     pub brokers: usize,
-    /// Those whose status is not `ALIVE`.
+    /// Those that are fenced, or shutting down.
     pub fenced_brokers: Vec<BrokerId>,
     /// All topics.
     pub topics: usize,
@@ -37,7 +37,7 @@ pub struct Health {
     pub moving: usize,
 }
 
-/// The moves that empty a broker, or that even out the brokers.
+/// The moves that empty some brokers, or that even out the brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(examples(json!({ "offset": 1_766_016_000.25, "moves": [], "stuck": [], "brokers": [], "more": false })))]
 #[non_exhaustive]
@@ -46,7 +46,7 @@ pub struct MovePlan {
     pub offset: Timestamp,
     /// At most one move for each partition, and none for a partition that is being moved.
     pub moves: Vec<PlannedMove>,
-    /// The partitions that cannot leave the drained broker.
+    /// The partitions that cannot leave a drained broker.
     pub stuck: Vec<StuckPartition>,
     /// The load of each broker.
     pub brokers: Vec<PlannedLoad>,

@@ -17,7 +17,7 @@ use crate::kraft::api::{
 use crate::kraft::metadata::{
     BrokerRef, ConfigRecord, ConfigResource, FeatureLevelRecord, PartitionId, PartitionRecord,
     ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord, RegistrationChangeBrokerRecord,
-    RemoveTopicRecord, ResourceName, ResourceType, Stamped, TopicName, TopicRecord,
+    RemoveTopicRecord, ResourceName, ResourceType, Stamped, TopicName, TopicRecord, Uuid,
 };
 use crate::node::ClusterStatus;
 use crate::raft::NodeId;
@@ -135,7 +135,19 @@ impl<E: Env> Client<E> {
     ///
     /// See [`ClientError`].
     pub async fn delete_topic(&self, name: &TopicName) -> Answer<RemoveTopicRecord> {
-        self.change(&format!("/delete_topic/{name}"), &json!({})).await
+        let topic = self.in_path(name).await?;
+        self.change(&format!("/delete_topic/{topic}"), &json!({})).await
+    }
+
+    /// The text for the topic `name` in a path. A node prefers a UUID there, and a topic's name may
+    /// be the UUID of another topic.
+    async fn in_path(&self, name: &TopicName) -> Result<String, ClientError> {
+        if Uuid::try_parse(name.as_str()).is_err() {
+            return Ok(name.to_string());
+        }
+        let found: Answer<TopicRecord> = self.get(&format!("/get_topic_by_name/{name}")).await;
+        let found = optional(found, UNKNOWN_TOPIC)?;
+        Ok(found.map_or_else(|| name.to_string(), |topic| topic.fields.uuid.to_string()))
     }
 
     /// Renews the session of a broker.
@@ -218,7 +230,7 @@ impl<E: Env> Client<E> {
         name: &TopicName,
     ) -> Result<Option<TopicDescription>, ClientError> {
         let (mut partitions, mut first) = (Vec::new(), PartitionId::MIN);
-        let mut asked = name.to_string();
+        let mut asked = self.in_path(name).await?;
         loop {
             let page = self.get(&format!("/describe_topic/{asked}?first={first}")).await;
             let Some(page): Option<Page> = optional(page, UNKNOWN_TOPIC)? else { return Ok(None) };

@@ -20,16 +20,16 @@ impl<E: Env> Client<E> {
         self.get("/describe_health").await
     }
 
-    /// The moves that empty the broker `drain`, or that even out the brokers. Changes nothing.
+    /// The moves that empty the brokers `drain`. Without any, they even out the brokers. Changes
+    /// nothing.
     ///
     /// # Errors
     ///
     /// See [`ClientError`].
-    pub async fn plan_moves(&self, drain: Option<BrokerId>) -> Result<MovePlan, ClientError> {
-        self.get(
-            &drain.map_or_else(|| "/plan_moves".to_owned(), |id| format!("/plan_moves?drain={id}")),
-        )
-        .await
+    pub async fn plan_moves(&self, drain: &[BrokerId]) -> Result<MovePlan, ClientError> {
+        let ids: Vec<_> = drain.iter().map(ToString::to_string).collect();
+        let query = if ids.is_empty() { "" } else { "?drain=" };
+        self.get(&format!("/plan_moves{query}{}", ids.join(","))).await
     }
 
     /// One partition.

@@ -2,7 +2,8 @@
 
 use axum::Json;
 use axum::extract::State;
-use serde::Deserialize;
+use serde::de::Error;
+use serde::{Deserialize, Deserializer};
 
 use super::extract::{Consistency, Query};
 use super::problems::of_read;
@@ -13,6 +14,7 @@ use crate::http::description::refusals;
 use crate::kraft::api::{Health, MovePlan};
 use crate::kraft::metadata::{BrokerId, RejectionCode};
 use crate::kraft::service::{Service, ServiceError};
+use crate::quote::quoted;
 
 refusals! {
     HealthRefusals: READ;
@@ -23,8 +25,20 @@ refusals! {
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct PlanQuery {
-    /// The broker to empty. Without it, the plan evens out the active brokers.
-    drain: Option<BrokerId>,
+    /// The ids of the brokers to empty, separated by commas. Without it, the plan evens out the
+    /// active brokers.
+    #[param(value_type = Option<String>, pattern = "^[0-9]{1,9}(,[0-9]{1,9})*$")]
+    #[serde(default, deserialize_with = "broker_ids")]
+    drain: Vec<BrokerId>,
+}
+
+fn broker_ids<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<BrokerId>, D::Error> {
+    let id = |text: &str| {
+        let digits = Some(text).filter(|it| it.bytes().all(|byte| byte.is_ascii_digit()));
+        let id = digits.and_then(|it| BrokerId::try_from(it.parse::<u32>().ok()?).ok());
+        id.ok_or_else(|| D::Error::custom(format!("{} is not the id of a broker", quoted(text))))
+    };
+    String::deserialize(deserializer)?.split(',').map(id).collect()
 }
 
 /// Count the brokers and partitions that need attention
@@ -45,7 +59,7 @@ pub(super) async fn health<E: Env>(
     service.health(query.level()).await.map(Json).map_err(of_read)
 }
 
-/// Plan the moves that empty a broker, or that even out the brokers
+/// Plan the moves that empty some brokers, or that even out the brokers
 ///
 /// This changes nothing. Give each move to `/reassign_partition`, a few at a time. A plan spreads
 /// each partition over the racks, and then evens out the numbers of replicas and of first replicas.
@@ -61,7 +75,7 @@ pub(super) async fn plan<E: Env>(
     State(service): State<Service<E>>,
     Query(PlanQuery { drain }, query, ..): Query<PlanQuery, Consistency>,
 ) -> Result<Json<MovePlan>, Problem> {
-    service.plan_moves(drain, query.level()).await.map(Json).map_err(|error| match error {
+    service.plan_moves(&drain, query.level()).await.map(Json).map_err(|error| match error {
         ServiceError::Read(error) => of_read(error),
         other => other.into(),
     })

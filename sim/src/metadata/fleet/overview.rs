@@ -11,17 +11,18 @@ use crate::check::judge::machine;
 use crate::record::Violation;
 use crate::record::hosts::http;
 
-/// Asks about each broker. Answers count only if no record was written meanwhile.
+/// Asks about each broker, and about neighbouring pairs. Answers count only if no record was written meanwhile.
 pub(super) async fn check(fleet: &Fleet) -> Result<(), Violation> {
     let latest =
         || fleet.cluster.latest_state().map(|state| State::clone(machine::<State>(state.as_ref())));
     let brokers: Vec<_> =
-        latest().iter().flat_map(State::brokers).map(|it| Some(it.fields.broker_id)).collect();
-    for drain in brokers.into_iter().chain([None]) {
+        latest().iter().flat_map(State::brokers).map(|it| it.fields.broker_id).collect();
+    for drain in brokers.chunks(1).chain(brokers.chunks_exact(2)).chain([&[][..]]) {
+        let asked = drain.to_vec();
         let (before, nodes) = (latest(), (1..=fleet.cluster.size()).map(http));
         let asked = fleet.cluster.world().start("planner", move |env| async move {
             let client = Client::new(env, nodes);
-            client.health().await.ok().zip(client.plan_moves(drain).await.ok())
+            client.health().await.ok().zip(client.plan_moves(&asked).await.ok())
         });
         let answers = asked
             .await
@@ -43,7 +44,7 @@ fn judge_health(state: &State, health: &Health) -> Result<(), String> {
     let count =
         |is: fn(&PartitionRecord) -> bool| state.partitions().filter(|it| is(&it.fields)).count();
     let counted = [
-        state.brokers().count() - state.active_brokers().count(),
+        state.brokers().filter(|it| !is_active(state, it.fields.broker_id)).count(),
         count(|it| it.leader.is_none() && !it.replicas.is_empty()),
         count(|it| it.leader.is_some() && it.isr.len() < it.replicas.len() - it.adding.len()),
         count(|it| !it.adding.is_empty() || !it.removing.is_empty()),
@@ -53,30 +54,40 @@ fn judge_health(state: &State, health: &Health) -> Result<(), String> {
     if counted == told { Ok(()) } else { Err(format!("{health:?}, but the state has {counted:?}")) }
 }
 
-fn judge_plan(state: &State, drain: Option<BrokerId>, plan: &MovePlan) -> Result<(), String> {
-    let is_active = |id: &BrokerId| {
-        state.broker(&(*id).into()).is_some_and(|it| it.fields.broker_status == BrokerStatus::Alive)
-    };
+fn is_active(state: &State, id: BrokerId) -> bool {
+    state.broker(&id.into()).is_some_and(|it| {
+        matches!(it.fields.broker_status, BrokerStatus::Alive | BrokerStatus::Unfenced)
+            && !it.fields.in_controlled_shutdown
+    })
+}
+
+fn judge_plan(state: &State, drain: &[BrokerId], plan: &MovePlan) -> Result<(), String> {
+    let has_drained = |ids: &[BrokerId]| ids.iter().any(|id| drain.contains(id));
+    let mut emptied = 0;
     for it in &plan.moves {
         let now = state.partition(&it.topic_uuid, it.partition_id).map(|it| it.fields.replicas);
+        let is_stuck = plan
+            .stuck
+            .iter()
+            .any(|stuck| (&stuck.topic, stuck.partition_id) == (&it.topic, it.partition_id));
+        let mut added = it.target.iter().filter(|id| !it.replicas.contains(id));
         let is_right = now.as_ref() == Some(&it.replicas)
             && BTreeSet::from_iter(&it.target).len() == it.replicas.len()
-            && it
-                .target
-                .iter()
-                .all(|id| Some(*id) != drain && (is_active(id) || it.replicas.contains(id)));
+            && added.all(|id| is_active(state, *id) && !drain.contains(id))
+            && has_drained(&it.target) == is_stuck
+            && (!is_stuck || drain.len() > 1);
         if !is_right {
             return Err(format!("{it:?} is planned for {now:?}"));
         }
+        emptied += usize::from(!is_stuck);
     }
-    let Some(id) = drain else { return Ok(()) };
     let is_held = |it: &PartitionRecord| {
-        it.replicas.contains(&id) && it.adding.is_empty() && it.removing.is_empty()
+        has_drained(&it.replicas) && it.adding.is_empty() && it.removing.is_empty()
     };
     let held = state.partitions().filter(|it| is_held(&it.fields)).count();
-    if held == plan.moves.len() + plan.stuck.len() {
+    if drain.is_empty() || held == emptied + plan.stuck.len() {
         Ok(())
     } else {
-        Err(format!("broker {id} has {held} replicas, but {plan:?}"))
+        Err(format!("the brokers {drain:?} have {held} partitions, but {plan:?}"))
     }
 }

@@ -4,8 +4,7 @@ use serde_json::Value;
 use yakt::client::Client;
 use yakt::env::TokioEnv;
 use yakt::metadata::{
-    BrokerId, BrokerStatus, PartitionHealth, PartitionRecord, RegisterBrokerRecord, Stamped,
-    TopicName,
+    BrokerId, PartitionHealth, PartitionRecord, RegisterBrokerRecord, Stamped, TopicName,
 };
 
 use crate::cli::metadata::topics::find;
@@ -124,9 +123,7 @@ impl Listing {
     /// Whether `id` may lead.
     pub(crate) fn is_active(&self, id: BrokerId) -> bool {
         let broker = self.brokers.iter().find(|it| it.fields.broker_id == id);
-        broker.is_some_and(|it| {
-            it.fields.broker_status == BrokerStatus::Alive && !it.fields.in_controlled_shutdown
-        })
+        broker.is_some_and(|it| it.fields.is_active())
     }
 
     /// The records, each with the name of its topic as `topic`.

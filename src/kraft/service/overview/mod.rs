@@ -1,13 +1,13 @@
 //! The health of the whole cluster, and plans for moves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use self::layout::{Broker, Layout, Partition};
 use super::{Service, ServiceError};
 use crate::env::Env;
 use crate::kraft::api::{Health, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition};
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, PartitionRecord, Rejection, RejectionCode, State, Timestamp,
+    BrokerId, PartitionRecord, Rejection, RejectionCode, State, Timestamp,
 };
 use crate::node::{Consistency, ReadError};
 
@@ -21,7 +21,7 @@ impl<E: Env> Service<E> {
     /// See [`ReadError`].
     pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
         let state = &self.read_with_time(consistency).await?.state;
-        let fenced = state.brokers().filter(|it| it.fields.broker_status != BrokerStatus::Alive);
+        let fenced = state.brokers().filter(|it| !it.fields.is_active());
         let troubles = state.partition_troubles();
         Ok(Health {
             offset: state.last_stamp(),
@@ -36,21 +36,22 @@ impl<E: Env> Service<E> {
         })
     }
 
-    /// Plans the moves that empty the broker `drain`, or that even out the active brokers. Changes
-    /// nothing.
+    /// Plans the moves that empty the brokers `drain`. Without any, it evens out the active
+    /// brokers. Changes nothing.
     ///
     /// # Errors
     ///
     /// See [`ServiceError`].
     pub async fn plan_moves(
         &self,
-        drain: Option<BrokerId>,
+        drain: &[BrokerId],
         consistency: Consistency,
     ) -> Result<MovePlan, ServiceError> {
         // A plan holds a copy of all replica lists, so only one is made at a time.
         let _turn = self.0.planning.lock().await;
         let view = self.read_with_time(consistency).await?;
-        if let Some(id) = drain.filter(|id| view.state.broker(&(*id).into()).is_none()) {
+        let drain: BTreeSet<_> = drain.iter().copied().collect();
+        if let Some(id) = drain.iter().find(|id| view.state.broker(&(**id).into()).is_none()) {
             return Err(Rejection::new(
                 RejectionCode::UnknownBroker,
                 format!("there is no broker {id}"),
@@ -60,21 +61,20 @@ impl<E: Env> Service<E> {
         let planned = self
             .node()
             .env()
-            .blocking(move || plan(&view.state, view.state.last_stamp(), drain))
+            .blocking(move || plan(&view.state, view.state.last_stamp(), &drain))
             .await;
         Ok(planned.map_err(|_| ReadError::Stopping)?)
     }
 }
 
-fn plan(state: &State, offset: Timestamp, drain: Option<BrokerId>) -> MovePlan {
+fn plan(state: &State, offset: Timestamp, drain: &BTreeSet<BrokerId>) -> MovePlan {
     // A broker that is unregistered may still be a replica.
-    let drained = drain.and_then(|id| state.broker(&id.into()));
+    let drained = drain.iter().filter_map(|id| state.broker(&(*id).into()));
     let known: BTreeMap<_, _> =
         state.brokers().chain(drained).map(|it| (it.fields.broker_id, &it.fields)).collect();
     let racks: BTreeMap<_, _> = known.values().map(|it| &it.rack_id).zip(0..).collect();
     let brokers = known.iter().map(|(id, it)| {
-        let is_active = it.broker_status == BrokerStatus::Alive && !it.in_controlled_shutdown;
-        (*id, Broker { rack: racks[&it.rack_id], is_target: is_active && Some(*id) != drain })
+        (*id, Broker { rack: racks[&it.rack_id], is_target: it.is_active() && !drain.contains(id) })
     });
     let (mut names, mut partitions, mut stored) = (Vec::new(), Vec::new(), BTreeMap::new());
     for record in state.partitions() {
@@ -97,15 +97,16 @@ fn plan(state: &State, offset: Timestamp, drain: Option<BrokerId>) -> MovePlan {
         partitions.push(Partition { replicas, is_fixed: is_moving || obstacle.is_some() });
     }
     let mut layout = Layout::new(brokers.collect(), partitions);
-    match drain {
-        Some(id) => layout.drain(id),
-        None => layout.rebalance(),
+    if drain.is_empty() {
+        layout.rebalance();
+    }
+    for id in drain {
+        layout.drain(*id);
     }
     let (mut moves, mut stuck, mut more) = (Vec::new(), Vec::new(), false);
     for (place, (topic_uuid, partition_id, obstacle, is_moving)) in names.into_iter().enumerate() {
         let Some(topic) = state.topic(&topic_uuid).map(|it| &it.fields.name) else { continue };
         let target = layout.replicas(place);
-        let stays = !is_moving && drain.is_some_and(|id| target.contains(&id));
         match layout.origin(place) {
             Some(_) if moves.len() == PLANNED_MAX => more = true,
             Some(origin) => moves.push(PlannedMove {
@@ -115,13 +116,16 @@ fn plan(state: &State, offset: Timestamp, drain: Option<BrokerId>) -> MovePlan {
                 replicas: origin.to_vec(),
                 target: target.to_vec(),
             }),
-            None if stays && stuck.len() == PLANNED_MAX => more = true,
-            None if stays => {
-                let reason =
-                    obstacle.unwrap_or("every other active broker has a replica of it").to_owned();
-                stuck.push(StuckPartition { topic: topic.clone(), partition_id, reason });
-            }
             None => {}
+        }
+        // A partition may be able to leave only some of the drained brokers.
+        let stays = !is_moving && target.iter().any(|id| drain.contains(id));
+        if stays && stuck.len() == PLANNED_MAX {
+            more = true;
+        } else if stays {
+            let reason =
+                obstacle.unwrap_or("every other active broker has a replica of it").to_owned();
+            stuck.push(StuckPartition { topic: topic.clone(), partition_id, reason });
         }
     }
     moves.sort_by(|a, b| (&a.topic, a.partition_id).cmp(&(&b.topic, b.partition_id)));
