@@ -236,6 +236,14 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
     }
     let path = folder.pem("crl");
     let earlier = if path.exists() { read_text(&path)? } else { String::new() };
+    if path.exists() && earlier.trim().is_empty() {
+        return Err(format!(
+            "{} is empty, so earlier revocations would be lost; restore it, or delete it to begin \
+             a new list",
+            path.display()
+        )
+        .into());
+    }
     Folder::write(
         &path,
         &folder.open()?.revoke(&earlier, &revoked, TokioEnv.wall_clock())?,

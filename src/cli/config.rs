@@ -1,13 +1,16 @@
 //! `yakt config`: the settings with which `yakt node` would run.
 
 use serde_json::{Map, json};
-use yakt::config::Setting;
+use yakt::config::{ConfigError, Setting};
+use yakt::env::TokioEnv;
+use yakt::transport::Transport;
 
 use super::{Failure, node, print, table};
 
 /// Print the settings with which `yakt node` would run, and their sources.
 ///
-/// It takes the flags, variables and file of `yakt node`, and fails if they are wrong.
+/// It takes the flags, variables and file of `yakt node`, and fails if they or the certificates
+/// are wrong.
 #[derive(clap::Args)]
 #[group(id = "shown")]
 pub(crate) struct Args {
@@ -20,6 +23,10 @@ pub(crate) struct Args {
 
 pub(crate) fn run(args: &Args, settings: Vec<Setting>) -> Result<(), Failure> {
     let node::Settings { options, http, kafka } = args.node.settings()?;
+    let transport = Transport::of_node(&TokioEnv, options.tls.clone(), &options.raft_addr);
+    if let Some(fault) = transport.fault() {
+        return Err(ConfigError::Usage(format!("TLS cannot be used: {fault}")).into());
+    }
     let quota = super::quota::choose(args.node.flags.quota());
     let derived = |key: &str| match key {
         "id" => Some(options.id.to_string()),

@@ -251,9 +251,10 @@ impl NodeFlags {
                 "--admin-token-file has no effect without --auth".into(),
             ));
         }
-        let token = read_secret(path)?.expose().trim().to_owned();
+        let token = read_secret(path).map_err(|error| ConfigError::Usage(error.to_string()))?;
+        let token = token.expose().trim().to_owned();
         if token.len() < TOKEN_CHARS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            return Err(ConfigError::Unusable(format!(
+            return Err(ConfigError::Usage(format!(
                 "{}: a token needs at least {TOKEN_CHARS_MIN} ASCII characters without spaces; \
                  `yakt tokens random` prints one",
                 path.display()

@@ -15,8 +15,13 @@ const BYTES_MAX: u64 = 4 << 20;
 ///
 /// # Errors
 ///
-/// When the file cannot be read, has more than 4 MiB, or is no text. The error names the file.
+/// When the file cannot be read, has more than 4 MiB, or is no text. The error names the file,
+/// unless that name looks like a secret.
 pub fn read_text(path: &Path) -> io::Result<String> {
+    if is_secret(&path.to_string_lossy()) && !path.exists() {
+        let reason = "expected the name of a file, but got a token or a PEM text";
+        return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+    }
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
     let invalid = |what| name(path, io::Error::new(io::ErrorKind::InvalidData, what));
@@ -24,6 +29,13 @@ pub fn read_text(path: &Path) -> io::Result<String> {
         return Err(invalid("the file has more than 4 MiB"));
     }
     decode(&bytes).ok_or_else(|| invalid("the file is not text in UTF-8 or UTF-16"))
+}
+
+/// Whether `name` contains a PEM text, or the 64 digits of a token.
+fn is_secret(name: &str) -> bool {
+    let digits = name.rsplit('_').next().unwrap_or_default().trim();
+    name.contains("-----BEGIN")
+        || (digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
 fn decode(bytes: &[u8]) -> Option<String> {

@@ -169,6 +169,9 @@ impl Env for TokioEnv {
         let path = dir.join(file_name);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
+        // The data may contain passwords.
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         let file = options.open(&path).map_err(|error| name(&path, error))?;
         lock(&file, &path)?;
         // The new file's name must also survive a crash.

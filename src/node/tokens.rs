@@ -99,6 +99,11 @@ fn check_request(name: &str, lifetime: Option<Duration>) -> Result<(), TokenErro
             "name: expected 1 to {NAME_CHARS_MAX} of a-z A-Z 0-9 - _ . @, beginning with a letter or digit"
         )));
     }
+    if ["anonymous", "unknown"].contains(&name) {
+        return Err(TokenError::Invalid(format!(
+            "name: the audit log uses {name} for callers who have not signed in"
+        )));
+    }
     if lifetime.is_some_and(|lifetime| lifetime.is_zero() || lifetime > LIFETIME_MAX) {
         return Err(TokenError::Invalid("a lifetime is above 0, and at most 100 years".into()));
     }

@@ -19,11 +19,9 @@ use rcgen::{
     DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose,
     RevokedCertParams, SerialNumber, date_time_ymd,
 };
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use x509_cert::crl::CertificateList;
-use x509_cert::der::Decode;
+use rustls::pki_types::CertificateDer;
 
+use super::tls::pem::{crls, objects};
 use super::{Certificate, Untrusted};
 use crate::access::Secret;
 
@@ -35,6 +33,9 @@ const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
 
 /// The bytes before the seed of an Ed25519 key in PKCS #8 (RFC 8410).
 const ED25519_START: [u8; 16] = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
+
+/// The first line of a list of revoked certificates.
+const CRL_START: &str = "-----BEGIN X509 CRL-----";
 
 /// The reason why an authority did nothing.
 #[derive(Debug, thiserror::Error)]
@@ -123,8 +124,8 @@ impl Authority {
         let has_key = |der: &CertificateDer<'_>| {
             der.windows(key.public_key_raw().len()).any(|bytes| bytes == key.public_key_raw())
         };
-        let mut all = CertificateDer::pem_slice_iter(pem.as_bytes()).zip(Certificate::all_in(pem)?);
-        let found = all.find(|(der, _)| der.as_ref().is_ok_and(has_key));
+        let mut all = objects(pem).into_iter().flatten().zip(Certificate::all_in(pem)?);
+        let found = all.find(|(der, _)| has_key(der));
         let (_, certificate) =
             found.ok_or_else(|| AuthorityError("the key belongs to another authority".into()))?;
         let name = certificate.subject.strip_prefix("CN=").filter(|it| !it.contains([',', '\\']));
@@ -174,7 +175,7 @@ impl Authority {
     }
 
     /// A list that revokes `certificates`, and all that this authority's `earlier` list has revoked.
-    /// `earlier` may be empty.
+    /// `earlier` may be empty. Its lists of other authorities follow the new list, unchanged.
     pub fn revoke(
         &self,
         earlier: &str,
@@ -185,9 +186,14 @@ impl Authority {
             return Err(AuthorityError(format!("{:?} has another issuer", other.subject)));
         }
         let mut serials: Vec<_> = certificates.iter().map(|it| it.serial.clone()).collect();
-        for list in CertificateRevocationListDer::pem_slice_iter(earlier.as_bytes()) {
-            let list = list.ok().and_then(|der| CertificateList::from_der(&der).ok());
-            let list = list.ok_or_else(|| AuthorityError("the earlier list is damaged".into()))?;
+        let mut others = String::new();
+        let lists =
+            crls(earlier).ok_or_else(|| AuthorityError("the earlier list is damaged".into()))?;
+        for ((_, list), body) in lists.into_iter().zip(earlier.split(CRL_START).skip(1)) {
+            if list.tbs_cert_list.issuer.to_string() != self.certificate.subject {
+                others.extend([CRL_START, body]);
+                continue;
+            }
             let revoked = list.tbs_cert_list.revoked_certificates.into_iter().flatten();
             serials.extend(revoked.map(|it| it.serial_number.as_bytes().to_vec()));
         }
@@ -208,7 +214,7 @@ impl Authority {
             revoked_certs: revoked.collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        Ok(list.signed_by(&self.issuer)?.pem()?)
+        Ok(list.signed_by(&self.issuer)?.pem()? + &others)
     }
 }
 

@@ -113,8 +113,9 @@ impl Transport {
         Self(options.map(|options| Arc::new(Tls::new(env, options, None))))
     }
 
-    /// The transport of the node that its peers reach at `addr`.
-    pub(crate) fn of_node<E: Env>(env: &E, options: Option<TlsOptions>, addr: &str) -> Self {
+    /// The transport of the node that its peers reach at `addr`. It reads the certificates now, and
+    /// checks them as those peers would: see [`fault`](Self::fault).
+    pub fn of_node<E: Env>(env: &E, options: Option<TlsOptions>, addr: &str) -> Self {
         Self(options.map(|options| Arc::new(Tls::new(env, options, Some(host_of(addr))))))
     }
 

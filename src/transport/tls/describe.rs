@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use rustls::CertificateError;
 use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::der::{DateTime, Decode, Encode};
 use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::name::Name;
 
+use super::pem::chain;
 use crate::transport::{Certificate, Untrusted};
 
 /// The attributes that RFC 2253 writes by name.
@@ -125,23 +125,16 @@ impl Certificate {
                         expected.to_str()
                     )
                 }
+                Why::InvalidPurpose | Why::InvalidPurposeContext { .. } => {
+                    "lacks an extended key usage; a client needs clientAuth, and a node also \
+                     serverAuth"
+                        .to_owned()
+                }
                 other => format!("is refused: {other}"),
             },
             other => format!("is refused: {other}"),
         };
         Untrusted(format!("the certificate {:?} {reason}", self.subject))
-    }
-}
-
-/// The certificates in a PEM text. There is at least one.
-pub(super) fn chain(pem: &str) -> Result<Vec<CertificateDer<'static>>, String> {
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-    // The parser's own message may quote a line of a key.
-    let all = all.map_err(|_| "the PEM text is damaged or incomplete")?;
-    if all.is_empty() {
-        Err("the file has no line -----BEGIN CERTIFICATE-----".into())
-    } else {
-        Ok(all)
     }
 }
 

@@ -5,10 +5,7 @@ use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{
-    CertificateDer, CertificateRevocationListDer, PrivateKeyDer, ServerName, UnixTime,
-};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::time_provider::TimeProvider;
@@ -17,8 +14,8 @@ use rustls::{
     SignatureScheme,
 };
 
-use super::describe::chain;
 use super::options::Pem;
+use super::pem::{chain, crls, newest_first, objects};
 use crate::transport::{Certificate, Scrutiny, Untrusted};
 
 /// The wall clock of an environment.
@@ -79,9 +76,7 @@ impl Material {
         let authority = described.min_by_key(|it| it.not_after);
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities);
-        let crls = CertificateRevocationListDer::pem_slice_iter(pem.crl.as_bytes());
-        let crls = crls.collect::<Result<Vec<_>, _>>().ok();
-        let crls = crls.filter(|crls| !crls.is_empty() || pem.crl.trim().is_empty());
+        let crls = crls(&pem.crl).map(newest_first);
         let crls = crls.ok_or("the list of revoked certificates is not a CRL in PEM form")?;
         let roots = Arc::new(roots);
         let of_clients =
@@ -170,7 +165,7 @@ pub(super) fn name(host: &str) -> Result<ServerName<'static>, Untrusted> {
 
 fn identity(pem: &str) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), String> {
     let own = chain(pem).map_err(|error| format!("the own certificate: {error}"))?;
-    let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|_| {
+    let key = objects(pem).and_then(|keys| keys.into_iter().next()).ok_or_else(|| {
         if pem.contains("ENCRYPTED") {
             "the private key has a password; remove it with `openssl pkey`"
         } else {

@@ -19,6 +19,7 @@ use crate::sync::Mutex;
 mod describe;
 mod material;
 mod options;
+pub(super) mod pem;
 mod secured;
 
 use self::material::{Clock, Material};

@@ -1,7 +1,7 @@
 //! The source of certificates, and the modes of the ports.
 
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::access::Secret;
@@ -59,10 +59,20 @@ impl TlsOptions {
         Self::new(move || {
             let own =
                 identity.iter().map(|path| read_text(path)).collect::<io::Result<Vec<_>>>()?;
-            let crl = crl.as_deref().map(read_text).transpose()?.unwrap_or_default();
+            let crl = crl.as_deref().map(read_crl).transpose()?.unwrap_or_default();
             Ok(Pem { crl, ..Pem::new(read_text(&ca)?, own.join("\n")) })
         })
     }
+}
+
+/// An empty file is the rest of a failed copy. To use it would undo every revocation.
+fn read_crl(path: &Path) -> io::Result<String> {
+    let text = read_text(path)?;
+    if text.trim().is_empty() {
+        let reason = format!("{}: the file is empty; expected a CRL in PEM form", path.display());
+        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+    }
+    Ok(text)
 }
 
 impl std::fmt::Debug for TlsOptions {

@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests fails its test")]
 
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -140,6 +141,50 @@ fn bad_credentials_are_refused_with_their_cause_and_no_log_has_a_secret() {
     );
     for secret in [brief.as_str(), &gone, read("admin.token").trim(), "correct horse"] {
         assert!(!log.contains(secret) && !admin(&cluster, "tokens list --json").contains(secret));
+    }
+}
+
+#[test]
+fn no_handling_of_the_list_undoes_a_revocation() {
+    let cluster = single(&[]);
+    let read = |name: &str| std::fs::read_to_string(file(&cluster, name)).unwrap();
+    let write = |name: &str, text: String| std::fs::write(file(&cluster, name), text).unwrap();
+    let as_bob = || attempt(&cluster, "topics list", &[ADMIN[0], "--tls-cert=bob.pem"]);
+    for line in ["cert client bob --role read", "cert ca --dir copy"] {
+        succeeds(&cluster, &words(line));
+    }
+    let foreign = read("copy/crl.pem");
+    for name in ["ca.pem", "ca.key"] {
+        write(&format!("copy/{name}"), read(name));
+    }
+    write("copy/crl.pem", read("crl.pem") + &foreign);
+    succeeds(&cluster, &words("cert revoke bob.pem --dir copy"));
+    assert!(read("copy/crl.pem").ends_with(&foreign));
+    as_bob().unwrap();
+    write("crl.pem", read("crl.pem").trim().to_owned() + &read("copy/crl.pem"));
+    assert!(wait_for("bob is refused", || as_bob().err()).contains("revoked"));
+    write("crl.pem", String::new());
+    wait_for("the node warns", || cluster.node(1).log().contains("file is empty").then_some(()));
+    assert!(as_bob().unwrap_err().contains("revoked"));
+    refuses(&cluster, &words("cert revoke node-1"), "would be lost");
+}
+
+#[test]
+fn wrong_files_are_named_and_secrets_stay_private() {
+    let cluster = single(&[]);
+    let node = "config -i 1 --tls-ca=ca.pem --tls-cert=node-1.pem -a";
+    succeeds(&cluster, &words(&format!("{node} {}", cluster.node(1).raft)));
+    let said = attempt(&cluster, node, &["other:1"]);
+    assert!(said.unwrap_err().contains("not for other"));
+    for (flag, name) in [("--token-file", "admin.token"), ("--tls-cert", "ca.key")] {
+        let secret = std::fs::read_to_string(file(&cluster, name)).unwrap();
+        let said = attempt(&cluster, "topics list", &[ADMIN[0], &format!("{flag}={secret}")]);
+        assert!(said.unwrap_err().trim().ends_with("but got a token or a PEM text"));
+    }
+    let said = attempt(&cluster, "tokens create anonymous --role admin", &ADMIN);
+    assert!(said.unwrap_err().contains("audit log"));
+    for entry in std::fs::read_dir(&cluster.node(1).data).unwrap() {
+        assert_eq!(entry.unwrap().metadata().unwrap().mode() & 0o77, 0);
     }
 }
 
