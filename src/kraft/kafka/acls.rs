@@ -1,5 +1,7 @@
 //! The requests that show, create and delete ACLs.
 
+use std::collections::BTreeSet;
+
 use super::fault::{Fault, verdict};
 use super::front::Front;
 use super::protocol::code;
@@ -21,6 +23,10 @@ const BATCH_BYTES_MAX: usize = COMMAND_BYTES_MAX - 1_024;
 
 /// Largest number of rules that one request creates or deletes, as in Kafka.
 const CHANGED_MAX: usize = 10_000;
+
+/// No further filter of a deletion is applied after this many matches. Filters may overlap, and the
+/// answer lists the matches of each.
+const LISTED_MAX: usize = 10 * CHANGED_MAX;
 
 fn invalid(message: impl std::fmt::Display) -> Fault {
     Fault::new(code::INVALID_REQUEST, message)
@@ -99,9 +105,13 @@ impl<E: Env> Front<E> {
     }
 
     /// Creates or deletes `rules`, in as few commands as possible.
-    async fn write_acls(&self, rules: Vec<Acl>, exist: bool) -> Result<(), Fault> {
+    async fn write_acls(&self, rules: BTreeSet<Acl>, exist: bool) -> Result<(), Fault> {
         if rules.len() > CHANGED_MAX {
-            return Err(invalid(format!("one request changes at most {CHANGED_MAX} ACLs")));
+            let code = if exist { code::POLICY_VIOLATION } else { code::INVALID_REQUEST };
+            return Err(Fault::new(
+                code,
+                format!("one request changes at most {CHANGED_MAX} ACLs"),
+            ));
         }
         let mut rules = rules.into_iter().peekable();
         while rules.peek().is_some() {
@@ -161,14 +171,19 @@ impl<E: Env> Front<E> {
         request: DeleteAclsRequest,
         call: &Call<'_>,
     ) -> DeleteAclsResponse {
+        let mut listed = 0;
         let (view, mut found, mut all) =
-            (self.read_acls(call, acl::ALTER).await, Vec::new(), Vec::new());
+            (self.read_acls(call, acl::ALTER).await, Vec::new(), BTreeSet::new());
         for filter in &request.filters {
             let rules = match &view {
                 Ok(_) if all.len() > CHANGED_MAX => Ok(Vec::new()),
+                Ok(_) if listed > LISTED_MAX => {
+                    Err(invalid("the earlier filters match too many ACLs; send this one again"))
+                }
                 Ok(view) => self.matching(view, filter).await,
                 Err(fault) => Err(fault.clone()),
             };
+            listed += rules.as_ref().map_or(0, Vec::len);
             all.extend(rules.iter().flatten().cloned());
             found.push(rules);
         }

@@ -48,6 +48,9 @@ fn mechanism(user: &str, number: i8) -> Result<ScramMechanism, Fault> {
 fn upsertion(it: &ScramUpsertion) -> Result<ScramChange, Fault> {
     let (mechanism, allowed) =
         (mechanism(&it.name, it.mechanism)?, SCRAM_ITERATIONS..=ITERATIONS_MAX);
+    if it.salted_password.is_empty() {
+        return Err(Fault::new(code::UNACCEPTABLE_CREDENTIAL, "the salted password is empty"));
+    }
     let iterations = u32::try_from(it.iterations).ok().filter(|count| allowed.contains(count));
     let iterations = iterations.filter(|_| it.salt.len() <= SALT_BYTES_MAX).ok_or_else(|| {
         let message =

@@ -127,8 +127,9 @@ impl<E: Env> Front<E> {
         if !APIS.iter().any(|api| api.key == header.key && api.versions.contains(&header.version)) {
             return refusal(code::UNSUPPORTED_VERSION);
         }
-        // Only the envelope's own error makes the broker look up the leader.
-        if let Err(fault) = self.lead_for(call, acl::CLUSTER_ACTION) {
+        // Only the envelope's own error makes the broker look up the leader. The read finds out
+        // whether this node still leads.
+        if let Err(fault) = self.read_for(call, acl::CLUSTER_ACTION).await {
             return refusal(fault.code);
         }
         let (principal, host) = match client(&envelope) {

@@ -237,3 +237,41 @@ fn every_request_needs_its_acl() {
         }
     }
 }
+
+#[test]
+fn the_limit_counts_distinct_acls_and_a_credential_needs_a_password() {
+    let cluster = single(&words("--kafka-authorizer --kafka-allow-everyone-if-no-acl-found"));
+    succeeds(&cluster, &words("cert client root"));
+    let ask = |call: Call| send(&cluster, &transport(&cluster, Some("root")), &call).1;
+    let create = |count: usize| {
+        let rule = binding("a", acl::READ).acls.remove(0);
+        let of_topic = |number: usize| security::AclBinding {
+            resource_type: acl::TOPIC,
+            name: number.to_string(),
+            ..rule.clone()
+        };
+        ask(call(&security::CreateAclsRequest { acls: (0..count).map(of_topic).collect() }))
+    };
+    assert_eq!(create(10_001).matches("error: 44").count(), 10_001);
+    assert_eq!(create(6_000).matches("error: 0").count(), 6_000);
+    let filter = security::DescribeAclsRequest {
+        resource_type: acl::TOPIC,
+        pattern: acl::ANY,
+        operation: acl::ANY,
+        permission: acl::ANY,
+        name: None,
+        principal: None,
+        host: None,
+    };
+    let deleted = ask(call(&security::DeleteAclsRequest { filters: vec![filter; 2] }));
+    assert_eq!(deleted.matches("User:a").count(), 12_000);
+    let empty = security::ScramUpsertion {
+        name: "a".to_owned(),
+        mechanism: 1,
+        iterations: 4_096,
+        ..Default::default()
+    };
+    let request =
+        security::AlterUserScramCredentialsRequest { deletions: vec![], upsertions: vec![empty] };
+    assert!(ask(call(&request)).contains("password is empty"));
+}
