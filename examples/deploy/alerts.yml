@@ -128,9 +128,12 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} partitions with replicas that are not in sync."
 
-      # A starting node counts from 0 up to the cluster's total, which increase() would report.
+      # A starting node counts from 0 up to the cluster's total, which increase() would report. After a
+      # restart of all nodes, only an earlier sample has that total.
       - alert: YaktUncleanElection
-        expr: max by (job) (yakt_unclean_elections_total) > max by (job) (yakt_unclean_elections_total offset 10m)
+        expr: >-
+          max by (job) (yakt_unclean_elections_total)
+          > max by (job) (max_over_time(yakt_unclean_elections_total[1h] offset 10m))
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} elected a replica that was not in sync. Records may be lost."

@@ -291,6 +291,14 @@ tests:
             exp_annotations:
               summary: "yakt has 2 partitions with replicas that are not in sync."
 
+  - name: a restart of all nodes is no unclean election
+    interval: 1m
+    input_series:
+      - series: 'yakt_unclean_elections_total{job="yakt", instance="a"}'
+        values: 3x11 0 3x30
+    alert_rule_test:
+      - {alertname: YaktUncleanElection, eval_time: 22m}
+
   - name: an unclean election is reported, and the restart of a node is not
     interval: 1m
     input_series:
