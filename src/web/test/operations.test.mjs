@@ -244,6 +244,20 @@ test("a plan does not undo a move that was made after it", async () => {
   await page.close();
 });
 
+test("more elections than one request takes are held in parts", async () => {
+  await cluster.post("/create_topic", { name: "wide", assignments: Array(501).fill([4, 1]) });
+  await setStatus(4, "FENCED");
+  await setStatus(4, "ALIVE");
+  await cluster.catchUp((await cluster.ask("/describe_topic/wide")).records.PartitionRecord.map(({ fields }) => fields));
+  const page = await open("#/topics/wide");
+  await click(page, "Elect preferred leaders");
+  await page.getByText("More partitions may be left").waitFor();
+  await confirm(page, "Elect");
+  await click(page, "Elect preferred leaders");
+  await heading(page, "Make broker 4 the leader");
+  await page.close();
+});
+
 test("users' text cannot disturb the text around it", async () => {
   const host = `evil\u202Emoc.${"long".repeat(40)}`;
   await cluster.post("/register_broker", { brokerId: 9, brokerHost: host, brokerPort: 9092, rackId: "r\u202Eאב" });

@@ -132,6 +132,9 @@ class Mover {
   private async cancel(): Promise<void> {
     let left = 0;
     for (const partition of await this.inFlight()) {
+      // Another operator may have replaced this plan's move.
+      const target = partition.replicas.filter((id) => !partition.removingReplicas.includes(id));
+      if (this.begun.get(keyOf(partition))?.target.some((id) => !target.includes(id))) continue;
       await change(reassignment(partition, null), newKey()).catch(async (error: unknown) => {
         if (!isRefused(error)) throw error;
         // The move may have finished meanwhile.

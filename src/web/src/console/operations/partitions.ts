@@ -9,7 +9,7 @@ import { propose } from "../operation";
 import { runningReplicas, type NamedPartition } from "../partitions";
 
 /** The largest number of partitions in one request for elections. */
-export const ELECTIONS_MAX = 1_000;
+export const ELECTIONS_MAX = 500;
 
 const name = ({ topic, partitionId }: NamedPartition): string => `${plain(topic)} / ${partitionId}`;
 const brokersText = (ids: number[]): string => `${ids.length === 1 ? "broker" : "brokers"} ${list(ids)}`;

@@ -14,7 +14,7 @@ import { Curl, Failure } from "../ui";
 import { ElectPreferred } from "./partition-list";
 
 /** Each move copies a whole partition, and competes with the clients for disks and the network. */
-const IN_FLIGHT_DEFAULT = 5;
+const IN_FLIGHT_DEFAULT = 10;
 const IN_FLIGHT_MAX = 100;
 /** Partitions that a list of obstacles names. */
 const NAMED_MAX = 20;
