@@ -250,7 +250,7 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
         PUBLIC,
     )?;
     print::result(format_args!(
-        "revoked {}; copy {} to each node's --tls-crl",
+        "revoked {}; copy {} to each node's --tls-crl, or append it if that has another authority's list",
         revoked.iter().map(|it| it.subject.as_str()).collect::<Vec<_>>().join(" and "),
         path.display()
     ))

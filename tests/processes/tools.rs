@@ -93,6 +93,7 @@ fn the_outage_of_the_manual_is_found_and_repaired() {
     operator.expect(true, "brokers drain 3", "broker 3 is empty");
     operator.expect(true, "brokers describe 3", "replicas: 0,");
     operator.expect(true, "brokers remove 3", "closed");
+    operator.expect(true, "brokers remove 3", "already unregistered");
     operator.expect(true, "rebalance", "balanced");
     operator.expect(true, "rebalance", "after 0 moves");
     operator.expect(true, "partitions elect --all", "no election is needed");

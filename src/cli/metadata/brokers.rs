@@ -67,6 +67,10 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         }
         Command::Remove { broker } => {
             if let Some(found) = client.broker(broker).await? {
+                if found.fields.is_closed() {
+                    let sentence = format_args!("broker {broker} is already unregistered");
+                    return common.print_answer(&(), sentence);
+                }
                 warn_of_replicas(&client, found.fields.broker_id).await?;
                 common.confirm(format_args!(
                     "Unregister broker {broker} ({})?",

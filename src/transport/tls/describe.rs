@@ -54,7 +54,7 @@ fn written(attribute: &AttributeTypeAndValue) -> String {
     text
 }
 
-fn distinguished(name: &Name) -> String {
+pub(super) fn distinguished(name: &Name) -> String {
     let parts = name.0.iter().rev().map(|part| part.0.iter().map(written).collect::<Vec<_>>());
     parts.map(|attributes| attributes.join("+")).collect::<Vec<_>>().join(",")
 }

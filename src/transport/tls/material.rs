@@ -14,6 +14,7 @@ use rustls::{
     SignatureScheme,
 };
 
+use super::describe::distinguished;
 use super::options::Pem;
 use super::pem::{chain, crls, newest_first, objects};
 use crate::transport::{Certificate, Scrutiny, Untrusted};
@@ -44,6 +45,8 @@ pub(super) struct Material {
     pub(super) own: Option<Certificate>,
     /// The authority that expires first.
     pub(super) authority: Option<Certificate>,
+    /// The subject of an authority without a list of revoked certificates, if others have one.
+    pub(super) unlisted: Option<String>,
 }
 
 fn text(error: impl std::fmt::Display) -> String {
@@ -72,12 +75,18 @@ impl Material {
     pub(super) fn new(pem: &Pem, clock: &Arc<Clock>, host: Option<&str>) -> Result<Self, String> {
         let provider = Arc::new(provider());
         let authorities = chain(&pem.ca).map_err(|error| format!("the authorities: {error}"))?;
-        let described = authorities.iter().filter_map(|it| Certificate::of(it).ok());
-        let authority = described.min_by_key(|it| it.not_after);
+        let described: Vec<_> =
+            authorities.iter().filter_map(|it| Certificate::of(it).ok()).collect();
+        let authority = described.iter().min_by_key(|it| it.not_after).cloned();
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(authorities);
-        let crls = crls(&pem.crl).map(newest_first);
-        let crls = crls.ok_or("the list of revoked certificates is not a CRL in PEM form")?;
+        let crls =
+            crls(&pem.crl).ok_or("the list of revoked certificates is not a CRL in PEM form")?;
+        let listed: Vec<_> =
+            crls.iter().map(|(_, list)| distinguished(&list.tbs_cert_list.issuer)).collect();
+        let mut subjects = described.into_iter().map(|it| it.subject);
+        let unlisted = subjects.find(|it| !listed.is_empty() && !listed.contains(it));
+        let crls = newest_first(crls);
         let roots = Arc::new(roots);
         let of_clients =
             WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
@@ -115,6 +124,7 @@ impl Material {
             clock: Arc::clone(clock),
             own: own.map_err(text)?,
             authority,
+            unlisted,
         };
         if let (Some(host), Some((own, key))) = (host, identity) {
             // The other nodes make the same checks, so a node finds its own mistakes first.
@@ -165,7 +175,8 @@ pub(super) fn name(host: &str) -> Result<ServerName<'static>, Untrusted> {
 
 fn identity(pem: &str) -> Result<(Vec<CertificateDer<'static>>, PrivateKeyDer<'static>), String> {
     let own = chain(pem).map_err(|error| format!("the own certificate: {error}"))?;
-    let key = objects(pem).and_then(|keys| keys.into_iter().next()).ok_or_else(|| {
+    // The file of the key follows that of the certificate, which may contain another key.
+    let key = objects(pem).and_then(|mut keys| keys.pop()).ok_or_else(|| {
         if pem.contains("ENCRYPTED") {
             "the private key has a password; remove it with `openssl pkey`"
         } else {

@@ -149,6 +149,7 @@ impl Tls {
                 last.replace(texts.clone()).as_ref() == Some(&texts) && self.adopt(texts);
             if is_reloaded || reads % READS_PER_WARNING == 0 {
                 self.warn_of_expiry();
+                self.warn_of_missing_list();
             }
             reads += 1;
             if reads % READS_PER_ROUND == 0 {
@@ -165,6 +166,15 @@ impl Tls {
                 let (subject, expiry) = (it.subject.as_str(), it.expiry());
                 tracing::warn!(subject, expiry, "a certificate expires soon; replace its file");
             }
+        }
+    }
+
+    fn warn_of_missing_list(&self) {
+        if let Some(authority) = self.material().ok().and_then(|it| it.unlisted.clone()) {
+            tracing::warn!(
+                authority,
+                "a trusted authority has no CRL, so none of its certificates counts as revoked"
+            );
         }
     }
 

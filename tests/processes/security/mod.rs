@@ -167,6 +167,8 @@ fn no_handling_of_the_list_undoes_a_revocation() {
     wait_for("the node warns", || cluster.node(1).log().contains("file is empty").then_some(()));
     assert!(as_bob().unwrap_err().contains("revoked"));
     refuses(&cluster, &words("cert revoke node-1"), "would be lost");
+    write("crl.pem", foreign);
+    wait_for("the node warns", || cluster.node(1).log().contains("has no CRL").then_some(()));
 }
 
 #[test]
@@ -176,6 +178,8 @@ fn wrong_files_are_named_and_secrets_stay_private() {
     succeeds(&cluster, &words(&format!("{node} {}", cluster.node(1).raft)));
     let said = attempt(&cluster, node, &["other:1"]);
     assert!(said.unwrap_err().contains("not for other"));
+    let said = attempt(&cluster, node, &[&cluster.node(1).raft.to_string(), "--tls-key=ca.key"]);
+    assert!(said.unwrap_err().contains("does not belong"));
     for (flag, name) in [("--token-file", "admin.token"), ("--tls-cert", "ca.key")] {
         let secret = std::fs::read_to_string(file(&cluster, name)).unwrap();
         let said = attempt(&cluster, "topics list", &[ADMIN[0], &format!("{flag}={secret}")]);
