@@ -1,4 +1,4 @@
-"""The commands of docs/kafka.md and docs/operations.md lead to running clusters."""
+"""The commands of docs/kafka.md and docs/operations/secure.md lead to running clusters."""
 
 import os
 import re
@@ -49,7 +49,7 @@ class Manual(Case):
 
     def attempt(self, *lines):
         """The status and the output of commands that sign in as the manual's admin."""
-        signed_in = self.block("sign in", "operations")[0]
+        signed_in = self.block("sign in", "operations/secure")[0]
         done = subprocess.run(self.shell(signed_in, *lines), capture_output=True, text=True, timeout=180, check=False)
         return done.returncode, done.stdout + done.stderr
 
@@ -67,18 +67,18 @@ class Manual(Case):
         return broker
 
     def test_the_secured_cluster_works_as_written(self):
-        self.must(*self.block("certificates", "operations"))
-        (self.folder / "yakt.toml").write_text("\n".join(self.block("secured file", "operations")))
-        [line] = self.block("secured node", "operations")
+        self.must(*self.block("certificates", "operations/secure"))
+        (self.folder / "yakt.toml").write_text("\n".join(self.block("secured file", "operations/secure")))
+        [line] = self.block("secured node", "operations/secure")
         for node in range(1, 6):
             own = line.replace("-i 1", f"-i {node}").replace("node-1", f"node-{node}")
             own = own.replace(self.addr(1, 2), self.addr(node, 2))
             self.nodes[node] = Process(self, f"node-{node}", self.shell(f"exec {own}")).start()
         until("all nodes are controllers", lambda: self.attempt("yakt kafka status")[1].count("CONTROLLER") == 5)
-        self.must(*self.block("sign in", "operations"))
+        self.must(*self.block("sign in", "operations/secure"))
         self.must("echo second-secret >broker-2.password", *self.block("sasl user", "security"))
-        first = self.start_broker("broker-1", *self.block("secured broker", "operations"))
-        self.assertIn("Created topic orders", self.must(*self.block("secured use", "operations")))
+        first = self.start_broker("broker-1", *self.block("secured broker", "operations/secure"))
+        self.assertIn("Created topic orders", self.must(*self.block("secured use", "operations/secure")))
 
         # The second broker has no certificate for the nodes, and its clients use SCRAM.
         (self.folder / "pki/broker-2.pem").symlink_to("broker-1.pem")

@@ -1,4 +1,4 @@
-//! Executes the procedures of `docs/operations.md`.
+//! Executes the procedures of `docs/operations`.
 
 use std::process::{Command, Output};
 
@@ -7,9 +7,21 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::{blocks, shell};
 
-const OPERATIONS: &str = include_str!("../../docs/operations.md");
+const OPERATIONS: &str = concat!(
+    include_str!("../../docs/operations/backup.md"),
+    include_str!("../../docs/operations/brokers.md"),
+    include_str!("../../docs/operations/console.md"),
+    include_str!("../../docs/operations/machines.md"),
+    include_str!("../../docs/operations/members.md"),
+    include_str!("../../docs/operations/monitor.md"),
+    include_str!("../../docs/operations/recover.md"),
+    include_str!("../../docs/operations/secure.md"),
+    include_str!("../../docs/operations/start.md"),
+    include_str!("../../docs/operations/troubleshoot.md"),
+    include_str!("../../docs/operations/upgrade.md"),
+);
 
-/// The first Raft port in the document.
+/// The first Raft port in these pages.
 const FIRST_PORT: u64 = 5010;
 
 /// Executes the block `name` in the directory of `cluster`, whose nodes it may start. Returns the
@@ -79,5 +91,8 @@ fn every_marked_block_has_a_test() {
         "secured use",
     ];
     let tested = secured.into_iter().chain(["backup", "restore", "recover", "upgrade", "inspect"]);
-    assert_eq!(marks, tested.map(|name| format!("test: {name}")).collect::<Vec<_>>());
+    let mut tested: Vec<_> = tested.map(|name| format!("test: {name}")).collect();
+    tested.sort_unstable();
+    marks.sort_unstable();
+    assert_eq!(marks, tested);
 }

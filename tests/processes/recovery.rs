@@ -1,4 +1,4 @@
-//! Backups, restores and recoveries, as `docs/operations.md` describes them.
+//! Backups, restores and recoveries, as `docs/operations` describes them.
 
 use std::fs;
 use std::path::Path;

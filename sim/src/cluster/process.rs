@@ -70,7 +70,7 @@ impl Cluster {
     /// join like the others.
     fn options(&self, id: NodeId) -> NodeOptions {
         // The founder (node 1) finds the others in its log. A replaced node is told all addresses,
-        // as `docs/operations.md` says, because the founder may have been removed. After any node
+        // as the manual says, because the founder may have been removed. After any node
         // has moved, every node is told all addresses. (Found by simulation: swarm, seed
         // 96000000914.)
         let is_told_all = self.has_moved() || self.lock().replaced.contains(&id);

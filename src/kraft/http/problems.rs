@@ -63,13 +63,13 @@ impl From<RejectionCode> for Code {
 mod tests {
     use super::*;
 
-    const OPERATIONS: &str = include_str!("../../../docs/operations.md");
+    const ERRORS: &str = include_str!("../../../docs/reference/errors.md");
 
     /// The statuses and codes in the table under "HTTP errors". A row without a status continues
     /// the status above it.
     fn documented() -> Vec<(u16, &'static str)> {
         let (_, table) =
-            OPERATIONS.split_once("| status | code | cause |").expect("the table of codes");
+            ERRORS.split_once("| status | code | cause |").expect("the table of codes");
         let mut status = 0;
         let mut codes = Vec::new();
         for row in table.trim_start().lines().skip(1).take_while(|line| line.starts_with('|')) {
