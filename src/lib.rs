@@ -69,6 +69,9 @@
 //! | `config` | [`config`] | `http`, `tls` |
 //! | `cli` | the `yakt` command | `authority`, `config`, `kafka` |
 //!
+//! The feature `inspect` gives checkers access to a node's Raft, log and steps. The simulator turns
+//! it on. Semantic versioning does not cover it.
+//!
 //! # Determinism
 //!
 //! No module outside `env` may call tokio's runtime, `std::time`, `std::fs` or a random number

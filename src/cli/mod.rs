@@ -170,7 +170,7 @@ pub(crate) fn main() -> ExitCode {
         // A write passes through a dozen tasks. Each task does little work, and wakes the next one.
         // On one thread, this costs almost nothing. Between threads, each wake-up is a system call
         // and a context switch, and these were most of the cost of a write. Long work runs in
-        // separate threads (`Env::worker`, `Env::blocking`). See docs/decisions/0008.
+        // separate threads (`Env::worker`, `Env::blocking`). See decision 0008.
         _ => Builder::new_current_thread()
             .enable_all()
             .on_thread_start(give_way)

@@ -1,4 +1,4 @@
-//! The metadata quorum of a Kafka-like cluster. It is built on the library's public API alone.
+//! The metadata quorum of a Kafka-like cluster.
 //!
 //! Each module imports only those below it:
 //!
