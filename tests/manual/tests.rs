@@ -8,6 +8,7 @@ mod blocks;
 mod client;
 #[path = "../processes/cluster.rs"]
 mod cluster;
+mod links;
 #[path = "../processes/scratch.rs"]
 mod scratch;
 mod shell;
