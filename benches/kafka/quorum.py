@@ -1,0 +1,119 @@
+"""A quorum of Kafka's controllers or of YAKt's nodes, as child processes on loopback."""
+
+import base64
+import os
+import subprocess
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import closing
+from pathlib import Path
+from typing import TypeVar
+
+from protocol import CLUSTER_ID, Connection, Refused
+
+# Node N has the id 3000 + N in Kafka's protocol, as in YAKt by default.
+ID_BASE = 3000
+
+T = TypeVar("T")
+
+
+class Quorum(ABC):
+    """Nodes 1 to `count`, with their data and logs in `folder`."""
+
+    def __init__(self, count: int, port_base: int, folder: Path) -> None:
+        self.nodes, self.port_base, self.folder = range(1, count + 1), port_base, folder
+        self.processes: dict[int, subprocess.Popen[bytes]] = {}
+
+    @abstractmethod
+    def command(self, node: int) -> list[str]: ...
+
+    def port(self, node: int) -> int:
+        return self.port_base + 10 * node + 2
+
+    def connect(self, node: int, timeout: float = 180) -> closing[Connection]:
+        return closing(Connection(self.port(node), timeout))
+
+    def start(self, *nodes: int) -> None:
+        for node in nodes or self.nodes:
+            with (self.folder / f"{node}.log").open("ab") as log:
+                self.processes[node] = subprocess.Popen(self.command(node), stdout=log, stderr=log)
+
+    def kill(self, *nodes: int) -> None:
+        for node in nodes or list(self.processes):
+            process = self.processes.pop(node)
+            process.kill()
+            process.wait()
+
+    def at_any_node(self, attempt: Callable[[int], T], seconds: float = 180) -> T:
+        """Tries the running nodes in turn, until `attempt` succeeds."""
+        deadline, errors = time.monotonic() + seconds, {}
+        while time.monotonic() < deadline:
+            for node, process in list(self.processes.items()):
+                if process.poll() is not None:
+                    log = (self.folder / f"{node}.log").read_text(errors="replace")
+                    raise ChildProcessError(f"node {node} exited with {process.returncode}:\n{log[-2000:]}")
+                try:
+                    return attempt(node)
+                except OSError as error:
+                    errors[node] = str(error)
+                time.sleep(0.01)
+        raise TimeoutError(f"no node succeeded within {seconds} s: {errors}")
+
+    def leader(self, whole: bool = False, seconds: float = 180) -> int:
+        """Waits for a leader; with `whole`, also until every node is a voter that has caught up."""
+
+        def leading(node: int) -> int:
+            with self.connect(node, 2) as connection:
+                found = connection.describe_quorum()
+            if found.leader_id != ID_BASE + node or (whole and found.current_voters < len(self.nodes)):
+                raise Refused(str(found))
+            return node
+
+        return self.at_any_node(leading, seconds)
+
+    def megabytes(self) -> float:
+        """The largest resident size of a node."""
+        pages = [int(Path(f"/proc/{it.pid}/statm").read_text().split()[1]) for it in self.processes.values()]
+        return max(pages) * os.sysconf("SC_PAGE_SIZE") / 1e6
+
+
+class Kafka(Quorum):
+    def __init__(self, count: int, port_base: int, folder: Path, java: list[str], linger_ms: int) -> None:
+        super().__init__(count, port_base, folder)
+        self.java = java
+        addresses = {node: f"127.0.0.1:{self.port(node)}" for node in self.nodes}
+        voters = ",".join(f"{ID_BASE + node}@{address}:{directory_id()}" for node, address in addresses.items())
+        for node, address in addresses.items():
+            settings = folder / f"{node}.properties"
+            settings.write_text(f"""
+                process.roles=controller
+                node.id={ID_BASE + node}
+                log.dirs={folder}/{node}
+                listeners=CONTROLLER://{address}
+                controller.listener.names=CONTROLLER
+                controller.quorum.bootstrap.servers={",".join(addresses.values())}
+                controller.quorum.append.linger.ms={linger_ms}
+            """)
+            words = ["format", "-t", CLUSTER_ID, "-c", str(settings), "--initial-controllers", voters]
+            subprocess.run([*java, "kafka.tools.StorageTool", *words], stdout=subprocess.PIPE, check=True)
+
+    def command(self, node: int) -> list[str]:
+        return [*self.java, "kafka.Kafka", str(self.folder / f"{node}.properties")]
+
+
+class Yakt(Quorum):
+    def __init__(self, count: int, port_base: int, folder: Path, program: str) -> None:
+        super().__init__(count, port_base, folder)
+        self.program = program
+
+    def command(self, node: int) -> list[str]:
+        earlier = ",".join(f"{it}/127.0.0.1:{self.port(it) - 2}" for it in range(1, node))
+        words = [self.program, "node", "-i", str(node), "-a", f"127.0.0.1:{self.port(node) - 2}"]
+        words += ["--kafka", f"127.0.0.1:{self.port(node)}", "--cluster-id", CLUSTER_ID]
+        return [*words, "--data", str(self.folder / str(node)), *(["-e", earlier] if earlier else [])]
+
+
+def directory_id() -> str:
+    """A random id whose text does not begin with a dash."""
+    return base64.urlsafe_b64encode(b"\x42" + os.urandom(15)).decode().rstrip("=")
