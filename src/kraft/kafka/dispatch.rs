@@ -4,7 +4,9 @@ use std::net::IpAddr;
 use std::pin::Pin;
 
 use super::front::Front;
-use super::protocol::quorum::{ApiVersionsRequest, EnvelopeRequest, EnvelopeResponse};
+use super::protocol::quorum::{
+    ApiVersionsRequest, DescribeQuorumRequest, EnvelopeRequest, EnvelopeResponse,
+};
 use super::protocol::security::{Principal, acl};
 use super::protocol::wire::{Field, Form, Reader};
 use super::protocol::{self, APIS, Header, Request, code, with_apis};
@@ -23,27 +25,36 @@ const OPEN: [i16; 3] = [17, 18, 36];
 /// The key of `Metadata`, the first request of a client that takes this port for a broker's.
 const METADATA: i16 = 3;
 
+/// Whether a response says that this node does not lead, even for one item. `DescribeQuorum` has
+/// its own code for that.
+fn is_misdirected(key: i16, response: &impl Field) -> bool {
+    let is_quorum = key == DescribeQuorumRequest::API.key;
+    response.has_error(code::NOT_CONTROLLER)
+        || is_quorum && response.has_error(code::NOT_LEADER_OR_FOLLOWER)
+}
+
 macro_rules! dispatch {
     ($($module:ident::$request:ident => $response:ident, $key:literal, $versions:expr,
        $flexible:literal, $method:ident;)*) => {
         impl<E: Env> Front<E> {
             /// Appends the response to the request with this `header` and `rest` to `answer`.
+            /// Returns whether it [is misdirected](is_misdirected).
             async fn dispatch(
                 &self,
                 header: Header,
                 rest: &[u8],
                 call: &Call<'_>,
                 answer: &mut Vec<u8>,
-            ) -> Result<(), protocol::wire::Malformed> {
+            ) -> Result<bool, protocol::wire::Malformed> {
                 match header.key {
                     $($key => {
                         // Boxed, so that a connection does not hold the largest handler's state.
                         let response = Box::pin(self.$method(header.body(rest)?, call)).await;
                         header.respond::<protocol::$module::$request>(&response, answer);
+                        Ok(is_misdirected($key, &response))
                     })*
-                    _ => return Err(protocol::wire::Malformed("it has an unknown key")),
+                    _ => Err(protocol::wire::Malformed("it has an unknown key")),
                 }
-                Ok(())
             }
         }
     };
@@ -51,7 +62,7 @@ macro_rules! dispatch {
 
 with_apis!(dispatch);
 
-type Answering<'a> = Pin<Box<dyn Future<Output = Result<(), String>> + Send + 'a>>;
+type Answering<'a> = Pin<Box<dyn Future<Output = Result<bool, String>> + Send + 'a>>;
 
 impl<E: Env> Front<E> {
     /// Appends the response to the request in `frame` to `answer`. After an error, the connection
@@ -73,6 +84,7 @@ impl<E: Env> Front<E> {
             answer,
         )
         .await
+        .map(drop)
     }
 
     fn answer_as<'a>(
@@ -114,7 +126,7 @@ impl<E: Env> Front<E> {
                 .await;
             response.error = code::UNSUPPORTED_VERSION;
             Header { version: 0, ..header }.respond::<ApiVersionsRequest>(&response, answer);
-            Ok(())
+            Ok(false)
         })
     }
 
@@ -138,9 +150,13 @@ impl<E: Env> Front<E> {
             None => return refusal(code::PRINCIPAL_DESERIALIZATION_FAILURE),
         };
         let call = Call { principal: &principal, host: &host, ..*call };
+        if crate::buggify!("the leader may change while an envelope is open") {
+            rt::sleep::<E>(crate::raft::config::ELECTION_TIMEOUT_MAX).await;
+        }
         let mut response = Vec::new();
         match self.answer_as(call, &envelope.request, &mut response).await {
-            Ok(()) => EnvelopeResponse { response: Some(response.into()), error: code::NONE },
+            Ok(true) => refusal(code::NOT_CONTROLLER),
+            Ok(false) => EnvelopeResponse { response: Some(response.into()), error: code::NONE },
             Err(_) => refusal(code::INVALID_REQUEST),
         }
     }

@@ -14,6 +14,7 @@ use yakt::kraft::kafka::protocol::admin::{
     UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use yakt::kraft::kafka::protocol::quorum::EnvelopeRequest;
+use yakt::kraft::kafka::protocol::wire::Field;
 use yakt::kraft::kafka::protocol::{Request, code, decode_response, encode_request, resource};
 use yakt::raft::NodeId;
 
@@ -216,7 +217,13 @@ impl Tool {
         let answer = self.link.call(addr, &envelope).await.ok_or(None)?;
         let response =
             answer.response.filter(|_| answer.error == code::NONE).ok_or(answer.error)?;
-        Ok(decode_response::<R>(&response, version).expect("a well-formed answer").1)
+        let (_, response) = decode_response::<R>(&response, version).expect("a well-formed answer");
+        // A broker passes the content to its client, and would not look up the leader.
+        self.site.judged(|judge| {
+            let what = || format!("an envelope hides NOT_CONTROLLER of {}", R::API.name);
+            judge.demand(!response.has_error(code::NOT_CONTROLLER), what);
+        });
+        Ok(response)
     }
 
     async fn act(&mut self, node: NodeId, action: Action) -> Result<(), Option<i16>> {

@@ -28,6 +28,11 @@ pub struct Form {
 pub trait Field: Sized {
     fn write(&self, to: &mut Writer<'_>);
     fn read(from: &mut Reader<'_>) -> Result<Self, Malformed>;
+
+    /// Whether a field named `error` has this code, at any depth.
+    fn has_error(&self, _code: i16) -> bool {
+        false
+    }
 }
 
 /// Appends fields to a buffer.
@@ -170,6 +175,11 @@ impl Field for Uuid {
 pub trait Nullable: Sized {
     fn write_or_null(this: Option<&Self>, to: &mut Writer<'_>);
     fn read_or_null(from: &mut Reader<'_>) -> Result<Option<Self>, Malformed>;
+
+    /// See [`Field::has_error`].
+    fn holds_error(&self, _code: i16) -> bool {
+        false
+    }
 }
 
 impl<T: Nullable> Field for T {
@@ -180,6 +190,10 @@ impl<T: Nullable> Field for T {
     fn read(from: &mut Reader<'_>) -> Result<Self, Malformed> {
         T::read_or_null(from)?.ok_or(Malformed("a required field is null"))
     }
+
+    fn has_error(&self, code: i16) -> bool {
+        self.holds_error(code)
+    }
 }
 
 impl<T: Nullable> Field for Option<T> {
@@ -189,6 +203,10 @@ impl<T: Nullable> Field for Option<T> {
 
     fn read(from: &mut Reader<'_>) -> Result<Self, Malformed> {
         T::read_or_null(from)
+    }
+
+    fn has_error(&self, code: i16) -> bool {
+        self.as_ref().is_some_and(|it| it.holds_error(code))
     }
 }
 
@@ -241,6 +259,10 @@ impl<T: Field> Nullable for Vec<T> {
         }
         Ok(Some(items))
     }
+
+    fn holds_error(&self, code: i16) -> bool {
+        self.iter().any(|item| item.has_error(code))
+    }
 }
 
 /// Declares structures, and derives both directions of their encoding. A field is
@@ -251,6 +273,8 @@ macro_rules! messages {
     (@default $default:expr) => { $default };
     (@has $form:expr) => { true };
     (@has $form:expr, $versions:pat) => { matches!($form.version, $versions) };
+    (@error error, $value:expr, $code:expr) => { $value == $code };
+    (@error $name:ident, $value:expr, $code:expr) => { $value.has_error($code) };
     (@tag) => { None::<u32> };
     (@tag $tag:literal) => { Some::<u32>($tag) };
     ($($message:ident {
@@ -307,6 +331,11 @@ macro_rules! messages {
                 }
                 Ok(this)
             }
+
+            #[inline]
+            fn has_error(&self, code: i16) -> bool {
+                false $(|| messages!(@error $name, self.$name, code))*
+            }
         }
     )*};
 }
@@ -343,6 +372,14 @@ mod tests {
         assert_eq!(bytes(&sample, Form { version: 1, is_flexible: false }), [0, 2, 0, 1, b'a']);
         assert_eq!(bytes(&sample, FLEXIBLE), [0, 2, 2, b'a', 1, 3, 4, 0, 0, 0, 7]);
         assert_eq!(bytes(&Sample::default(), FLEXIBLE), [0, 0, 0, 0]);
+    }
+
+    #[test]
+    fn the_error_of_one_item_is_found() {
+        use super::super::security::{AclResult, CreateAclsResponse};
+        let results = [0, 41].map(|error| AclResult { error, ..AclResult::default() }).into();
+        let response = CreateAclsResponse { results, ..CreateAclsResponse::default() };
+        assert!(response.has_error(41) && !response.has_error(29));
     }
 
     #[test]
