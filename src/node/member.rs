@@ -20,6 +20,8 @@ use crate::env::{Env, rt};
 use crate::machine::{Machine, Timestamp, Versions};
 use crate::quiet::Quiet;
 use crate::raft::candidacy::Candidacy;
+use crate::raft::core_log::CoreLog;
+use crate::raft::election::Election;
 use crate::raft::guard::Breaches;
 use crate::raft::network::Network;
 use crate::raft::network::message::ReadIndex;
@@ -50,6 +52,8 @@ pub(super) struct MemberParts<E: Env, M: Machine> {
     /// times, and asking `raft` would clone a receiver each time.
     pub(super) roles: Roles<E>,
     pub(super) log: LogStore<E>,
+    pub(super) core_log: CoreLog<E>,
+    pub(super) election: Arc<Election<E>>,
     pub(super) network: Network<E>,
     pub(super) images: AppliedStateWatch<E, M>,
     pub(super) snapshot_due: SnapshotDue,

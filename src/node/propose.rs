@@ -11,7 +11,7 @@ use super::error::ProposeError;
 use super::ledger::Excess;
 use super::member::Member;
 use super::read::Consistency;
-use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
+use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE, TICK_LIMIT};
 use crate::env::{Env, rt};
 use crate::machine::command::Instruction;
 use crate::machine::{
@@ -127,7 +127,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             let member = member.clone();
             async move {
                 let _permit = member.setup.proposal_permit().ok()?;
-                let deadline = rt::now::<E>() + member.stretch(READ_ROUND_LIMIT);
+                let deadline = rt::now::<E>() + member.stretch(TICK_LIMIT);
                 let applied = member.submit(None, None, deadline).await.ok()?;
                 Some(applied.stamp)
             }

@@ -93,6 +93,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             expected_by: self.shared.expected_by.clone(),
             raft: self.raft.clone(),
             candidacy: self.candidacy.clone(),
+            election: self.election.clone(),
             guard: Guard::new(self.log.clone(), self.breaches.clone()),
             observer: self.setup.options.observer.clone(),
         };
@@ -146,11 +147,13 @@ impl<E: Env, M: Machine> Member<E, M> {
     async fn failed(&self) -> RunError {
         let breach = Box::pin(self.breaches.wait());
         let (fatal, work) = (Box::pin(self.fatal()), Box::pin(self.work()));
-        match E::Runtime::select3(breach, fatal, work).await {
-            Select3::First(breach) => RunError::Breach(breach),
+        let disk = Box::pin(self.core_log.failed());
+        match E::Runtime::select4(breach, fatal, work, disk).await {
+            Select4::First(breach) => RunError::Breach(breach),
             // When storage reports a breach, Raft ends too. Report the breach, which is the cause.
-            Select3::Second(error) => self.breaches.first().map_or(error, RunError::Breach),
-            Select3::Third(error) => error,
+            Select4::Second(error) => self.breaches.first().map_or(error, RunError::Breach),
+            Select4::Third(error) => error,
+            Select4::Fourth(reason) => RunError::Fatal(reason),
         }
     }
 
@@ -194,8 +197,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             self.raft.initialize(members).await.map_err(|error| fatal(&error))?;
         }
         self.join_as_original().await?;
-        // The first write or request to join repeats this, if it fails.
-        self.begin_at_newest().await;
+        // The first write or request to join repeats this, if it fails. Without the limit, a node
+        // that is removed meanwhile would wait for entries, and never learn of its removal.
+        rt::timeout::<E, _>(self.stretch(REQUEST_DEADLINE), self.begin_at_newest()).await;
         Ok(())
     }
 

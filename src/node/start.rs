@@ -10,6 +10,8 @@ use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::config::raft_config;
+use crate::raft::core_log::CoreLog;
+use crate::raft::election::Election;
 use crate::raft::network::Network;
 use crate::raft::network::server::LeaderHeard;
 use crate::raft::state_machine::StateMachine;
@@ -88,11 +90,12 @@ impl<E: Env> Setup<E> {
         );
         let config =
             raft_config(&options.raft).map_err(|error| RunError::Options(error.to_string()))?;
+        let core_log = CoreLog::new(options.id, log.clone());
         let raft = Raft::<E>::build(
             options.id,
             config,
             network.clone(),
-            log.clone(),
+            core_log.clone(),
             AnyStateMachine::new(state_machine.measured(self.timings.clone())),
         )
         .await
@@ -100,9 +103,15 @@ impl<E: Env> Setup<E> {
             Some(incompatible) => incompatible.clone().into(),
             None => RunError::Fatal(error.to_string()),
         })?;
+        let candidacy = Candidacy::new(raft.clone(), options.id, identity.directory);
+        let election = Election::new(options.id, raft.clone(), candidacy.clone(), network.clone());
+        let election = Arc::new(election);
+        core_log.attach(&election);
         let parts = MemberParts {
             setup: Arc::clone(self),
-            candidacy: Candidacy::new(raft.clone(), options.id, identity.directory),
+            candidacy,
+            core_log,
+            election,
             roles: raft.server_metrics(),
             identity,
             raft,

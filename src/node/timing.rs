@@ -58,6 +58,9 @@ const _: () = {
 /// so the node begins another round after this time.
 pub(super) const READ_ROUND_LIMIT: Duration = Duration::from_millis(500);
 
+/// Longest time that a node waits for the commit of a tick: two syncs of a slow disk.
+pub(super) const TICK_LIMIT: Duration = Duration::from_millis(1_200);
+
 /// Longest time that a stale read waits for this node to reach a stamp (a command's cluster time)
 /// that the caller saw on another node. A follower learns of a commit within milliseconds.
 pub(super) const OVERTAKEN_LIMIT: Duration = Duration::from_millis(500);
@@ -107,6 +110,7 @@ const _: () = {
         exceeds(REQUEST_DEADLINE, &[READ_ROUND_LIMIT; 3]),
         "a read must have time for two rounds that a dead leader does not answer, and one more"
     );
+    assert!(exceeds(REQUEST_DEADLINE, &[TICK_LIMIT; 2]), "a read must have time for a second tick");
     assert!(
         exceeds(OVERTAKEN_LIMIT, &[ROUND_TRIP_MAX, HEARTBEAT_INTERVAL_MAX]),
         "a stale read must wait until the next heartbeat has announced a commit"
@@ -116,7 +120,7 @@ const _: () = {
         "a stale read must stop waiting before the client's deadline"
     );
     assert!(
-        exceeds(READING_AGE_MAX, &[SURVEY_PAUSE, PERIODIC_PAUSE, PERIODIC_PAUSE]),
+        exceeds(READING_AGE_MAX, &[SURVEY_PAUSE, PERIODIC_PAUSE, TICK_LIMIT]),
         "a reading of a clock must count until the next survey is answered"
     );
     assert!(

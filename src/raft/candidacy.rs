@@ -55,7 +55,7 @@ pub struct Candidacy<E: Env> {
     raft: Raft<E>,
     node: NodeId,
     directory: Uuid,
-    /// Number of reasons to keep elections off. Each running [`rest`](Self::rest) counts as one. So
+    /// Number of reasons to keep elections off. Each running [`hold`](Self::hold) counts as one. So
     /// does each unanswered request that could make Raft mistake this node for another voter (see
     /// [`hand_over`](Self::hand_over)).
     held: Arc<Mutex<usize>>,
@@ -193,13 +193,23 @@ impl<E: Env> Candidacy<E> {
 
     /// Keeps this node from standing for election for `duration`.
     pub fn rest(&self, duration: Duration) {
+        self.hold();
+        self.release_after(rt::sleep::<E>(duration));
+    }
+
+    /// Turns elections off until the matching call of [`release_after`](Self::release_after).
+    pub(super) fn hold(&self) {
         *self.held() += 1;
         self.raft.runtime_config().elect(false);
+    }
+
+    /// Ends one [`hold`](Self::hold) when `pause` is over.
+    pub(super) fn release_after(&self, pause: impl Future<Output = ()> + Send + 'static) {
         let this = self.clone();
         // A separate task is necessary, because elections must be turned on again even if the
         // caller is dropped.
         rt::detach::<E>(async move {
-            rt::sleep::<E>(duration).await;
+            pause.await;
             *this.held() -= 1;
             this.review().await;
         });

@@ -135,6 +135,10 @@ impl<E: Env> Guard<E> {
         Ok(())
     }
 
+    pub(super) fn log(&self) -> &LogStore<E> {
+        &self.log
+    }
+
     /// Waits until everything that Raft has appended is on the disk.
     ///
     /// # Errors

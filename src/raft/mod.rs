@@ -46,8 +46,10 @@ pub(crate) mod candidacy;
 mod checksum;
 mod cluster_clock;
 pub mod config;
+pub(crate) mod core_log;
 mod counter;
 mod database;
+pub(crate) mod election;
 #[cfg(feature = "inspect")]
 pub mod guard;
 #[cfg(not(feature = "inspect"))]

@@ -99,6 +99,26 @@ const _: () = {
 /// a network partition loses the answer, replication to that follower stops until the deadline.
 pub const APPEND_DEADLINE: Duration = Duration::from_millis(1_500);
 
+/// Longest sync that elections and heartbeats wait for. A disk that takes longer counts as hung.
+pub(crate) const SYNC_PATIENCE: Duration = Duration::from_millis(750);
+
+/// Longest time that a candidate waits for its votes. A voter may have to finish another sync first.
+pub(crate) const VOTE_DEADLINE: Duration = SYNC_PATIENCE.saturating_mul(2);
+
+/// Longest time that a purge of the log delays a leader's heartbeats.
+pub(crate) const PURGE_PATIENCE: Duration = Duration::from_millis(20);
+
+const _: () = {
+    assert!(
+        2 * SYNC_PATIENCE.as_millis() <= APPEND_DEADLINE.as_millis(),
+        "a follower must have time for the sync in progress, and for that of the append"
+    );
+    assert!(
+        PURGE_PATIENCE.as_millis() < HEARTBEAT_INTERVAL.as_millis(),
+        "a purge must not cost a heartbeat"
+    );
+};
+
 /// Deadline for one chunk of a snapshot.
 pub const SNAPSHOT_CHUNK_DEADLINE: Duration = Duration::from_secs(3);
 

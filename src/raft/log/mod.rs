@@ -11,6 +11,7 @@
 mod entries;
 mod journal;
 mod opened;
+mod pace;
 mod replay;
 mod stopped;
 mod store;

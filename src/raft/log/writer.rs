@@ -16,6 +16,7 @@ use openraft::storage::IOFlushed;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::journal::Journal;
+use super::pace::Pace;
 use super::replay::Op;
 use crate::env::{Env, Worker, rt};
 use crate::metrics::Latency;
@@ -130,6 +131,9 @@ struct WriterState<E: Env> {
     waiting: VecDeque<(LogChange, Done<E>)>,
     /// The commit point, if it changed since the last record.
     committed: Option<EntryId>,
+    pace: Pace,
+    /// The start of the record that is being written.
+    begun: Option<rt::Instant<E>>,
 }
 
 enum Disk<E: Env> {
@@ -151,8 +155,13 @@ impl<E: Env> Writer<E> {
         journal: OpenJournal<E>,
         observer: Option<Observer>,
     ) -> Self {
-        let state =
-            WriterState { disk: Disk::Idle(journal), waiting: VecDeque::new(), committed: None };
+        let state = WriterState {
+            disk: Disk::Idle(journal),
+            waiting: VecDeque::new(),
+            committed: None,
+            pace: Pace::default(),
+            begun: None,
+        };
         let room = Arc::new(Semaphore::new(WAITING_APPENDS_MAX));
         let (written, syncs) = Default::default();
         Self(Arc::new(Shared { worker, observer, written, syncs, room, state: Mutex::new(state) }))
@@ -167,6 +176,14 @@ impl<E: Env> Writer<E> {
     /// The time of each record, from its start to the end of its sync.
     pub(crate) fn syncs(&self) -> &Latency {
         &self.0.syncs
+    }
+
+    /// The times of the last records, and of the present one.
+    pub(crate) fn pace(&self) -> Pace {
+        let state = self.state();
+        let mut pace = state.pace;
+        pace.pending = state.begun.map(|begun| rt::now::<E>() - begun);
+        pace
     }
 
     /// Queues encoded entries. Calls `flushed` when the entries are durable. Waits while too many
@@ -266,6 +283,7 @@ impl<E: Env> Writer<E> {
         }
         let counter = self.0.written.clone();
         let begun = (!ops.is_empty()).then(rt::now::<E>);
+        self.state().begun = begun;
         let work = move || {
             if !ops.is_empty() {
                 counter.record(journal.write(&ops)?);
@@ -276,7 +294,11 @@ impl<E: Env> Writer<E> {
         let writer = self.clone();
         self.0.worker.run(work, move |written| {
             if let Some(begun) = begun {
-                writer.0.syncs.record(rt::now::<E>() - begun);
+                let took = rt::now::<E>() - begun;
+                writer.0.syncs.record(took);
+                let mut state = writer.state();
+                state.pace.record(took);
+                state.begun = None;
             }
             writer.written(written, &stored, dones);
         });

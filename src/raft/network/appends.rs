@@ -13,8 +13,8 @@ use super::pipeline::in_order;
 use crate::env::{Env, rt};
 use crate::probe::buggify;
 use crate::raft::candidacy::memberships;
-use crate::raft::config::PIPELINE_DEPTH_MAX;
-use crate::raft::types::{EntryId, TypeConfig};
+use crate::raft::config::{PIPELINE_DEPTH_MAX, SYNC_PATIENCE};
+use crate::raft::types::{Ballot, EntryId, TypeConfig};
 
 /// Passes appends to Raft in the order of their arrival, without waiting for earlier results. Sends
 /// the results to `answers`.
@@ -51,6 +51,15 @@ pub(super) fn append_queue<E: Env>(
     sender
 }
 
+/// Whether this node follows the leader with the ballot `vote`, and waits for a disk that is not
+/// hung.
+fn is_syncing_for<E: Env>(local: &Local<E>, vote: Ballot) -> bool {
+    let log = local.guard.log();
+    log.writer().pace().pending.is_some_and(|age| age < SYNC_PATIENCE)
+        && log.vote() == Some(vote)
+        && !local.election.is_voting()
+}
+
 async fn append<E: Env>(
     local: Arc<Local<E>>,
     number: u64,
@@ -62,6 +71,15 @@ async fn append<E: Env>(
     }
     let (raft, candidacy) = (local.raft.clone(), &local.candidacy);
     let previous = request.prev_log_id;
+    if request.entries.is_empty()
+        && previous <= acknowledged
+        && is_syncing_for(&local, request.vote)
+    {
+        // Raft would answer this heartbeat after the sync, and a slow disk would cost the leader its
+        // lease. The answer only repeats an acknowledgement. If Raft has failed, the node stops.
+        rt::detach::<E>(async move { drop(raft.append_entries(request).await) });
+        return Return { number, response: Response::Append(Ok(previous)) };
+    }
     let last = request.entries.last().map(|entry| entry.log_id).or(previous);
     let mistakable = candidacy.is_mistakable(memberships(&request.entries));
     let appending = Box::pin(async move { raft.append_entries(request).await });

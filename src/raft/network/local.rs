@@ -9,6 +9,7 @@ use crate::env::{Env, rt};
 use crate::raft::any_machine::Raft;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::counter::Counter;
+use crate::raft::election::Election;
 use crate::raft::guard::Guard;
 use crate::raft::observe::Observer;
 use crate::raft::types::{NodeId, Term};
@@ -31,6 +32,7 @@ pub struct Local<E: Env> {
     pub guard: Guard<E>,
     /// Decides whether the node may stand for election.
     pub candidacy: Candidacy<E>,
+    pub(crate) election: Arc<Election<E>>,
     /// Receives the node's votes. `None` in production.
     pub observer: Option<Observer>,
     /// Set to the id of another cluster when a caller from that cluster expects this node's id at

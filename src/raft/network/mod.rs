@@ -14,6 +14,7 @@
 //! | module | subject |
 //! |---|---|
 //! | `peers`, `peer` | openraft's view of the network, with a client for each peer |
+//! | `canvass` | a candidate's requests for votes |
 //! | [`client`], `connection` | the calling side: a channel that reopens its connection |
 //! | `entrance`, [`server`], `appends`, `receiving` | the answering side |
 //! | [`message`], [`frame`] | the requests and answers, and their bytes |
@@ -21,6 +22,7 @@
 
 mod appends;
 mod ask;
+mod canvass;
 pub mod client;
 mod commit_notices;
 mod connection;

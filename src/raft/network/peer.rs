@@ -282,7 +282,13 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         rpc: VoteRequest<TypeConfig<E>>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig<E>>, Rpc<E>> {
-        self.vote_call(Request::Vote(rpc), &option).await
+        let sent = self.network.canvass.lock().take(&rpc, self.peer.directory);
+        match sent {
+            Some(answer) => {
+                answer.await.map_err(|reason| Unreachable::new(&io::Error::other(reason)).into())
+            }
+            None => self.vote_call(Request::Vote(rpc), &option).await,
+        }
     }
 
     async fn pre_vote(
@@ -290,7 +296,11 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         rpc: VoteRequest<TypeConfig<E>>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig<E>>, Rpc<E>> {
-        self.vote_call(Request::PreVote(rpc), &option).await
+        let term = rpc.vote.leader_id.term;
+        self.network.canvass.lock().note_pre_vote(term, self.target, false);
+        let answer = self.vote_call(Request::PreVote(rpc), &option).await?;
+        self.network.canvass.lock().note_pre_vote(term, self.target, true);
+        Ok(answer)
     }
 
     async fn full_snapshot(

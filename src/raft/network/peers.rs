@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use super::canvass::Canvass;
 use super::client::{Channel, Target};
 use super::commit_notices::AwaitedCommit;
 use super::health::Health;
@@ -40,6 +41,7 @@ pub struct Network<E: Env> {
     /// Whether this node withholds its appends, so that its followers elect another leader.
     silent: Arc<AtomicBool>,
     moves: Moves,
+    pub(super) canvass: Arc<Mutex<Canvass<E>>>,
 }
 
 /// The control channel to one peer.
@@ -76,6 +78,7 @@ impl<E: Env> Network<E> {
             acknowledged: Arc::default(),
             silent: Arc::default(),
             moves,
+            canvass: Arc::new(Mutex::new(Canvass::None)),
         }
     }
 

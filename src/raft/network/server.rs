@@ -300,6 +300,9 @@ where
     if is_ballot && local.candidacy.is_in_doubt() {
         return in_doubt(local.node);
     }
+    if is_ballot && !local.election.admits(&request) {
+        return Response::Unavailable(format!("node {} has just voted", local.node));
+    }
     match request {
         Request::Vote(request) => {
             raft.vote(request).await.map_or_else(|e| stopped(&e), |answer| voted(false, answer))
