@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 use yakt::env::rt;
+use yakt::machine::Version;
+use yakt::node::NodeOptions;
 
 use yakt_sim::check::liveness::RECOVERY_LIMIT;
 use yakt_sim::cluster::Cluster;
@@ -200,4 +202,54 @@ fn settle_returns_a_violation_that_was_found_before() {
         cluster.settle(3).await
     });
     assert_eq!(settled, Err(broken));
+}
+
+/// The founder of a cluster of 0.2.0 returns with the new program. It has applied no command, so it
+/// asks whether it must still activate a version. No entry reaches it until it is removed.
+#[test]
+fn a_founder_that_waits_for_entries_learns_of_its_removal() {
+    simulate(1, || async {
+        let world = World::new(WorldConfig::default());
+        let start = |id, is_previous| {
+            let mut options = NodeOptions::new(id, format!("n{id}:5010"), http(id), "/data");
+            options.ensemble = if id == 1 { vec![] } else { vec!["n1:5010".to_owned()] };
+            options.newest_version = bool::then_some(is_previous, Version::FIRST);
+            world.start(&host(id), move |env| async move {
+                let node = SYSTEM.node(env, options);
+                let formed = async {
+                    let voters = || node.status().nodes.iter().filter(|it| it.voter).count();
+                    while !(id == 1 && is_previous && voters() == 3 && node.is_ready()) {
+                        rt::sleep::<SimEnv>(Duration::from_millis(10)).await;
+                    }
+                    rt::sleep::<SimEnv>(Duration::from_millis(50)).await;
+                    node.stop();
+                    std::future::pending::<()>().await;
+                };
+                match rt::race::<SimEnv, _, _>(node.run(), formed).await {
+                    rt::Select2::First(ended) => format!("{ended:?}"),
+                    rt::Select2::Second(()) => unreachable!("it never ends"),
+                }
+            })
+        };
+        let ask = |request: Request| {
+            world.start(
+                "client",
+                |env| async move { Client::new(env).send(&http(2), &request).await },
+            )
+        };
+        let _others = [start(2, true), start(3, true)];
+        assert_eq!(start(1, true).await.unwrap(), "Ok(())");
+        world.kill("n1");
+        let written = ask(SYSTEM.write(&"t".repeat(240))).await.unwrap().unwrap();
+        assert_eq!(written.status, StatusCode::CREATED);
+        for other in ["n2", "n3"] {
+            world.net().drop_larger(other, "n1", 200);
+        }
+        let founder = start(1, false);
+        rt::sleep::<SimEnv>(Duration::from_secs(2)).await;
+        let removed = ask(Request::delete("/cluster/nodes/1")).await.unwrap().unwrap();
+        assert_eq!(removed.status, StatusCode::OK);
+        let ended = rt::timeout::<SimEnv, _>(RECOVERY_LIMIT, founder).await;
+        assert!(ended.expect("the founder still runs").unwrap().contains("Removed"));
+    });
 }

@@ -134,6 +134,11 @@ impl Watch {
         }
     }
 
+    /// Shows the requests of clients to the checkers that need them during the run.
+    pub(crate) fn follow(&self, exchanges: &crate::record::exchanges::Exchanges) {
+        self.lock().spin.clients = exchanges.clone();
+    }
+
     /// The counts of rare events.
     #[must_use]
     pub fn coverage(&self) -> &Coverage {

@@ -24,7 +24,10 @@ use yakt::raft::NodeId;
 use yakt::raft::config::RECONNECT_PAUSE;
 use yakt::raft::observe::Message;
 
-/// Maximum number of requests that a node sends to all its peers per second.
+use crate::record::exchanges::Exchanges;
+
+/// Maximum number of requests that a node sends to all its peers per second, beyond those that
+/// clients cause.
 pub const REQUESTS_MAX: u64 = 20_000;
 
 /// Maximum number of times per second that a node sends the same append to one peer. A different
@@ -33,6 +36,9 @@ pub const RESENT_MAX: u64 = 30;
 
 /// Largest number of peers of a node. Simulated clusters have at most nine nodes.
 const PEERS_MAX: u64 = 8;
+
+/// The requests that one request of a client may cause: an append and a commit notice to each peer.
+const REQUESTS_PER_CLIENT: u64 = 2 * PEERS_MAX;
 
 /// Maximum number of connections that a node tries to open per second. A node has three channels to
 /// each peer, and each channel makes up to 20 attempts. The rest of the limit is for nodes that
@@ -103,6 +109,8 @@ struct Last {
 pub struct SpinCheck {
     acts: BTreeMap<(NodeId, Act), Window>,
     appends: BTreeMap<(NodeId, NodeId), Last>,
+    /// The requests of the clients.
+    pub(super) clients: Exchanges,
 }
 
 impl SpinCheck {
@@ -116,7 +124,13 @@ impl SpinCheck {
         if sum <= act.limit() {
             return Ok(());
         }
-        let (name, limit) = (act.name(), act.limit());
+        let (name, mut limit) = (act.name(), act.limit());
+        if act == Act::Request {
+            limit += REQUESTS_PER_CLIENT * self.clients.begun_since(now.as_secs() * 1_000_000_000);
+        }
+        if sum <= limit {
+            return Ok(());
+        }
         Err(format!("spin: node {node} made {sum} {name} in one second (limit {limit})"))
     }
 
@@ -209,6 +223,16 @@ mod tests {
                 assert_eq!(check.sent(1, append(peer, &"entries 8..9"), now), Ok(()));
             }
         }
+    }
+
+    #[test]
+    fn a_client_excuses_only_its_own_requests_and_only_in_its_second() {
+        let (mut check, second) = (SpinCheck::default(), Duration::from_secs);
+        check.clients.begin("c1", "n1:5011", &crate::Request::get("/"), 1_500_000_000);
+        let most = REQUESTS_MAX + REQUESTS_PER_CLIENT;
+        assert_eq!(check.act(1, Act::Request, second(1), most), Ok(()));
+        check.act(1, Act::Request, second(1), 1).unwrap_err();
+        check.act(1, Act::Request, second(2), most).unwrap_err();
     }
 
     #[test]

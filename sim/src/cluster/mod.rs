@@ -162,6 +162,7 @@ impl Cluster {
     pub fn new(service: &'static dyn Service, world: World, recorder: Recorder) -> Self {
         let watch = Watch::new(world.trace().clone(), recorder, service.judge());
         let exchanges = Exchanges::default();
+        watch.follow(&exchanges);
         watch.recorder().follow(
             &exchanges,
             Arc::new(|entry, reply| service.describe(entry, reply)),

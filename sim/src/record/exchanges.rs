@@ -228,6 +228,12 @@ impl Exchanges {
         self.lock().encodings.clone()
     }
 
+    /// The number of requests that were sent at this virtual time or later.
+    pub(crate) fn begun_since(&self, nanos: u64) -> u64 {
+        let all = &self.lock().exchanges;
+        (all.len() - all.partition_point(|exchange| exchange.begun < nanos)) as u64
+    }
+
     /// The number of answered requests.
     #[must_use]
     pub fn answered(&self) -> u64 {

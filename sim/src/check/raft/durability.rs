@@ -79,12 +79,14 @@ impl RaftCheck {
         // A vote may be on the disk although the node died before it reported the vote as stored.
         let ballot = found.vote.filter(|vote| !vote.committed);
         let voted = ballot.map_or(Ok(()), |ballot| self.voted(node, ballot));
+        // The commit point may reach the disk before its entries. It counts up to the log's end.
+        let end = disk.last_index().max(found.snapshot.map(|id| id.index));
         let recovered = Known {
             memory: disk.clone(),
             disk,
             vote: found.vote,
             snapshot: found.snapshot,
-            committed: found.committed.map(|id| id.index),
+            committed: found.committed.map(|id| id.index).min(end),
             applied: found.snapshot,
             awaits_snapshot: None,
         };

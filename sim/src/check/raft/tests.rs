@@ -220,6 +220,17 @@ fn a_committed_entry_may_be_missing_after_a_crash_during_its_truncation() {
 }
 
 #[test]
+fn a_stored_commit_point_counts_up_to_the_end_of_the_log() {
+    let mut check = cluster(&[1, 2, 3]);
+    check.committed_at(1, id(1, 1)).unwrap();
+    let entries = vec![members(0, &[1, 2, 3]), entry(1, 1, 5)];
+    let found = Recovered { entries, committed: Some(id(1, 9)), ..Recovered::default() };
+    check.recovered(3, &found).unwrap();
+    assert!(check.clone().committed_at(3, id(1, 0)).unwrap_err().starts_with("monotony"));
+    assert_eq!(check.committed_at(3, id(1, 1)), Ok(()));
+}
+
+#[test]
 fn a_lost_vote_or_entry_is_caught() {
     let mut check = cluster(&[1, 2]);
     check.stored(1, &[Stored::Vote(ballot(3, 1))]).unwrap();
