@@ -14,11 +14,12 @@
 
 #![expect(clippy::disallowed_methods, reason = "it reads schedules from files")]
 
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use crate::faults::later::FullSchedule;
 use crate::play::scenario::Sut;
-use crate::runner::{Piece, Plan, Runner, Seeds, Sweep, Wants, Work, child};
+use crate::runner::{AnyWork, Piece, Plan, Runner, Seeds, Sweep, Wants, child};
 use crate::subject::{self, Subject};
 
 /// The number of seeds to run for each scenario.
@@ -84,18 +85,20 @@ impl Suite {
         Self { runner: suite.runner.with_arguments(arguments.into()), ..suite }
     }
 
-    /// Runs the scenario `name`.
+    /// Runs the scenario `name`, or prints that the system cannot run it.
     ///
     /// # Panics
     ///
     /// When a run fails.
     pub fn test(&self, name: &str) {
         let system = self.system.0;
-        // `find` returns `None` if the scenario needs more nodes than this system has, or a
-        // previous program. Then the test passes.
-        let scenario = crate::play::find(system, name);
-        let played = scenario.map_or(Ok(()), |scenario| self.play(Piece::Scenario(scenario)));
-        played.unwrap_or_else(|failures| panic!("{failures}"));
+        let Some(scenario) = crate::play::find(system, name) else {
+            let needs = if name == "upgrade" { "`Subject::previous`" } else { "more nodes" };
+            // The test harness cannot ignore a test once it runs, and it hides `eprintln!`.
+            let noted = writeln!(io::stderr(), "test {name} ... skipped, it needs {needs}");
+            return noted.expect("standard error is open");
+        };
+        self.play(Piece::Scenario(scenario)).unwrap_or_else(|failures| panic!("{failures}"));
     }
 
     /// Runs all schedules in the directory `tests/schedules`. In a child process of the runner,
@@ -172,8 +175,8 @@ impl Suite {
     pub fn replay(&self, path: &Path) -> Result<(), String> {
         let of_file = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
         let text = std::fs::read_to_string(path).map_err(|error| of_file(&error))?;
-        let schedule = serde_json::from_str(&text).map_err(|error| of_file(&error))?;
-        let run = self.runner.run(&Work::Schedule(&schedule), Wants::default());
+        let schedule = FullSchedule::parse(&text).map_err(|error| of_file(&error))?;
+        let run = self.runner.run_any(AnyWork::Full(&schedule), Wants::default());
         let run = run.map_err(|error| of_file(&error))?;
         let Some(failure) = run.end.failure() else { return Ok(()) };
         let (kind, what, path) = (failure.kind, failure.what, path.display());
@@ -292,6 +295,7 @@ mod tests {
             "ten_minutes",
             "watchers",
             "secured",
+            "slow_disks",
             "fleet",
             "polling_fleet",
             "mixed",

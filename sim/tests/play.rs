@@ -30,7 +30,7 @@ use yakt_sim::record::recorder::Recorder;
 use yakt_sim::record::request::{Answer, Request};
 use yakt_sim::record::steps::StepKind;
 use yakt_sim::record::{Verdict, Violation};
-use yakt_sim::{SimEnv, World, WorldConfig, simulate};
+use yakt_sim::{SimEnv, World, WorldConfig, runner, simulate};
 
 /// A run without clients, with `faults` at its start. It outlasts a few split votes.
 fn short(faults: Vec<Fault>) -> Schedule {
@@ -247,4 +247,27 @@ fn a_healed_cluster_that_does_not_recover_is_caught() {
     });
     let what = held.expect_err("node 5 cannot start").what;
     assert!(what.starts_with("convergence") && what.contains("node 5 does not run"), "{what}");
+}
+
+/// `shrink` relies on this.
+#[test]
+fn a_fault_does_not_change_the_run_before_its_time() {
+    let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"));
+    let trace = |count: usize| {
+        let mut schedule = short(Vec::new());
+        let fault = Fault::Kill { target: Target::Leader, down: 100 };
+        schedule.faults = vec![Planned { at: 2_900, fault }; count];
+        let file = directory.join(format!("late-faults-{count}.txt"));
+        let wants = runner::Wants { trace: Some(&file), ..runner::Wants::default() };
+        let runner = runner::Runner::of(env!("CARGO_BIN_EXE_sim"));
+        runner.run(&runner::Work::Schedule(&schedule), wants).unwrap();
+        #[expect(clippy::disallowed_methods, reason = "another process has written it")]
+        let text = std::fs::read_to_string(&file).unwrap();
+        text.lines()
+            .take_while(|line| !line.contains("kill"))
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
+    let one = trace(1);
+    assert!(one.len() > 100 && one == trace(3));
 }

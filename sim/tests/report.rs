@@ -3,8 +3,7 @@
 //! page's own tests check everything else against a synthetic recording.
 //!
 //! The test needs Chromium. If the program has an unusual name, set `YAKT_CHROMIUM` to its path.
-//! Without Chromium, the test prints that it was skipped. When `YAKT_CHROMIUM` is set, as in
-//! `.ci/run`, the test fails instead of being skipped.
+//! `cargo test --test simulator report -- --ignored` runs it, as `.ci/run console` does.
 
 #![cfg(madsim)]
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
@@ -100,11 +99,9 @@ fn a_recording_contains_the_state_of_every_node() {
 }
 
 #[test]
+#[ignore = "needs Chromium: see the module"]
 fn a_browser_draws_the_run_and_shows_what_broke() {
-    let Some(browser) = browser() else {
-        eprintln!("NOT TESTED: Chromium was not found; set YAKT_CHROMIUM to its path");
-        return;
-    };
+    let browser = browser().expect("Chromium was not found; set YAKT_CHROMIUM to its path");
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("report");
     std::fs::create_dir_all(&dir).unwrap();
     let recording = broken_run();

@@ -10,7 +10,8 @@ use super::text::grouped;
 use super::{DEFAULT_SCENARIO, Done, draw};
 use crate::play;
 use crate::play::scenario::{Scenario, Sut};
-use crate::record::coverage::Site;
+use crate::record::coverage::{Count, Coverage, Site};
+use crate::record::sites::LaterSite;
 use crate::runner::Build;
 
 /// `cargo sim schedule`.
@@ -26,7 +27,7 @@ pub(super) struct Draw {
 
 impl Draw {
     pub(super) fn run(self, system: Sut) -> Done {
-        print(Build::stamp(&draw(system, &self.scenario, self.seed)?)?)?;
+        print(Build::stamp_full(&draw(system, &self.scenario, self.seed)?)?)?;
         Ok(0)
     }
 }
@@ -90,9 +91,25 @@ fn kind(scenario: &Scenario) -> &'static str {
     if scenario.draw(0).is_some() { "drawn" } else { "scripted" }
 }
 
-/// The sites that runs of `system` can reach.
-pub(super) fn sites(system: Sut) -> Vec<Site> {
-    Site::ALL.iter().copied().filter(|site| system.reaches(*site)).collect()
+/// A site in a table.
+pub(super) struct SiteRow {
+    pub(super) name: &'static str,
+    pub(super) seeds: u64,
+    pub(super) count: Count,
+}
+
+/// The sites that runs of `system` can reach, with their counts in `coverage`.
+pub(super) fn sites(system: Sut, coverage: &Coverage) -> Vec<SiteRow> {
+    let released = Site::ALL.iter().filter(|site| system.reaches(**site));
+    let released = released.map(|it| SiteRow {
+        name: it.name(),
+        seeds: it.seeds(),
+        count: coverage.count(*it),
+    });
+    let later = LaterSite::ALL.iter().filter(|site| site.nodes_min() <= system.nodes());
+    let later =
+        later.map(|it| SiteRow { name: it.name(), seeds: it.seeds(), count: coverage.later(*it) });
+    released.chain(later).collect()
 }
 
 /// The lists as JSON.
@@ -102,10 +119,10 @@ fn json(system: Sut) -> Json {
         seeds: kind(scenario),
         about: scenario.about,
     };
-    let site = |site: &Site| JsonSite { name: site.name(), due_within_seeds: site.seeds() };
+    let site = |site: &SiteRow| JsonSite { name: site.name, due_within_seeds: site.seeds };
     Json {
         scenarios: play::of(system).iter().map(scenario).collect(),
-        sites: sites(system).iter().map(site).collect(),
+        sites: sites(system, &Coverage::default()).iter().map(site).collect(),
     }
 }
 
@@ -116,8 +133,8 @@ fn tables(system: Sut) -> String {
         scenarios.add_row([scenario.name, kind(&scenario), scenario.about]);
     }
     let mut rows = table(&["site", "due within seeds"]);
-    for site in sites(system) {
-        rows.add_row([site.name().to_owned(), grouped(site.seeds())]);
+    for site in sites(system, &Coverage::default()) {
+        rows.add_row([site.name.to_owned(), grouped(site.seeds)]);
     }
     align_numbers(&mut rows);
     format!("{scenarios}\n\n{rows}")

@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
-use crate::faults::Schedule;
+use crate::faults::later::FullSchedule;
 use crate::play::scenario::Sut;
 use crate::record::hosts::NODES_MAX;
 use crate::runner::{HANG_LIMIT, Kind, Piece, Runner};
@@ -172,8 +172,8 @@ fn piece(system: Sut, name: &str) -> Result<Piece, UsageError> {
 }
 
 /// The schedule that is generated from `seed` in the scenario `name`.
-fn draw(system: Sut, name: &str, seed: u64) -> Result<Schedule, UsageError> {
-    let schedule = piece(system, name)?.draw(system, seed);
+fn draw(system: Sut, name: &str, seed: u64) -> Result<FullSchedule, UsageError> {
+    let schedule = piece(system, name)?.draw_full(system, seed);
     schedule.ok_or_else(|| {
         UsageError(format!("the scenario {name} is scripted, so it has no schedules"))
     })
@@ -181,12 +181,12 @@ fn draw(system: Sut, name: &str, seed: u64) -> Result<Schedule, UsageError> {
 
 /// Reads a schedule.
 #[expect(clippy::disallowed_methods, reason = "the file is an argument of the command")]
-fn read_schedule(path: &PathBuf) -> Result<Schedule, UsageError> {
+fn read_schedule(path: &PathBuf) -> Result<FullSchedule, UsageError> {
     let of_file =
         |error: &dyn std::fmt::Display| UsageError(format!("{}: {error}", path.display()));
     let text = std::fs::read_to_string(path).map_err(|error| of_file(&error))?;
-    let schedule: Schedule = serde_json::from_str(&text).map_err(|error| of_file(&error))?;
-    match schedule.settings.nodes {
+    let schedule = FullSchedule::parse(&text).map_err(|error| of_file(&error))?;
+    match schedule.released.settings.nodes {
         1..=NODES_MAX => Ok(schedule),
         nodes => Err(of_file(&format_args!(
             "the schedule has {nodes} nodes, but a cluster has 1 to {NODES_MAX}"
@@ -231,6 +231,16 @@ mod tests {
     fn all_means_every_scenario() {
         let Ok(Command::Sweep(sweep)) = parse("sweep --scenario all") else { panic!("not parsed") };
         assert_eq!(sweep.plan(SYSTEM).unwrap().pieces.len(), play::of(SYSTEM).len());
+    }
+
+    #[test]
+    fn drawn_means_the_generated_scenarios_with_short_runs() {
+        let Ok(Command::Sweep(sweep)) = parse("sweep --scenario drawn") else {
+            panic!("not parsed")
+        };
+        let names: Vec<_> = sweep.plan(SYSTEM).unwrap().pieces.iter().map(|it| it.name()).collect();
+        assert!(["swarm", "fleet", "kafka_upgrade"].iter().all(|name| names.contains(name)));
+        assert!(!["hours", "standard", "growth"].iter().any(|name| names.contains(name)));
     }
 
     #[test]

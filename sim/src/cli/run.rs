@@ -21,7 +21,7 @@ use super::{
 };
 use crate::play::scenario::{Sut, run_command};
 use crate::record::{Outcome, UNDECIDED_ADVICE, Verdict};
-use crate::runner::{self, Build, End, Failure, Kind, Runner, Wants, Work};
+use crate::runner::{self, AnyWork, Build, End, Failure, Kind, Runner, Wants, Work};
 
 /// `cargo sim run`.
 #[derive(Args)]
@@ -72,7 +72,7 @@ impl RunArgs {
         let Self { seed, scenario, show, limits } = self;
         let piece = piece(system, &scenario)?;
         let command = run_command(system, &scenario, seed);
-        show.play(&limits, &Work::Seed(piece, seed), &scenario, seed, command)
+        show.play(&limits, AnyWork::Released(Work::Seed(piece, seed)), &scenario, seed, command)
     }
 }
 
@@ -81,8 +81,8 @@ impl Replay {
         let Self { file, show, limits } = self;
         let schedule = read_schedule(&file)?;
         let command = format!("{} replay {}", system.command(), file.display());
-        let work = Work::Schedule(&schedule);
-        show.play(&limits, &work, &schedule.scenario, schedule.seed, command)
+        let work = AnyWork::Full(&schedule);
+        show.play(&limits, work, &schedule.released.scenario, schedule.released.seed, command)
     }
 }
 
@@ -90,7 +90,7 @@ impl Show {
     fn play(
         &self,
         limits: &Limits,
-        work: &Work<'_>,
+        work: AnyWork<'_>,
         scenario: &str,
         seed: u64,
         command: String,
@@ -103,7 +103,7 @@ impl Show {
             echo: true,
         };
         let runner = limits.runner()?;
-        let runner::FinishedRun { end, took, report } = runner.run(work, wants)?;
+        let runner::FinishedRun { end, took, report } = runner.run_any(work, wants)?;
         let report = match &self.report {
             Some(file) => report.then(|| file.clone()),
             None if self.no_report => None,
@@ -135,7 +135,7 @@ impl Show {
 /// without `.html`.
 fn show_failure(
     runner: &Runner,
-    work: &Work<'_>,
+    work: AnyWork<'_>,
     end: &End,
     command: &str,
     stem: &str,
@@ -144,7 +144,7 @@ fn show_failure(
     std::fs::create_dir_all(DEFAULT_DIR)?;
     let file = Path::new(DEFAULT_DIR).join(format!("{stem}.html"));
     let wants = Wants { report: Some(&file), command: Some(command), ..Wants::default() };
-    let again = runner.run(work, wants)?;
+    let again = runner.run_any(work, wants)?;
     let hung_both = failure.kind == Kind::Hang && matches!(again.end, End::Hung(_));
     if !hung_both && !again.end.agrees_with(end) {
         print_error(

@@ -17,10 +17,10 @@ use serde::Serialize;
 use super::output::{print_error, print_json, print_line};
 use super::text::{self, rough};
 use super::{DEFAULT_SCENARIO, Done, Limits, UsageError, draw, file_stem, read_schedule};
-use crate::faults::Schedule;
-use crate::faults::shrink::{self, Trial};
+use crate::faults::later::FullSchedule;
+use crate::faults::shrink::{self, FullTrial};
 use crate::play::scenario::Sut;
-use crate::runner::{Build, Runner, Signature, Wants, Work};
+use crate::runner::{AnyWork, Build, Runner, Signature, Wants};
 
 /// The interval between two frames of the spinner.
 const TURN: Duration = Duration::from_millis(200);
@@ -68,19 +68,22 @@ impl Shrink {
             print_line(format_args!("{signature}\n  before: {}", Size::of(&schedule)))?;
         }
         let mut search = Search::new(&runner, signature.clone(), started, self.time, &schedule);
-        let smallest = shrink::shrink(&schedule, &mut search);
+        let smallest = shrink::shrink_full(&schedule, &mut search);
         search.bar.finish_and_clear();
         if let Some(error) = search.error {
             return Err(error.into());
         }
 
-        let named = || format!("{}.min.json", file_stem(&schedule.scenario, schedule.seed)).into();
+        let named = || {
+            format!("{}.min.json", file_stem(&schedule.released.scenario, schedule.released.seed))
+                .into()
+        };
         let out = self.out.unwrap_or_else(named);
-        std::fs::write(&out, Build::stamp(&smallest)?)?;
+        std::fs::write(&out, Build::stamp_full(&smallest)?)?;
         let took = started.elapsed();
         let shrunk = Shrunk {
-            scenario: &schedule.scenario,
-            seed: schedule.seed,
+            scenario: &schedule.released.scenario,
+            seed: schedule.released.seed,
             signature: &signature,
             before: Size::of(&schedule),
             after: Size::of(&smallest),
@@ -130,8 +133,8 @@ struct Size {
 }
 
 impl Size {
-    fn of(schedule: &Schedule) -> Self {
-        let (faults, operations, duration_millis) = shrink::size(schedule);
+    fn of(schedule: &FullSchedule) -> Self {
+        let (faults, operations, duration_millis) = shrink::size_full(schedule);
         Self { faults, operations, duration_millis }
     }
 }
@@ -145,8 +148,8 @@ impl fmt::Display for Size {
 }
 
 /// The signature of the failure of `schedule`. `None` if it does not fail.
-fn signature(runner: &Runner, schedule: &Schedule) -> io::Result<Option<Signature>> {
-    let run = runner.run(&Work::Schedule(schedule), Wants::default())?;
+fn signature(runner: &Runner, schedule: &FullSchedule) -> io::Result<Option<Signature>> {
+    let run = runner.run_any(AnyWork::Full(schedule), Wants::default())?;
     Ok(run.end.failure().map(|failure| failure.signature()))
 }
 
@@ -170,7 +173,7 @@ impl<'a> Search<'a> {
         signature: Signature,
         started: Instant,
         time: Duration,
-        schedule: &Schedule,
+        schedule: &FullSchedule,
     ) -> Self {
         let bar = if io::stderr().is_terminal() {
             ProgressBar::new_spinner()
@@ -183,8 +186,8 @@ impl<'a> Search<'a> {
     }
 }
 
-impl Trial for Search<'_> {
-    fn fails(&mut self, schedule: &Schedule) -> bool {
+impl FullTrial for Search<'_> {
+    fn fails(&mut self, schedule: &FullSchedule) -> bool {
         self.runs += 1;
         let fails = match signature(self.runner, schedule) {
             Ok(found) => found.as_ref() == Some(&self.signature),

@@ -10,6 +10,7 @@ use super::list::{align_numbers, sites, table};
 use super::text::{grouped, indented, rough};
 use crate::play::scenario::Sut;
 use crate::record::coverage::{Coverage, DECLARED_SEEDS, FAULT_POINT, Site};
+use crate::record::sites::LaterSite;
 use crate::runner::groups::{Case, Group};
 use crate::runner::sweep::Stopped;
 use crate::runner::{Build, Failure, Plan, Signature, Sweep};
@@ -31,6 +32,7 @@ pub(super) struct Summary<'a> {
 #[derive(Default)]
 pub(super) struct Missing {
     sites: Vec<Site>,
+    later: Vec<LaterSite>,
     /// Coverage sites (named rare events) that the code under test declares.
     declared: Vec<String>,
     /// Parts of the API that no client reached, such as a certain error of a certain request.
@@ -41,20 +43,22 @@ impl Missing {
     pub(super) fn of(system: Sut, sweep: &Sweep, plan: &Plan) -> Self {
         Self {
             sites: sweep.missing(system, plan),
+            later: sweep.missing_later(system, plan),
             declared: sweep.missing_declared(system, plan),
             points: sweep.missing_points(system, plan),
         }
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.sites.is_empty() && self.declared.is_empty() && self.points.is_empty()
+        self.sites().next().is_none() && self.points.is_empty()
     }
 
     /// The names of all missing sites, each with the number of seeds that should suffice to trigger
     /// it.
     fn sites(&self) -> impl Iterator<Item = (&str, u64)> {
         let declared = self.declared.iter().map(|name| (name.as_str(), DECLARED_SEEDS));
-        self.sites.iter().map(|site| (site.name(), site.seeds())).chain(declared)
+        let later = self.later.iter().map(|site| (site.name(), site.seeds()));
+        self.sites.iter().map(|site| (site.name(), site.seeds())).chain(later).chain(declared)
     }
 }
 
@@ -154,15 +158,9 @@ impl Summary<'_> {
 
     fn coverage(&self) -> Table {
         let mut rows = table(&["site", "reached", "fired", "due within"]);
-        for site in sites(self.system) {
-            let count = self.sweep.coverage.count(site);
-            let name = site.name().to_owned();
-            rows.add_row([
-                name,
-                grouped(count.reached),
-                grouped(count.fired),
-                grouped(site.seeds()),
-            ]);
+        for site in sites(self.system, &self.sweep.coverage) {
+            let (name, count) = (site.name.to_owned(), site.count);
+            rows.add_row([name, grouped(count.reached), grouped(count.fired), grouped(site.seeds)]);
         }
         for (name, count) in self.sweep.coverage.declared() {
             let due =

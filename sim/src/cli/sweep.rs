@@ -34,7 +34,8 @@ pub(super) struct Sweep {
     /// The first seed
     #[arg(long, value_name = "SEED", default_value_t = 1)]
     from: u64,
-    /// The scenario, or `all`: see the command `list`
+    /// The scenario (see the command `list`), `all`, or `drawn` for the generated ones except
+    /// `hours` and `standard`
     #[arg(long, value_name = "NAME", default_value = DEFAULT_SCENARIO)]
     pub(super) scenario: String,
     /// Number of runs at the same time [default: the number of cores]
@@ -73,6 +74,13 @@ impl Sweep {
         Ok(Plan {
             pieces: match self.scenario.as_str() {
                 "all" => play::of(system).into_iter().map(Piece::Scenario).collect(),
+                "drawn" if play::find(system, "drawn").is_none() => {
+                    let mut drawn = play::of(system);
+                    drawn.retain(|it| {
+                        !["hours", "standard"].contains(&it.name) && it.draw(0).is_some()
+                    });
+                    drawn.into_iter().map(Piece::Scenario).collect()
+                }
                 name => vec![piece(system, name)?],
             },
             seeds: Seeds { base: self.from, count: self.seeds.unwrap_or(by_default) },
@@ -146,9 +154,9 @@ fn write_reports(
         };
         let stem = file_stem(case.scenario, case.seed);
         let file = |end: &str| dir.join(format!("{stem}{end}"));
-        if let Some(schedule) = piece.draw(system, case.seed) {
+        if let Some(schedule) = piece.draw_full(system, case.seed) {
             let path = file(".json");
-            std::fs::write(&path, Build::stamp(&schedule)?)?;
+            std::fs::write(&path, Build::stamp_full(&schedule)?)?;
             written.push(path);
         }
         let path = file(".html");

@@ -3,24 +3,59 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::Either;
 use yakt::env::rt;
 use yakt::raft::NodeId;
 
+use super::later::{LaterFault, LaterPlanned};
 use super::stage::Stage;
 use super::{Fault, Planned};
 use crate::record::hosts::{client_host, host};
 use crate::world::env::SimEnv;
 
+/// The task of a fault, with the fault's time.
+pub(super) type Playing = (u64, madsim::task::JoinHandle<()>);
+
 impl Stage {
-    /// Waits for the time of `planned`, and injects its fault. Returns when all damage is repaired.
-    pub(super) async fn act(self, begun: rt::Instant<SimEnv>, planned: Planned) {
-        let at = begun + Duration::from_millis(planned.at);
-        rt::sleep::<SimEnv>(at.saturating_duration_since(rt::now::<SimEnv>())).await;
+    /// Starts a task for each fault at its time.
+    ///
+    /// The scheduler draws a random number whenever it runs a task. If a fault's task existed
+    /// earlier, the removal of this fault would change the run from its start, and `shrink` would
+    /// lose every failure that depends on a race.
+    pub(super) async fn start_faults(
+        self,
+        begun: rt::Instant<SimEnv>,
+        released: Vec<Planned>,
+        later: Vec<LaterPlanned>,
+    ) -> Vec<Playing> {
+        let released = released.into_iter().map(|it| (it.at, Either::Left(it.fault)));
+        let later = later.into_iter().map(|it| (it.at, Either::Right(it.fault)));
+        let mut faults: Vec<_> = released.chain(later).collect();
+        faults.sort_by_key(|(at, _)| *at);
+        let mut playing = Vec::new();
+        for (at, fault) in faults {
+            let time = begun + Duration::from_millis(at);
+            if time >= self.over {
+                break;
+            }
+            if time > rt::now::<SimEnv>() {
+                rt::sleep::<SimEnv>(time - rt::now::<SimEnv>()).await;
+            }
+            playing.push((at, madsim::task::spawn(self.clone().act(fault))));
+        }
+        playing
+    }
+
+    /// Injects `fault`. Returns when all damage is repaired.
+    async fn act(self, fault: Either<Fault, LaterFault>) {
         if self.is_over() {
             return;
         }
         let stage = Self { background: Arc::default(), ..self };
-        stage.inject(planned.fault).await;
+        match fault {
+            Either::Left(fault) => stage.inject(fault).await,
+            Either::Right(fault) => stage.inject_later(fault).await,
+        }
         loop {
             let injected = stage.background.lock().pop();
             let Some(injected) = injected else { break };

@@ -11,6 +11,7 @@
 //! | [`shrink`] | makes a schedule smaller |
 //! | [`stage`] | runs a schedule on a cluster |
 //! | `inject` | starts each fault at its time |
+//! | `later` | the faults that the released [`Fault`] lacks |
 //! | `sequence` | faults that wait for each other, or for a step of a node |
 //! | `processes`, `disks`, `descriptors` | faults of nodes |
 //! | `connections`, `cut`, `links`, `names` | faults of the network |
@@ -34,6 +35,7 @@ mod disks;
 pub mod draw;
 mod identity;
 mod inject;
+pub(crate) mod later;
 mod links;
 mod names;
 mod operator;

@@ -1,6 +1,7 @@
 //! Makes a failing schedule smaller. Delta debugging (Zeller and Hildebrandt, 2002) removes faults
 //! and operations. Then the settings are simplified.
 
+use super::later::FullSchedule;
 use super::{Fault, Schedule, Settings};
 
 /// Runs smaller schedules.
@@ -12,27 +13,41 @@ pub trait Trial {
     fn goes_on(&self) -> bool;
 }
 
+/// Like [`Trial`], for schedules with later faults.
+pub(crate) trait FullTrial {
+    fn fails(&mut self, schedule: &FullSchedule) -> bool;
+    fn goes_on(&self) -> bool;
+}
+
+impl<T: Trial> FullTrial for T {
+    fn fails(&mut self, schedule: &FullSchedule) -> bool {
+        Trial::fails(self, &schedule.released)
+    }
+
+    fn goes_on(&self) -> bool {
+        Trial::goes_on(self)
+    }
+}
+
 /// Returns the smallest schedule found that still fails in the same way.
 pub fn shrink(schedule: &Schedule, trial: &mut impl Trial) -> Schedule {
+    shrink_full(&schedule.clone().into(), trial).released
+}
+
+/// Like [`shrink`].
+pub(crate) fn shrink_full(schedule: &FullSchedule, trial: &mut impl FullTrial) -> FullSchedule {
     let mut best = schedule.clone();
     loop {
-        let before = size(&best);
+        let before = size_full(&best);
         shrink_clients(&mut best, trial);
-        let faults = minimal(best.faults.clone(), trial, |faults, trial| {
-            trial.fails(&Schedule { faults: faults.to_vec(), ..best.clone() })
-        });
-        best.faults = faults;
+        shrink_list(&mut best, trial, |it| &mut it.later_faults);
+        shrink_list(&mut best, trial, |it| &mut it.released.faults);
         shrink_sequences(&mut best, trial);
-        for client in 0..best.clients.len() {
-            let operations = minimal(best.clients[client].clone(), trial, |operations, trial| {
-                let mut candidate = best.clone();
-                candidate.clients[client] = operations.to_vec();
-                trial.fails(&candidate)
-            });
-            best.clients[client] = operations;
+        for client in 0..best.released.clients.len() {
+            shrink_list(&mut best, trial, |it| &mut it.released.clients[client]);
         }
         shrink_settings(&mut best, trial);
-        if size(&best) >= before || !trial.goes_on() {
+        if size_full(&best) >= before || !trial.goes_on() {
             return best;
         }
     }
@@ -45,15 +60,34 @@ pub fn size(schedule: &Schedule) -> (usize, usize, u64) {
     (schedule.faults.len(), operations, schedule.settings.duration_millis)
 }
 
+/// Like [`size`].
+pub(crate) fn size_full(schedule: &FullSchedule) -> (usize, usize, u64) {
+    let (faults, operations, duration) = size(&schedule.released);
+    (faults + schedule.later_faults.len(), operations, duration)
+}
+
+/// Removes the items of `list` that are not needed to reproduce the failure.
+fn shrink_list<T: Clone>(
+    best: &mut FullSchedule,
+    trial: &mut impl FullTrial,
+    list: impl Fn(&mut FullSchedule) -> &mut Vec<T>,
+) {
+    let mut candidate = best.clone();
+    *list(best) = minimal(list(best).clone(), trial, |items, trial| {
+        *list(&mut candidate) = items.to_vec();
+        trial.fails(&candidate)
+    });
+}
+
 /// Tries to remove all operations of one client at a time. The empty clients stay, so the others
 /// keep their names.
-fn shrink_clients(best: &mut Schedule, trial: &mut impl Trial) {
-    for client in 0..best.clients.len() {
-        if best.clients[client].is_empty() {
+fn shrink_clients(best: &mut FullSchedule, trial: &mut impl FullTrial) {
+    for client in 0..best.released.clients.len() {
+        if best.released.clients[client].is_empty() {
             continue;
         }
         let mut candidate = best.clone();
-        candidate.clients[client].clear();
+        candidate.released.clients[client].clear();
         if trial.goes_on() && trial.fails(&candidate) {
             *best = candidate;
         }
@@ -61,12 +95,14 @@ fn shrink_clients(best: &mut Schedule, trial: &mut impl Trial) {
 }
 
 /// Removes from each sequence the steps that are not needed to reproduce the failure.
-fn shrink_sequences(best: &mut Schedule, trial: &mut impl Trial) {
-    for place in 0..best.faults.len() {
-        let Fault::Sequence { of, steps } = best.faults[place].fault.clone() else { continue };
-        let with = |best: &Schedule, steps: &[Fault]| {
+fn shrink_sequences(best: &mut FullSchedule, trial: &mut impl FullTrial) {
+    for place in 0..best.released.faults.len() {
+        let Fault::Sequence { of, steps } = best.released.faults[place].fault.clone() else {
+            continue;
+        };
+        let with = |best: &FullSchedule, steps: &[Fault]| {
             let mut candidate = best.clone();
-            candidate.faults[place].fault = Fault::Sequence { of, steps: steps.to_vec() };
+            candidate.released.faults[place].fault = Fault::Sequence { of, steps: steps.to_vec() };
             candidate
         };
         let steps = minimal(steps, trial, |steps, trial| trial.fails(&with(best, steps)));
@@ -76,7 +112,7 @@ fn shrink_sequences(best: &mut Schedule, trial: &mut impl Trial) {
 
 /// Sets each setting to its simplest value, if the schedule then still fails. Then halves the
 /// duration as long as the schedule still fails.
-fn shrink_settings(best: &mut Schedule, trial: &mut impl Trial) {
+fn shrink_settings(best: &mut FullSchedule, trial: &mut impl FullTrial) {
     let plain: [fn(&mut Settings); 7] = [
         |settings| settings.clock_millis.fill(0),
         |settings| settings.drift_ppm.fill(0),
@@ -88,14 +124,14 @@ fn shrink_settings(best: &mut Schedule, trial: &mut impl Trial) {
     ];
     for simplify in plain {
         let mut candidate = best.clone();
-        simplify(&mut candidate.settings);
+        simplify(&mut candidate.released.settings);
         if candidate != *best && trial.goes_on() && trial.fails(&candidate) {
             *best = candidate;
         }
     }
-    while trial.goes_on() && best.settings.duration_millis > 100 {
+    while trial.goes_on() && best.released.settings.duration_millis > 100 {
         let mut candidate = best.clone();
-        candidate.settings.duration_millis /= 2;
+        candidate.released.settings.duration_millis /= 2;
         if !trial.fails(&candidate) {
             return;
         }
@@ -103,36 +139,28 @@ fn shrink_settings(best: &mut Schedule, trial: &mut impl Trial) {
     }
 }
 
-/// Returns a subset of `items` that still fails. Unless time ran out, removing any single item from
-/// the subset makes the failure disappear.
-fn minimal<T: Clone, R: Trial>(
+/// Returns a subset of `items` that still fails. It tries to remove halves, then quarters, and at
+/// last single items.
+///
+/// It begins at the end, because a removal leaves the run before it unchanged. The rest of the run
+/// gets other random numbers, which a failure that needs a race seldom survives.
+fn minimal<T: Clone, R: FullTrial>(
     mut items: Vec<T>,
     trial: &mut R,
     mut fails: impl FnMut(&[T], &mut R) -> bool,
 ) -> Vec<T> {
-    if items.is_empty() || (trial.goes_on() && fails(&[], trial)) {
-        return Vec::new();
-    }
-    let mut parts = 2;
-    while items.len() > 1 && trial.goes_on() {
-        let length = items.len().div_ceil(parts);
-        let mut smaller = None;
-        for start in (0..items.len()).step_by(length) {
-            let end = (start + length).min(items.len());
-            let rest: Vec<T> = items[..start].iter().chain(&items[end..]).cloned().collect();
-            if trial.goes_on() && fails(&rest, trial) {
-                smaller = Some(rest);
-                break;
-            }
-        }
-        match smaller {
-            Some(rest) => {
+    let mut length = items.len();
+    while length > 0 {
+        let mut end = items.len();
+        while end > 0 && trial.goes_on() {
+            let start = end.saturating_sub(length);
+            let rest = [&items[..start], &items[end..]].concat();
+            if fails(&rest, trial) {
                 items = rest;
-                parts = (parts - 1).max(2);
             }
-            None if length == 1 => break,
-            None => parts = (2 * parts).min(items.len()),
+            end = start;
         }
+        length = if length == 1 { 0 } else { length.min(items.len()).div_ceil(2) };
     }
     items
 }
@@ -141,7 +169,7 @@ fn minimal<T: Clone, R: Trial>(
 mod tests {
     use std::time::Duration;
 
-    use super::*;
+    use super::{Fault, Schedule, Trial, shrink, size};
     use crate::faults::draw::{Family, Theme};
     use crate::metadata::SYSTEM;
     use crate::record::hosts::NODES;

@@ -31,6 +31,7 @@ mod kafka;
 mod model;
 mod oracle;
 mod secured;
+mod slow_disks;
 mod ten_minutes;
 mod watchers;
 pub mod workload;
@@ -213,9 +214,15 @@ impl System for MetadataService {
             "TLS and authentication begin, the authority changes, and credentials are revoked",
             |run| Box::pin(secured::play(run)),
         );
+        let slow_disks = Scenario::scripted(
+            self,
+            "slow_disks",
+            "syncs take up to 500 ms, while a cluster forms, serves and loses leaders",
+            |run| Box::pin(slow_disks::play(run)),
+        );
         let fleets = [fleet::SCENARIO, fleet::POLLING_SCENARIO, fleet::MIXED_SCENARIO];
         [
-            &[ten_minutes, watchers, secured],
+            &[ten_minutes, watchers, secured, slow_disks],
             &fleets[..],
             &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO],
         ]

@@ -16,6 +16,7 @@ use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
 use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
+use crate::faults::later::FullSchedule;
 use crate::faults::stage::{self, upgrade};
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
@@ -191,11 +192,23 @@ pub fn play(system: Sut, script: Script, wants: Wants) -> Played {
 /// panic.
 #[must_use]
 pub fn play_recorded(system: Sut, script: Script, trace_lines: bool, recorder: Recorder) -> Played {
+    let schedule = script.full_schedule(system);
+    play_full(system, script, schedule, trace_lines, recorder)
+}
+
+/// Like [`play_recorded`], with the schedule of `script`.
+pub(crate) fn play_full(
+    system: Sut,
+    script: Script,
+    schedule: Option<FullSchedule>,
+    trace_lines: bool,
+    recorder: Recorder,
+) -> Played {
     let (_, seed) = script.name();
     let system = script.system(system);
     simulate(seed, move || async move {
         let (name, seed) = script.name();
-        let (net, nodes, buggify) = match script.schedule() {
+        let (net, nodes, buggify) = match schedule.as_ref().map(|full| &full.released) {
             Some(Schedule { settings, .. }) => {
                 (settings.network(), settings.nodes, settings.buggify)
             }
@@ -205,7 +218,7 @@ pub fn play_recorded(system: Sut, script: Script, trace_lines: bool, recorder: R
         let cluster = Cluster::new(system, world.clone(), recorder.clone()).with_size(nodes);
         probes::begin(cluster.watch().coverage().clone(), buggify);
         let _lines = lines::count(world.clone(), cluster.watch().clone());
-        let outcome = play_script(Run::new(system, cluster.clone()), script).await;
+        let outcome = play_script(Run::new(system, cluster.clone()), script, schedule).await;
         let recording = recorder.is_on().then(|| {
             let undecided = outcome.undecided();
             let (kind, what, exchanges) = match &outcome.verdict {
@@ -229,13 +242,13 @@ pub fn play_recorded(system: Sut, script: Script, trace_lines: bool, recorder: R
 }
 
 /// Runs `script`, and returns the outcome.
-async fn play_script(run: Run, script: Script) -> Outcome {
+async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -> Outcome {
     let started = rt::now::<SimEnv>();
     let (service, cluster) = (run.service, run.cluster.clone());
     let counting = madsim::task::spawn(count_connections(cluster.clone()));
-    let played = match (script.schedule(), script) {
+    let played = match (schedule, script) {
         (Some(schedule), _) => {
-            let settings = &schedule.settings;
+            let settings = &schedule.released.settings;
             let run = run.with_options(settings.raft());
             let cluster = run.cluster.knowing_founder_only(settings.founder_only);
             let run = Run { cluster, ends_quietly: true, ..run };
@@ -275,9 +288,9 @@ async fn play_script(run: Run, script: Script) -> Outcome {
 }
 
 /// Runs `schedule`, and then the checks at the end of a run.
-async fn play_schedule(run: Run, schedule: Schedule) -> Result<Run, Violation> {
-    let run = Run { upgrades: upgrade::is_upgrade(&schedule.scenario), ..run };
-    let (workload, attendants) = stage::play(run.service, &run.cluster, schedule).await?;
+async fn play_schedule(run: Run, schedule: FullSchedule) -> Result<Run, Violation> {
+    let run = Run { upgrades: upgrade::is_upgrade(&schedule.released.scenario), ..run };
+    let (workload, attendants) = stage::play_full(run.service, &run.cluster, schedule).await?;
     let finished = run.finish(workload).await;
     attendants.dismiss();
     finished

@@ -12,6 +12,7 @@ use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
 use crate::faults::draw::Theme;
+use crate::faults::later::FullSchedule;
 use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
@@ -118,6 +119,15 @@ impl Scenario {
             }
         }
     }
+
+    /// Like [`draw`](Self::draw), with the later faults.
+    pub(crate) fn draw_full(self, seed: u64) -> Option<FullSchedule> {
+        let released = self.draw(seed)?;
+        Some(match &self.source {
+            Source::Drawn(theme) => FullSchedule::draw(theme, released),
+            Source::Scripted(_) | Source::Custom(_) => released.into(),
+        })
+    }
 }
 
 /// The description of a run to execute.
@@ -148,6 +158,20 @@ impl Script {
             Self::Schedule(schedule) => {
                 let found = super::find(default, &schedule.scenario);
                 found.map_or(default, |scenario| scenario.system)
+            }
+        }
+    }
+
+    /// Its schedule with the later faults. The unchanged schedule of a seed has the seed's, so that
+    /// both give the same run.
+    pub(crate) fn full_schedule(&self, system: Sut) -> Option<FullSchedule> {
+        match self {
+            Self::Seed(scenario, seed) => scenario.draw_full(*seed),
+            Self::Schedule(schedule) => {
+                let scenario = super::find(system, &schedule.scenario);
+                let drawn = scenario.and_then(|scenario| scenario.draw_full(schedule.seed));
+                let drawn = drawn.filter(|drawn| drawn.released == **schedule);
+                Some(drawn.unwrap_or_else(|| (**schedule).clone().into()))
             }
         }
     }

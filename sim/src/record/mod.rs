@@ -27,6 +27,7 @@ pub(crate) mod probes;
 pub mod recorder;
 pub mod recording;
 pub mod request;
+pub(crate) mod sites;
 pub mod steps;
 
 /// The beginning of the description of a check that gave up.

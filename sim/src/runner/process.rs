@@ -12,7 +12,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use super::end::{Crash, End};
-use super::job::{JOB, Job, MARK, Message, Panic, Play, Work};
+use super::job::{AnyWork, JOB, Job, MARK, Message, Panic, Play, Work};
 use super::{Build, FinishedRun, Wants};
 use crate::record::Outcome;
 
@@ -40,7 +40,7 @@ const KEEP_MEMORY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 pub(super) fn run(
     (program, arguments): (&Path, &[String]),
     limit: Duration,
-    work: &Work<'_>,
+    work: AnyWork<'_>,
     wants: Wants<'_>,
 ) -> io::Result<FinishedRun> {
     let started = Instant::now();
@@ -59,8 +59,9 @@ pub(super) fn run(
         unreachable!("all three streams are piped");
     };
     let schedule = match work {
-        Work::Seed(..) => None,
-        Work::Schedule(schedule) => Some(serde_json::to_string(schedule)?),
+        AnyWork::Released(Work::Seed(..)) => None,
+        AnyWork::Full(schedule) => Some(serde_json::to_string(schedule)?),
+        AnyWork::Released(Work::Schedule(schedule)) => Some(serde_json::to_string(schedule)?),
     };
 
     std::thread::scope(|scope| {
@@ -122,10 +123,13 @@ fn waited_ticks(stat: &str) -> Option<u64> {
     Some(next()? + next()?)
 }
 
-fn job(work: &Work<'_>, wants: Wants<'_>) -> Job {
+fn job(work: AnyWork<'_>, wants: Wants<'_>) -> Job {
     let play = match work {
-        Work::Seed(piece, seed) => Play::Seed { piece: piece.name().to_owned(), seed: *seed },
-        Work::Schedule(_) => Play::Schedule,
+        AnyWork::Released(Work::Seed(piece, seed)) => {
+            Play::Seed { piece: piece.name().to_owned(), seed }
+        }
+        AnyWork::Released(Work::Schedule(_)) => Play::Schedule,
+        AnyWork::Full(_) => Play::FullSchedule,
     };
     Job {
         play,

@@ -20,6 +20,7 @@ use super::groups::{Case, Groups};
 use super::{End, Failure, FinishedRun, Kind, Piece, Runner, Seeds, Wants, Work, diverge, process};
 use crate::play::scenario::{Sut, run_command};
 use crate::record::coverage::{Coverage, Site};
+use crate::record::sites::LaterSite;
 use crate::record::{Outcome, UNDECIDED_ADVICE, Verdict};
 
 /// Maximum number of non-deterministic runs that a sweep investigates. Each investigation needs two
@@ -196,6 +197,16 @@ impl Sweep {
         let mut missing = self.coverage.missing(self.seeds(plan));
         missing.retain(|site| plan.systems(system).any(|system| system.reaches(*site)));
         missing
+    }
+
+    /// Like [`missing`](Self::missing). Only `swarm` is certain to have all later faults.
+    pub(crate) fn missing_later(&self, system: Sut, plan: &Plan) -> Vec<LaterSite> {
+        let has_swarm = plan.pieces.iter().any(|piece| piece.name() == "swarm");
+        let is_due = |site: &LaterSite| {
+            has_swarm && site.seeds() <= self.seeds(plan) && site.nodes_min() <= system.nodes()
+        };
+        let due = LaterSite::ALL.iter().copied().filter(is_due);
+        due.filter(|site| self.coverage.later(*site).fired == 0).collect()
     }
 
     /// The `sometimes!` conditions that should have been true at least once in a sweep of this

@@ -16,6 +16,7 @@ use yakt::raft::config::RaftOptions;
 use yakt::sync::Mutex;
 
 use self::upgrade::Upgrader;
+use super::later::FullSchedule;
 use super::operator::Operator;
 use super::{Schedule, Settings, Target};
 use crate::cluster::Cluster;
@@ -103,7 +104,16 @@ pub async fn play(
     cluster: &Cluster,
     schedule: Schedule,
 ) -> Result<(Workload, Attendants), Violation> {
-    let Schedule { settings, faults, clients, scenario, seed } = schedule;
+    play_full(service, cluster, schedule.into()).await
+}
+
+/// Like [`play`].
+pub(crate) async fn play_full(
+    service: &'static dyn Clients,
+    cluster: &Cluster,
+    schedule: FullSchedule,
+) -> Result<(Workload, Attendants), Violation> {
+    let Schedule { settings, faults, clients, scenario, seed } = schedule.released;
     let upgrades = upgrade::is_upgrade(&scenario);
     for id in 1..=cluster.size() {
         cluster.install(id, upgrades);
@@ -136,16 +146,16 @@ pub async fn play(
         madsim::task::spawn(stage.clone().watch_time()),
     ];
     let workload = Workload::play(service, cluster, clients);
-    let mut playing: Vec<_> = faults
-        .into_iter()
-        .map(|planned| (planned.at, madsim::task::spawn(stage.clone().act(begun, planned))))
-        .collect();
-    if upgrades {
+    let starting = stage.clone().start_faults(begun, faults, schedule.later_faults);
+    let starting = madsim::task::spawn(starting);
+    let upgrading = upgrades.then(|| {
         let upgrader = Upgrader { stage: stage.clone(), rng: SeededRng::new(seed) };
-        playing.push((0, madsim::task::spawn(upgrader.run())));
-    }
+        (0, madsim::task::spawn(upgrader.run()))
+    });
     stage.sleep_until_over().await?;
     stage.mend();
+    let mut playing = starting.await.expect("no host runs this task, so no fault ends it");
+    playing.extend(upgrading);
     let awaited = Mutex::new(0);
     let mended = async {
         for (at, fault) in playing {

@@ -21,6 +21,7 @@ use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
 mod quiet;
+mod slow_disks;
 
 /// Time in which the nodes must detect that their histories differ.
 const FORK_NOTICE_LIMIT: Duration = Duration::from_secs(10);

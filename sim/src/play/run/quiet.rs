@@ -16,6 +16,8 @@
 //!    the deadline. They know no leader, so they cannot have forwarded the write. They must
 //!    therefore answer that nothing was changed (503), not that the outcome is unknown (504). They
 //!    still answer stale reads.
+//! 5. **Slow disks.** In one run of three, syncs take up to 500 ms, and the leader dies. A successor
+//!    commits an entry within 10 s: see `slow_disks`.
 
 use std::time::Duration;
 
@@ -128,7 +130,7 @@ impl Asked {
 }
 
 impl Run {
-    /// Runs the four checks listed in the module documentation. The first always runs, and the
+    /// Runs the checks listed in the module documentation. The first always runs, and the
     /// others are chosen at random.
     pub(super) async fn check_quiet_end(&mut self) -> Result<(), Violation> {
         self.check_idle().await?;
@@ -142,6 +144,9 @@ impl Run {
         }
         if self.one_in(4) && self.cluster.size() > 1 {
             self.check_lost_majority().await?;
+        }
+        if self.one_in(3) && has_spare_node {
+            self.check_slow_disks().await?;
         }
         Ok(())
     }
