@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
@@ -148,4 +149,33 @@ fn the_newest_survivor_continues_after_the_loss_of_a_majority() {
     let new = status(&cluster, 3);
     assert_ne!(new["clusterId"], old["clusterId"]);
     assert_eq!(new["permanentId"], old["permanentId"]);
+}
+
+#[test]
+fn a_backup_passes_through_pipes() {
+    let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
+    create(&cluster, 1, "orders");
+    let (folder, addr) = (cluster.directory.path(), cluster.node(1).http.to_string());
+    for script in [
+        "y backup - | y inspect --records -",
+        "y backup - | y restore - --data new && y inspect --records new",
+        "y backup /dev/stdout | y inspect --records /dev/stdin",
+        "y backup /dev/stdout > file && y inspect --records - < file",
+        "mkfifo fifo; y backup fifo & y inspect --records fifo && wait $!",
+    ] {
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &format!(r#"y() {{ "$0" "$@"; }}; {script}"#)]).arg(crate::yakt());
+        let output = shell.current_dir(folder).env("YAKT_ADDR", &addr).output().expect("a shell");
+        let has_topic = String::from_utf8_lossy(&output.stdout).contains("orders");
+        assert!(output.status.success() && has_topic, "{script}: {output:?}");
+    }
+    assert!(!folder.join("-").exists());
+    refuses(&cluster, &["restore", "-"], "standard input: it is empty");
+
+    let mut command = yakt(&cluster, &["backup", "-", "--addr", &addr]);
+    let (reader, writer) = std::io::pipe().expect("a pipe");
+    drop(reader);
+    let output = command.stdout(Stdio::from(writer)).output().expect("the binary");
+    let said = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("Broken pipe"), "{said}");
 }

@@ -1,13 +1,12 @@
 //! `yakt backup`: copies the state of a running cluster to a file.
 
-use std::fs;
 use std::path::PathBuf;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 use yakt::recovery::Backup;
 
-use super::{about, date};
-use crate::cli::files::{PRIVATE, save};
+use super::target::Target;
+use super::{about, date, named};
 use crate::cli::{Failure, needs_newer_node, print, remote};
 
 /// Copy the state of a running cluster to a file.
@@ -16,7 +15,7 @@ use crate::cli::{Failure, needs_newer_node, print, remote};
 /// meanwhile. The file appears only when it is complete and verified.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The file to write
+    /// The file to write, or - for standard output
     file: PathBuf,
     #[command(flatten)]
     remote: remote::Flags,
@@ -26,13 +25,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(Args { file, remote, force }: Args) -> Result<(), Failure> {
-    match fs::metadata(&file) {
-        Ok(found) if !found.is_file() => return Err(about(&file, "this is not a regular file")),
-        Ok(_) if !force => {
-            return Err(about(&file, "the file exists; choose another, or give --force"));
-        }
-        _ => {}
-    }
+    let name = named(&file, "standard output");
+    let mut target = Target::open(&file, force).map_err(|error| about(name, error))?;
     let style = ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left")?;
     let bar = ProgressBar::no_length().with_style(style);
     let show = |received, total| {
@@ -45,13 +39,18 @@ pub(crate) async fn run(Args { file, remote, force }: Args) -> Result<(), Failur
     bar.finish_and_clear();
     let bytes = downloaded.map_err(|error| needs_newer_node(error, addr))?;
     let backup = Backup::read(bytes.clone()).map_err(|error| format!("{addr}: {error}"))?;
-    save(&file, &bytes, PRIVATE).map_err(|error| about(&file, error))?;
+    target.write(&bytes).map_err(|error| about(name, error))?;
     let (summary, size) = (backup.summary(), HumanBytes(bytes.len() as u64));
-    print::result(format_args!(
+    let wrote = format!(
         "wrote {}: {size}, cluster {} up to index {}, {}",
-        file.display(),
+        name.display(),
         summary.cluster_id,
         summary.last.index,
         date(summary.time)
-    ))
+    );
+    if matches!(target, Target::File(_)) {
+        return print::result(wrote);
+    }
+    print::notice(format_args!("{wrote}\n"));
+    Ok(())
 }

@@ -9,7 +9,7 @@ use yakt::metadata::{Audience, SnapshotKind, State};
 use yakt::raft::{Incompatible, NodeId};
 use yakt::recovery::Summary;
 
-use super::{about, describe, read_backup, read_survivor};
+use super::{about, describe, named, read_backup, read_survivor};
 use crate::cli::{Failure, print};
 
 /// Verify and describe a backup, or the directory of a stopped node.
@@ -18,7 +18,7 @@ use crate::cli::{Failure, print};
 /// entries of its log, even if they are not known to be committed.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The backup, or the data directory
+    /// The data directory, the backup, or - for a backup on standard input
     #[arg(value_name = "DIR|FILE")]
     path: PathBuf,
     /// Print the description as JSON
@@ -44,6 +44,7 @@ struct Directory {
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    let name = named(&args.path, "standard input");
     let found = if args.path.is_dir() {
         let survivor = read_survivor(&args.path).await?;
         let (node, is_condemned) = (survivor.node(), survivor.is_condemned());
@@ -59,7 +60,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         Found { summary: backup.summary().clone(), state: backup.state(), directory: None }
     };
     if args.records {
-        let state = found.state.map_err(|error| about(&args.path, error))?;
+        let state = found.state.map_err(|error| about(name, error))?;
         return match write_records(&state) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
                 Err(format!("cannot write to standard output: {error}").into())
@@ -70,7 +71,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if args.json {
         return print::result(serde_json::to_string_pretty(&found.json())?);
     }
-    print::result(format_args!("{}: {}", args.path.display(), found.text()))
+    print::result(format_args!("{}: {}", name.display(), found.text()))
 }
 
 fn write_records(state: &State) -> io::Result<()> {

@@ -1,6 +1,7 @@
 //! The commands for backups and for the directories of stopped nodes. They work for any machine.
 
 use std::fmt::Display;
+use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
 use yakt::env::TokioEnv;
@@ -13,6 +14,15 @@ pub(super) mod backup;
 pub(super) mod inspect;
 pub(super) mod recover;
 pub(super) mod restore;
+mod target;
+
+/// In place of a file, this name means standard input or standard output.
+const STANDARD_STREAM: &str = "-";
+
+/// The name of `file` in messages. It is `stream` for [`STANDARD_STREAM`].
+fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
+    if file.as_os_str() == STANDARD_STREAM { Path::new(stream) } else { file }
+}
 
 /// An error about the file or directory `path`.
 fn about(path: &Path, error: impl Display) -> Failure {
@@ -20,8 +30,21 @@ fn about(path: &Path, error: impl Display) -> Failure {
 }
 
 fn read_backup(file: &Path) -> Result<Backup, Failure> {
-    let bytes = std::fs::read(file).map_err(|error| about(file, error))?;
-    Backup::read(bytes).map_err(|error| about(file, error))
+    let name = named(file, "standard input");
+    let bytes =
+        if file.as_os_str() == STANDARD_STREAM { read_input() } else { std::fs::read(file) };
+    Backup::read(bytes.map_err(|error| about(name, error))?).map_err(|error| about(name, error))
+}
+
+fn read_input() -> io::Result<Vec<u8>> {
+    if io::stdin().is_terminal() {
+        return Err(io::Error::other("a backup is not read from a terminal; use a pipe or a file"));
+    }
+    let mut bytes = Vec::new();
+    if io::stdin().read_to_end(&mut bytes)? == 0 {
+        return Err(io::Error::other("it is empty, so this is not a backup"));
+    }
+    Ok(bytes)
 }
 
 async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {

@@ -86,7 +86,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     survivor.recover(&TokioEnv).await.map_err(|error| explain(dir, error))?;
     print::result(format_args!(
         "Node {node} is now the only voter of a new cluster. Start it as before.\n\
-         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`."
+         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`. Do not recover them."
     ))
 }
 

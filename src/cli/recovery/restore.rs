@@ -11,11 +11,12 @@ use crate::cli::{Failure, print};
 
 /// Write the first node of a new cluster from a backup.
 ///
-/// Start this node as usual. Then start any number of other nodes with empty directories and -e. The
-/// new cluster has another id, so nodes of the old one are refused. No data is overwritten.
+/// Restore only one node, and start it as usual. Then start any number of other nodes with empty
+/// directories and -e. The new cluster has another id, so nodes of the old one are refused. No data is
+/// overwritten.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// The backup
+    /// The backup, or - for standard input
     file: PathBuf,
     /// The id of the first node
     #[arg(short = 'i', long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
@@ -42,7 +43,7 @@ pub(crate) async fn run(Args { file, id, data }: Args) -> Result<(), Failure> {
     match backup.state::<State>() {
         Ok(_) => print::result(format_args!(
             "Start it with `yakt node -i {id} -a HOST:PORT --data {}`.\n\
-             Then start the other nodes with empty directories and `-e {id}/HOST:PORT`.",
+             Then start the other nodes with empty directories and `-e {id}/HOST:PORT`. Do not restore them.",
             print::word(&data.to_string())
         )),
         Err(reason) => print::result(format_args!(
