@@ -1,19 +1,25 @@
 //! `yakt health`: everything that needs attention, and an exit code.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::join_all;
 use serde_json::json;
 use yakt::api::Health;
 use yakt::node::{ClusterStatus, MemberStatus};
+use yakt::raft::NodeId;
 
 use super::metadata::ids;
 use super::remote::{Positional, Remote};
-use super::status::{Liveness, SURVEY_LIMIT, survey};
+use super::status::{
+    Liveness, SURVEY_LIMIT, Seen, different_clusters, of_addresses, reported, survey,
+};
 use super::{Failure, Reported, counted, print};
 
 /// Check the nodes, the brokers and the partitions.
 ///
-/// The exit code is 0 if a leader exists, all nodes answer, all brokers are active, and all
-/// partitions have a leader and their replicas in sync. Otherwise it is 1.
+/// The exit code is 0 if all addresses belong to one cluster, all nodes are ready voters and report no
+/// problem, all brokers are active, and all partitions have a leader and their replicas in sync.
+/// Otherwise it is 1.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -30,19 +36,21 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let remote = args.remote.open()?;
     let (node, addr) = remote.first_node().await;
     if args.ready {
-        let answer = remote
-            .connection(addr)
-            .send(hyper::Request::get("/readyz").body([].as_slice().into())?)
-            .await?;
-        if answer.status().is_success() {
-            return print::result("ready");
-        }
-        let problem: serde_json::Value = serde_json::from_slice(answer.body())?;
-        return Err(format!("not ready: {}", problem["detail"].as_str().unwrap_or_default()).into());
+        return match why_not_ready(&remote, addr).await? {
+            None => print::result("ready"),
+            Some(reason) => Err(reason.into()),
+        };
     }
     let cluster = node.cluster().await?;
-    let (nodes, current) = tokio::join!(survey(&remote, &cluster), node.health());
-    let mut problems = Vec::new();
+    let (nodes, given, current) =
+        tokio::join!(survey(&remote, &cluster), of_addresses(&remote), node.health());
+    let mut problems = Vec::from_iter(different_clusters(&given));
+    for (addr, _) in given.iter().filter(|(_, it)| it.nodes.iter().all(|node| node.id != it.node)) {
+        problems.push(format!("the node at {addr} is not a member of a cluster; see its log"));
+    }
+    if current.is_ok() {
+        problems.extend(idle_members(&remote, &cluster, &nodes).await);
+    }
     let health = match current {
         Ok(health) => Some(health),
         Err(error) if matches!(error.code(), Some("unknown_endpoint") | None) => {
@@ -57,6 +65,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     for (id, node) in nodes.iter().filter(|(_, it)| it.liveness != Liveness::Up) {
         problems.push(format!("node {id}: {}; see `yakt status`", node.liveness));
     }
+    problems.extend(reported(&nodes));
     problems.extend(open_nodes(&remote, &cluster).await);
     problems.extend(health.iter().flat_map(troubles));
     if args.json {
@@ -83,8 +92,46 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             ))?;
         }
         problems.iter().try_for_each(|problem| print::result(format_args!("- {problem}")))?;
+        for (id, _) in
+            nodes.iter().filter(|(_, it)| it.liveness == Liveness::Up && it.problems.is_none())
+        {
+            print::notice(format_args!(
+                "node {id} runs, but does not answer this command, so its own problems are unknown\n"
+            ));
+        }
     }
     if problems.is_empty() { Ok(()) } else { Err(Reported(std::process::ExitCode::FAILURE).into()) }
+}
+
+async fn why_not_ready(remote: &Remote, addr: &str) -> Result<Option<String>, Failure> {
+    let request = hyper::Request::get("/readyz").body([].as_slice().into())?;
+    let answer = remote.connection(addr).send(request).await?;
+    if answer.status().is_success() {
+        return Ok(None);
+    }
+    let problem: serde_json::Value = serde_json::from_slice(answer.body())?;
+    Ok(Some(format!("not ready: {}", print::line(problem["detail"].as_str().unwrap_or_default()))))
+}
+
+/// Names the members that run, but do not vote or cannot serve.
+async fn idle_members(
+    remote: &Remote,
+    cluster: &ClusterStatus,
+    seen: &BTreeMap<NodeId, Seen>,
+) -> Vec<String> {
+    let ask = async |node: &MemberStatus| {
+        let seen = seen.get(&node.id).filter(|it| it.liveness == Liveness::Up)?;
+        let reason = if node.voter {
+            seen.problems.as_ref()?;
+            why_not_ready(remote, &node.http)
+                .await
+                .unwrap_or_else(|error| Some(error.to_string()))?
+        } else {
+            "not a voter yet; see its log".to_owned()
+        };
+        Some(format!("node {}: {reason}", node.id))
+    };
+    join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten().collect()
 }
 
 /// Names the nodes that admit everybody, if other nodes do not.

@@ -15,6 +15,8 @@ use super::{Failure, print, table};
 pub(super) const SURVEY_LIMIT: Duration = Duration::from_secs(1);
 
 /// Show the nodes of a cluster, and whether they run.
+///
+/// The command fails if the addresses belong to different clusters.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -45,6 +47,8 @@ impl std::fmt::Display for Liveness {
 /// The best knowledge about a member.
 pub(super) struct Seen {
     pub(super) liveness: Liveness,
+    /// The problems that it reports. `None` if it does not answer this command.
+    pub(super) problems: Option<Vec<String>>,
     matched: Option<u64>,
     /// A node that cannot reach it, and the failure.
     failure: Option<(NodeId, Unreachable)>,
@@ -66,8 +70,8 @@ pub(super) async fn survey(remote: &Remote, cluster: &ClusterStatus) -> BTreeMap
     let judge = leader.unwrap_or(cluster);
     let seen = |member: &MemberStatus| {
         let known = judge.nodes.iter().find(|it| it.id == member.id).unwrap_or(member);
-        let has_answered = answers.iter().any(|it| it.node == member.id);
-        let liveness = match (leader, has_answered, &known.unreachable) {
+        let problems = answers.iter().find(|it| it.node == member.id).map(|it| it.problems.clone());
+        let liveness = match (leader, problems.is_some(), &known.unreachable) {
             (Some(_), true, Some(_)) => Liveness::CutOff,
             (Some(_), _, None) | (None, true, _) => Liveness::Up,
             // A follower in touch with a leader probes every member, too.
@@ -77,18 +81,59 @@ pub(super) async fn survey(remote: &Remote, cluster: &ClusterStatus) -> BTreeMap
             _ => Liveness::Down,
         };
         let failure = known.unreachable.clone().map(|failure| (judge.node, failure));
-        (member.id, Seen { liveness, matched: known.matched, failure })
+        (member.id, Seen { liveness, problems, matched: known.matched, failure })
     };
     cluster.nodes.iter().map(seen).collect()
+}
+
+/// The status at each given address that answers, if there are several addresses.
+pub(super) async fn of_addresses(remote: &Remote) -> Vec<(&str, ClusterStatus)> {
+    let asked = remote.addrs.iter().filter(|_| remote.addrs.len() > 1).map(|addr| async move {
+        Some((addr.as_str(), remote.node(addr).with_limit(SURVEY_LIMIT).cluster().await.ok()?))
+    });
+    join_all(asked).await.into_iter().flatten().collect()
+}
+
+/// Says that `answers` come from several clusters, if they do.
+pub(super) fn different_clusters(answers: &[(&str, ClusterStatus)]) -> Option<String> {
+    let mut clusters = BTreeMap::<_, Vec<_>>::new();
+    for (addr, status) in answers {
+        if let Some(id) = status.cluster_id {
+            clusters.entry(id).or_default().push(*addr);
+        }
+    }
+    let each: Vec<_> =
+        clusters.iter().map(|(id, addrs)| format!("{} to {id}", addrs.join(","))).collect();
+    (each.len() > 1).then(|| {
+        format!(
+            "the addresses belong to {} different clusters: {}. If they should be one, keep one \
+             cluster, and let the other nodes join it with empty directories and -e",
+            each.len(),
+            each.join("; ")
+        )
+    })
+}
+
+/// The problems that the members report. Members with the same problem share a line.
+pub(super) fn reported(seen: &BTreeMap<NodeId, Seen>) -> Vec<String> {
+    let mut nodes = BTreeMap::<_, Vec<_>>::new();
+    for (id, node) in seen {
+        for problem in node.problems.iter().flatten() {
+            nodes.entry(print::line(problem)).or_default().push(format!("node {id}"));
+        }
+    }
+    nodes.iter().map(|(problem, nodes)| format!("{}: {problem}", nodes.join(", "))).collect()
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let remote = args.remote.open()?;
     let cluster = remote.first_node().await.0.cluster().await?;
     if args.json {
-        return print::result(serde_json::to_string_pretty(&cluster)?);
+        print::result(serde_json::to_string_pretty(&cluster)?)?;
+    } else {
+        print(&remote, &cluster).await?;
     }
-    print(&remote, &cluster).await
+    different_clusters(&of_addresses(&remote).await).map_or(Ok(()), |text| Err(text.into()))
 }
 
 /// Shows `cluster` as a table.
@@ -136,7 +181,7 @@ pub(super) async fn print(remote: &Remote, cluster: &ClusterStatus) -> Result<()
             ))?;
         }
     }
-    Ok(())
+    reported(&seen).into_iter().try_for_each(print::result)
 }
 
 /// One number of each end of `versions`, such as `4-5`.

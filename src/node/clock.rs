@@ -169,6 +169,22 @@ impl<I: openraft::Instant> Clocks<I> {
         voters.iter().map(|set| self.majority_of_set(term, set, own, now)).min().flatten()
     }
 
+    /// The voters whose clocks are known to be far from that of a [majority](Self::majority).
+    pub(super) fn wrong(
+        &self,
+        term: Term,
+        voters: &[BTreeSet<NodeId>],
+        own: (NodeId, Timestamp),
+    ) -> BTreeSet<NodeId> {
+        let now = I::now();
+        let majority = self.majority(term, voters, own, now);
+        let is_wrong = |voter: &NodeId| {
+            let clock = self.majority_of_set(term, &[*voter].into(), own, now);
+            clock.zip(majority).is_some_and(|(clock, majority)| !is_near(clock, majority))
+        };
+        voters.iter().flatten().copied().filter(is_wrong).collect()
+    }
+
     fn majority_of_set(
         &self,
         term: Term,
@@ -228,6 +244,8 @@ mod tests {
         clocks.note(3, 3, at(110), now);
         assert_eq!(majority(1_000), Some(at(110)));
         assert_eq!(majority(5), Some(at(100)));
+        assert_eq!(clocks.wrong(3, &three, (1, at(1_000))), [1].into());
+        assert_eq!(clocks.wrong(3, &three, (1, at(105))), [].into());
         let later = now + Duration::from_secs(7);
         assert_eq!(clocks.majority(3, &three, (1, at(1_000)), later), Some(at(117)));
         let too_late = later + Duration::from_secs(1);

@@ -25,7 +25,7 @@ const EXCESS_PREFIX: &str = "quota exceeded: ";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Excess {
     size: u64,
-    growth: u64,
+    pub(super) growth: u64,
     quota: u64,
 }
 

@@ -33,7 +33,7 @@
 //! | `versions/` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
 //! | `tokens` | the tokens of HTTP clients |
-//! | `status`, `status_updates`, `readiness`, `metrics` | the condition of the node and its cluster |
+//! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
 //! | `timing` | durations that depend on each other |
 
 use std::sync::{Arc, OnceLock};
@@ -60,6 +60,7 @@ mod metrics;
 mod options;
 mod peers;
 mod periodic;
+mod problems;
 mod propose;
 mod quota;
 mod read;

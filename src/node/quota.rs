@@ -33,6 +33,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             match verdict {
                 Verdict::Fits(ticket) => return Ok(ticket),
                 Verdict::Exceeds(excess) if is_proved => {
+                    *self.setup.refused_growth.lock() = Some((excess.growth, rt::now::<E>()));
                     return Err(Some(excess));
                 }
                 // A later leader may have made room, or applied an earlier attempt of the proposal.

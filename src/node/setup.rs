@@ -40,6 +40,8 @@ pub(super) struct Setup<E: Env> {
     pub(super) elections: Elections,
     pub(super) files: OpenFiles,
     pub(super) requests: Requests,
+    /// The growth of the last command that the quota refused, in bytes, and the time.
+    pub(super) refused_growth: crate::sync::Mutex<Option<(u64, rt::Instant<E>)>>,
     /// The node was asked to stop, and takes no new requests.
     stop: watch::Sender<bool>,
     /// The node no longer answers its peers.
@@ -61,6 +63,7 @@ impl<E: Env> Setup<E> {
             options,
             files: OpenFiles::default(),
             requests: Requests::default(),
+            refused_growth: crate::sync::Mutex::default(),
             stop: watch::channel(false).0,
             halt: watch::channel(false).0,
             proposals: Semaphore::new(PROPOSALS_MAX),

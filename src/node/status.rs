@@ -61,6 +61,10 @@ pub struct ClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "http", schema(nullable = false))]
     pub permanent_id: Option<Uuid>,
+    /// The problems of the answering node, as sentences for operators. Only `GET /cluster` and
+    /// `/cluster/watch` report them. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<String>,
 }
 
 impl ClusterStatus {
@@ -76,6 +80,7 @@ impl ClusterStatus {
             nodes: Vec::new(),
             active_version: None,
             permanent_id: None,
+            problems: Vec::new(),
         }
     }
 }
@@ -259,6 +264,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             active_version: active.map(|active| active.version),
             permanent_id: active
                 .map(|active| active.permanent_id().unwrap_or(self.identity.cluster)),
+            problems: Vec::new(),
         }
     }
 

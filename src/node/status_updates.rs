@@ -22,10 +22,11 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// and otherwise every second. The stream ends when the node stops.
     pub fn status_updates(&self) -> impl Stream<Item = NodeStatus> + Send + use<E, M> {
         stream::unfold((self.clone(), None), |(node, last)| async {
-            let status = match last {
+            let mut status = match last {
                 None => node.node_status(),
                 Some(last) => node.status_after(&last).await?,
             };
+            status.cluster.problems = node.problems();
             Some((status.clone(), (node, Some(status))))
         })
     }

@@ -55,6 +55,7 @@ mod ensemble;
 mod failures;
 mod fleet;
 mod growth;
+mod health;
 mod histories;
 mod identity;
 mod input;

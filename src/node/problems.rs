@@ -1,0 +1,79 @@
+//! The conditions of a node that need an operator, although the node may still serve.
+//!
+//! Each problem is one sentence with its remedy, and ends by itself when its cause is gone.
+//! `readiness` has the reasons for which a node does not serve.
+
+use std::time::Duration;
+
+use super::Node;
+use super::clock::wall;
+use super::member::Member;
+use super::timing::CLOCK_LEAD_MAX;
+use crate::env::{Env, rt};
+use crate::machine::Machine;
+
+/// A quota or a limit counts as used up if less than one part in this many is free.
+const FREE_SHARE: u64 = 20;
+
+/// A small quota is used up with less room than this, in bytes. One object may need that much.
+const ROOM_BYTES_MIN: u64 = 1_024;
+
+/// A refused write is reported for at most this long. Monitors usually check every minute.
+const REFUSAL_MEMORY: Duration = Duration::from_mins(10);
+
+impl<E: Env, M: Machine> Node<E, M> {
+    /// The conditions of this node that need an operator, such as a full quota. Each is a sentence
+    /// whose wording may change. The call measures the state, as a scrape of the metrics does.
+    #[must_use]
+    pub fn problems(&self) -> Vec<String> {
+        let mut problems = Vec::new();
+        if let Some(member) = self.member() {
+            problems.extend(member.full_quota());
+            problems.extend(member.wrong_clocks());
+        }
+        problems.extend(self.few_descriptors());
+        problems
+    }
+
+    fn few_descriptors(&self) -> Option<String> {
+        let usage = self.env().usage()?;
+        let (open, limit) = (usage.files, usage.files_max);
+        (limit.saturating_sub(open) < limit / FREE_SHARE)
+            .then(|| format!("{open} of {limit} file descriptors are in use; raise `ulimit -n`"))
+    }
+}
+
+impl<E: Env, M: Machine> Member<E, M> {
+    fn full_quota(&self) -> Option<String> {
+        let (size, quota) = (self.image().state.state_bytes(), self.setup.options.quota);
+        let room = quota.saturating_sub(size);
+        // A write that exceeds a mostly empty quota is the fault of its sender.
+        let refuses = self.setup.refused_growth.lock().is_some_and(|(growth, at)| {
+            growth > room && size >= room && rt::now::<E>() - at < REFUSAL_MEMORY
+        });
+        let condition = if refuses || room < ROOM_BYTES_MIN {
+            "full, and refuses writes"
+        } else if room < quota / FREE_SHARE {
+            "nearly full"
+        } else {
+            return None;
+        };
+        Some(format!(
+            "the quota is {condition}: the state takes {size} of {quota} bytes; delete data, or \
+             raise --quota on every node"
+        ))
+    }
+
+    /// Only the leader knows the clocks of the others.
+    fn wrong_clocks(&self) -> Vec<String> {
+        let (members, own) = (self.last_membership(), (self.id(), wall(&self.setup.env)));
+        let voters = members.membership().get_joint_config();
+        let describe = |node| {
+            format!(
+                "the clock of node {node} differs from a majority's by more than \
+                 {CLOCK_LEAD_MAX:?}; run NTP on every node"
+            )
+        };
+        self.shared.clocks.wrong(self.term(), voters, own).into_iter().map(describe).collect()
+    }
+}
