@@ -58,6 +58,24 @@ pub(crate) enum TokenChange {
     Revoke(Digest),
 }
 
+#[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP has tokens"))]
+impl TokenChange {
+    /// The format that must be active. Format 5 is released, so each pattern names every field and
+    /// role. An addition then does not compile until it has its format here.
+    pub(crate) const fn format(&self) -> u8 {
+        use AccessRole::{Admin, Broker, Read, Write};
+        match self {
+            Self::Add {
+                digest: _,
+                name: _,
+                role: Read | Write | Broker(_) | Admin,
+                lifetime_micros: _,
+            }
+            | Self::Revoke(_) => 5,
+        }
+    }
+}
+
 /// All tokens. Clones share them.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Tokens(Arc<BTreeMap<Digest, Token>>);

@@ -197,9 +197,12 @@ impl<E: Env, M: Machine> Node<E, M> {
         change: &TokenChange,
         digest: &Digest,
         deadline: rt::Instant<E>,
-    ) -> Result<Option<Token>, ProposeError> {
+    ) -> Result<Option<Token>, TokenError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
+        if member.images.borrow().state.active_version().format < change.format() {
+            return Err(TokenError::UpgradeNeeded);
+        }
         // A key allows retries. The state does not remember it, because the change can be repeated.
         let key = IdempotencyKey::new("token".to_owned(), 0).ok();
         let stamp = member.submit(Some(encode_tokens(change)), key, deadline).await?.stamp;

@@ -3,7 +3,10 @@
 use super::decide::{Decision, PART_PARTITIONS, decide, decide_for_kafka};
 use super::rules::{Rules, VERSION};
 use super::state::State;
-use super::{Change, KafkaChange, Layout, Record, Rejection, Timestamp};
+use super::{
+    Change, ClientResource, KafkaChange, KafkaResource, Layout, Record, Rejection, ScramMechanism,
+    Timestamp,
+};
 use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
 use crate::machine::{Extension, Machine, Progress};
@@ -55,8 +58,34 @@ impl State {
 }
 
 impl Extension<State> for KafkaChange {
+    /// Version 2 is released. So each pattern names every field, and every variant of a nested
+    /// enum that can grow. An addition then does not compile until it has its version here.
     fn version(&self) -> u32 {
-        2
+        match self {
+            Self::Enable { cluster_id: _, only_if_unused: _ }
+            | Self::Announce(_)
+            | Self::Retire(_)
+            | Self::Trusted(_)
+            | Self::FailDirectories { broker: _, directories: _ }
+            | Self::AssignDirectories { broker: _, replicas: _ }
+            | Self::AlterConfigs {
+                resource:
+                    KafkaResource::Cluster(_)
+                    | KafkaResource::Client(ClientResource::Group(_) | ClientResource::Metrics(_)),
+                changes: _,
+                is_whole: _,
+            }
+            | Self::UpdateFeatures(_)
+            | Self::ReassignEqually(_)
+            | Self::AlterAcls { acls: _, exist: _ }
+            | Self::AlterQuotas { entity: _, changes: _ } => 2,
+            Self::AlterScram { user: _, changes } => {
+                let versions = changes.iter().map(|(mechanism, _)| match mechanism {
+                    ScramMechanism::Sha256 | ScramMechanism::Sha512 => 2,
+                });
+                versions.fold(2, u32::max)
+            }
+        }
     }
 
     fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
