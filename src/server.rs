@@ -86,6 +86,7 @@ pub async fn run_router<E: Env, M: Machine>(
     let (stop, stopped) = watch::channel(false);
     let connections_max = node.connection_limits().http;
     let transport = node.transport().clone();
+    transport.advertise(&node.options().http_addr);
     let serving =
         http::server::serve_over::<E>(listener, transport, router, connections_max, stopped);
     let serving = rt::spawn::<E, _>(serving);

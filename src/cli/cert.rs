@@ -7,9 +7,9 @@ use std::time::Duration;
 use clap::Subcommand;
 use yakt::access::AccessRole;
 use yakt::config::host_name;
-use yakt::env::{Env, TokioEnv, read_text, rt};
+use yakt::env::{Env, TokioEnv, rt};
 use yakt::transport::authority::{Authority, Key, Validity};
-use yakt::transport::{Certificate, NODE_UNIT};
+use yakt::transport::{Certificate, NODE_UNIT, read_pem};
 
 use super::files::{PRIVATE, PUBLIC, save};
 use super::{Failure, print, table};
@@ -153,7 +153,7 @@ impl Folder {
             )
             .into());
         }
-        let opened = Authority::open(&read_text(&self.pem("ca"))?, &read_text(&self.key())?);
+        let opened = Authority::open(&read_pem(&self.pem("ca"))?, &read_pem(&self.key())?);
         opened.map_err(|error| format!("{}: {error}", self.0.display()).into())
     }
 
@@ -174,7 +174,7 @@ impl Folder {
         let path = [file]
             .into_iter()
             .chain(named.iter().map(PathBuf::as_path))
-            .find(|it| it.is_file())
+            .find(|it| *it == Path::new("-") || (it.exists() && !it.is_dir()))
             .ok_or_else(|| {
                 format!(
                     "there is neither {} nor {}; check --dir",
@@ -182,7 +182,7 @@ impl Folder {
                     named[1].display()
                 )
             })?;
-        let found = Certificate::all_in(&read_text(path)?)
+        let found = Certificate::all_in(&read_pem(path)?)
             .map_err(|error| format!("{}: {error}", path.display()))?;
         if found.is_empty() {
             Err(format!("{} has no certificate", path.display()).into())
@@ -235,7 +235,7 @@ fn revoke(folder: &Folder, files: &[PathBuf]) -> Result<(), Failure> {
         .into());
     }
     let path = folder.pem("crl");
-    let earlier = if path.exists() { read_text(&path)? } else { String::new() };
+    let earlier = if path.exists() { read_pem(&path)? } else { String::new() };
     if path.exists() && earlier.trim().is_empty() {
         return Err(format!(
             "{} is empty, so earlier revocations would be lost; restore it, or delete it to begin \

@@ -27,6 +27,12 @@ pub(crate) fn run(args: &Args, settings: Vec<Setting>) -> Result<(), Failure> {
     if let Some(fault) = transport.fault() {
         return Err(ConfigError::Usage(format!("TLS cannot be used: {fault}")).into());
     }
+    let advertised = [&options.http_addr].into_iter().chain(kafka.iter().map(|(_, it)| &it.addr));
+    for addr in advertised {
+        if let Err(why) = transport.check_host(addr) {
+            print::notice(format_args!("warning: the node advertises {addr}, but {why}\n"));
+        }
+    }
     let quota = super::quota::choose(args.node.flags.quota());
     let derived = |key: &str| match key {
         "id" => Some(options.id.to_string()),

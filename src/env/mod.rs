@@ -54,7 +54,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 mod caught;
 mod named_file;
-mod text_file;
+pub(crate) mod text_file;
 mod tokio_env;
 mod usage;
 

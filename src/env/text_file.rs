@@ -18,9 +18,20 @@ const BYTES_MAX: u64 = 4 << 20;
 /// When the file cannot be read, has more than 4 MiB, or is no text. The error names the file,
 /// unless that name looks like a secret.
 pub fn read_text(path: &Path) -> io::Result<String> {
+    let reason = "the file is not text in UTF-8 or UTF-16";
+    decode(&read_bytes(path)?)
+        .ok_or_else(|| name(path, io::Error::new(io::ErrorKind::InvalidData, reason)))
+}
+
+/// Like [`read_text`], without decoding.
+pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     if is_secret(&path.to_string_lossy()) && !path.exists() {
         let reason = "expected the name of a file, but got a token or a PEM text";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
+    }
+    if path == Path::new("-") && !path.exists() {
+        let reason = "there is no file named -; for standard input, give /dev/stdin";
+        return Err(io::Error::new(io::ErrorKind::NotFound, reason));
     }
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|file| file.take(BYTES_MAX + 1).read_to_end(&mut bytes));
@@ -28,7 +39,7 @@ pub fn read_text(path: &Path) -> io::Result<String> {
     if read.map_err(|error| name(path, error))? as u64 > BYTES_MAX {
         return Err(invalid("the file has more than 4 MiB"));
     }
-    decode(&bytes).ok_or_else(|| invalid("the file is not text in UTF-8 or UTF-16"))
+    Ok(bytes)
 }
 
 /// Whether `name` contains a PEM text, or the 64 digits of a token.

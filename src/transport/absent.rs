@@ -56,6 +56,18 @@ impl Tls {
         match self.0 {}
     }
 
+    pub(super) fn problems(&self) -> Vec<String> {
+        match self.0 {}
+    }
+
+    pub(super) fn advertise(&self, _: String) {
+        match self.0 {}
+    }
+
+    pub(super) fn check_host(&self, _: &str) -> Result<(), Untrusted> {
+        match self.0 {}
+    }
+
     pub(super) async fn keep_current<E>(&self, _: &E) -> Infallible {
         self.0
     }

@@ -12,8 +12,8 @@
 //! | HTTP | optional | each request gets 401, with the reason |
 //! | Kafka | optional | the handshake fails with the matching alert |
 //!
-//! Certificates are checked again after a reload, and every ten seconds. So a revocation or an
-//! expiry also ends the rights of open connections. TLS sessions are never resumed.
+//! Certificates are checked again after a reload, and when one of them or an authority ends. So a
+//! revocation or an expiry also ends the rights of open connections. TLS sessions are never resumed.
 
 #![cfg_attr(not(feature = "kafka"), allow(dead_code, reason = "the other listeners use the rest"))]
 
@@ -37,9 +37,9 @@ mod wire;
 use self::absent as tls;
 pub use self::certificate::{Certificate, NODE_UNIT, Untrusted};
 use self::rewound::Rewound;
-#[cfg(feature = "tls")]
-pub use self::tls::Pem;
 pub use self::tls::TlsOptions;
+#[cfg(feature = "tls")]
+pub use self::tls::{Pem, read_pem};
 use self::tls::{Presented, Tls};
 pub use self::wire::Wire;
 
@@ -134,7 +134,7 @@ impl Transport {
         self.0.as_ref().map(|tls| tls.http_mode())
     }
 
-    /// The own certificate, and the authority that expires first, each with its option's name.
+    /// The first to expire of the own chain, and of the authorities, each with its option's name.
     pub(crate) fn certificates(&self) -> Vec<(&'static str, Certificate)> {
         self.0.as_ref().map(|tls| tls.certificates()).unwrap_or_default()
     }
@@ -142,6 +142,28 @@ impl Transport {
     /// Whether the files have changed, but cannot be used.
     pub(crate) fn has_failed_reload(&self) -> bool {
         self.0.as_ref().is_some_and(|tls| tls.has_failed_reload())
+    }
+
+    /// The faults that an operator must mend: a failed reload, and an own certificate that is not
+    /// valid now.
+    pub(crate) fn problems(&self) -> Vec<String> {
+        self.0.as_ref().map(|tls| tls.problems()).unwrap_or_default()
+    }
+
+    /// Checks that the own certificate, if there is one, names the host of `addr`, a `HOST:PORT`.
+    ///
+    /// # Errors
+    ///
+    /// When a client that dials `addr` would refuse the certificate for its names.
+    pub fn check_host(&self, addr: &str) -> Result<(), Untrusted> {
+        self.0.as_ref().map_or(Ok(()), |tls| tls.check_host(&host_of(addr)))
+    }
+
+    /// Makes the node warn while its certificate lacks the host of `addr`.
+    pub(crate) fn advertise(&self, addr: &str) {
+        if let Some(tls) = &self.0 {
+            tls.advertise(host_of(addr));
+        }
     }
 
     /// Reloads the certificates whenever they change, and warns before they expire.

@@ -12,6 +12,7 @@ use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::name::Name;
 
+use super::lists::Lists;
 use super::pem::chain;
 use crate::transport::{Certificate, Untrusted};
 
@@ -103,21 +104,29 @@ impl Certificate {
         })
     }
 
-    /// Explains the `error` that the check of this certificate gave.
-    pub(super) fn refusal(&self, error: &rustls::Error) -> Untrusted {
+    /// The reason why this certificate itself is not valid at the second `now`.
+    pub(super) fn lapse(&self, lists: &Lists, now: u64) -> Option<String> {
+        if now > self.not_after.as_secs() {
+            Some(format!("expired at {}", self.expiry()))
+        } else if now < self.not_before.as_secs() {
+            Some(format!("is not valid before {}; check the clocks", date(self.not_before)))
+        } else {
+            lists.revoke(self).then(|| "is revoked".to_owned())
+        }
+    }
+
+    /// Explains the `error` that the check of this certificate gave, as the rest of a sentence.
+    pub(super) fn refusal(&self, error: &rustls::Error) -> String {
         use CertificateError as Why;
-        let reason = match error {
+        match error {
             rustls::Error::InvalidCertificate(why) => match why {
-                Why::ExpiredContext { not_after, .. } => {
-                    format!("expired at {}", date(Duration::from_secs(not_after.as_secs())))
-                }
-                Why::NotValidYetContext { .. } => {
-                    format!("is not valid before {}; check the clocks", date(self.not_before))
-                }
-                Why::Revoked => "is revoked".to_owned(),
                 Why::UnknownIssuer | Why::BadSignature => {
                     format!("is not signed by a trusted authority; its issuer is {:?}", self.issuer)
                 }
+                Why::NotValidForNameContext { expected, .. } if self.hosts.is_empty() => format!(
+                    "has no subjectAltName, so it is not valid for {}; its CN does not count",
+                    expected.to_str()
+                ),
                 Why::NotValidForNameContext { expected, .. } => {
                     format!(
                         "is valid for the hosts {:?}, not for {}",
@@ -130,11 +139,15 @@ impl Certificate {
                      serverAuth"
                         .to_owned()
                 }
+                Why::Other(other) => format!("is refused: {other}"),
                 other => format!("is refused: {other}"),
             },
+            rustls::Error::InvalidCertRevocationList(why) => format!(
+                "cannot be checked: a CRL has the name of its authority, but no valid signature of \
+                 it ({why:?})"
+            ),
             other => format!("is refused: {other}"),
-        };
-        Untrusted(format!("the certificate {:?} {reason}", self.subject))
+        }
     }
 }
 

@@ -1,10 +1,12 @@
 //! TLS with rustls and ring, and certificates that are reloaded.
 //!
-//! A node uses new texts only if two reads in a row return them, and if they pass the checks that
-//! its peers would make. So a file that is being written has no effect.
+//! A node uses new texts only if two reads in a row return them. So a file that is being written has
+//! no effect. `offer` chooses the files to use, and `trust` checks certificates against them.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,40 +14,47 @@ use std::time::Duration;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::rewound::Rewound;
-use super::{Certificate, Scrutiny, TlsMode};
+use super::{Certificate, Scrutiny, TlsMode, Untrusted};
 use crate::env::{Env, Stream, rt};
 use crate::sync::Mutex;
 
+mod authorities;
 mod describe;
+mod files;
+mod flaws;
+mod identity;
+mod lists;
 mod material;
+mod offer;
 mod options;
 pub(super) mod pem;
 mod secured;
+mod steady;
+mod trust;
+mod verifier;
+mod warnings;
 
+pub use self::files::read_pem;
 use self::material::{Clock, Material};
+use self::offer::Offer;
+use self::options::Texts;
 pub use self::options::{Pem, TlsOptions};
 pub(super) use self::secured::{Presented, Secured, into_raw};
+use self::warnings::Warning;
 
 /// Pause between two reads of the files.
 const READ_PAUSE: Duration = Duration::from_millis(500);
 
-/// The certificates of open connections are checked again after this many reads.
-const READS_PER_ROUND: u64 = 20;
-
-/// A warning about an expiry is repeated after this many reads: an hour.
+/// A warning is repeated after this many reads: an hour.
 const READS_PER_WARNING: u64 = 7_200;
-
-/// Warnings begin this long before an expiry, or after two thirds of a shorter lifetime.
-const EXPIRY_NOTICE: Duration = Duration::from_hours(30 * 24);
-
-/// The result of one read.
-type Texts = Result<Pem, String>;
 
 #[derive(Debug)]
 pub(super) struct Tls {
     options: TlsOptions,
     /// The host of the node. A client has none.
     host: Option<String>,
+    /// The hosts at which clients reach the node.
+    advertised: Mutex<BTreeSet<String>>,
     clock: Arc<Clock>,
     state: Mutex<State>,
     round: AtomicU64,
@@ -57,17 +66,18 @@ struct State {
     material: Result<Arc<Material>, String>,
     /// The last texts that were tried.
     tried: Texts,
-    has_failed: bool,
+    /// The reason why some of them are not in use, and the seconds for which it holds.
+    failure: Option<(String, Range<u64>)>,
 }
 
 impl Tls {
     pub(super) fn new<E: Env>(env: &E, options: TlsOptions, host: Option<String>) -> Self {
         let env = env.clone();
         let clock = Arc::new(Clock(Box::new(move || env.wall_clock())));
-        let tried = (options.source)().map_err(|error| error.to_string());
-        let material = tried.clone().and_then(|pem| Material::new(&pem, &clock, host.as_deref()));
-        let state = State { material: material.map(Arc::new), tried, has_failed: false };
-        Self { options, host, clock, state: Mutex::new(state), round: AtomicU64::new(0) }
+        let tried = (options.source)();
+        let material = Offer::new(tried.clone(), &clock, host.as_deref()).whole().map(Arc::new);
+        let state = Mutex::new(State { material, tried, failure: None });
+        Self { options, host, advertised: Mutex::default(), clock, state, round: AtomicU64::new(0) }
     }
 
     pub(super) fn fault(&self) -> Option<String> {
@@ -84,57 +94,80 @@ impl Tls {
 
     pub(super) fn certificates(&self) -> Vec<(&'static str, Certificate)> {
         let Ok(material) = self.material() else { return Vec::new() };
-        let both = [("cert", &material.own), ("ca", &material.authority)];
-        both.into_iter().filter_map(|(name, it)| Some((name, it.clone()?))).collect()
+        let end = |it: &&Certificate| it.not_after;
+        let both = [
+            ("cert", material.chain().iter().min_by_key(end)),
+            ("ca", material.trust.authorities.certificates().min_by_key(end)),
+        ];
+        both.into_iter().filter_map(|(name, it)| Some((name, it?.clone()))).collect()
     }
 
     pub(super) fn has_failed_reload(&self) -> bool {
-        self.state.lock().has_failed
+        self.state.lock().failure.is_some()
+    }
+
+    pub(super) fn problems(&self) -> Vec<String> {
+        let failure = self.state.lock().failure.clone();
+        let failure =
+            failure.map(|(reason, _)| format!("cannot reload the certificates: {reason}"));
+        let own = self.material().ok().and_then(|it| it.own_refusal());
+        own.map(|it| format!("needs a new certificate: {}", it.why))
+            .into_iter()
+            .chain(failure)
+            .collect()
+    }
+
+    pub(super) fn advertise(&self, host: String) {
+        self.advertised.lock().insert(host);
+    }
+
+    pub(super) fn check_host(&self, host: &str) -> Result<(), Untrusted> {
+        self.material().map_err(Untrusted)?.check_host(host)
     }
 
     fn material(&self) -> Result<Arc<Material>, String> {
         self.state.lock().material.clone()
     }
 
-    /// A number that changes when the certificates of open connections need another check.
+    /// A number that changes with the material.
     fn round(&self) -> u64 {
         self.round.load(Ordering::Acquire)
     }
 
     async fn read<E: Env>(&self, env: &E) -> Texts {
         let source = Arc::clone(&self.options.source);
-        env.blocking(move || source()).await.flatten().map_err(|error| error.to_string())
+        env.blocking(move || source()).await.unwrap_or_else(|error| Texts::of(Err(error)))
     }
 
-    /// Uses `texts`, if they are new and correct. Returns whether it does.
+    /// Uses `texts`, as far as they are correct. Returns whether they are new.
     fn adopt(&self, texts: Texts) -> bool {
-        let mut state = self.state.lock();
+        let (mut state, now) = (self.state.lock(), self.clock.0().as_secs());
         let is_new = state.tried != texts;
         // A certificate that was not valid yet may have become so.
-        if !is_new && !state.has_failed {
+        if !is_new && state.failure.as_ref().is_none_or(|(_, span)| span.contains(&now)) {
             return false;
         }
-        let built =
-            texts.clone().and_then(|it| Material::new(&it, &self.clock, self.host.as_deref()));
-        (state.tried, state.has_failed) = (texts, built.is_err());
-        match built {
-            Ok(material) => {
-                tracing::info!(
-                    expiry = material.own.as_ref().map(Certificate::expiry),
-                    "reloaded the certificates"
-                );
-                state.material = Ok(Arc::new(material));
-                self.round.fetch_add(1, Ordering::Release);
+        let offer = Offer::new(texts.clone(), &self.clock, self.host.as_deref());
+        let (material, failure) = match offer.whole() {
+            Ok(material) => (Some(material), None),
+            Err(reason) => {
+                let partial = state.material.as_ref().ok().and_then(|it| offer.partial(it));
+                let is_whole = partial.as_ref().is_some_and(|it| offer.is_used_by(it));
+                (partial, (!is_whole).then_some(reason))
             }
-            Err(reason) if is_new => {
-                tracing::warn!(
-                    reason,
-                    "cannot reload the certificates; the earlier ones stay in use"
-                );
-            }
-            Err(_) => {}
+        };
+        if let Some(reason) = &failure {
+            tracing::warn!(reason, "cannot reload the certificates; the earlier ones stay in use");
+        } else {
+            let own = material.as_ref().and_then(|it| it.chain().first());
+            tracing::info!(expiry = own.map(Certificate::expiry), "reloaded the certificates");
         }
-        !state.has_failed
+        (state.tried, state.failure) = (texts, failure.map(|reason| (reason, offer.span(now))));
+        if let Some(material) = material {
+            state.material = Ok(Arc::new(material));
+            self.round.fetch_add(1, Ordering::Release);
+        }
+        is_new
     }
 
     pub(super) async fn reload<E: Env>(&self, env: &E) {
@@ -142,39 +175,21 @@ impl Tls {
     }
 
     pub(super) async fn keep_current<E: Env>(&self, env: &E) -> Infallible {
-        let (mut last, mut reads) = (None, 0);
+        let (mut last, mut reads, mut logged) = (None, 0, BTreeSet::new());
         loop {
             let texts = self.read(env).await;
             let is_reloaded =
                 last.replace(texts.clone()).as_ref() == Some(&texts) && self.adopt(texts);
             if is_reloaded || reads % READS_PER_WARNING == 0 {
-                self.warn_of_expiry();
-                self.warn_of_missing_list();
+                logged.clear();
+            }
+            if let Ok(material) = self.material() {
+                let all = Warning::all(&material, &self.advertised.lock(), self.clock.0());
+                all.difference(&logged).for_each(Warning::log);
+                logged = all;
             }
             reads += 1;
-            if reads % READS_PER_ROUND == 0 {
-                self.round.fetch_add(1, Ordering::Release);
-            }
             rt::sleep::<E>(READ_PAUSE).await;
-        }
-    }
-
-    fn warn_of_expiry(&self) {
-        for (_, it) in self.certificates() {
-            let notice = EXPIRY_NOTICE.min(it.not_after.saturating_sub(it.not_before) / 3);
-            if it.not_after.saturating_sub(self.clock.0()) <= notice {
-                let (subject, expiry) = (it.subject.as_str(), it.expiry());
-                tracing::warn!(subject, expiry, "a certificate expires soon; replace its file");
-            }
-        }
-    }
-
-    fn warn_of_missing_list(&self) {
-        if let Some(authority) = self.material().ok().and_then(|it| it.unlisted.clone()) {
-            tracing::warn!(
-                authority,
-                "a trusted authority has no CRL, so none of its certificates counts as revoked"
-            );
         }
     }
 
@@ -185,11 +200,11 @@ impl Tls {
     ) -> io::Result<(Secured<S>, Option<Arc<Presented>>)> {
         let config = self.material().map_err(invalid)?.server(scrutiny);
         let acceptor = TlsAcceptor::from(config.ok_or(io::ErrorKind::Unsupported)?);
-        let stream = acceptor.accept(stream).await?;
+        let stream = acceptor.accept(stream).await.map_err(explained)?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let presented = Presented::new(self, chain, None);
         let enforced = presented.clone().filter(|_| scrutiny != Scrutiny::PerRequest);
-        Ok((Secured { stream: stream.into(), enforced }, presented))
+        Ok((Secured { stream: stream.into(), enforced, was_admitted: false }, presented))
     }
 
     pub(super) async fn open<S: Stream>(
@@ -199,19 +214,20 @@ impl Tls {
     ) -> io::Result<Secured<S>> {
         let connector = TlsConnector::from(Arc::clone(&self.material().map_err(invalid)?.client));
         let opened = connector.connect(material::name(&host).map_err(invalid)?, stream).await;
-        let stream = opened.map_err(|error| {
-            let reason = error.get_ref().and_then(|it| it.downcast_ref()).map(material::reason);
-            let is_closed = error.kind() == io::ErrorKind::UnexpectedEof;
-            match reason {
-                Some(reason) => invalid(reason),
-                None if is_closed => io::Error::other("the TLS handshake got no answer"),
-                None => error,
-            }
+        let stream = opened.map_err(|error| match error.kind() {
+            io::ErrorKind::UnexpectedEof => io::Error::other("the TLS handshake got no answer"),
+            _ => explained(error),
         })?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let enforced = self.host.as_ref().and_then(|_| Presented::new(self, chain, Some(host)));
-        Ok(Secured { stream: stream.into(), enforced })
+        Ok(Secured { stream: stream.into(), enforced, was_admitted: true })
     }
+}
+
+/// The `error` of a handshake, in plain words.
+fn explained(error: io::Error) -> io::Error {
+    let reason = error.get_ref().and_then(|it| it.downcast_ref()).map(material::reason);
+    reason.map_or(error, invalid)
 }
 
 fn invalid(reason: impl std::fmt::Display) -> io::Error {

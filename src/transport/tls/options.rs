@@ -4,8 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::files::read_pem;
 use crate::access::Secret;
-use crate::env::read_text;
 use crate::transport::TlsMode;
 
 /// The texts of PEM files.
@@ -28,6 +28,25 @@ impl Pem {
     }
 }
 
+/// The result of one read. Each file may fail by itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Texts {
+    pub(super) ca: Result<String, String>,
+    pub(super) identity: Result<Secret, String>,
+    pub(super) crl: Result<String, String>,
+}
+
+impl Texts {
+    pub(super) fn of(read: io::Result<Pem>) -> Self {
+        match read.map_err(|error| error.to_string()) {
+            Ok(Pem { ca, identity, crl }) => {
+                Self { ca: Ok(ca), identity: Ok(identity), crl: Ok(crl) }
+            }
+            Err(why) => Self { ca: Err(why.clone()), identity: Err(why.clone()), crl: Err(why) },
+        }
+    }
+}
+
 /// The certificates of a node or a client.
 ///
 /// ```
@@ -40,7 +59,7 @@ impl Pem {
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct TlsOptions {
-    pub(super) source: Arc<dyn Fn() -> io::Result<Pem> + Send + Sync>,
+    pub(super) source: Arc<dyn Fn() -> Texts + Send + Sync>,
     /// The mode of the Raft port.
     pub mode: TlsMode,
     /// The mode of the HTTP port, if it differs.
@@ -51,26 +70,35 @@ impl TlsOptions {
     /// Certificates that `source` returns. A node calls it twice a second, and a client before each
     /// connection. It may block.
     pub fn new(source: impl Fn() -> io::Result<Pem> + Send + Sync + 'static) -> Self {
+        Self::reading(move || Texts::of(source()))
+    }
+
+    fn reading(source: impl Fn() -> Texts + Send + Sync + 'static) -> Self {
         Self { source: Arc::new(source), mode: TlsMode::Require, http_mode: None }
     }
 
     /// Certificates in files. The `identity` files together contain a certificate and its key.
     pub fn from_files(ca: PathBuf, identity: Vec<PathBuf>, crl: Option<PathBuf>) -> Self {
-        Self::new(move || {
-            let own =
-                identity.iter().map(|path| read_text(path)).collect::<io::Result<Vec<_>>>()?;
-            let crl = crl.as_deref().map(read_crl).transpose()?.unwrap_or_default();
-            Ok(Pem { crl, ..Pem::new(read_text(&ca)?, own.join("\n")) })
+        Self::reading(move || {
+            let own: Result<Vec<_>, _> = identity.iter().map(|path| read(path)).collect();
+            Texts {
+                ca: read(&ca),
+                identity: own.map(|own| Secret::new(own.join("\n"))),
+                crl: crl.as_deref().map_or(Ok(String::new()), read_crl),
+            }
         })
     }
 }
 
+fn read(path: &Path) -> Result<String, String> {
+    read_pem(path).map_err(|error| error.to_string())
+}
+
 /// An empty file is the rest of a failed copy. To use it would undo every revocation.
-fn read_crl(path: &Path) -> io::Result<String> {
-    let text = read_text(path)?;
+fn read_crl(path: &Path) -> Result<String, String> {
+    let text = read(path)?;
     if text.trim().is_empty() {
-        let reason = format!("{}: the file is empty; expected a CRL in PEM form", path.display());
-        return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
+        return Err(format!("{}: the file is empty; expected a CRL in PEM form", path.display()));
     }
     Ok(text)
 }

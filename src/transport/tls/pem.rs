@@ -1,28 +1,45 @@
 //! Reads PEM texts as operators join and paste them.
 
-use std::collections::BTreeMap;
-
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_cert::crl::CertificateList;
 use x509_cert::der::Decode;
+
+use super::files::other_text;
+
+/// The start of every object.
+pub(super) const BEGIN: &str = "-----BEGIN ";
 
 /// The objects of one kind in `text`. `None` if the text is damaged. The parser's own message may
 /// quote a line of a key.
 pub(in crate::transport) fn objects<T: PemObject>(text: &str) -> Option<Vec<T>> {
     // The parser silently skips an object that does not begin its line. That happens after
     // indentation, a byte order mark, or a file without a last line break.
-    let parted = text.replace("-----BEGIN ", "\n-----BEGIN ");
+    // It also fails at the headers of an encrypted key.
+    let parts = text.split(BEGIN).filter(|part| !part.contains("Proc-Type:"));
+    let parted = parts.collect::<Vec<_>>().join(&format!("\n{BEGIN}"));
     let lines = parted.lines().map(|line| line.trim_matches([' ', '\t', '\r', '\u{feff}']));
     let plain = lines.collect::<Vec<_>>().join("\n");
     T::pem_slice_iter(plain.as_bytes()).collect::<Result<_, _>>().ok()
+}
+
+/// Whether a certificate, a list, or a key without a password begins in `text`.
+pub(super) fn has_objects(text: &str) -> bool {
+    let labels = ["CERTIFICATE", "X509 CRL", "PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
+    let mut parts = text.split(BEGIN).skip(1).filter_map(|part| part.split_once("-----"));
+    parts.any(|(label, rest)| {
+        labels.contains(&label) && !rest.starts_with('\\') && !rest.contains("Proc-Type:")
+    })
 }
 
 /// The certificates in `text`. There is at least one.
 pub(super) fn chain(text: &str) -> Result<Vec<CertificateDer<'static>>, String> {
     let all = objects(text).ok_or("the PEM text is damaged or incomplete")?;
     if all.is_empty() {
-        Err("the file has no line -----BEGIN CERTIFICATE-----".into())
+        let lack = "the file has no line -----BEGIN CERTIFICATE-----";
+        let other =
+            text.contains("PRIVATE KEY-----").then(|| format!("{lack}, only a private key"));
+        Err(other.or_else(|| other_text(text, "FILE")).unwrap_or_else(|| lack.to_owned()))
     } else {
         Ok(all)
     }
@@ -36,16 +53,6 @@ pub(in crate::transport) fn crls(text: &str) -> Option<Vec<Crl>> {
     let all = objects::<CertificateRevocationListDer<'static>>(text);
     let all = all.filter(|all| !all.is_empty() || text.trim().is_empty())?;
     all.into_iter().map(|der| CertificateList::from_der(&der).ok().map(|it| (der, it))).collect()
-}
-
-/// `lists`, with the newest one first. Of each authority's lists, rustls reads only the first.
-pub(super) fn newest_first(lists: Vec<Crl>) -> Vec<CertificateRevocationListDer<'static>> {
-    let dated = lists.into_iter().enumerate().map(|(place, (der, list))| {
-        let list = list.tbs_cert_list;
-        let revoked = list.revoked_certificates.map_or(0, |all| all.len());
-        ((list.this_update.to_unix_duration(), revoked, place), der)
-    });
-    dated.collect::<BTreeMap<_, _>>().into_values().rev().collect()
 }
 
 #[cfg(test)]

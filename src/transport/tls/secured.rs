@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
 use super::Tls;
+use super::steady::Steady;
 use crate::sync::Mutex;
 use crate::transport::rewound::{Rewound, write_through};
 use crate::transport::{Certificate, Untrusted};
@@ -23,7 +24,7 @@ pub(in crate::transport) struct Presented {
     host: Option<String>,
     certificate: Result<Certificate, Untrusted>,
     /// The result of the last check, and the [round](Tls::round) in which it was made.
-    checked: Mutex<Option<(u64, Result<(), Untrusted>)>>,
+    checked: Mutex<(u64, Steady<Result<(), Untrusted>>)>,
 }
 
 impl Presented {
@@ -33,19 +34,27 @@ impl Presented {
         host: Option<String>,
     ) -> Option<Arc<Self>> {
         let certificate = Certificate::of(chain.first()?);
-        let (tls, chain, checked) = (Arc::clone(tls), chain.to_vec(), Mutex::default());
+        let (tls, chain, checked) =
+            (Arc::clone(tls), chain.to_vec(), Mutex::new((0, Steady::UNKNOWN)));
         Some(Arc::new(Self { tls, chain, host, certificate, checked }))
     }
 
     /// The certificate, if it is valid.
     pub(in crate::transport) fn check(&self) -> Result<&Certificate, Untrusted> {
         let (round, mut checked) = (self.tls.round(), self.checked.lock());
-        checked.take_if(|(of, _)| *of != round);
-        let (_, verdict) = checked.get_or_insert_with(|| {
-            let material = self.tls.material().map_err(Untrusted);
-            (round, material.and_then(|it| it.verify(&self.chain, self.host.as_deref())))
-        });
-        verdict.clone()?;
+        if checked.0 != round {
+            *checked = (round, Steady::UNKNOWN);
+        }
+        let now = self.tls.clock.0().as_secs();
+        checked.1.at(now, || match self.tls.material() {
+            Ok(material) => {
+                let chain: Result<Vec<_>, _> = self.chain.iter().map(Certificate::of).collect();
+                let span = chain.map_or(now..now + 1, |it| material.trust.span(&it, now));
+                let verdict = material.trust.verify_chain(&self.chain, self.host.as_deref(), now);
+                (span, verdict.map_err(|refusal| refusal.why))
+            }
+            Err(why) => (now..now, Err(Untrusted(why))),
+        })?;
         self.certificate.as_ref().map_err(Clone::clone)
     }
 }
@@ -54,6 +63,8 @@ pub(in crate::transport) struct Secured<S> {
     pub(super) stream: TlsStream<Rewound<S>>,
     /// Reads fail while this is not valid.
     pub(super) enforced: Option<Arc<Presented>>,
+    /// Whether writes fail then, too. A caller who was never admitted may still get the reason.
+    pub(super) was_admitted: bool,
 }
 
 pub(in crate::transport) fn into_raw<S>(secured: Secured<S>) -> Rewound<S> {
@@ -64,6 +75,18 @@ pub(in crate::transport) fn into_raw<S>(secured: Secured<S>) -> Rewound<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Secured<S> {
+    fn check(&self) -> io::Result<()> {
+        let checked = self.enforced.as_deref().map(Presented::check).transpose();
+        checked.map(drop).map_err(|why| io::Error::new(io::ErrorKind::PermissionDenied, why))
+    }
+
+    fn writable(&mut self) -> io::Result<&mut TlsStream<Rewound<S>>> {
+        if self.was_admitted {
+            self.check()?;
+        }
+        Ok(&mut self.stream)
+    }
+
     fn is_vectored(&self) -> bool {
         self.stream.is_write_vectored()
     }
@@ -75,9 +98,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secured<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Some(Err(why)) = self.enforced.as_deref().map(Presented::check) {
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::PermissionDenied, why)));
-        }
+        self.check()?;
+        self.was_admitted = true;
         Poll::Ready(match ready!(Pin::new(&mut self.stream).poll_read(context, buffer)) {
             // Many programs close without TLS's last message. Every protocol here has lengths of its
             // own, and so detects a truncated message.
@@ -87,4 +109,4 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Secured<S> {
     }
 }
 
-write_through!(Secured, this => &mut this.stream);
+write_through!(Secured, this => this.writable()?);

@@ -1,0 +1,216 @@
+//! Checks a chain of certificates against the authorities and the lists, and explains a refusal.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use rustls::client::WebPkiServerVerifier;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{CertificateError, DistinguishedName, RootCertStore};
+
+use super::authorities::Authorities;
+use super::flaws;
+use super::lists::{Lists, NUMBERED};
+use super::material::{name, provider};
+use super::steady::{Steady, span};
+use crate::sync::Mutex;
+use crate::transport::{Certificate, Untrusted};
+
+#[derive(Debug)]
+pub(super) struct Trust {
+    pub(super) authorities: Arc<Authorities>,
+    pub(super) lists: Arc<Lists>,
+    /// The names of the authorities, by which a client chooses its certificate.
+    pub(super) hints: Vec<DistinguishedName>,
+    /// Whether a server must be a node. A broker on a node's host has the same host name.
+    needs_node: bool,
+    of_all: Verifiers,
+    current: Mutex<Steady<Arc<Current>>>,
+}
+
+/// The authorities at one time.
+#[derive(Debug)]
+pub(super) struct Current {
+    /// See [`Authorities::lapses`].
+    pub(super) lapses: Vec<Option<String>>,
+    /// `None` if no authority counts.
+    verifiers: Option<Verifiers>,
+}
+
+#[derive(Clone, Debug)]
+struct Verifiers {
+    of_clients: Arc<dyn ClientCertVerifier>,
+    of_servers: Arc<WebPkiServerVerifier>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Refusal {
+    /// It decides the alert of a handshake.
+    pub(super) error: rustls::Error,
+    pub(super) why: Untrusted,
+}
+
+impl From<Untrusted> for Refusal {
+    fn from(why: Untrusted) -> Self {
+        let error = CertificateError::Other(rustls::OtherError(Arc::new(why.clone()))).into();
+        Self { error, why }
+    }
+}
+
+impl Verifiers {
+    fn new<'a>(
+        authorities: impl Iterator<Item = &'a CertificateDer<'static>>,
+        lists: &Lists,
+    ) -> Result<Self, String> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authorities.cloned());
+        if roots.is_empty() {
+            return Err("the authorities: the certificates are damaged".to_owned());
+        }
+        let (roots, provider) = (Arc::new(roots), Arc::new(provider()));
+        let unusable = |error| format!("the list of revoked certificates: {error}; {NUMBERED}");
+        let of_clients =
+            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+                .with_crls(lists.encoded())
+                .allow_unknown_revocation_status()
+                .build()
+                .map_err(unusable)?;
+        let of_servers = WebPkiServerVerifier::builder_with_provider(roots, provider)
+            .with_crls(lists.encoded())
+            .allow_unknown_revocation_status()
+            .build()
+            .map_err(unusable)?;
+        Ok(Self { of_clients, of_servers })
+    }
+}
+
+impl Trust {
+    pub(super) fn new(
+        authorities: &Arc<Authorities>,
+        lists: &Arc<Lists>,
+        needs_node: bool,
+    ) -> Result<Self, String> {
+        let all = authorities.known.iter().map(|it| &it.der).chain(&authorities.undated);
+        let of_all = Verifiers::new(all, lists)?;
+        Ok(Self {
+            authorities: Arc::clone(authorities),
+            lists: Arc::clone(lists),
+            hints: of_all.of_clients.root_hint_subjects().to_vec(),
+            needs_node,
+            of_all,
+            current: Mutex::new(Steady::UNKNOWN),
+        })
+    }
+
+    /// The seconds around `now` in which a check of `chain` has the same result.
+    pub(super) fn span(&self, chain: &[Certificate], now: u64) -> Range<u64> {
+        span(self.authorities.certificates().chain(chain), now)
+    }
+
+    pub(super) fn at(&self, now: u64) -> Arc<Current> {
+        self.current.lock().at(now, || {
+            let Authorities { known, undated } = &*self.authorities;
+            let lapses = self.authorities.lapses(&self.lists, now);
+            let verifiers = if lapses.iter().all(Option::is_none) {
+                Some(self.of_all.clone())
+            } else {
+                let valid = known.iter().zip(&lapses).filter(|(_, lapse)| lapse.is_none());
+                Verifiers::new(valid.map(|(it, _)| &it.der).chain(undated), &self.lists).ok()
+            };
+            (self.span(&[], now), Arc::new(Current { lapses, verifiers }))
+        })
+    }
+
+    /// Checks the certificates of the server at `host`, or those of a client.
+    pub(super) fn verify_chain(
+        &self,
+        chain: &[CertificateDer<'_>],
+        host: Option<&str>,
+        now: u64,
+    ) -> Result<(), Refusal> {
+        let (own, rest) = chain.split_first().ok_or_else(|| Untrusted("no certificate".into()))?;
+        self.verify(own, rest, host.map(name).transpose()?.as_ref(), now)
+    }
+
+    pub(super) fn verify(
+        &self,
+        own: &CertificateDer<'_>,
+        rest: &[CertificateDer<'_>],
+        server: Option<&ServerName<'_>>,
+        now: u64,
+    ) -> Result<(), Refusal> {
+        let time = UnixTime::since_unix_epoch(Duration::from_secs(now));
+        let verified = match (&self.at(now).verifiers, server) {
+            (None, _) => Err(CertificateError::UnknownIssuer.into()),
+            (Some(it), None) => it.of_clients.verify_client_cert(own, rest, time).map(drop),
+            (Some(it), Some(name)) => {
+                it.of_servers.verify_server_cert(own, rest, name, &[], time).map(drop)
+            }
+        };
+        match verified {
+            Ok(()) if self.needs_node && server.is_some() => {
+                Ok(Certificate::of(own)?.check_node()?)
+            }
+            Ok(()) => Ok(()),
+            Err(error) => {
+                let mut chain = vec![(&own[..], Certificate::of(own)?)];
+                chain.extend(
+                    rest.iter().filter_map(|it| Some((&it[..], Certificate::of(it).ok()?))),
+                );
+                Err(self.explain(&chain, error, now))
+            }
+        }
+    }
+
+    /// rustls's `error` does not say which certificate of `chain` is at fault.
+    fn explain(&self, chain: &[(&[u8], Certificate)], error: rustls::Error, now: u64) -> Refusal {
+        use CertificateError as Why;
+        let (own_der, own) = &chain[0];
+        let about = |reason| Untrusted(format!("the certificate {:?} {reason}", own.subject));
+        let above =
+            |it: &Certificate, flaw| format!("is refused: the authority {:?} {flaw}", it.subject);
+        let in_chain = |flaw: &dyn Fn(&[u8], &Certificate) -> Option<String>| {
+            let mut rest = chain[1..].iter();
+            flaw(own_der, own)
+                .or_else(|| rest.find_map(|(der, it)| Some(above(it, flaw(der, it)?))))
+        };
+        let of_issuer = || {
+            let current = self.at(now);
+            let all = self.authorities.known.iter().zip(&current.lapses);
+            all.filter(|(it, _)| chain.iter().any(|(_, of)| of.issuer == it.certificate.subject))
+                .find_map(|(it, lapse)| match lapse {
+                    Some(lapse) => Some(format!("is refused: {lapse}")),
+                    None => flaws::of_key(&it.der).map(|flaw| above(&it.certificate, flaw)),
+                })
+        };
+        let rustls::Error::InvalidCertificate(why) = &error else {
+            return Refusal { why: about(own.refusal(&error)), error };
+        };
+        let cause = match why {
+            Why::ExpiredContext { .. } | Why::NotValidYetContext { .. } | Why::Revoked => {
+                let lapse = in_chain(&|_, it| it.lapse(&self.lists, now));
+                return Refusal { why: about(lapse.unwrap_or_else(|| own.refusal(&error))), error };
+            }
+            Why::UnknownIssuer | Why::BadSignature => of_issuer(),
+            Why::UnsupportedSignatureAlgorithmContext { signature_algorithm_id: id, .. }
+            | Why::UnsupportedSignatureAlgorithmForPublicKeyContext {
+                signature_algorithm_id: id,
+                ..
+            } => of_issuer().or_else(|| {
+                in_chain(&|der, _| flaws::of_key(der))
+                    .or_else(|| in_chain(&|der, _| flaws::of_signature(der, id)))
+            }),
+            Why::Other(_) => flaws::of_use(own_der)
+                .or_else(|| in_chain(&|der, _| flaws::of_version(der)))
+                .or_else(|| Some(own.refusal(&error))),
+            _ => None,
+        };
+        match cause {
+            Some(cause) => about(cause).into(),
+            None => Refusal { why: about(own.refusal(&error)), error },
+        }
+    }
+}
