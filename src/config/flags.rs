@@ -129,14 +129,15 @@ fn heartbeat_interval(text: &str) -> Result<Duration, String> {
 }
 
 /// The token or the password in the file at `path`: its only line, without the end of that line.
+/// Blank lines do not count.
 ///
 /// # Errors
 ///
 /// When the file cannot be read, is empty, or has several lines.
 pub fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
     let text = read_text(path).map_err(|error| ConfigError::Unusable(error.to_string()))?;
-    let line =
-        Some(text.trim_end_matches(['\r', '\n'])).filter(|it| !it.is_empty() && !it.contains('\n'));
+    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
+    let line = lines.next().filter(|_| lines.next().is_none()).map(|it| it.trim_end_matches('\r'));
     let wrong =
         || ConfigError::Unusable(format!("{}: expected one line with a secret", path.display()));
     line.map(|line| Secret::new(line.to_owned())).ok_or_else(wrong)

@@ -10,6 +10,7 @@ use yakt::env::TokioEnv;
 use yakt::metadata::ScramMechanism;
 
 use super::{Common, Failure};
+use crate::cli::print;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -38,6 +39,17 @@ fn mechanism(text: &str) -> Result<ScramMechanism, &'static str> {
         .map_err(|_| "expected SCRAM-SHA-256 or SCRAM-SHA-512")
 }
 
+/// On Windows, `echo secret > FILE` writes a space after the word.
+fn warn_of_spaces(password: &str) {
+    for (edge, c) in [("begins", password.chars().next()), ("ends", password.chars().next_back())] {
+        if c.is_some_and(char::is_whitespace) {
+            print::notice(format_args!(
+                "warning: the password {edge} with a space or a tab, which is a part of it\n"
+            ));
+        }
+    }
+}
+
 pub(super) async fn run(
     common: &Common,
     client: &Client<TokioEnv>,
@@ -58,7 +70,9 @@ pub(super) async fn run(
             );
         }
         Command::Set { name, password_file, mechanism } => {
-            let mut request = AlterScramUserRequest::new(name, Some(read_secret(&password_file)?));
+            let password = read_secret(&password_file)?;
+            warn_of_spaces(password.expose());
+            let mut request = AlterScramUserRequest::new(name, Some(password));
             request.mechanism = mechanism;
             (request, "has the new password")
         }

@@ -38,7 +38,11 @@ impl Credentials {
         tls: Option<TlsOptions>,
     ) -> Result<Self, super::ClientError> {
         let invalid = super::ClientError::InvalidRequest;
-        let header = token.map(|token| HeaderValue::try_from(format!("Bearer {}", token.expose())));
+        let header = token.map(|token| {
+            // The text of a file may have a byte order mark, and blank lines.
+            let token = token.expose().trim_start_matches('\u{feff}').trim();
+            HeaderValue::try_from(format!("Bearer {token}"))
+        });
         let illegal = |_| invalid("the token has illegal characters".to_owned());
         let mut authorization = header.transpose().map_err(illegal)?;
         if let Some(header) = &mut authorization {
