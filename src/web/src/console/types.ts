@@ -31,6 +31,7 @@ export interface Status {
   snapshot: number;
   version: string;
   activeVersion?: Version;
+  problems?: string[];
   nodes: Member[];
 }
 

@@ -32,7 +32,7 @@ function Tile(props: { title: string; href?: string; tone: Tone; value: number |
 }
 
 /** The problems in words, the worst first. */
-function problemsOf(health: ClusterHealth | undefined, down: Member[]): string[] {
+function problemsOf(health: ClusterHealth | undefined, down: Member[], troubled: number): string[] {
   const some = (n: number | undefined, noun: string, state: string): string => (n ? `${plural(n, noun)} ${n === 1 ? "is" : "are"} ${state}` : "");
   return [
     reign.value?.ended != null || best.value?.leader === null ? "The cluster has no leader" : "",
@@ -40,6 +40,7 @@ function problemsOf(health: ClusterHealth | undefined, down: Member[]): string[]
     some(down.length, "node", "down"),
     some(health?.fencedBrokers.length, "broker", "fenced"),
     some(health?.underReplicated, "partition", "under-replicated"),
+    troubled ? `${plural(troubled, "node")} ${troubled === 1 ? "reports" : "report"} a problem` : "",
   ].filter(Boolean);
 }
 
@@ -53,7 +54,8 @@ export function Health(): JSX.Element {
   // Only the leader knows about the nodes that the page cannot reach.
   const unseen = best.value?.leader === best.value?.node ? 0
     : members.value.filter((node) => !isDown(node) && lanes.value.get(node.id)?.spans.at(-1)?.state === "unseen").length;
-  const [worst, ...others] = problemsOf(health, down);
+  const troubled = [...statuses.value.values()].filter(({ problems }) => problems?.length).sort((a, b) => a.node - b.node);
+  const [worst, ...others] = problemsOf(health, down, troubled.length);
   const isKnown = health && !error && best.value;
   const tone = worst || error ? "bad" : isKnown ? "good" : "";
   const fenced = health?.fencedBrokers ?? [];
@@ -70,6 +72,7 @@ export function Health(): JSX.Element {
             {health && <>The cluster has <a href="#/brokers">{plural(health.brokers, "broker")}</a>, <a href="#/topics">{plural(health.topics, "topic")}</a> and{" "}
               <a href="#/partitions">{plural(health.partitions, "partition")}</a>.</>}
           </p>
+          {troubled.flatMap(({ node, problems }) => problems?.map((problem) => <p><strong>Node {node}:</strong> {problem}</p>))}
         </div>
       </header>
       <Failure error={error} />
