@@ -67,6 +67,24 @@ pub enum RunError {
         /// The cluster of the other node.
         other: Uuid,
     },
+    /// This node's cluster was restored or recovered, and another cluster continues the same data.
+    #[error(
+        "this node does not serve: its cluster {own} was restored or recovered, but {addr} belongs \
+         to another cluster with the same data, {other}. Restore or recover only one node. To join \
+         that cluster, move this data directory away, and start with an empty directory and -e \
+         ID/{addr}; writes that only this directory has are not taken over. To keep this directory \
+         instead, stop all nodes of that cluster for good, run `yakt recover` on this directory, \
+         and start again"
+    )]
+    #[non_exhaustive]
+    Rival {
+        /// This node's cluster.
+        own: Uuid,
+        /// The Raft address of a node of the other cluster.
+        addr: String,
+        /// The other cluster.
+        other: Uuid,
+    },
     /// This node was a member and was removed.
     #[error("node {0} was removed from the cluster. If it is started again, it asks to join again")]
     Removed(NodeId),

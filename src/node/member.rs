@@ -14,6 +14,7 @@ use uuid::Uuid;
 use super::clock::Clocks;
 use super::coalesce::Coalesce;
 use super::ledger::Ledger;
+use super::membership::Rivals;
 use super::service::ServiceSlot;
 use super::setup::{BACKUPS_MAX, Setup};
 use crate::env::{Env, rt};
@@ -62,6 +63,7 @@ pub(super) struct MemberParts<E: Env, M: Machine> {
     /// Set when the state machine meets data that this program cannot read.
     pub(super) incompatible: Arc<OnceLock<Incompatible>>,
     pub(super) candidacy: Candidacy<E>,
+    pub(super) rivals: Rivals<E>,
     pub(super) shared: TaskState<E>,
     pub(super) service: ServiceSlot<E, M>,
 }

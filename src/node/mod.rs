@@ -192,8 +192,12 @@ impl<E: Env, M: Machine> Node<E, M> {
             return Ok(());
         };
         let (member, listener) = started?;
+        let Some(asked) = setup.unless_stopped(member.ask_before_serving(&listener)).await else {
+            return Ok(());
+        };
+        asked?;
         assert!(self.parts.member.set(member.clone()).is_ok(), "a node runs once");
-        member.run(listener).await
+        member.run_unrivalled(listener).await
     }
 
     /// Asks the node to stop. It refuses new requests, and finishes those in progress, for about

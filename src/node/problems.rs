@@ -30,6 +30,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         if let Some(member) = self.member() {
             problems.extend(member.full_quota());
             problems.extend(member.wrong_clocks());
+            problems.extend(member.rivals.problem());
         }
         problems.extend(self.few_descriptors());
         problems

@@ -116,6 +116,9 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Answers the requests of other nodes, except Raft's own messages.
     async fn answer(&self, request: Request<E>) -> Response<E> {
+        if let Some(card) = request.card() {
+            return self.answer_card(card);
+        }
         match request {
             Request::Propose { command, key } => match self.answer_probe(command.as_ref()) {
                 Some(answer) => answer,

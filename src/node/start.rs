@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::error::RunError;
 use super::member::{Member, MemberParts, TaskState};
+use super::membership::Rivals;
 use super::service::ServiceSlot;
 use super::setup::Setup;
 use crate::env::{Env, rt};
@@ -70,6 +71,7 @@ impl<E: Env> Setup<E> {
         let options = &self.options;
         let observer = || options.observer.clone();
         let page_bytes = options.raft.snapshot_page_bytes();
+        let rivals = Rivals::new(store.origin());
         let (log, snapshots) = store.into_parts(observer(), page_bytes).await?;
         let breaches = log.breaches().clone();
         let (state_machine, images, snapshot_due) = StateMachine::new(
@@ -122,6 +124,7 @@ impl<E: Env> Setup<E> {
             heard: LeaderHeard::default(),
             breaches,
             incompatible,
+            rivals,
             shared: TaskState::default(),
             service: Arc::clone(service),
         };

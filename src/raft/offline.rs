@@ -3,7 +3,7 @@
 //!
 //! A restore and a recovery end in the same way. They append two entries in a new term, and commit
 //! them: a membership with this node alone, and [`Label::Resume`]. Then they give the directory a
-//! new cluster id and a new directory id. Neither decodes the machine's state.
+//! new cluster id, a new directory id and an [`Origin`]. Neither decodes the machine's state.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +13,9 @@ use bytes::Bytes;
 use redb::{Database, StorageBackend};
 use uuid::Uuid;
 
-use super::database::{self, CLAIMED_NAME, FILE_NAME, Identity, catch_panic, open_database};
+use super::database::{
+    self, CLAIMED_NAME, FILE_NAME, Identity, Origin, catch_panic, open_database,
+};
 use super::log::StoppedLog;
 use super::memory_file::MemoryFile;
 use super::observe::Recovered;
@@ -29,6 +31,7 @@ use crate::machine::{Proposal, Timestamp};
 /// The data of a stopped node.
 pub(crate) struct Contents {
     pub(crate) identity: Identity,
+    pub(crate) origin: Option<Origin>,
     pub(crate) is_condemned: bool,
     pub(crate) snapshot: Option<(SnapshotMeta, Bytes)>,
     pub(crate) log: Recovered,
@@ -92,7 +95,8 @@ impl<E: Env> Directory<E> {
         }
         let log = log.recovered(snapshot.as_ref().and_then(|(meta, _)| meta.last_log_id))?;
         check_no_gap(log.snapshot, log.purged)?;
-        Ok(Some(Contents { identity, is_condemned, snapshot, log }))
+        let origin = Origin::read(&database)?;
+        Ok(Some(Contents { identity, origin, is_condemned, snapshot, log }))
     }
 
     fn copy(&self, name: &str) -> io::Result<MemoryFile> {
@@ -117,6 +121,7 @@ impl<E: Env> Directory<E> {
         (last, snapshot): (EntryId, &[u8]),
         permanent_id: Uuid,
         fresh: Fresh,
+        origin: &Origin,
     ) -> Result<(), OpenError> {
         let (disk, claimed) = (self.open(FILE_NAME)?, self.open(CLAIMED_NAME)?);
         database::mark_restoring(&claimed)?;
@@ -124,9 +129,10 @@ impl<E: Env> Directory<E> {
         disk.set_len(0)?;
         disk.sync_data()?;
         let (database, _, secret) = open_database(disk, &MemoryFile::default(), fresh.secret)?;
-        // The former members are left out, so that no node ever calls them.
+        // The former members are left out, so that Raft never calls them.
         let meta = SnapshotMeta { last_log_id: Some(last), last_membership: alone(last, fresh)? };
         database::write_snapshot(&database, meta, snapshot)?;
+        origin.write(&database)?;
         let end = End { last, term: last.leader_id.term, is_snapshot: true };
         self.resume((&database, secret), &claimed, end, permanent_id, fresh)
     }
@@ -138,10 +144,13 @@ impl<E: Env> Directory<E> {
         contents: &Contents,
         last: EntryId,
         fresh: Fresh,
+        origin: &Origin,
     ) -> Result<(), OpenError> {
         let (disk, claimed) = (self.open(FILE_NAME)?, self.open(CLAIMED_NAME)?);
         let mark = MemoryFile::from(vec![0]);
         let (database, _, secret) = catch_panic(|| open_database(disk, &mark, fresh.secret))??;
+        // The origin comes first, so that a repeated recovery still finds the former members.
+        origin.write(&database)?;
         let voted = contents.log.vote.map_or(0, |vote| vote.leader_id.term);
         let is_snapshot = contents.log.snapshot == Some(last);
         let end = End { last, term: voted.max(last.leader_id.term), is_snapshot };

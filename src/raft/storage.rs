@@ -21,6 +21,7 @@ use redb::Database;
 
 use super::database::{self, check_and_find_snapshot_end, claim, open_database};
 pub use super::database::{CLAIMED_NAME, FILE_NAME, Identity, Rows, SnapshotData, SnapshotStore};
+pub(crate) use super::database::{Origin, OriginStore};
 pub use super::log::LogStore;
 use super::log::OpenLog;
 use super::observe::{Observer, Step};
@@ -37,6 +38,7 @@ pub struct Store<E: Env> {
     log: OpenLog<E>,
     claimed: Arc<OpenFile<E::Disk>>,
     identity: Option<Identity>,
+    origin: Option<Origin>,
 }
 
 impl<E: Env> Store<E> {
@@ -70,21 +72,27 @@ impl<E: Env> Store<E> {
                 (true, None) => log.create()?,
                 (false, _) => {}
             }
-            Ok((database, identity, log))
+            let origin = Origin::read(&database)?;
+            Ok((database, identity, origin, log))
         });
-        let (database, identity, log) = opened.await??;
+        let (database, identity, origin, log) = opened.await??;
         if let Some(identity) = identity
             && identity.node != node
         {
             return Err(OpenError::OtherNode { found: identity.node, asked: node });
         }
-        Ok(Self { env, database: Arc::new(database), log, claimed, identity })
+        Ok(Self { env, database: Arc::new(database), log, claimed, identity, origin })
     }
 
     /// The node that the directory belongs to, or `None` for a new directory.
     #[must_use]
     pub fn identity(&self) -> Option<Identity> {
         self.identity
+    }
+
+    pub(crate) fn origin(&self) -> OriginStore {
+        let is_own = |origin: &Origin| self.identity.is_some_and(|it| it.cluster == origin.cluster);
+        OriginStore::new(&self.database, self.origin.clone().filter(is_own))
     }
 
     /// Assigns a new directory to the node that `identity` describes.

@@ -5,10 +5,11 @@ use std::path::Path;
 use bytes::Bytes;
 
 use super::summary::{self, Summary};
-use super::{InvalidBackup, RecoveryError, blocking, fresh};
+use super::{InvalidBackup, RecoveryError, blocking, fresh, origin};
 use crate::env::Env;
 use crate::machine::{Machine, Replicated};
 use crate::raft::offline::Directory;
+use crate::raft::storage::Origin;
 use crate::raft::{EntryId, Incompatible, NodeId, TermIndex, backup};
 
 /// A backup whose checksum is correct.
@@ -78,7 +79,14 @@ impl Backup {
             if !directory.is_free()? {
                 return Err(RecoveryError::Occupied(dir));
             }
-            Ok(directory.restore((this.last, &this.state), this.summary.permanent_id, fresh)?)
+            let origin =
+                Origin { is_restored: true, ..origin(fresh, &this.summary, Origin::default()) };
+            Ok(directory.restore(
+                (this.last, &this.state),
+                this.summary.permanent_id,
+                fresh,
+                &origin,
+            )?)
         })
         .await
     }

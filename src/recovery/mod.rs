@@ -13,6 +13,9 @@
 //! so nodes of the former one are refused. It keeps the
 //! [permanent id](crate::node::ClusterStatus::permanent_id), and has at least format 5.
 //!
+//! Restore or recover only one node. If several such clusters reach each other, all but one stop
+//! with [`RunError::Rival`](crate::node::RunError::Rival).
+//!
 //! ```no_run
 //! use yakt::env::TokioEnv;
 //! use yakt::machine::Machine;
@@ -32,7 +35,7 @@ use std::path::PathBuf;
 use crate::env::{Env, rt};
 use crate::machine::Timestamp;
 use crate::raft::offline::Fresh;
-use crate::raft::storage::Identity;
+use crate::raft::storage::{Identity, Origin};
 use crate::raft::{Incompatible, NodeId, OpenError};
 
 mod backup;
@@ -74,6 +77,21 @@ fn fresh<E: Env>(env: &E, node: NodeId) -> Fresh {
         identity: Identity { cluster, node, directory, founder: false },
         secret: rt::random::<E>(),
         clock: Timestamp::from_micros(micros),
+    }
+}
+
+/// The origin of the cluster `fresh`, which continues the data of `source`. `earlier` is the origin
+/// of that data.
+fn origin(fresh: Fresh, source: &Summary, earlier: Origin) -> Origin {
+    let addrs = source.members.iter().map(|member| member.peer.raft.clone());
+    let addrs = addrs.chain(earlier.lost_to.map(|(_, addr)| addr)).chain(earlier.former_addrs);
+    let ancestors = [source.cluster_id].into_iter().chain(earlier.ancestors);
+    Origin {
+        cluster: fresh.identity.cluster,
+        ancestors: ancestors.take(Origin::LIST_MAX).collect(),
+        former_addrs: addrs.filter(|addr| !addr.is_empty()).take(Origin::LIST_MAX).collect(),
+        data_until: source.time,
+        ..Origin::default()
     }
 }
 

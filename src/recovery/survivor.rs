@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use super::summary::{self, FORMAT_1, Summary};
-use super::{RecoveryError, blocking, fresh};
+use super::{RecoveryError, blocking, fresh, origin};
 use crate::env::Env;
 use crate::machine::command::Label;
 use crate::machine::{Active, Machine, Replicated, Timestamp, Version, Versions, predecessor};
@@ -100,7 +100,8 @@ impl Survivor {
             // The caller may have waited for a confirmation.
             let now = directory.read()?.filter(|now| now.last() == Some(self.last));
             let Some(now) = now else { return Err(RecoveryError::Changed(self.dir)) };
-            Ok(directory.recover(&now, self.last, fresh)?)
+            let origin = origin(fresh, &self.summary, now.origin.clone().unwrap_or_default());
+            Ok(directory.recover(&now, self.last, fresh, &origin)?)
         })
         .await
     }

@@ -179,3 +179,38 @@ fn a_backup_passes_through_pipes() {
     let said = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.code() == Some(1) && said.contains("Broken pipe"), "{said}");
 }
+
+#[test]
+fn one_backup_on_three_nodes_gives_one_cluster() {
+    let mut cluster = three();
+    create(&cluster, 1, "orders");
+    follow(&mut cluster, "backup");
+    (1..=3).for_each(|id| cluster.kill(id));
+    let all: Vec<_> = cluster.nodes().iter().map(|it| format!("{}/{}", it.id, it.raft)).collect();
+    let start = |cluster: &mut Cluster, id: u64, folder: &str| {
+        let (id_text, data) = (id.to_string(), format!("{folder}-{id}"));
+        let args = ["node", "-i", &id_text, "--data", &data, "-e", &all.join(",")];
+        cluster.run(id, yakt(cluster, &args));
+    };
+    for id in ["1", "2", "3"] {
+        let data = format!("restored-{id}");
+        succeeds(&cluster, &["restore", "monday.backup", "-i", id, "--data", &data]);
+    }
+    (1..=3).for_each(|id| start(&mut cluster, id, "restored"));
+    let serves = |id: &u64| cluster.node(*id).status("/readyz") == 200;
+    let winner = wait_for("one node serves", || (1..=3).find(serves));
+    create(&cluster, winner, "later");
+    let losers = (1..=3).filter(|id| *id != winner);
+    for id in losers.clone() {
+        assert_eq!(cluster.wait(id).code(), Some(1));
+        assert!(cluster.node(id).log().contains("start with an empty directory"));
+        assert_eq!(inspect(&cluster, &format!("restored-{id}"))["node"], id);
+    }
+    losers.for_each(|id| start(&mut cluster, id, "empty"));
+    cluster.wait_until_whole();
+    for addr in cluster.addrs() {
+        for name in ["orders", "later"] {
+            Request::get(&format!("/get_topic_by_name/{name}")).ask(addr).expect(200);
+        }
+    }
+}

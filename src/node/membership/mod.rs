@@ -5,6 +5,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `founding` | a node creates no cluster while members of another cluster call it |
+//! | `rivals/` | of several clusters that were restored or recovered from the same data, one serves |
 //! | `ensemble` | the nodes that `-e` names |
 //! | `callers`, `answers`, `waiting` | the calls that a waiting node receives, and the answers to its calls |
 //!
@@ -45,4 +46,7 @@ mod moves;
 mod original;
 mod ping;
 mod removed;
+mod rivals;
 mod waiting;
+
+pub(super) use rivals::Rivals;

@@ -12,6 +12,7 @@ use crate::raft::open_error::{OpenError, decode};
 pub(super) const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
 
 pub(super) const KEY_IDENTITY: &str = "identity";
+pub(super) const KEY_ORIGIN: &str = "origin";
 pub(super) const KEY_SECRET: &str = "secret";
 pub(super) const KEY_SNAPSHOT: &str = "snapshot";
 

@@ -2,6 +2,7 @@
 //!
 //! - [`open`] opens the file, and refuses a damaged one.
 //! - [`identity`] records the node that the directory belongs to.
+//! - [`origin`] records the source of a restored or recovered cluster.
 //! - [`meta`] is a table of single values, each with a checksum. The identity is one of them.
 //! - [`rows`] writes and reads the bytes of a snapshot, in rows of one page each.
 //!   [`snapshot_store`] and [`snapshot_data`] are the interface for Raft.
@@ -18,6 +19,7 @@ mod errors;
 mod identity;
 mod meta;
 mod open;
+mod origin;
 mod rows;
 mod snapshot_data;
 mod snapshot_store;
@@ -29,6 +31,7 @@ pub use identity::Identity;
 pub(super) use identity::{claim, condemn, is_condemned, is_restoring, mark_restoring};
 pub(super) use open::open_database;
 pub use open::{CLAIMED_NAME, FILE_NAME};
+pub(crate) use origin::{Origin, OriginStore};
 pub use rows::Rows;
 pub(super) use rows::{check_and_find_snapshot_end, read_snapshot, write_snapshot};
 pub use snapshot_data::SnapshotData;

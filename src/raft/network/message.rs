@@ -20,6 +20,10 @@ use crate::machine::{Applied, IdempotencyKey, Position, Timestamp, Version, Vers
 use crate::raft::types::{Ballot, EntryId, NodeId, Peer, SnapshotMeta, TypeConfig};
 use crate::raft::wire;
 
+/// The start of a [`Request::Propose`] that carries a card instead of a command: see `rivals` in
+/// [`crate::node`]. Any caller may send it, and release 0.3.0 refuses it. No format has this byte.
+pub(crate) const CARD_PREFIX: &[u8] = b"\xffcard";
+
 /// The first frame of a connection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Hello {
@@ -242,6 +246,12 @@ pub struct ReadIndex {
 }
 
 impl<E: Env> Request<E> {
+    /// The bytes after [`CARD_PREFIX`], if this request has it.
+    pub(crate) fn card(&self) -> Option<&[u8]> {
+        let Self::Propose { command, .. } = self else { return None };
+        command.as_ref()?.strip_prefix(CARD_PREFIX)
+    }
+
     /// The name of this kind of request, for observers.
     #[must_use]
     pub fn kind(&self) -> &'static str {

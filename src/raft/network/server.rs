@@ -232,6 +232,7 @@ where
         let refused = match (&objection, &request) {
             (Some(reason), _) => Some(Response::Misdirected(reason.clone())),
             (None, Request::Identify | Request::Join { .. }) => None,
+            (None, request) if request.card().is_some() => None,
             (None, _) if !member => Some(Response::Refused(
                 "a node without a cluster may only ask for the cluster's id, and ask to join"
                     .to_owned(),
