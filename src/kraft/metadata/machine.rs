@@ -1,11 +1,11 @@
 //! The metadata as a replicated state machine.
 
-use super::decide::{Decision, PART_PARTITIONS, decide, decide_for_kafka};
+use super::decide::{Decision, PART_PARTITIONS, decide, decide_after_search, decide_for_kafka};
 use super::rules::{Rules, VERSION};
 use super::state::State;
 use super::{
-    Change, ClientResource, KafkaChange, KafkaResource, Layout, Record, Rejection, ScramMechanism,
-    Timestamp,
+    Change, ClientResource, KafkaChange, KafkaClusterId, KafkaResource, Layout, Record, Rejection,
+    ScramMechanism, Timestamp,
 };
 use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
@@ -20,6 +20,10 @@ pub type Outcome = Result<Record, Rejection>;
 /// A command that creates at most this many partitions takes less than a millisecond.
 const BRIEF_PARTITIONS: u32 = 100;
 
+/// The number of topics or configs that one part of the search for obstacles examines. This takes
+/// some milliseconds if each topic has 10,000 partitions.
+const PART_FINDINGS: usize = 16;
+
 impl State {
     /// The answer that `change` would get at the cluster time `now`. Changes nothing.
     ///
@@ -33,6 +37,19 @@ impl State {
     /// Like [`preview`](Self::preview), for a command of Kafka mode.
     pub(crate) fn preview_for_kafka(&self, now: Timestamp, change: &KafkaChange) -> Outcome {
         decide_for_kafka(self, now, change).map(Decision::into_answer)
+    }
+
+    /// Begins to turn Kafka mode on. The search for obstacles reads the whole state, in parts.
+    fn begin_enabling(&mut self, now: Timestamp, id: KafkaClusterId) -> Progress<Self> {
+        let mut findings = self.kafka_findings().peekable();
+        let size = if buggify!("obstacles are sought in tiny parts") { 1 } else { PART_FINDINGS };
+        let mut part = move |state: &mut Self| {
+            let obstacle = findings.by_ref().take(size).flatten().next();
+            (obstacle.is_some() || findings.peek().is_none()).then(|| {
+                decide_after_search(state, now, id, obstacle).map(|it| it.take_all(state, now))
+            })
+        };
+        part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
     }
 
     /// Applies the first part of a decision.
@@ -89,7 +106,12 @@ impl Extension<State> for KafkaChange {
     }
 
     fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
-        state.carry_out(now, decide_for_kafka(state, now, self))
+        match *self {
+            Self::Enable { cluster_id, only_if_unused: false } if state.kafka().is_none() => {
+                state.begin_enabling(now, cluster_id)
+            }
+            _ => state.carry_out(now, decide_for_kafka(state, now, self)),
+        }
     }
 
     fn growth_bytes(&self, state: &State) -> u64 {
@@ -105,12 +127,7 @@ impl Machine for State {
 
     /// Never panics. A command that contradicts the state is refused.
     fn apply(&mut self, now: Timestamp, change: &Change) -> Outcome {
-        let mut decision = decide(self, now, change)?;
-        loop {
-            if let Some(answer) = decision.take_part(self, now, PART_PARTITIONS) {
-                return Ok(answer);
-            }
-        }
+        Ok(decide(self, now, change)?.take_all(self, now))
     }
 
     fn begin(&mut self, now: Timestamp, change: &Change) -> Progress<Self> {

@@ -30,7 +30,7 @@ mod settings;
 mod step;
 mod topics;
 
-pub(super) use self::kafka::decide_for_kafka;
+pub(super) use self::kafka::{decide_after_search, decide_for_kafka};
 use self::step::Step;
 
 /// Largest number of partitions that one part of a decision changes. A part takes about 1 ms. No
@@ -69,6 +69,15 @@ impl Decision {
     /// The answer, without the steps.
     pub(super) fn into_answer(self) -> Record {
         self.answer
+    }
+
+    /// Runs all steps, and returns the answer.
+    pub(super) fn take_all(mut self, state: &mut State, now: Timestamp) -> Record {
+        loop {
+            if let Some(answer) = self.take_part(state, now, PART_PARTITIONS) {
+                return answer;
+            }
+        }
     }
 
     /// Runs the next steps until they have changed `partitions` partitions (at least one). Returns

@@ -29,6 +29,13 @@ impl State {
     /// The reasons why Kafka mode cannot be turned on, each with its repair. There are none while
     /// the mode is on.
     pub fn kafka_obstacles(&self) -> impl Iterator<Item = String> {
+        self.kafka.is_none().then(|| self.kafka_findings().flatten()).into_iter().flatten()
+    }
+
+    /// One item for each examined object: its obstacle, if it has one.
+    pub(in crate::kraft::metadata) fn kafka_findings(
+        &self,
+    ) -> impl Iterator<Item = Option<String>> + Send + use<> {
         let level = self.feature_level(METADATA_VERSION);
         let level = (level < METADATA_LEVEL_MIN).then(|| {
             format!(
@@ -43,17 +50,20 @@ impl State {
                  broker with this id then takes over its replicas"
             )
         });
-        let topics = self.topics().filter_map(|topic| {
-            let (name, fault) = (&topic.fields.name, self.fault_of_topic(&topic.fields)?);
+        let first: Vec<_> = level.into_iter().chain(brokers).map(Some).collect();
+        let state = self.clone();
+        let topics = self.topics.by_uuid().clone().into_iter().map(move |(_, number)| {
+            let topic = &state.topics[number];
+            let (name, fault) = (&topic.fields.name, state.fault_of_topic(&topic.fields)?);
             Some(format!("topic {name} {fault}, or run `yakt topics delete {name}`"))
         });
-        let configs = self.configs().filter_map(|config| {
+        let state = self.clone();
+        let configs = self.configs.shared().map(move |config| {
             let ConfigRecord { resource, name, .. } = &config.fields;
-            let fault = self.check_stored(&config.fields).err()?;
+            let fault = state.check_stored(&config.fields).err()?;
             Some(format!("config {name} of {resource}: {fault}; change it with `yakt configs`"))
         });
-        let all = level.into_iter().chain(brokers).chain(topics).chain(configs);
-        self.kafka.is_none().then_some(all).into_iter().flatten()
+        first.into_iter().chain(topics).chain(configs)
     }
 
     /// The first fault of a topic, and its repair.

@@ -67,6 +67,16 @@ pub(in crate::kraft::metadata) fn decide_for_kafka(
     }
 }
 
+/// Turns Kafka mode on, unless the caller's search has found an `obstacle`.
+pub(in crate::kraft::metadata) fn decide_after_search(
+    state: &State,
+    now: Timestamp,
+    id: KafkaClusterId,
+    obstacle: Option<String>,
+) -> Result<Decision, Rejection> {
+    Decider { state, now }.enable_unless(id, obstacle)
+}
+
 fn off(message: impl Into<String>) -> Rejection {
     Rejection::new(RejectionCode::KafkaModeOff, message)
 }
@@ -96,7 +106,15 @@ impl Decider<'_> {
         if only_if_unused && !self.state.is_unused() {
             return Err(off("the cluster has had brokers or topics; run `yakt kafka enable`"));
         }
-        if let Some(obstacle) = self.state.kafka_obstacles().next() {
+        self.enable_unless(id, self.state.kafka_obstacles().next())
+    }
+
+    fn enable_unless(
+        &self,
+        id: KafkaClusterId,
+        obstacle: Option<String>,
+    ) -> Result<Decision, Rejection> {
+        if let Some(obstacle) = obstacle {
             return Err(off(format!("Kafka mode cannot be turned on yet: {obstacle}")));
         }
         let levels = FEATURES.iter().filter_map(|feature| {
