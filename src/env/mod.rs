@@ -15,6 +15,7 @@
 //! | wall clock | [`Env::wall_clock`] |
 //! | disk | [`Env::open_disk`] returns one file: the database, or a part of the log |
 //! | blocking work | [`Env::blocking`] for rare work, [`Env::worker`] for frequent work |
+//! | long computations of a request | [`Env::compute`] |
 //!
 //! No other module of the library reads a clock, starts a task or a thread, opens a file or a
 //! socket, or generates a random number directly. `clippy.toml` enforces this. The command line is
@@ -54,12 +55,14 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 mod caught;
 mod named_file;
+pub(crate) mod pauses;
 pub(crate) mod text_file;
 mod tokio_env;
 mod usage;
 
 pub use caught::{catch_panic, panic_message, panics_are_caught};
 pub use named_file::NamedFile;
+pub(crate) use pauses::Pauses;
 pub use text_file::read_text;
 pub use tokio_env::TokioEnv;
 pub use usage::Usage;
@@ -169,6 +172,20 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = io::Result<T>> + Send;
+
+    /// Runs `work`, which may compute for a long time, but uses no disk. It may start tasks, set
+    /// timers and use streams, as a task may. Returns `None` if the process is shutting down.
+    ///
+    /// An environment with threads should use another thread. By default, `work` runs in the
+    /// caller's task, after other tasks have had a turn.
+    fn compute<T: Send + 'static>(
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = Option<T>> + Send {
+        async move {
+            rt::yield_now().await;
+            Some(work())
+        }
+    }
 
     /// Starts a [`Worker`]. Tools that list threads show its `name`.
     ///

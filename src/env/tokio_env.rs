@@ -197,6 +197,13 @@ impl Env for TokioEnv {
         async move { task.await.map_err(io::Error::other) }
     }
 
+    async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+        // A timer panics if the runtime has ended during the work. So a panic counts only if the
+        // caller still waits.
+        let done = tokio::task::spawn_blocking(|| catch_panic(work)).await.ok()?;
+        Some(done.unwrap_or_else(|panic| panic!("a computation panicked: {panic}")))
+    }
+
     fn usage(&self) -> Option<super::Usage> {
         super::usage::read()
     }

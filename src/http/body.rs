@@ -12,11 +12,15 @@ use super::code::Code;
 use super::fields::{self, FieldError, Reading};
 use super::json::Strict;
 use super::problem::Problem;
+use super::sharing::step_aside;
 use super::warning::warn_of_ignored;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::node::{self, REQUEST_DEADLINE};
 use crate::quote::quoted;
+
+/// Largest body that the node's thread parses. Its unknown names take some milliseconds at most.
+const BRIEF_BODY_BYTES: usize = 2 << 10;
 
 /// A request that is a JSON object with the fields of a `T`.
 ///
@@ -105,10 +109,12 @@ pub(super) async fn read_bytes<E: Env>(
     body: axum::body::Body,
 ) -> Result<Bytes, Problem> {
     let bytes = rt::timeout::<E, _>(REQUEST_DEADLINE, collect(headers, body)).await;
-    bytes.ok_or_else(|| {
+    let bytes = bytes.ok_or_else(|| {
         let detail = format!("the body did not arrive within {REQUEST_DEADLINE:?}");
         Problem::new(Code::REQUEST_TIMEOUT, detail)
-    })?
+    })??;
+    step_aside(bytes.len() > BRIEF_BODY_BYTES).await;
+    Ok(bytes)
 }
 
 pub(super) fn json_in(bytes: &[u8]) -> Result<Value, Problem> {

@@ -76,6 +76,7 @@ pub mod query;
 mod ready_limit;
 mod rebinding;
 pub mod server;
+pub(crate) mod sharing;
 mod slots;
 mod tokens;
 pub mod validation;
@@ -156,6 +157,7 @@ pub fn protect<E: Env, M: Machine>(
         only(host::is_illegal, host),
         only(rebinding::needs_check, rebinding),
         only(origin::has_origin, origin),
+        only(query::is_long, middleware::from_fn(query::answer_aside)),
         tower::layer::layer_fn(warning::Warned),
     );
     router.layer(access::Gate::new(&node)).layer(checks).with_state(node)

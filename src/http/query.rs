@@ -1,6 +1,9 @@
 //! The parameters in a request's query. [`fields`](super::fields) has the rules for unknown names.
 
+use axum::extract::Request;
 use axum::http::request::Parts;
+use axum::middleware::Next;
+use axum::response::Response;
 use serde::de::DeserializeOwned;
 use serde_json::map::Entry;
 use serde_json::{Map, Value};
@@ -8,7 +11,11 @@ use serde_json::{Map, Value};
 use super::code::Code;
 use super::fields::{FieldError, Reading, names_of, read};
 use super::problem::Problem;
+use super::sharing::aside;
 use super::warning::warn_of_ignored;
+
+/// Longest query that the node's thread parses. It has room for two names of topics.
+const BRIEF_QUERY_BYTES: usize = 1 << 10;
 
 /// The parameters of a request, with the names that its endpoint has for them.
 #[derive(Debug)]
@@ -50,6 +57,16 @@ impl Parameters {
         let own = names_of::<T>().iter().filter_map(|name| self.0.remove_entry(*name));
         read(&Value::Object(own.collect())).map_err(|error| invalid(&error))
     }
+}
+
+/// Whether the query has room for so many unknown names that their check takes milliseconds.
+pub(super) fn is_long(request: &Request) -> bool {
+    request.uri().query().is_some_and(|query| query.len() > BRIEF_QUERY_BYTES)
+}
+
+/// Answers `request` on another thread.
+pub(super) async fn answer_aside(request: Request, next: Next) -> Response {
+    aside(true, next.run(request)).await
 }
 
 fn invalid(error: &FieldError) -> Problem {

@@ -20,6 +20,7 @@ use super::HEAD_BYTES_MAX;
 use super::bad_head::Guarded;
 use super::door::Door;
 use super::overload::{REQUEST_LIMIT, refuse, refuse_briefly, serve_one};
+use super::sharing::Sharing;
 use super::slots::{Slot, Slots};
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
@@ -83,7 +84,7 @@ async fn accept_all<E: Env>(
     alive: mpsc::Sender<()>,
     stop: watch::Receiver<bool>,
 ) {
-    let slots = Slots::new(connections_max);
+    let (slots, sharing) = (Slots::new(connections_max), Sharing::new());
     let (mut failures, mut shortages) = (Quiet::default(), Quiet::default());
     loop {
         let (stream, address) = match listener.accept().await {
@@ -114,7 +115,7 @@ async fn accept_all<E: Env>(
         };
         let (door, router, stop, alive) =
             (door.clone(), router.clone(), stop.clone(), alive.clone());
-        rt::detach::<E>(async move {
+        sharing.spawn::<E>(async move {
             let mut stopping = stop.clone();
             let entering = door.admit(stream, &address, limit);
             let entered = rt::race::<E, _, _>(entering, until_true(&mut stopping)).await;

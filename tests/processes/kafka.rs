@@ -6,7 +6,7 @@ use std::net::{SocketAddr, TcpStream};
 use serde_json::{Value, json};
 
 use crate::client::Request;
-use crate::cluster::{Cluster, wait_for};
+use crate::cluster::{Cluster, PATIENCE, wait_for};
 use crate::procedure::{refuses, succeeds};
 use crate::{scratch_dir, yakt};
 
@@ -42,6 +42,51 @@ fn exchange(stream: &mut TcpStream, bytes: &[u8]) -> Option<Vec<u8>> {
     stream.read_exact(&mut size).ok()?;
     let mut frame = vec![0; u32::from_be_bytes(size) as usize];
     stream.read_exact(&mut frame).ok().map(|()| frame)
+}
+
+/// A request with its size. It has one array of `items`, and then a timeout.
+fn list_request(key: u8, version: u8, items: impl ExactSizeIterator<Item = Vec<u8>>) -> Vec<u8> {
+    let length = |length: usize| u32::try_from(length).expect("a legal length").to_be_bytes();
+    let mut frame = vec![0, key, 0, version, 0, 0, 0, 7, 0xff, 0xff];
+    frame.extend(length(items.len()));
+    items.for_each(|item| frame.extend_from_slice(&item));
+    frame.extend([0; 4]);
+    [&length(frame.len())[..], &frame].concat()
+}
+
+#[test]
+fn large_requests_cause_no_election() {
+    const TOPICS: u32 = 400_000;
+    let mut cluster = Cluster::plan(yakt(), scratch_dir(), 3);
+    let port = |raft: SocketAddr| SocketAddr::new(raft.ip(), raft.port() + 2);
+    for id in 1..=3 {
+        let mut command = cluster.command(id);
+        // Other tests share the processors, so the nodes are more patient than by default.
+        command.arg("--heartbeat-interval=100");
+        command.arg(format!("--kafka={}", port(cluster.node(id).raft)));
+        cluster.run(id, command);
+    }
+    cluster.wait_until_whole();
+    wait_for("all are controllers", || announced(&cluster)["controllers"].get(2).map(drop));
+    let leader = cluster.node(cluster.leader());
+    let terms = || -> Vec<_> {
+        cluster.up().map(|node| node.cluster().expect("a status")["term"].clone()).collect()
+    };
+    let before = terms();
+
+    let names = (0..TOPICS).map(|number| format!("\0\x07{number:07}").into_bytes());
+    let mut stream = TcpStream::connect(port(leader.raft)).expect("a connection");
+    let deleted = exchange(&mut stream, &list_request(20, 1, names)).expect("an answer");
+    assert_eq!(deleted[8..12], TOPICS.to_be_bytes());
+    assert!(deleted.ends_with(b"0399999\0\x03"), "the last topic is unknown");
+    assert_eq!(terms(), before, "after a deletion of many topics");
+
+    // Each of these names is compared with the fields of the request.
+    let mut topic: Value = (0..4_000).map(|number| (format!("a{number}_name"), 1)).collect();
+    topic["name"] = "empty".into();
+    let answer = Request::post("/create_topic", &topic).limit(PATIENCE).ask(leader.http);
+    assert_eq!(answer.expect(409)["code"], "harms_kafka");
+    assert_eq!(terms(), before, "after a body with many unknown names");
 }
 
 #[test]
@@ -143,6 +188,10 @@ fn a_used_cluster_lists_its_obstacles_and_keeps_its_records() {
     let broker = json!({ "brokerId": 1, "brokerHost": "h", "brokerPort": 9092 });
     post("/register_broker", broker.clone()).expect(201);
     post("/create_topic", json!({ "name": "kept", "partitions": 2 })).expect(201);
+    // The search for obstacles takes several parts, and finds them in the last one.
+    for number in 0..40 {
+        post("/create_topic", json!({ "name": format!("t{number}"), "partitions": 1 })).expect(201);
+    }
     post("/create_topic", json!({ "name": "empty" })).expect(201);
     let gap =
         post("/create_topic", json!({ "name": "gap" })).expect(201)["fields"]["topicUUID"].clone();
@@ -158,6 +207,8 @@ fn a_used_cluster_lists_its_obstacles_and_keeps_its_records() {
     assert_eq!(post("/enable_kafka", json!({})).expect(409)["code"], "kafka_mode_off");
     post("/create_partition", partition(0)).expect(201);
     succeeds(&cluster, &["brokers", "remove", "1", &addr]);
+    let refusal = post("/enable_kafka", json!({})).expect(409).to_string();
+    assert!(refusal.contains("topic empty has no partition"), "{refusal}");
     succeeds(&cluster, &["topics", "delete", "empty", &addr]);
     succeeds(&cluster, &["kafka", "enable", &addr]);
     let id = announced(&cluster)["clusterId"].as_str().expect("an id").to_owned();

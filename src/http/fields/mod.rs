@@ -109,8 +109,9 @@ impl Reading {
         let members = object.iter().map(|(name, value)| (name.as_str(), value));
         let (mut fields, mut others): (Vec<_>, Vec<_>) =
             members.partition(|(name, _)| known.contains(name));
+        let present = names::given(object);
         for (name, value) in std::mem::take(&mut others) {
-            let Some(field) = names::meaning(name, object, known, self)? else {
+            let Some(field) = names::meaning(name, &present, known, self)? else {
                 others.push((name, value));
                 continue;
             };

@@ -1,5 +1,7 @@
 //! Decides what a request means by a name that its endpoint does not have.
 
+use std::collections::BTreeSet;
+
 use serde::de::{Deserialize, Deserializer, Visitor};
 use serde_json::{Map, Value};
 
@@ -64,15 +66,20 @@ pub fn names_of<'a, T: Deserialize<'a>>() -> &'static [&'static str] {
     names
 }
 
-/// The field that `name` stands for in `object`, whose fields are `known`. `None` if the name has
-/// nothing to do with them.
+/// The names in `object` that have a value, without their case and marks.
+pub(super) fn given(object: &Map<String, Value>) -> BTreeSet<Vec<char>> {
+    object.iter().filter(|(_, value)| !value.is_null()).map(|(name, _)| folded(name)).collect()
+}
+
+/// The field that `name` stands for in an object with the [`given`] names, whose fields are `known`.
+/// `None` if the name has nothing to do with them.
 ///
 /// # Errors
 ///
 /// If the name resembles a field, but its meaning is in doubt.
 pub(super) fn meaning(
     name: &str,
-    object: &Map<String, Value>,
+    given: &BTreeSet<Vec<char>>,
     known: &[&'static str],
     reading: &Reading,
 ) -> Result<Option<&'static str>, FieldError> {
@@ -92,9 +99,7 @@ pub(super) fn meaning(
     let telling =
         spellings.iter().enumerate().filter(|(i, (it, _))| *i < known.len() || it.len() > 5);
     let nearest = telling.filter_map(|(_, (it, field))| Some((typos(&plain, it)?, *field)));
-    let is_given = |field: &str| {
-        object.iter().any(|(key, value)| !value.is_null() && folded(key) == folded(field))
-    };
+    let is_given = |field: &str| given.contains(&folded(field));
     let listed = || {
         let mut doubts = reading.doubts.iter().chain(LIKE_A_CHECK);
         doubts.find(|(it, field)| known.contains(field) && folded(it) == plain).map(|it| it.1)
@@ -113,7 +118,7 @@ pub(super) fn meaning(
 
 /// Whether `name` asks for a check instead of a change, in any spelling.
 pub(in crate::http) fn resembles_validate_only(name: &str) -> bool {
-    !matches!(meaning(name, &Map::new(), &[VALIDATE_ONLY], &Reading::default()), Ok(None))
+    !matches!(meaning(name, &BTreeSet::new(), &[VALIDATE_ONLY], &Reading::default()), Ok(None))
 }
 
 /// `name` without its case, and without the marks between its words.
@@ -181,7 +186,7 @@ mod tests {
     fn meant(name: &str) -> Result<Option<&'static str>, String> {
         let object = json!({ "brokerId": 1, "name": "a", name: 1 });
         let reading = Reading::new(&[("rf", "replicationFactor")]).doubting(&[("label", "name")]);
-        meaning(name, object.as_object().unwrap(), KNOWN, &reading)
+        meaning(name, &given(object.as_object().unwrap()), KNOWN, &reading)
             .map_err(|error| error.to_string())
     }
 

@@ -17,6 +17,7 @@ use super::schema::{BrokerAnswer, ClientAnswer, READ, snapshot_name};
 use crate::env::Env;
 use crate::http::description::refusals;
 use crate::http::extract::integer;
+use crate::http::sharing::step_aside;
 use crate::http::{Code, Problem};
 use crate::kraft::metadata::Audience;
 use crate::kraft::service::{Poll, Polled, Service};
@@ -151,6 +152,11 @@ async fn poll<E: Env>(
     poll.diff = (query.mode == Mode::Diff).then_some(query.wait);
     let (view, polled) = service.poll(poll).await.map_err(of_read)?;
     let (offset, position) = (view.state.last_stamp(), view.state.position());
+    let has_gaps = match polled {
+        Polled::Diff(_) => view.state.is_far_past(previous),
+        Polled::Snapshot(_) => view.state.may_have_long_gaps(),
+    };
+    step_aside(has_gaps).await;
     let pages = match polled {
         Polled::Diff(diff) => Pages::of_diff(offset, position, diff),
         Polled::Snapshot(kind) => Pages::of_image(
@@ -160,5 +166,5 @@ async fn poll<E: Env>(
             &view.state.image(kind, audience),
         ),
     };
-    pages?.respond(service.queue()).await
+    pages?.with_gaps(has_gaps).respond(service.queue()).await
 }

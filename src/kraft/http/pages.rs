@@ -34,6 +34,8 @@ pub(super) struct Pages {
     /// Whether the next item follows another one, so that a comma separates them.
     preceded: bool,
     over: bool,
+    /// Whether the search for the next record may take long.
+    has_gaps: bool,
 }
 
 type Lists = Vec<(&'static str, List)>;
@@ -137,7 +139,20 @@ impl Pages {
         // Remove the closing brace, because more members follow.
         begun.pop();
         let members = members.into_iter();
-        Ok(Self { begun, members, lists: None, list: None, preceded: true, over: false })
+        Ok(Self {
+            begun,
+            members,
+            lists: None,
+            list: None,
+            preceded: true,
+            over: false,
+            has_gaps: false,
+        })
+    }
+
+    /// These pages, for lists that may pass many objects between two records.
+    pub(super) fn with_gaps(self, has_gaps: bool) -> Self {
+        Self { has_gaps, ..self }
     }
 
     /// The answer to a request. Each page waits in `queue` for its turn.
@@ -148,12 +163,13 @@ impl Pages {
     }
 
     async fn body(mut self, queue: &WorkQueue) -> Result<Body, serde_json::Error> {
-        let first = queue.run(|| self.next()).await.transpose()?.unwrap_or_default();
+        let first = queue.run_or_step_aside(self.has_gaps, || self.next()).await;
+        let first = first.transpose()?.unwrap_or_default();
         if self.over {
             return Ok(first.into());
         }
         let rest = stream::unfold((self, queue.clone()), |(mut pages, queue)| async {
-            let page = queue.run(|| pages.next()).await?;
+            let page = queue.run_or_step_aside(pages.has_gaps, || pages.next()).await?;
             Some((page, (pages, queue)))
         });
         // The compression layer polls once more after the end.

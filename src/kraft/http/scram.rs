@@ -8,6 +8,7 @@ use super::schema::{READ, WRITE, rejections};
 use super::write::{Incoming, WriteParams};
 use crate::env::Env;
 use crate::http::description::{BODY, refusals};
+use crate::http::sharing::step_aside;
 use crate::http::{Code, Problem};
 use crate::kraft::api::{AlterScramUserRequest, ScramUser};
 use crate::kraft::metadata::RejectionCode;
@@ -32,7 +33,9 @@ pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
 ) -> Result<Json<Vec<ScramUser>>, Problem> {
-    Ok(Json(scram_users(&query.read(&service).await?.state)))
+    let view = query.read(&service).await?;
+    step_aside(true).await;
+    Ok(Json(scram_users(&view.state)))
 }
 
 /// Set or delete the password of a SCRAM user

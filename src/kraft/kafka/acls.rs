@@ -13,7 +13,7 @@ use super::protocol::security::{
 use super::render::binding;
 use super::session::Call;
 use crate::codec::encoded_len;
-use crate::env::Env;
+use crate::env::{Env, Pauses};
 use crate::kraft::metadata::{Acl, KafkaChange};
 use crate::kraft::service::View;
 use crate::machine::COMMAND_BYTES_MAX;
@@ -92,16 +92,10 @@ impl<E: Env> Front<E> {
         self.options.authorizer.as_ref().map(|_| view).ok_or_else(off)
     }
 
-    async fn matching(
-        &self,
-        view: &View<E>,
-        filter: &DescribeAclsRequest,
-    ) -> Result<Vec<Acl>, Fault> {
+    fn matching(view: &View<E>, filter: &DescribeAclsRequest) -> Result<Vec<Acl>, Fault> {
         check(filter)?;
         let all = view.state.kafka().into_iter().flat_map(|kafka| kafka.security.acls());
-        let found =
-            || all.map(|(rule, _)| rule).filter(|rule| matches(filter, rule)).cloned().collect();
-        Ok(self.service.queue().run(found).await)
+        Ok(all.map(|(rule, _)| rule).filter(|rule| matches(filter, rule)).cloned().collect())
     }
 
     /// Creates or deletes `rules`, in as few commands as possible.
@@ -131,9 +125,8 @@ impl<E: Env> Front<E> {
         filter: DescribeAclsRequest,
         call: &Call<'_>,
     ) -> DescribeAclsResponse {
-        let found =
-            async { self.matching(&self.read_acls(call, acl::DESCRIBE).await?, &filter).await };
-        let found = found.await;
+        let view = self.read_acls(call, acl::DESCRIBE).await;
+        let found = view.and_then(|view| Self::matching(&view, &filter));
         let ((error, message), mut resources) = (verdict(&found), Vec::<AclResource>::new());
         for rule in found.unwrap_or_default() {
             let AclBinding { resource_type, name, pattern, principal, host, operation, permission } =
@@ -174,13 +167,15 @@ impl<E: Env> Front<E> {
         let mut listed = 0;
         let (view, mut found, mut all) =
             (self.read_acls(call, acl::ALTER).await, Vec::new(), BTreeSet::new());
+        let mut pauses = Pauses::<E>::begin();
         for filter in &request.filters {
+            pauses.take_if_due().await;
             let rules = match &view {
                 Ok(_) if all.len() > CHANGED_MAX => Ok(Vec::new()),
                 Ok(_) if listed > LISTED_MAX => {
                     Err(invalid("the earlier filters match too many ACLs; send this one again"))
                 }
-                Ok(view) => self.matching(view, filter).await,
+                Ok(view) => Self::matching(view, filter),
                 Err(fault) => Err(fault.clone()),
             };
             listed += rules.as_ref().map_or(0, Vec::len);

@@ -15,7 +15,7 @@ use super::protocol::{code, resource};
 use super::render::source_id;
 use super::session::Call;
 use super::topics::topic_id;
-use crate::env::Env;
+use crate::env::{Env, Pauses};
 use crate::kraft::metadata::{
     ClientResource, ConfigChange, ConfigOperation, ConfigResource, ConfigSource, KafkaChange,
     KafkaResource, ResourceName, ResourceType, State, check_metrics_request,
@@ -162,22 +162,14 @@ impl<E: Env> Front<E> {
                 format!("name at most {DESCRIBED_MAX} resources"),
             )),
         };
-        let mut results = Vec::new();
+        let (mut results, mut pauses) = (Vec::new(), Pauses::<E>::begin());
         for query in resources {
-            let found = self
-                .service
-                .queue()
-                .run(|| {
-                    let state = &view.clone()?.state;
-                    self.authorize(
-                        state,
-                        call,
-                        acl::DESCRIBE_CONFIGS,
-                        guarded(query.kind, &query.name),
-                    )?;
-                    described(state, &query)
-                })
-                .await;
+            pauses.take_if_due().await;
+            let found = view.clone().and_then(|view| {
+                let on = guarded(query.kind, &query.name);
+                self.authorize(&view.state, call, acl::DESCRIBE_CONFIGS, on)?;
+                described(&view.state, &query)
+            });
             let (error, message) = verdict(&found);
             let mut configs = found.unwrap_or_default();
             let keys = query.keys.unwrap_or_default();

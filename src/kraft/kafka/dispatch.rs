@@ -12,6 +12,7 @@ use super::protocol::wire::{Field, Form, Reader};
 use super::protocol::{self, APIS, Header, Request, code, with_apis};
 use super::session::{ANONYMOUS, Call, Session, java_host};
 use crate::env::{Env, rt};
+use crate::http::sharing::aside;
 
 /// The keys of the requests that a broker may forward.
 const FORWARDED: [i16; 16] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67];
@@ -21,6 +22,16 @@ const AUDITED: [i16; 13] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 49, 51, 57, 64];
 
 /// The keys of the requests that need no principal: `ApiVersions`, and those of SASL.
 const OPEN: [i16; 3] = [17, 18, 36];
+
+/// The keys of the requests whose work or answer grows with the state: those that search ACLs,
+/// describe configs, elect leaders, and list moves.
+const SEARCHING: [i16; 5] = [29, 31, 32, 43, 46];
+
+/// Largest request that the node's thread answers. Its items take some milliseconds at most.
+const BRIEF_FRAME_BYTES: usize = 8 << 10;
+
+/// The size of about 3,000 ACLs. The authorizer may read all of them for each item of a request.
+const BRIEF_SECURITY_BYTES: usize = 1 << 20;
 
 /// The key of `Metadata`, the first request of a client that takes this port for a broker's.
 const METADATA: i16 = 3;
@@ -108,7 +119,9 @@ impl<E: Env> Front<E> {
                 if AUDITED.contains(&key) && call.principal != ANONYMOUS {
                     tracing::info!(target: "yakt::audit", caller = call.principal, address = call.host, request, "request of a Kafka client");
                 }
-                let answered = self.dispatch(header, rest, &Call { version, ..call }, answer).await;
+                let call = Call { version, ..call };
+                let answering = self.dispatch(header, rest, &call, answer);
+                let answered = aside(self.is_large(key, frame), answering).await;
                 self.durations.lock().entry(request).or_default().record(rt::now::<E>() - begun);
                 return answered.map_err(|error| format!("bad {}: {error}", api.name));
             }
@@ -128,6 +141,16 @@ impl<E: Env> Front<E> {
             Header { version: 0, ..header }.respond::<ApiVersionsRequest>(&response, answer);
             Ok(false)
         })
+    }
+
+    /// Whether the request in `frame` could keep the node's thread busy for too long.
+    fn is_large(&self, key: i16, frame: &[u8]) -> bool {
+        let security_bytes = || Some(self.service.node().image()?.state.kafka()?.security.bytes);
+        frame.len() > BRIEF_FRAME_BYTES
+            || SEARCHING.contains(&key)
+            || (self.options.authorizer.is_some()
+                && AUDITED.contains(&key)
+                && security_bytes().is_some_and(|bytes| bytes > BRIEF_SECURITY_BYTES))
     }
 
     async fn open_envelope(&self, envelope: EnvelopeRequest, call: &Call<'_>) -> EnvelopeResponse {

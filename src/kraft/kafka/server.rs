@@ -8,11 +8,13 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{Semaphore, watch};
 
 use super::front::{Front, Trouble};
 use crate::env::{Env, Listener, rt};
+use crate::http::sharing::Sharing;
 use crate::transport::{HANDSHAKE_LIMIT, Scrutiny, TlsMode, is_exposed};
 
 /// Largest size of a request. An ISR change of 100,000 partitions takes 6 MB.
@@ -58,7 +60,7 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
     let max = front.options.connections;
     let slots = Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
     let large = Arc::new(Semaphore::new(LARGE_FRAMES_MAX));
-    let serving = watch::Sender::new(());
+    let (serving, sharing) = (watch::Sender::new(()), Sharing::new());
     loop {
         let (stream, client) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -78,7 +80,7 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
         };
         let (front, large, mut serving) =
             (Arc::clone(front), Arc::clone(&large), serving.subscribe());
-        rt::detach::<E>(async move {
+        sharing.spawn::<E>(async move {
             let answering = async {
                 match answer_all(&front, stream, &client, &large).await {
                     Ok(()) => {}
@@ -155,6 +157,10 @@ async fn answer_all<E: Env>(
         answer[..size_of::<u32>()].copy_from_slice(&size.to_be_bytes());
         in_time::<E, _>(stream.write_all(&answer)).await?;
         in_time::<E, _>(stream.flush()).await?;
+        // Requests that have already arrived would otherwise be answered without any pause.
+        if stream.fill_buf().now_or_never().transpose()?.is_some() {
+            rt::yield_now().await;
+        }
     }
     in_time::<E, _>(stream.shutdown()).await
 }

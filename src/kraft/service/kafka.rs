@@ -3,6 +3,7 @@
 use super::write::Deadline;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
+use crate::http::sharing::step_aside;
 use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest, KafkaStatus};
 use crate::kraft::controller;
 use crate::kraft::metadata::{
@@ -28,11 +29,11 @@ impl<E: Env> Service<E> {
     /// See [`ReadError`].
     pub async fn kafka_status(&self, consistency: Consistency) -> Result<KafkaStatus, ReadError> {
         let state = &self.read(consistency).await?.state;
-        let obstacles = || state.kafka_obstacles().take(OBSTACLES_MAX).collect();
+        step_aside(state.kafka().is_none()).await;
         Ok(KafkaStatus {
             cluster_id: state.kafka().map(KafkaMode::cluster_id),
             controllers: state.kafka().iter().flat_map(|it| it.controllers()).cloned().collect(),
-            obstacles: self.queue().run(obstacles).await,
+            obstacles: state.kafka_obstacles().take(OBSTACLES_MAX).collect(),
         })
     }
 
@@ -74,6 +75,7 @@ impl<E: Env> Service<E> {
     ) -> Result<Record, ServiceError> {
         if options.validate_only {
             let state = &self.read(Consistency::Linearizable).await?.state;
+            step_aside(true).await;
             return Ok(state.preview_for_kafka(state.last_stamp(), change)?);
         }
         Ok(self.node().propose_extension(change, options.idempotency, REQUEST_DEADLINE).await??)

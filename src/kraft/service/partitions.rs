@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
+use crate::http::sharing::step_aside;
 use crate::kraft::api::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
     ElectionType, ReassignPartitionRequest,
@@ -151,6 +152,8 @@ impl<E: Env> Service<E> {
         consistency: Consistency,
     ) -> Result<PartitionPage, ReadError> {
         let state = &self.read_with_time(consistency).await?.state;
+        let is_large = state.may_have_long_gaps();
+        step_aside(is_large).await;
         let after = query.after.as_ref().map(|(topic, id)| (topic.as_str(), *id));
         let mut listed = state.partitions_after(after, &query.prefix, query.health).peekable();
         let (mut topics, mut partitions) = (BTreeMap::new(), Vec::new());
@@ -169,7 +172,7 @@ impl<E: Env> Service<E> {
                     }
                 }
             };
-            self.queue().run(examine).await;
+            self.queue().run_or_step_aside(is_large, examine).await;
             examined += EXAMINED_AT_ONCE;
         }
         let next = last.filter(|_| listed.peek().is_some()).map(|(name, id)| (name.to_owned(), id));

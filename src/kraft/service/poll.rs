@@ -16,6 +16,7 @@ use std::time::Duration;
 use super::{Service, View};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
+use crate::http::sharing::step_aside;
 use crate::kraft::metadata::{Audience, Diff, SnapshotKind, Timestamp, snapshot_kind};
 use crate::machine::HistoryId;
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
@@ -76,6 +77,7 @@ impl<E: Env> Service<E> {
             if wait.is_none() {
                 break Polled::Snapshot(snapshot_kind(now, previous));
             }
+            step_aside(state.is_far_past(previous)).await;
             let Some(diff) = state.diff_since(now, previous, audience) else {
                 // The offset is too old for a diff.
                 break Polled::Snapshot(SnapshotKind::Complete);

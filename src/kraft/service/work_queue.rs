@@ -5,6 +5,8 @@ use std::sync::Arc;
 use tokio::sync::Semaphore;
 
 use crate::env::rt::yield_now;
+use crate::http::sharing::step_aside;
+use crate::probe::buggify;
 
 /// Allows one request at a time to do a part of a long work, such as rendering an answer. Clones share the queue.
 ///
@@ -29,6 +31,17 @@ impl WorkQueue {
         let done = work();
         yield_now().await;
         done
+    }
+
+    /// Like [`run`](Self::run). Work that `is_large` runs on another thread instead, and so does the
+    /// caller until its next wait.
+    pub(crate) async fn run_or_step_aside<T>(&self, is_large: bool, work: impl FnOnce() -> T) -> T {
+        if !is_large && !buggify!("a short list is made on another thread") {
+            return self.run(work).await;
+        }
+        yield_now().await;
+        step_aside(true).await;
+        work()
     }
 }
 

@@ -6,6 +6,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Service, ServiceError};
 use crate::env::{Env, rt};
+use crate::http::sharing::step_aside;
 use crate::kraft::metadata::{Change, CreateTopic, Layout, Record, RejectionCode};
 use crate::machine::IdempotencyKey;
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
@@ -60,6 +61,7 @@ impl<E: Env> Service<E> {
         let node = self.node();
         if options.validate_only {
             let view = Box::pin(node.read(Consistency::Linearizable, deadline.left())).await?;
+            step_aside(reads_a_topic(change)).await;
             return Ok(view.state.preview(view.state.last_stamp(), change)?);
         }
         Ok(node.propose(change, options.idempotency, deadline.left()).await??)
@@ -83,6 +85,10 @@ impl<E: Env> Service<E> {
         let consistency = if is_current { Consistency::Stale } else { Consistency::Linearizable };
         let placed = match self.node().read(consistency, deadline.left()).await {
             Ok(view) if is_small(&change) => view.state.placed(&change, seed),
+            Ok(view) if reads_a_topic(&change) => {
+                step_aside(true).await;
+                view.state.placed(&change, seed)
+            }
             Ok(view) => self.queue().run(|| view.state.placed(&change, seed)).await,
             // A proposal waits for the start.
             Err(ReadError::Starting) => None,
@@ -104,6 +110,11 @@ impl<E: Env> Service<E> {
 fn is_small(change: &Change) -> bool {
     let Change::CreateTopic(CreateTopic { layout, .. }) = change else { return false };
     matches!(layout, Some(Layout::Counts { partitions: Some(..=8), .. }))
+}
+
+/// Whether the decision about `change` reads every partition of a topic.
+const fn reads_a_topic(change: &Change) -> bool {
+    matches!(change, Change::CreatePartitions(_) | Change::DeleteTopic(_))
 }
 
 /// The key for the second command of one request. The cluster remembers a refusal for `first`.

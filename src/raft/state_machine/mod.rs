@@ -31,7 +31,7 @@ use super::observe::{Observer, Step};
 use super::timings::Timings;
 use super::types::{EntryId, LogEntry, Membership, Reply, SnapshotMeta, TermIndex, TypeConfig};
 use crate::codec::DecodeError;
-use crate::env::{Env, rt};
+use crate::env::{Env, Pauses, rt};
 use crate::machine::{Machine, Replicated, Timestamp, Versions};
 
 mod builder;
@@ -266,7 +266,9 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         S: Stream<Item = io::Result<EntryResponder<TypeConfig<E>>>> + Unpin + OptionalSend,
     {
         let (mut answers, begun) = (Vec::new(), rt::now::<E>());
+        let mut pauses = Pauses::<E>::begin();
         while let Some(next) = entries.next().await {
+            pauses.take_if_due().await;
             let (entry, responder) = next?;
             assert_eq!(
                 entry.log_id.index(),

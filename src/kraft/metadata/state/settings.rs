@@ -107,7 +107,7 @@ impl Configs {
         self.entries.clone().into_iter().flat_map(|(_, configs)| configs).map(|(_, config)| config)
     }
 
-    pub(super) const fn len(&self) -> usize {
+    pub(in crate::kraft::metadata) const fn len(&self) -> usize {
         self.len
     }
 

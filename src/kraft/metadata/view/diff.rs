@@ -148,6 +148,13 @@ impl State {
         Some(diff)
     }
 
+    /// Whether more records may follow `offset` than this node keeps. A diff may then have to pass
+    /// millions of changes.
+    pub(crate) fn is_far_past(&self, offset: Timestamp) -> bool {
+        let (first, kept) = self.kept_records();
+        first.get() > 0 && kept.get(0).map_or(self.last_change(), Record::timestamp) > offset
+    }
+
     /// Adds the changes that only brokers see.
     fn add_settings(&self, diff: &mut Diff, offset: Timestamp) {
         let producers: Vec<_> = self.producers.registered_since(offset).cloned().collect();

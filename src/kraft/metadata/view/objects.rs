@@ -11,7 +11,16 @@ use crate::kraft::metadata::{
     RegistrationChangeBrokerRecord, Stamped, TopicRecord, Uuid,
 };
 
+/// A list passes this many topics or configs in about 10 ms.
+const PASSED_MAX: usize = 100_000;
+
 impl State {
+    /// Whether a list may take long to find its next record. It passes topics without partitions,
+    /// and configs without a value.
+    pub(crate) fn may_have_long_gaps(&self) -> bool {
+        self.topics.len().max(self.configs.len()) > PASSED_MAX
+    }
+
     /// A broker, even an unregistered one. An id selects the broker's latest incarnation
     /// (registration). A UUID selects one specific incarnation.
     pub fn broker(&self, broker: &BrokerRef) -> Option<&Arc<Stamped<RegisterBrokerRecord>>> {
