@@ -55,7 +55,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 mod caught;
 mod named_file;
-pub(crate) mod pauses;
+mod pauses;
 pub(crate) mod text_file;
 mod tokio_env;
 mod usage;
