@@ -32,6 +32,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             problems.extend(member.wrong_clocks());
             problems.extend(member.rivals.problem());
         }
+        problems.extend(self.transport().problems());
         problems.extend(self.few_descriptors());
         problems
     }

@@ -24,7 +24,9 @@ pub fn read_pem(path: &Path) -> io::Result<String> {
         return Ok(text);
     }
     let file = shell_word(&path.to_string_lossy());
-    match other_binary(&bytes, &file).or_else(|| other_text(&text, &file)) {
+    let is_binary = text.contains(|c: char| c.is_control() && !c.is_whitespace());
+    let unknown = || is_binary.then(|| "the file is binary; expected PEM text".to_owned());
+    match other_binary(&bytes, &file).or_else(|| other_text(&text, &file)).or_else(unknown) {
         Some(reason) => {
             Err(io::Error::new(io::ErrorKind::InvalidData, format!("{}: {reason}", path.display())))
         }

@@ -76,7 +76,7 @@ pub(super) fn of_signature(der: &[u8], algorithm: &[u8]) -> Option<String> {
     algorithm.get(2..)?.starts_with(oid.as_bytes()).then(|| {
         format!(
             "is signed with {}, which is not supported; issue it again with SHA-256 (openssl's \
-             -sha256)",
+             -sha256), and without PSS",
             name(oid)
         )
     })
@@ -86,8 +86,6 @@ pub(super) fn of_signature(der: &[u8], algorithm: &[u8]) -> Option<String> {
 pub(super) fn of_use(der: &[u8]) -> Option<String> {
     let (_, constraints) = content(der)?.get::<BasicConstraints>().ok()??;
     constraints.ca.then(|| {
-        "is that of an authority (CA:TRUE); use one that the authority has issued, or give openssl \
-         req the option -addext basicConstraints=CA:FALSE"
-            .to_owned()
+        "is that of an authority (CA:TRUE); use one that the authority has issued".to_owned()
     })
 }

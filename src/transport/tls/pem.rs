@@ -17,6 +17,9 @@ pub(in crate::transport) fn objects<T: PemObject>(text: &str) -> Option<Vec<T>> 
     // indentation, a byte order mark, or a file without a last line break.
     // It also fails at the headers of an encrypted key.
     let parts = text.split(BEGIN).filter(|part| !part.contains("Proc-Type:"));
+    // A variable without quotes turns the line breaks into spaces.
+    let parts =
+        parts.map(|it| it.replacen("----- ", "-----\n", 1).replace(" -----END", "\n-----END"));
     let parted = parts.collect::<Vec<_>>().join(&format!("\n{BEGIN}"));
     let lines = parted.lines().map(|line| line.trim_matches([' ', '\t', '\r', '\u{feff}']));
     let plain = lines.collect::<Vec<_>>().join("\n");
