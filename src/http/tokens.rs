@@ -20,7 +20,7 @@ use super::validation::{self, Validation, WITHOUT_BODY};
 use crate::access::{AccessRole, Secret};
 use crate::env::Env;
 use crate::machine::{Machine, Token};
-use crate::node::{Node, TokenError};
+use crate::node::{Node, TokenError, warrant};
 
 refusals! {
     AnyPath: [Code::METHOD_NOT_ALLOWED];
@@ -151,6 +151,11 @@ pub(super) async fn add<E: Env, M: Machine>(
         (StatusCode::OK, (node.preview_token(&name, role, lifetime).await?, Secret::default()))
     } else {
         let added = node.add_token(&name, role, lifetime).await?;
+        // The caller's revocation can overtake a change on its way to the leader.
+        if let Err(problem) = caller.recheck(&node) {
+            Box::pin(warrant::waive(node.revoke_token(&name))).await?;
+            return Err(problem);
+        }
         tracing::info!(target: "yakt::audit", caller = caller.name(), name, %role, "added a token");
         (StatusCode::CREATED, added)
     };

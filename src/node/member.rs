@@ -95,8 +95,7 @@ pub(super) struct TaskState<E: Env> {
     pub(super) reports: crate::sync::Mutex<BTreeMap<Uuid, Versions>>,
     /// The size of the state, and the growth that this leader has accepted.
     pub(super) ledger: crate::sync::Mutex<Ledger>,
-    /// The start of the last linearizable read that confirmed the tokens: see `tokens`.
-    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only HTTP has tokens"))]
+    /// The start of the last linearizable read that confirmed the credentials: see `warrant`.
     pub(super) confirmed: crate::sync::Mutex<Option<rt::Instant<E>>>,
     /// The number of leaderships that this process has seen after its first one.
     pub(super) leaders_seen: AtomicU64,

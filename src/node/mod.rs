@@ -77,6 +77,7 @@ mod timing;
 #[cfg(feature = "http")]
 pub(crate) mod tokens;
 mod versions;
+pub(crate) mod warrant;
 
 pub use elections::SeenElection;
 pub use error::{

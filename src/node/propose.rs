@@ -12,6 +12,7 @@ use super::ledger::Excess;
 use super::member::Member;
 use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE, TICK_LIMIT};
+use super::warrant;
 use crate::env::{Env, rt};
 use crate::machine::command::Instruction;
 use crate::machine::{
@@ -103,6 +104,9 @@ impl<E: Env, M: Machine> Member<E, M> {
     ) -> Result<Applied, ProposeError> {
         let mut error = ProposeError::NoLeader;
         loop {
+            if !self.is_warranted(deadline - rt::now::<E>().min(deadline)).await {
+                return Err(error);
+            }
             let left = deadline - rt::now::<E>().min(deadline);
             if left.is_zero() {
                 return Err(error);
@@ -246,6 +250,10 @@ impl<E: Env, M: Machine> Member<E, M> {
             Ok(ticket) => ticket,
             Err(excess) => return excess.map_or(AttemptResult::NotTaken, AttemptResult::OverQuota),
         };
+        if !warrant::permits() {
+            self.shared.ledger.lock().cancel(ticket);
+            return AttemptResult::NotTaken;
+        }
         let write = self.raft.client_write(SharedProposal(proposal.into()));
         let appended = rt::now::<E>();
         match rt::timeout::<E, _>(limit.saturating_sub(appended - began), write).await {

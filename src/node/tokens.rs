@@ -1,9 +1,8 @@
 //! Adds, revokes and checks tokens.
 //!
-//! A node checks a token against its own state. For a change, that state must be *confirmed*: a
-//! linearizable read must have begun within the last [`CONFIRMATION`]. A revocation waits longer than
-//! that before it returns. So a request that begins after a revocation changes nothing, and the
-//! common request costs no round trip.
+//! A node checks a token against its own state. For a change, that state must be confirmed. A
+//! revocation waits longer than a [`CONFIRMATION`] before it returns. So no node begins a change for
+//! the token afterwards, and the common request costs no round trip.
 
 use std::fmt::Write;
 use std::time::Duration;
@@ -12,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::error::{ProposeError, ReadError};
 use super::timing::REQUEST_DEADLINE;
+use super::warrant::CONFIRMATION;
 use super::{Consistency, Node};
 use crate::access::{AccessRole, Secret};
 use crate::env::{Env, rt};
@@ -28,9 +28,6 @@ const NAME_CHARS_MAX: usize = 64;
 
 /// Longest lifetime of a token that has one: a hundred years.
 const LIFETIME_MAX: Duration = Duration::from_hours(100 * 366 * 24);
-
-/// The time for which a linearizable read confirms a node's tokens.
-const CONFIRMATION: Duration = Duration::from_millis(500);
 
 /// The wait of a revocation. The surplus covers clocks that run at different speeds.
 const REVOCATION_WAIT: Duration = Duration::from_millis(600);
@@ -230,17 +227,15 @@ impl<E: Env, M: Machine> Node<E, M> {
         digest: &Digest,
         is_change: bool,
     ) -> Result<Result<Token, TokenRefusal>, ReadError> {
-        let confirmed = &self.member().ok_or(ReadError::Starting)?.shared.confirmed;
-        let (now, limit) = (rt::now::<E>(), self.options().raft.stretch(CONFIRMATION));
-        let is_confirmed = confirmed.lock().is_some_and(|at| now < at + limit);
+        let member = self.member().ok_or(ReadError::Starting)?;
         match self.known_token(digest) {
             Err(TokenRefusal::Unknown) => {}
-            Ok(_) if is_change && !is_confirmed => {}
+            Ok(_) if is_change && !member.is_confirmed() => {}
             known => return Ok(known),
         }
-        Box::pin(self.read(Consistency::Linearizable, REQUEST_DEADLINE)).await?;
-        let mut confirmed = confirmed.lock();
-        *confirmed = confirmed.max(Some(now));
+        let _request = self.parts.setup.take_request().ok_or(ReadError::Stopping)?;
+        let confirming = rt::timeout::<E, _>(REQUEST_DEADLINE, member.confirm_credentials());
+        Box::pin(confirming).await.ok_or(ReadError::NoLeader)?;
         Ok(self.known_token(digest))
     }
 }

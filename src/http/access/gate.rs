@@ -6,17 +6,16 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use axum::body::Body;
 use axum::extract::{MatchedPath, Request};
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::Route;
-use futures_util::StreamExt;
-use futures_util::future::{BoxFuture, Either, ready};
+use futures_util::future::{BoxFuture, Either};
 use tower::{Layer, Service};
 
 use super::audit::Entry;
 use super::principal::{Principal, bearer};
+use super::revocable;
 use super::routes::Routes;
 use crate::access::{AccessRole, Need};
 use crate::env::{Env, rt};
@@ -24,6 +23,7 @@ use crate::http::problem::{Problem, Refusal};
 use crate::http::{events, metrics, origin};
 use crate::machine::Machine;
 use crate::node::Node;
+use crate::node::warrant::Warrant;
 use crate::transport::Caller;
 
 /// The label of requests that match no route.
@@ -101,10 +101,7 @@ impl<E: Env, M: Machine> Gate<E, M> {
             Ok(principal) if !principal.role().meets(declared.unwrap_or(Need::Admin)) => {
                 lacking(principal, declared).into_response()
             }
-            Ok(principal) if method.is_safe() => {
-                self.rechecked(self.answer(inner, request, principal.clone()).await, principal)
-            }
-            Ok(principal) => self.answer(inner, request, principal.clone()).await,
+            Ok(principal) => self.answer_while_valid(inner, request, principal).await,
         };
         let address = caller.as_ref().map_or("unknown", Caller::address);
         let entry = Entry { address, method: &method, path: uri.path() };
@@ -122,21 +119,34 @@ impl<E: Env, M: Machine> Gate<E, M> {
         answer
     }
 
-    /// The `answer` to a read, unless the node has meanwhile applied the revocation of its caller.
-    /// A stream ends then.
-    fn rechecked(&self, answer: Response, principal: &Principal) -> Response {
-        if let Err(problem) = principal.recheck(&self.0.0) {
+    /// Calls the route. The request's body, its changes and its answer each need credentials that
+    /// are still valid.
+    async fn answer_while_valid(
+        &self,
+        inner: Route,
+        request: Request,
+        principal: &Principal,
+    ) -> Response {
+        let (gate, caller) = (self.clone(), principal.clone());
+        let is_valid = move || caller.recheck(&gate.0.0).is_ok();
+        let is_read = request.method().is_safe();
+        let warrant = Warrant::new(principal.is_replicated(), is_valid.clone());
+        let request = request.map(|body| revocable::whole(body, is_valid.clone()));
+        let answer = warrant.cover(self.answer(inner, request, principal.clone())).await;
+        // The caller learns the outcome of a change that it has begun in time, such as its own
+        // revocation. A 503 says that nothing was changed.
+        let has_outcome =
+            !is_read && warrant.is_used() && answer.status() != StatusCode::SERVICE_UNAVAILABLE;
+        if !has_outcome && let Err(problem) = principal.recheck(&self.0.0) {
             return problem.into_response();
         }
-        if answer.headers().get(header::CONTENT_TYPE).is_none_or(|kind| kind != events::MEDIA_TYPE)
-        {
-            return answer;
+        match answer.headers().get(header::CONTENT_TYPE) {
+            Some(kind) if kind == events::MEDIA_TYPE => {
+                answer.map(|body| revocable::events::<E>(body, is_valid))
+            }
+            _ if has_outcome => answer,
+            _ => answer.map(|body| revocable::whole(body, is_valid)),
         }
-        let (node, principal) = (self.0.0.clone(), principal.clone());
-        answer.map(|body| {
-            let is_valid = move |_: &_| ready(principal.recheck(&node).is_ok());
-            Body::from_stream(body.into_data_stream().take_while(is_valid))
-        })
     }
 }
 

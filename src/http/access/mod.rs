@@ -21,6 +21,10 @@
 //! [`server::serve`](crate::server::serve) checks every route, also those outside
 //! [`protect`](super::protect). The log's target `yakt::audit` has each refusal, and each change by
 //! an admin.
+//!
+//! The credentials are checked again while the bodies are under way, and before each attempt of
+//! [`Node::propose`] and the node's other changes. Await these in the handler: a task that the
+//! handler starts acts in the node's own name.
 
 use axum::http::Method;
 
@@ -32,6 +36,7 @@ use crate::node::Node;
 mod audit;
 mod gate;
 mod principal;
+mod revocable;
 mod routes;
 
 pub(crate) use self::gate::Gate;

@@ -25,17 +25,10 @@ pub struct Principal(Option<Arc<Signed>>);
 struct Signed {
     name: String,
     role: AccessRole,
-    proof: Proof,
-}
-
-#[derive(Debug)]
-enum Proof {
-    /// The route is open, and nothing was checked.
-    Nothing,
-    /// The admin token of the node's options.
-    Options,
-    Token(Digest),
-    Certificate(Caller),
+    /// Its token, unless that is the admin token of the node's options.
+    token: Option<Digest>,
+    /// Its connection, whose certificate must stay valid.
+    caller: Option<Caller>,
 }
 
 impl Principal {
@@ -44,11 +37,11 @@ impl Principal {
 
     /// The caller of an open route.
     pub(super) fn anonymous() -> Self {
-        Self::new("anonymous".to_owned(), AccessRole::Read, Proof::Nothing)
+        Self::new("anonymous".to_owned(), AccessRole::Read, None, None)
     }
 
-    fn new(name: String, role: AccessRole, proof: Proof) -> Self {
-        Self(Some(Arc::new(Signed { name, role, proof })))
+    fn new(name: String, role: AccessRole, token: Option<Digest>, caller: Option<Caller>) -> Self {
+        Self(Some(Arc::new(Signed { name, role, token, caller })))
     }
 
     /// The name of its token, or the subject of its certificate. `anonymous` without
@@ -77,17 +70,16 @@ impl Principal {
         is_change: bool,
     ) -> Result<Self, Problem> {
         let certificate = caller.as_ref().map(Caller::certificate).transpose();
-        match (digest, certificate.map_err(bad_certificate)?.flatten(), &caller) {
+        match (digest, certificate.map_err(bad_certificate)?.flatten()) {
             (Some(_), ..) if digest == admin_token => {
-                Ok(Self::new("(admin token)".to_owned(), AccessRole::Admin, Proof::Options))
+                Ok(Self::new("(admin token)".to_owned(), AccessRole::Admin, None, caller))
             }
             (Some(digest), ..) => {
                 let token = node.current_token(&digest, is_change).await??;
-                Ok(Self::new(token.name, token.role, Proof::Token(digest)))
+                Ok(Self::new(token.name, token.role, Some(digest), caller))
             }
-            (None, Some(certificate), Some(caller)) => {
-                let proof = Proof::Certificate(caller.clone());
-                Ok(Self::new(certificate.subject.clone(), role_of(certificate)?, proof))
+            (None, Some(certificate)) => {
+                Ok(Self::new(certificate.subject.clone(), role_of(certificate)?, None, caller))
             }
             _ => Err(Problem::new(
                 Code::UNAUTHENTICATED,
@@ -96,15 +88,20 @@ impl Principal {
         }
     }
 
+    /// Whether the replicated state has its credentials.
+    pub(super) fn is_replicated(&self) -> bool {
+        self.0.as_ref().is_some_and(|signed| signed.token.is_some())
+    }
+
     /// Checks that the credentials are still valid, by the node's own state.
-    pub(super) fn recheck<E: Env, M: Machine>(&self, node: &Node<E, M>) -> Result<(), Problem> {
-        match self.0.as_ref().map(|signed| &signed.proof) {
-            Some(Proof::Token(digest)) => Ok(node.known_token(digest).map(drop)?),
-            Some(Proof::Certificate(caller)) => {
-                caller.certificate().map(drop).map_err(bad_certificate)
-            }
-            None | Some(Proof::Nothing | Proof::Options) => Ok(()),
-        }
+    pub(in crate::http) fn recheck<E: Env, M: Machine>(
+        &self,
+        node: &Node<E, M>,
+    ) -> Result<(), Problem> {
+        let Some(signed) = &self.0 else { return Ok(()) };
+        signed.caller.as_ref().map(Caller::certificate).transpose().map_err(bad_certificate)?;
+        signed.token.as_ref().map(|digest| node.known_token(digest)).transpose()?;
+        Ok(())
     }
 }
 

@@ -42,14 +42,15 @@ impl<E: Env, M: Machine> Node<E, M> {
         let _request = self.parts.setup.take_request().ok_or(ReadError::Stopping)?;
         let member = self.member().ok_or(ReadError::Starting)?;
         let ask = async {
-            loop {
+            while member.is_warranted(limit).await {
                 if let Some(answer) = member.ask_service(&request).await {
-                    return answer;
+                    return Some(answer);
                 }
                 rt::sleep::<E>(RETRY_PAUSE).await;
             }
+            None
         };
-        rt::timeout::<E, _>(limit, ask).await.ok_or(ReadError::NoLeader)
+        rt::timeout::<E, _>(limit, ask).await.flatten().ok_or(ReadError::NoLeader)
     }
 
     /// Like [`propose`](Self::propose), but only if this node leads in `term`. Does not retry.
@@ -125,7 +126,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// The term in which this node leads, if it has applied an entry of this term. Its state then
     /// contains everything that was committed in earlier terms.
-    fn leading_term(&self) -> Option<Term> {
+    pub(in crate::node) fn leading_term(&self) -> Option<Term> {
         let term = self.term();
         let applied = self.images.borrow().applied;
         let is_current = applied.is_some_and(|id| id.committed_leader_id().term == term);

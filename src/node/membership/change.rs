@@ -31,6 +31,7 @@ use crate::node::member::Member;
 use crate::node::timing::{
     CHANGE_ANSWER_LIMIT, CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE, TURN_LIMIT,
 };
+use crate::node::warrant;
 use crate::raft::network::CallError;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Peer};
@@ -127,6 +128,9 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     pub(crate) async fn ask_for_change(&self, request: Request<E>, limit: Duration) -> Response<E> {
+        if !self.is_warranted(limit).await {
+            return Response::NotLeader(None);
+        }
         match self.leader() {
             None => Response::NotLeader(None),
             Some(leader) if leader == self.id() => {
@@ -199,6 +203,9 @@ impl<E: Env, M: Machine> Member<E, M> {
         } else {
             ChangeMembers::RemoveNodes([node].into())
         };
+        if !warrant::permits() {
+            return Response::NotLeader(None);
+        }
         match self.raft.change_membership(change, RETAIN).await {
             Ok(_) => {
                 tracing::info!(member = node, "removed");
@@ -266,7 +273,9 @@ impl<E: Env, M: Machine> Member<E, M> {
                 let reason = format!("node {to} does not answer, or has not caught up");
                 return Response::Unavailable(reason);
             }
-            self.hand_over_to(to).await;
+            if warrant::permits() {
+                self.hand_over_to(to).await;
+            }
         }
         match self.leader() {
             Some(leader) if leader == to => Response::Done,
