@@ -2,14 +2,11 @@
 
 # Runs the checks before a commit
 check:
-    cargo fmt --all --check
-    cargo lint
-    RUSTDOCFLAGS='--cfg madsim -D warnings' cargo doc --no-deps
-    cargo sim sweep --seeds 100
+    .ci/run quick sweep
 
 # Runs the library's unit tests with `name` in their names
 unit name='':
-    cargo test -p yakt --lib {{ name }}
+    cargo test --lib {{ name }}
 
 # Simulates one seed, and writes the report target/run.html
 seed number scenario='swarm':

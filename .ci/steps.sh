@@ -51,12 +51,21 @@ finish() {
     return "$status"
 }
 
+# Reports that a step cannot run, now and at the end.
+skip() {
+    echo "SKIPPED: $1" | tee --append "$scratch/skipped"
+}
+
 # Runs the steps in the arguments, or the function `all` if there are none.
 main() {
     local name
     for name in "$@"; do step "$name"; done
     (($#)) || all
-    printf '\nall passed in %d s\n' "$SECONDS"
+    if [[ -e $scratch/skipped ]]; then
+        printf '\n%s\nthe other steps passed in %d s\n' "$(<"$scratch/skipped")" "$SECONDS"
+    else
+        printf '\nall passed in %d s\n' "$SECONDS"
+    fi
 }
 
 # Runs the command in the README's code block after the comment $1, with the further arguments.

@@ -33,7 +33,7 @@ fn every_block_has_a_test_or_a_step_of_ci() {
 fn the_first_cluster_answers_after_the_death_of_its_leader() {
     let (ports, directory) = (Ports::new(), Directory::new(crate::scratch_dir()));
     let mut up = Command::new(crate::yakt());
-    up.args(lines("up", &ports)[0].after("cargo run -p yakt --"));
+    up.args(lines("up", &ports)[0].after("cargo run --"));
     up.args(["--port", &ports.first().to_string()]).current_dir(directory.path());
     let up = Process::start(&mut up, &directory.path().join("up.log"));
     let after = |text: &str, end: fn(char) -> bool| {
