@@ -15,6 +15,7 @@ mod play;
 mod quiet;
 mod recovery;
 mod report;
+mod rivals;
 mod runner;
 mod subject;
 mod time_limits;
