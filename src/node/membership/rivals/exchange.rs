@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 use tokio::io::AsyncWriteExt;
 
 use super::card::{Card, Ruling, Stage};
-use super::{ASK_PAUSE, Knowledge, SETTLED_AFTER, SETTLED_PAUSE};
+use super::{ASK_PAUSE, Knowledge, Rival, SETTLED_AFTER, SETTLED_PAUSE};
 use crate::codec;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
@@ -98,6 +98,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 addrs.insert(peer.raft.clone());
             }
         }
+        addrs.extend(known.end.iter().map(|(_, addr)| addr.clone()));
         addrs.retain(|addr| !addr.is_empty() && *addr != options.raft_addr);
         addrs
     }
@@ -134,13 +135,17 @@ impl<E: Env, M: Machine> Member<E, M> {
     fn consider(&self, other: &Card, is_named: bool) {
         // The lock keeps this node from beginning to serve between its card and its conclusion.
         let mut known = self.rivals.knowledge.lock();
-        if known.end.is_some() {
-            return;
-        }
         let own = self.card_by(&mut known);
         let rival = (other.cluster, other.addr.clone());
         let lost_to = other.origin.as_ref().and_then(|origin| origin.lost_to.clone());
-        if other.directory == own.directory {
+        if let Some((winner, _)) = &known.end {
+            // The winner may have lost in turn. The message must name a cluster that serves.
+            let has_lost = own.origin.is_some_and(|origin| origin.lost_to.is_some());
+            let is_next = |next: &Rival| other.cluster == *winner && next.0 != own.cluster;
+            if let Some(next) = lost_to.filter(|next| has_lost && is_next(next)) {
+                known.lose(next);
+            }
+        } else if other.directory == own.directory {
             let is_asking = matches!(own.stage, Stage::Fresh | Stage::Returning);
             if is_asking && other.instance != own.instance && other.outranks(&own) {
                 known.end = Some(rival);
@@ -168,8 +173,8 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// The reason for which this node must stop, if there is one.
-    pub(super) fn check_rivals(&self, known: &Knowledge<E>) -> Result<(), RunError> {
-        let Some((other, addr)) = &known.end else { return Ok(()) };
+    pub(super) fn check_rivals(&self) -> Result<(), RunError> {
+        let Some((other, addr)) = &self.rivals.knowledge.lock().end else { return Ok(()) };
         let (own, addr) = (self.identity.cluster, addr.escape_debug().to_string());
         Err(if *other == own {
             RunError::Copy { node: self.id(), addr }

@@ -152,16 +152,16 @@ impl<E: Env, M: Machine> Member<E, M> {
                 Select2::Second(never) => match never {},
             }
         }
-        let result = {
+        {
             let mut known = self.rivals.knowledge.lock();
-            known.has_asked = true;
-            self.check_rivals(&known)
-        };
-        if result.is_err() {
-            self.save_origin().await?;
-            rt::timeout::<E, _>(window, self.exchange_cards(listener)).await;
+            if known.end.is_none() {
+                known.has_asked = true;
+                return Ok(());
+            }
         }
-        result
+        rt::timeout::<E, _>(window, Box::pin(self.exchange_cards(listener))).await;
+        self.save_origin().await?;
+        self.check_rivals()
     }
 
     /// Gives an origin to an only voter that release 0.3.0 has restored or recovered. Its former
@@ -198,7 +198,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             Err(error) => tracing::warn!(%error, "cannot tell other nodes why this one stops"),
         }
-        self.check_rivals(&self.rivals.knowledge.lock())
+        self.check_rivals()
     }
 
     /// Returns when this node must stop.
