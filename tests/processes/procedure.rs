@@ -15,6 +15,7 @@ const OPERATIONS: &str = concat!(
     include_str!("../../docs/operations/members.md"),
     include_str!("../../docs/operations/monitor.md"),
     include_str!("../../docs/operations/recover.md"),
+    include_str!("../../docs/operations/rivals.md"),
     include_str!("../../docs/operations/secure.md"),
     include_str!("../../docs/operations/start.md"),
     include_str!("../../docs/operations/troubleshoot.md"),
