@@ -45,9 +45,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let (nodes, given, current) =
         tokio::join!(survey(&remote, &cluster), of_addresses(&remote), node.health());
     let mut problems = Vec::from_iter(different_clusters(&given));
-    for (addr, _) in given.iter().filter(|(_, it)| it.nodes.iter().all(|node| node.id != it.node)) {
-        problems.push(format!("the node at {addr} is not a member of a cluster; see its log"));
-    }
+    problems.extend(outsiders(&remote, &cluster, &given));
     if current.is_ok() {
         problems.extend(idle_members(&remote, &cluster, &nodes).await);
     }
@@ -101,6 +99,28 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         }
     }
     if problems.is_empty() { Ok(()) } else { Err(Reported(std::process::ExitCode::FAILURE).into()) }
+}
+
+/// Names the given addresses whose nodes should be members. A silent address may be that of a removed
+/// node, so it counts only while a restore or a recovery is unfinished.
+fn outsiders(
+    remote: &Remote,
+    cluster: &ClusterStatus,
+    given: &[(&str, ClusterStatus)],
+) -> Vec<String> {
+    let is_resumed = cluster.permanent_id.is_some_and(|id| Some(id) != cluster.cluster_id);
+    let is_unfinished = is_resumed && cluster.nodes.len() == 1 && !given.is_empty();
+    let describe = |addr: &String| match given.iter().find(|(at, _)| at == addr) {
+        Some((_, it)) if it.nodes.iter().all(|node| node.id != it.node) => {
+            Some(format!("the node at {addr} is not a member of a cluster; see its log"))
+        }
+        None if is_unfinished => Some(format!(
+            "{addr} does not answer, and has not joined the restored or recovered node; start it \
+             with an empty directory and -e"
+        )),
+        _ => None,
+    };
+    remote.addrs.iter().filter_map(describe).collect()
 }
 
 async fn why_not_ready(remote: &Remote, addr: &str) -> Result<Option<String>, Failure> {

@@ -127,7 +127,8 @@ fn the_newest_survivor_continues_after_the_loss_of_a_majority() {
     cluster.kill(3);
     let recover = ["recover", "yakt-data/node-3", "--yes"];
     refuses(&cluster, &recover, "still leads this cluster");
-    let writers = Writers::start("topic", &[cluster.node(1).http, cluster.node(2).http]);
+    // A writer at the survivor would repeat its last write for a minute.
+    let writers = Writers::start("topic", &[cluster.node(1).http; 2]);
     writers.wait_for_progress(50);
     // Each of these writes needed both nodes.
     cluster.kill(1);
@@ -207,8 +208,11 @@ fn one_backup_on_three_nodes_gives_one_cluster() {
         assert!(cluster.node(id).log().contains(&remedy));
         assert_eq!(inspect(&cluster, &format!("restored-{id}"))["node"], id);
     }
+    let addrs = Vec::from_iter(cluster.nodes().iter().map(|it| it.http.to_string())).join(",");
+    refuses(&cluster, &["health", &addrs], "has not joined the restored");
     losers.for_each(|id| start(&mut cluster, id, "empty"));
     cluster.wait_until_whole();
+    succeeds(&cluster, &["health", &addrs]);
     for addr in cluster.addrs() {
         for name in ["orders", "later"] {
             Request::get(&format!("/get_topic_by_name/{name}")).ask(addr).expect(200);
