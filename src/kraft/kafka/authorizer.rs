@@ -55,7 +55,7 @@ fn covers(rule: &Acl, operation: i8) -> bool {
 
 impl Authorizer {
     /// A denial wins. Without a rule for the resource, the default decides.
-    fn allows(
+    pub(super) fn allows(
         &self,
         state: &State,
         call: &Call<'_>,
@@ -92,7 +92,12 @@ impl<E: Env> Front<E> {
         operation: i8,
         on: Resource<'_>,
     ) -> bool {
-        self.options.authorizer.as_ref().is_none_or(|it| it.allows(state, call, operation, on))
+        let Some(authorizer) = &self.options.authorizer else { return true };
+        let is_allowed = authorizer.allows(state, call, operation, on);
+        if is_allowed && !authorizer.super_users.contains(call.principal) {
+            call.session.grants.lock().note(call, operation, on);
+        }
+        is_allowed
     }
 
     /// Like [`allows`](Self::allows), but logs a refusal, and returns its error.
@@ -128,7 +133,9 @@ impl<E: Env> Front<E> {
     /// Like [`read`](Self::read), for a request that needs `operation` on the cluster.
     pub(super) async fn read_for(&self, call: &Call<'_>, operation: i8) -> Result<View<E>, Fault> {
         self.lead_for(call, operation)?;
-        self.read().await
+        // The ACLs may change during the read.
+        let view = self.read().await?;
+        self.authorize(&view.state, call, operation, CLUSTER).map(|()| view)
     }
 
     /// Checks `operation` on the cluster by this node's own state, for requests that every node

@@ -20,6 +20,9 @@ const FORWARDED: [i16; 16] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 46, 49, 51, 55
 /// The keys of the changes that the audit log has: those of operators.
 const AUDITED: [i16; 13] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 49, 51, 57, 64];
 
+/// The keys of the changes of ACLs and SCRAM users.
+const OF_RIGHTS: [i16; 3] = [30, 31, 51];
+
 /// The keys of the requests that need no principal: `ApiVersions`, and those of SASL.
 const OPEN: [i16; 3] = [17, 18, 36];
 
@@ -116,6 +119,9 @@ impl<E: Env> Front<E> {
             })?;
             if api.versions.contains(&version) {
                 let (begun, request) = (rt::now::<E>(), api.name.trim_end_matches("Request"));
+                if OF_RIGHTS.contains(&key) {
+                    crate::node::warrant::keep_once_used();
+                }
                 if AUDITED.contains(&key) && call.principal != ANONYMOUS {
                     tracing::info!(target: "yakt::audit", caller = call.principal, address = call.host, request, "request of a Kafka client");
                 }

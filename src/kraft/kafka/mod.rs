@@ -52,6 +52,7 @@ pub mod protocol;
 mod protocol;
 mod quorum;
 mod render;
+mod rights;
 mod server;
 mod session;
 mod snapshots;
@@ -160,6 +161,7 @@ pub async fn run<E: Env>(
         addr: options.addr.clone(),
         source: std::io::Error::new(std::io::ErrorKind::InvalidInput, reason),
     })?;
+    node.transport().advertise(&options.addr);
     let service = Service::new(node.clone());
     service.note_kafka_listener(options.cluster_id);
     let mut running = Box::pin(run_router(node.clone(), http, http::router_of(&service)));

@@ -110,7 +110,7 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
 }
 
 async fn answer_all<E: Env>(
-    front: &Front<E>,
+    front: &Arc<Front<E>>,
     stream: E::Stream,
     client: &str,
     large: &Semaphore,
@@ -123,7 +123,7 @@ async fn answer_all<E: Env>(
         let reason = "this port needs TLS; map the controller's listener to SSL or SASL_SSL";
         return Err(Closed::Unknown(reason.to_owned()));
     }
-    let (mut stream, session) = (BufReader::new(stream), front.session(caller));
+    let (mut stream, session) = (BufReader::new(stream), Arc::new(front.session(caller)));
     while !session.has_failed() {
         let is_known = front.principal(&session).is_ok();
         let Some(first) = rt::timeout::<E, _>(
@@ -149,7 +149,7 @@ async fn answer_all<E: Env>(
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
         let mut answer = vec![0; size_of::<u32>()];
-        let answered = front.answer(&session, &frame, &mut answer).await;
+        let answered = front.answer_while_entitled(&session, &frame, &mut answer).await;
         answered.map_err(|it| {
             front.principal(&session).map_or_else(Closed::Unknown, |_| Closed::Refused(it))
         })?;

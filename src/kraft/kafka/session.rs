@@ -6,7 +6,7 @@
 //! | TLS with a certificate | the mapped subject |
 //! | TLS with SASL PLAIN | the user's name; its SCRAM credential checks the password |
 //!
-//! A connection ends at its next request after its certificate or its credential became invalid.
+//! A connection gets no further answer after its certificate or its credential became invalid.
 
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use super::protocol::code;
 use super::protocol::security::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
+use super::rights::Grants;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{ScramKeys, ScramMechanism, State};
 use crate::kraft::service::SCRAM_ITERATIONS;
@@ -60,6 +61,7 @@ pub(super) struct Session {
     /// The principal without SASL, or the reason why there is none.
     own: Result<String, String>,
     sasl: Mutex<Sasl>,
+    pub(super) grants: Mutex<Grants>,
 }
 
 /// `address` as Java writes it: an IPv6 address has all eight groups.
@@ -77,6 +79,10 @@ fn credentials(state: &State, user: &str) -> Vec<Credential> {
 }
 
 impl Session {
+    pub(super) fn has_password(&self) -> bool {
+        matches!(*self.sasl.lock(), Sasl::Done(_))
+    }
+
     pub(super) fn has_failed(&self) -> bool {
         matches!(*self.sasl.lock(), Sasl::Failed)
     }
@@ -94,11 +100,18 @@ impl<E: Env> Front<E> {
             Ok(None) => Ok(ANONYMOUS.to_owned()),
             Err(why) => Err(why.to_string()),
         };
-        Session { host: java_host(caller.address()), caller, own, sasl: Mutex::new(Sasl::Unused) }
+        Session {
+            host: java_host(caller.address()),
+            caller,
+            own,
+            sasl: Mutex::new(Sasl::Unused),
+            grants: Mutex::default(),
+        }
     }
 
     /// The principal of the next request, or the reason why there is none.
     pub(super) fn principal(&self, session: &Session) -> Result<String, String> {
+        session.caller.certificate().map_err(|why| why.to_string())?;
         match &*session.sasl.lock() {
             Sasl::Unused => session.own.clone(),
             Sasl::Begun | Sasl::Failed => Err("it has not finished SASL".to_owned()),

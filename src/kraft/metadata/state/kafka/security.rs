@@ -12,7 +12,7 @@ use crate::kraft::metadata::{
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Security {
     /// By the type and the name of their resource.
-    acls: OrdMap<i8, OrdMap<String, OrdMap<Acl, Uuid>>>,
+    pub(crate) acls: OrdMap<i8, OrdMap<String, OrdMap<Acl, Uuid>>>,
     pub(crate) scram: OrdMap<(String, ScramMechanism), ScramKeys>,
     pub(crate) quotas: OrdMap<(QuotaEntity, String), u64>,
     pub(crate) passwords: OrdMap<(Option<BrokerId>, ConfigName), Secret<ConfigValue>>,
