@@ -13,7 +13,7 @@ use yakt::kraft::kafka::protocol::{
 use yakt::transport::Transport;
 
 use super::{block_on, single, transport, words};
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait_for};
 use crate::procedure::succeeds;
 
 pub(super) fn listener(cluster: &Cluster) -> SocketAddr {
@@ -236,6 +236,52 @@ fn every_request_needs_its_acl() {
             );
         }
     }
+}
+
+#[test]
+fn a_long_request_ends_with_its_acl() {
+    let cluster = single(&words("--kafka-authorizer --kafka-super-users=User:CN=root,OU=kafka"));
+    let [root, bob] = ["root", "bob"].map(|name| {
+        succeeds(&cluster, &["cert", "client", name]);
+        transport(&cluster, Some(name))
+    });
+    let mut rule = binding("CN=bob,OU=kafka", acl::ALTER_CONFIGS);
+    send(&cluster, &root, &call(&rule));
+    let entry = |number: u32| security::QuotaEntry {
+        entity: vec![security::EntityPart { kind: "user".into(), name: Some(number.to_string()) }],
+        changes: vec![security::QuotaChange {
+            name: "producer_byte_rate".into(),
+            value_bits: 1_f64.to_bits().cast_signed(),
+            removes: false,
+        }],
+    };
+    let request = security::AlterClientQuotasRequest {
+        entries: (0..10_000).map(entry).collect(),
+        validate_only: false,
+    };
+    std::thread::scope(|scope| {
+        let long = scope.spawn(|| send(&cluster, &bob, &call(&request)).1);
+        wait_for("the request begins", || {
+            cluster.node(1).log().contains("AlterClientQuotas").then_some(())
+        });
+        rule.acls[0].permission = acl::DENY;
+        send(&cluster, &root, &call(&rule));
+        // This change follows all that were in the log already.
+        send(&cluster, &root, &call(&binding("nobody", acl::CREATE)));
+        let end = || {
+            let log = quorum::QuorumTopic {
+                name: "__cluster_metadata".into(),
+                partitions: vec![quorum::PartitionIndex { index: 0 }],
+            };
+            let status =
+                send(&cluster, &root, &call(&quorum::DescribeQuorumRequest { topics: vec![log] }))
+                    .1;
+            status.split("high_watermark").nth(1).unwrap().split(',').next().unwrap().to_owned()
+        };
+        let before = end();
+        assert_eq!(long.join().unwrap().matches("QuotaResult").count(), 10_000);
+        assert_eq!(end(), before);
+    });
 }
 
 #[test]

@@ -15,7 +15,10 @@ use crate::cluster::{Cluster, wait_for};
 use crate::procedure::{self, refuses, succeeds};
 use crate::{scratch_dir, yakt};
 
+mod authorities;
+mod files;
 mod kafka;
+mod revocation;
 mod routes;
 
 const ADMIN: [&str; 2] = ["--tls-ca=ca.pem", "--token-file=admin.token"];
