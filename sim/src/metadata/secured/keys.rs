@@ -85,11 +85,32 @@ impl Keys {
         self.files.lock().of_clients = self.bundle(trusted);
     }
 
-    /// Gives all nodes a list that revokes `identity`, which the new authority has signed.
+    /// Gives all nodes a list that also revokes `identity`, which the new authority has signed.
     pub(super) fn revoke(&self, identity: &Secret) {
         let certificates = Certificate::all_in(identity.expose()).expect("a certificate");
-        let list = self.authorities[1].revoke("", &certificates, Duration::ZERO).expect("a list");
-        self.files.lock().nodes.values_mut().for_each(|pem| pem.crl.clone_from(&list));
+        for pem in self.files.lock().nodes.values_mut() {
+            pem.crl = self.authorities[1]
+                .revoke(&pem.crl, &certificates, Duration::ZERO)
+                .expect("a list");
+        }
+    }
+
+    /// Changes the files of node `id`.
+    pub(super) fn edit<T>(&self, id: NodeId, change: impl FnOnce(&mut Pem) -> T) -> T {
+        change(self.files.lock().nodes.get_mut(&id).expect("a node"))
+    }
+
+    /// Makes all nodes trust a third authority until `end`. Returns a certificate that outlasts it.
+    pub(super) fn trust_until(&self, end: Duration) -> Secret {
+        // Both have the same name and key.
+        let [brief, lasting] =
+            [Validity::new(Duration::ZERO, end), validity(true)].map(|validity| {
+                Authority::create("brief", validity, key(self.seed, u8::MAX - 2))
+                    .expect("an authority")
+            });
+        self.files.lock().nodes.values_mut().for_each(|pem| pem.ca += brief.pem());
+        let (unit, key) = (AccessRole::Write.unit(), key(self.seed, u8::MAX - 3));
+        lasting.issue("visitor", &unit, &[], validity(true), key).expect("a certificate")
     }
 
     /// Sets the flags for the next start of node `id`.

@@ -6,12 +6,16 @@
 //! - A new authority needs neither a restart nor an election.
 //! - A token works at every node after its creation. After its revocation, no node accepts it for a
 //!   change or for a linearizable read, even one that was cut off meanwhile.
+//! - That also holds for a request that began earlier, and waits for its body or for a leader.
+//! - A list of revoked certificates counts although it names the node, or another file is damaged.
+//! - An authority admits nobody after its end.
 //! - Expired, foreign and revoked credentials are refused with their cause, and change nothing.
 //! - A node with a certificate of a client, or of another authority, does not become a member.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{join, join3};
 use rand::RngExt;
 use yakt::access::{AccessRole, Secret};
 use yakt::env::rt;
@@ -28,10 +32,11 @@ use crate::record::hosts::host;
 use crate::world::env::SimEnv;
 
 mod keys;
+mod lingering;
 mod visits;
 
-/// Time in which every node has loaded new files.
-const RELOAD_TIME: Duration = Duration::from_secs(3);
+/// Time in which every node has loaded new files, as the manual promises.
+const RELOAD_TIME: Duration = Duration::from_secs(2);
 
 pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     let size = run.cluster.size();
@@ -63,6 +68,7 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     for number in 0..2 {
         revoke_token(&mut run, &visitor, &format!("token-{number}")).await?;
     }
+    revoke_during_wait(&mut run, &visitor).await?;
     let former = keys.client(0, AccessRole::Admin, true);
     rotate(&mut run, &keys).await?;
     let revoked = keys.client(1, AccessRole::Write, true);
@@ -80,6 +86,8 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     ] {
         visitor.is_refused(pass, cause).await?;
     }
+    revoke_amid_trouble(&mut run, &visitor).await?;
+    outlive_authority(&run, &visitor).await?;
     intrude(&mut run, &keys).await?;
     run.finish(workload).await
 }
@@ -117,16 +125,21 @@ async fn disturb(run: &mut Run) -> Result<NodeId, Violation> {
         run.terminate(id);
         return Ok(id);
     }
+    cut_off(run, id);
+    Ok(id)
+}
+
+fn cut_off(run: &Run, id: NodeId) {
     for other in (1..=run.cluster.size()).filter(|other| *other != id).map(host) {
         run.cluster.world().net().block(&host(id), &other);
         run.cluster.world().net().block(&other, &host(id));
     }
-    Ok(id)
 }
 
 async fn revoke_token(run: &mut Run, visitor: &Visitor, name: &str) -> Result<(), Violation> {
     let (name, secret) = visitor.create_token(name).await?;
     visitor.is_admitted(Pass::Token(secret.clone())).await?;
+    let slow = visitor.linger(Pass::Token(secret.clone()), 1..=run.cluster.size()).await?;
     let disturbed = disturb(run).await?;
     visitor.revoke_token(&name).await?;
     // The node returns while it holds requests that it has admitted with its old state.
@@ -137,9 +150,64 @@ async fn revoke_token(run: &mut Run, visitor: &Visitor, name: &str) -> Result<()
         cluster.start(disturbed);
     };
     let pass = Pass::Token(secret);
-    futures_util::future::join(visitor.never_succeeds(pass.clone()), repair).await.0?;
+    let (new, slow, ()) =
+        join3(visitor.never_succeeds(pass.clone()), slow.never_succeeds(), repair).await;
+    new.and(slow)?;
     run.cluster.settle_under_load(run.cluster.size()).await?;
     visitor.is_refused(pass, "revoked").await
+}
+
+/// A follower is cut off, and gets a whole request. It returns after the revocation.
+async fn revoke_during_wait(run: &mut Run, visitor: &Visitor) -> Result<(), Violation> {
+    let (name, secret) = visitor.create_token("waiting").await?;
+    let leader = run.cluster.wait_for_leader().await?;
+    let id = leader % run.cluster.size() + 1;
+    let slow = visitor.linger(Pass::Token(secret), id..=id).await?;
+    cut_off(run, id);
+    // Until the follower notices the silence, it would send the change into the broken link.
+    run.pause(1_000..2_000).await;
+    let revoking = async {
+        let revoked = visitor.revoke_token(&name).await;
+        run.cluster.world().net().heal();
+        revoked
+    };
+    let (slow, revoked) = join(slow.never_succeeds(), revoking).await;
+    slow.and(revoked)?;
+    run.cluster.settle_under_load(run.cluster.size()).await.map(drop)
+}
+
+/// A client is revoked together with a node, or while another file of that node is damaged.
+async fn revoke_amid_trouble(run: &mut Run, visitor: &Visitor) -> Result<(), Violation> {
+    let (keys, size) = (&visitor.keys, run.cluster.size());
+    let (id, client) = (run.rng.random_range(1..=size), keys.client(1, AccessRole::Admin, true));
+    let pass = Pass::Certificate(client.clone());
+    let slow = visitor.linger(pass.clone(), 1..=size).await?;
+    let before = keys.edit(id, |pem| pem.clone());
+    match run.rng.random_range(0..4) {
+        0 => keys.edit(id, |pem| pem.ca.truncate(pem.ca.len() / 2)),
+        1 => keys.edit(id, |pem| pem.identity = Secret::default()),
+        _ => keys.revoke(&before.identity),
+    }
+    keys.revoke(&client);
+    rt::sleep::<SimEnv>(RELOAD_TIME).await;
+    slow.never_succeeds().await?;
+    visitor.is_refused(pass, "revoked").await?;
+    let renewed = keys.issue(1, &host(id), NODE_UNIT, true);
+    keys.edit(id, |pem| (pem.ca, pem.identity) = (before.ca, renewed));
+    rt::sleep::<SimEnv>(RELOAD_TIME).await;
+    run.cluster.settle_under_load(size).await.map(drop)
+}
+
+/// An authority ends while the nodes run, and no file changes.
+async fn outlive_authority(run: &Run, visitor: &Visitor) -> Result<(), Violation> {
+    let clocks = || (1..=run.cluster.size()).map(|id| run.cluster.world().clock(&host(id)).now());
+    let end = clocks().max().unwrap_or_default() + 4 * RELOAD_TIME;
+    let pass = Pass::Certificate(visitor.keys.trust_until(end));
+    rt::sleep::<SimEnv>(RELOAD_TIME).await;
+    visitor.is_admitted(pass.clone()).await?;
+    let left = end.saturating_sub(clocks().min().unwrap_or_default());
+    rt::sleep::<SimEnv>(left + RELOAD_TIME).await;
+    visitor.is_refused(pass, "expired").await
 }
 
 /// Replaces the authority in the manual's three steps. In half of the runs, a node fails in each.

@@ -8,6 +8,7 @@ use yakt::api::CreateTopicRequest;
 use yakt::client::{Client, ClientError, Credentials};
 use yakt::http::TokenRequest;
 use yakt::raft::NodeId;
+use yakt::transport::TlsOptions;
 
 use super::keys::{ADMIN_TOKEN, Keys};
 use crate::cluster::Cluster;
@@ -40,18 +41,22 @@ fn admin() -> Secret {
 }
 
 impl Visitor {
+    pub(super) fn credentials(&self, pass: Pass) -> (Option<Secret>, Option<TlsOptions>) {
+        match pass {
+            Pass::Plaintext => (Some(admin()), None),
+            Pass::Nothing => (None, Some(self.keys.of_client(None))),
+            Pass::Token(token) => (Some(token), Some(self.keys.of_client(None))),
+            Pass::Certificate(pem) => (None, Some(self.keys.of_client(Some(pem)))),
+        }
+    }
+
     /// Runs `work` on the visitor's host, with a client of all nodes, and one for each node.
     async fn visit<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
         &self,
         pass: Pass,
         work: impl FnOnce(Client<SimEnv>, Vec<Client<SimEnv>>) -> F + Send + 'static,
     ) -> Result<T, Violation> {
-        let (token, tls) = match pass {
-            Pass::Plaintext => (Some(admin()), None),
-            Pass::Nothing => (None, Some(self.keys.of_client(None))),
-            Pass::Token(token) => (Some(token), Some(self.keys.of_client(None))),
-            Pass::Certificate(pem) => (None, Some(self.keys.of_client(Some(pem)))),
-        };
+        let (token, tls) = self.credentials(pass);
         let nodes = 1..=self.cluster.size();
         let visit = self.cluster.world().start("visitor", move |env| async move {
             let credentials = Credentials::new(&env, token, tls).expect("usable credentials");

@@ -1,0 +1,108 @@
+//! Changes that the nodes have admitted, but whose bodies are held back.
+
+use std::io;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::oneshot;
+use yakt::env::{Stream, rt};
+use yakt::raft::NodeId;
+use yakt::transport::Transport;
+
+use super::visits::{Pass, Visitor};
+use crate::record::Violation;
+use crate::record::hosts::http;
+use crate::world::env::SimEnv;
+
+/// No checker of answers knows this topic, so they also fail if it appears in spite of a refusal.
+const BODY: &str = r#"{"name":"of-the-slow-visitor"}"#;
+
+/// A node sends this when the handler begins to read, after the check of the credentials.
+const CONTINUE: &[u8] = b"HTTP/1.1 100 Continue\r\n\r\n";
+
+/// Longest wait for a node, which may be dead.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+pub(super) struct Lingering {
+    release: oneshot::Sender<()>,
+    answers: oneshot::Receiver<Vec<String>>,
+}
+
+async fn begin(
+    env: &SimEnv,
+    transport: &Transport,
+    id: NodeId,
+    header: &str,
+) -> io::Result<impl Stream + use<>> {
+    let (addr, length) = (http(id), BODY.len());
+    let mut stream = transport.dial(env, &addr).await?;
+    let head = format!(
+        "POST /create_topic HTTP/1.1\r\nhost: {addr}\r\n{header}connection: close\r\n\
+         expect: 100-continue\r\ncontent-type: application/json\r\ncontent-length: {length}\r\n\r\n"
+    );
+    stream.write_all(head.as_bytes()).await?;
+    stream.flush().await?;
+    let mut answer = [0; CONTINUE.len()];
+    stream.read_exact(&mut answer).await?;
+    if answer == CONTINUE { Ok(stream) } else { Err(io::ErrorKind::PermissionDenied.into()) }
+}
+
+async fn finish(mut stream: impl Stream) -> io::Result<String> {
+    stream.write_all(BODY.as_bytes()).await?;
+    stream.flush().await?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await.map(|_| answer)
+}
+
+/// The outputs of those `works` that succeed in time.
+async fn successes<T: Send>(works: Vec<impl Future<Output = io::Result<T>> + Send>) -> Vec<T> {
+    let limited: Vec<_> =
+        works.into_iter().map(|it| rt::timeout::<SimEnv, _>(PATIENCE, it)).collect();
+    join_all(limited).await.into_iter().flatten().flatten().collect()
+}
+
+impl Visitor {
+    /// Sends the head of a change to each of `nodes`, and waits until they have admitted it.
+    pub(super) async fn linger(
+        &self,
+        pass: Pass,
+        nodes: RangeInclusive<NodeId>,
+    ) -> Result<Lingering, Violation> {
+        let (token, tls) = self.credentials(pass);
+        let header = token
+            .map(|it| format!("authorization: Bearer {}\r\n", it.expose()))
+            .unwrap_or_default();
+        let ((admit, admitted), (release, released), (answer, answers)) =
+            (oneshot::channel(), oneshot::channel(), oneshot::channel());
+        drop(self.cluster.world().start("slow-visitor", move |env| async move {
+            let transport = Transport::of_client(&env, tls);
+            let heads = nodes.map(|id| begin(&env, &transport, id, &header)).collect();
+            let streams = successes(heads).await;
+            if admit.send(streams.len()).is_ok() && released.await.is_ok() {
+                let bodies = streams.into_iter().map(finish).collect();
+                drop(answer.send(successes(bodies).await));
+            }
+        }));
+        match admitted.await {
+            Ok(1..) => Ok(Lingering { release, answers }),
+            _ => Err(Violation::liveness("security: no node admits a valid caller")),
+        }
+    }
+}
+
+impl Lingering {
+    /// Sends the bodies.
+    pub(super) async fn never_succeeds(self) -> Result<(), Violation> {
+        let gone = || Violation::liveness("security: the slow visitor has gone");
+        self.release.send(()).map_err(|()| gone())?;
+        match self.answers.await.map_err(|_| gone())?.iter().find(|it| it.starts_with("HTTP/1.1 2"))
+        {
+            Some(_) => Err(Violation::safety(
+                "security: a slow request succeeds after its caller's revocation",
+            )),
+            None => Ok(()),
+        }
+    }
+}
