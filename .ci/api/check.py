@@ -1,69 +1,42 @@
-#!/usr/bin/env python3
-"""Fails if programs of a release would break: check.py RELEASED FOUND JSON
+"""Compares today's listings with those of each release: check.py RELEASES FOUND
 
-RELEASED and FOUND are listings of a package's API. JSON is rustdoc's description of today's package.
-RELEASED also has the lines of `facts`, which a listing lacks.
+Prints the additions since the last release, and fails on a break.
 """
 
-import json
-import re
 import sys
 from pathlib import Path
 
-PATH = re.compile(r"\b[a-z_][a-z0-9_]*(?:::[a-z_][a-z0-9_]*)*::(?=[A-Z])")
-ITEM = re.compile(r"(.*?\bpub (?:[a-z]+ )*[\w:]+)(.*)")
-MEMBER = re.compile(r"(?:#\[non_exhaustive\] )?pub (\w+(?:::\w+)*)::\w+(?!\w|::)")
+import items
+import routes
+import traits
+import variants
 
 
-def normal(line: str) -> str:
-    """Removes what may change without a break: deprecation, defaults of parameters, and the modules of used types."""
-    line = re.sub(r"#\[(deprecated|doc\(hidden\))[^\]]*\] ", "", line)
-    item = ITEM.match(line)
-    name, rest = item.groups() if item else ("", line)
-    rest = PATH.sub("", rest)
-    if " fn " in name:
-        # A method is listed under only one of the paths of its type.
-        name = PATH.sub("", name)
-    return name + (re.sub(r" = \w+>", ">", rest) if re.search(r"pub (struct|enum) ", name) else rest)
+def read(listing: Path) -> set[str]:
+    return set(listing.read_text().splitlines())
 
 
-def facts(description: Path) -> set[str]:
-    """The required items of traits, and the structs that have private fields."""
-    index = json.loads(description.read_text())["index"]
-    found = set()
-    for item in index.values():
-        kind = item["inner"].get("struct", {}).get("kind")
-        if isinstance(kind, dict) and (kind.get("plain", {}).get("has_stripped_fields") or None in kind.get("tuple", [])):
-            found.add(f"private {item['name']}")
-    for trait in index.values():
-        if trait["crate_id"] != 0 or "trait" not in trait["inner"]:
-            continue
-        for item in (index[str(number)] for number in trait["inner"]["trait"]["items"]):
-            [(kind, inner)] = item["inner"].items()
-            if not inner[{"function": "has_body", "assoc_const": "value", "assoc_type": "type"}[kind]]:
-                found.add(f"required {trait['name']}::{item['name']}")
-    return found
-
-
-def breaks(released: set[str], found: set[str]) -> list[str]:
-    """Describes each break."""
-    types = {kind[1] for line in released if (kind := re.match(r"pub (?:struct|enum) ([\w:]+)", line))}
-    exhaustive = {path for path in types if f"private {path.split('::')[-1]}" not in released}
-    traits = {kind[1] for line in released if (kind := re.match(r"pub trait (?:\w+::)*(\w+)", line))}
-    reasons = [f"removed or changed: {line}" for line in released - found if not re.match("required |private ", line)]
-    for line in found - released:
-        if (member := MEMBER.match(line)) and member[1] in exhaustive:
-            reasons.append(f"an exhaustive type has grown: {line}")
-        if line.startswith("private ") and any(path.endswith("::" + line.split()[1]) for path in exhaustive):
-            reasons.append(f"an exhaustive type has grown: {line}")
-        if (item := re.match(r"required (\w+)", line)) and item[1] in traits:
-            reasons.append(f"a trait has grown: {line}")
-    return sorted(reasons)
+def breaks(name: str, released: set[str], found: set[str], closed: dict[str, int]) -> list[str]:
+    if name == "variants":
+        return variants.breaks(released, found, closed)
+    if name == "routes":
+        return routes.breaks(released, found)
+    if name.endswith("-traits"):
+        return traits.breaks(released, found)
+    return items.breaks(set(map(items.normal, released)), set(map(items.normal, found)))
 
 
 def main() -> int:
-    released, found = ({normal(line) for line in Path(name).read_text().splitlines()} for name in sys.argv[1:3])
-    reasons = breaks(released, found | facts(Path(sys.argv[3])))
+    releases = [line.split() for line in Path(sys.argv[1]).read_text().splitlines()]
+    reasons = []
+    for version, _, newest_format, machine in releases:
+        closed = {"Format": int(newest_format), "Version": int(machine)}
+        for listing in sorted((Path(__file__).parent / version).glob("*.txt")):
+            released, found = read(listing), read(Path(sys.argv[2], listing.name))
+            reasons += [f"breaks {version}: {it}" for it in breaks(listing.stem, released, found, closed)]
+            if version == releases[-1][0]:
+                for line in sorted(found - released):
+                    print(f"new in {listing.stem}: {line}", flush=True)
     for reason in reasons:
         print(reason, file=sys.stderr)
     return 1 if reasons else 0

@@ -1,7 +1,8 @@
 //! `yakt-api JSON` reads a JSON file of rustdoc, and prints the public API in it, one item per
 //! line.
 //!
-//! It omits blanket implementations, automatic ones such as `Send`, and derived ones.
+//! It omits blanket implementations, automatic ones such as `Send`, and derived ones. `traits.py`
+//! lists the last two kinds in fewer lines.
 
 use std::error::Error;
 

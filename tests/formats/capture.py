@@ -1,36 +1,29 @@
 #!/usr/bin/env python3
-"""Captures a data directory of a release: capture.py PROGRAM FOLDER
+"""Records the data of a release for `.ci/pin`: capture.py PROGRAM FOLDER
 
-The directory has a snapshot and a log after it, each with every kind of command. Its node is killed,
-so the stop is unclean. FOLDER receives the files, compressed, and the release's answers to some reads.
+Prints the release's format and machine version. FOLDER receives the frames between its nodes, and two
+clusters: `http`, and `kafka` in Kafka mode. Each has made every kind of command twice, and is killed.
 
-The node uses the ports 9 and 10, which needs root. A later node on this directory calls its former
-address, and so disturbs no other test.
+| name | content |
+|---|---|
+| node-1, node-2, node-3 | one state: in the log, half in a snapshot, and all in a snapshot |
+| backup, restored | a backup of that state, and the directory that the release makes of it |
+| fetched-log, fetched-snapshot | the bytes that a broker gets |
+| answers.json | the release's answers to reads, its digests, and the secrets of the tokens |
 """
 
 import gzip
 import json
-import subprocess
 import sys
 import tempfile
-import time
-import urllib.error
-import urllib.request
 from pathlib import Path
 
-READS = ["/broker_mgmt/0", "/get_reassignments", "/get_producers"]
+import kafka_commands
+from nodes import HTTP, KAFKA, Cluster, Tap, address, send
 
-
-def send(path, body=None, key=None, status=None):
-    headers = {"Content-Type": "application/json", **({"Idempotency-Key": key} if key else {})}
-    data = None if body is None else json.dumps(body).encode()
-    try:
-        answer = urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:10{path}", data, headers))
-    except urllib.error.HTTPError as refusal:
-        answer = refusal
-    text = answer.read()
-    assert answer.status == status if status else answer.status < 300, f"{path}: {text!r}"
-    return json.loads(text) if text.startswith(b"{") else None
+NODES = (1, 2, 3)
+VISITOR = 4
+READS = ["/broker_mgmt/0", "/get_topics", "/get_reassignments", "/get_producers", "/get_scram_users", "/cluster/tokens"]
 
 
 def write_every_command(n):
@@ -69,23 +62,75 @@ def write_every_command(n):
     send("/broker_heartbeat", {**sessions[2], "wantShutDown": True})
 
 
+def write_tokens(n):
+    """Returns the role of each secret, or None if it is revoked."""
+    roles = {}
+    for number, role in enumerate(["read", "write", f"broker:{n + 1}", "admin", "admin"]):
+        lifetime = 3_000_000_000 if role == "write" else None
+        secret = send("/cluster/tokens", {"name": f"t{n + number}", "role": role, "lifetimeSeconds": lifetime})["secret"]
+        roles[secret] = role
+    send(f"/cluster/tokens/t{n + number}", method="DELETE")
+    return {**roles, secret: None}
+
+
+def read(path):
+    """An answer without the fields that time changes."""
+    answer = send(path)
+    return {name: answer[name] for name in answer.keys() - {"offset", "history"}} if "offset" in answer else answer
+
+
+def save(file, content):
+    file.parent.mkdir(parents=True, exist_ok=True)
+    Path(f"{file}.gz").write_bytes(gzip.compress(content, mtime=0))
+
+
+def record(cluster, folder):
+    """Returns the active version."""
+    cluster.start(*NODES)
+    tokens = {}
+    for n, node in ((10, 2), (20, 3)):
+        cluster.start(VISITOR)
+        cluster.kill(VISITOR)
+        send(f"/cluster/nodes/{VISITOR}", method="DELETE")
+        (cluster.folder / f"node-{VISITOR}").rename(cluster.folder / f"removed-{n}")
+        cluster.settle()
+        (kafka_commands.write_every_command if cluster.serves_kafka else write_every_command)(n)
+        tokens |= write_tokens(n)
+        # After a read, the node has applied every command.
+        send("/get_topics", node=node)
+        send("/cluster/snapshot", {}, node=node)
+    # In a new term, a leader also renews its snapshot for brokers.
+    for node in (3, 1):
+        send("/cluster/leader", {"node": node})
+    cluster.run("upgrade", address(2, HTTP))
+    answers = {"reads": {path: read(path) for path in READS}, "tokens": tokens, "listeners": {}}
+    cluster.run("backup", "backup", "--addr", address(1, HTTP))
+    if cluster.serves_kafka:
+        answers["listeners"] = {node: address(node, KAFKA) for node in NODES}
+        save(folder / "fetched-log", kafka_commands.fetch_log())
+        save(folder / "fetched-snapshot", kafka_commands.fetch_snapshot())
+    cluster.kill()
+
+    cluster.run("restore", "backup", "--data", "restored")
+    names = ["backup", "restored", *(f"node-{node}" for node in NODES)]
+    for file in [cluster.folder / "backup", *(it for name in names[1:] for it in (cluster.folder / name).iterdir())]:
+        save(folder / file.relative_to(cluster.folder), file.read_bytes())
+    answers["inspected"] = {name: json.loads(cluster.run("inspect", "--json", name)) for name in names}
+    (folder / "answers.json").write_text(json.dumps(answers, sort_keys=True) + "\n")
+    return answers["inspected"]["backup"]["version"]
+
+
 def main():
-    program, folder = sys.argv[1], Path(sys.argv[2])
-    folder.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory() as data:
-        node = subprocess.Popen([program, "node", "-i", "1", "-a", "127.0.0.1:9", "--data", data])
-        try:
-            time.sleep(2)
-            write_every_command(10)
-            send("/cluster/snapshot", {})
-            write_every_command(20)
-            answers = {path: send(path)["records"] for path in READS}
-        finally:
-            node.kill()
-            node.wait()
-        (folder / "answers.json").write_text(json.dumps(answers, sort_keys=True) + "\n")
-        for file in Path(data).iterdir():
-            (folder / f"{file.name}.gz").write_bytes(gzip.compress(file.read_bytes(), mtime=0))
+    program, folder, tap = Path(sys.argv[1]).resolve(), Path(sys.argv[2]), Tap([*NODES, VISITOR])
+    for name in ("http", "kafka"):
+        with tempfile.TemporaryDirectory() as scratch:
+            cluster = Cluster(program, Path(scratch), serves_kafka=name == "kafka")
+            try:
+                version = record(cluster, folder / name)
+            finally:
+                cluster.kill()
+    save(folder / "frames.txt", tap.text().encode())
+    print(version["format"], version["machine"])
 
 
 if __name__ == "__main__":

@@ -21,6 +21,7 @@
 //! | `operation` | signals, removed nodes under `yakt up`, advertised addresses |
 //! | `directories` | directories that a node refuses |
 //! | `releases` | directories and programs of earlier releases |
+//! | `recorded` | the directories, backups and fetched bytes of pinned releases |
 //! | `recovery` | backups, restores and recoveries |
 //! | `histories` | directories restored from older copies, and offsets of another history |
 //! | `identity` | copied directories, moved addresses, a first node that lost its directory |
@@ -60,6 +61,7 @@ mod histories;
 mod identity;
 mod input;
 mod kafka;
+mod kafka_client;
 mod large;
 mod limits;
 mod machines;
@@ -70,6 +72,7 @@ mod operation;
 mod peers;
 mod procedure;
 mod readme;
+mod recorded;
 mod recovery;
 mod releases;
 mod replicas;

@@ -1,5 +1,5 @@
-//! The directories and programs of earlier releases. The scripts in `tests/formats` capture the
-//! directories. `.ci/release upgrades` builds the programs, and runs the ignored tests.
+//! The directories and programs of earlier releases. `recorded` opens the data from format 5 on.
+//! `.ci/release upgrades` builds the programs, and runs the ignored tests.
 
 use std::fs::{self, File};
 use std::io;
@@ -13,12 +13,33 @@ use serde_json::{Map, Value, json};
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
 use crate::procedure::{follow, inspect, refuses, succeeds};
+use crate::recorded::Recording;
 use crate::writers::{self, Writers};
 
 const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
+/// A line of `tests/formats/releases.txt`.
+pub(crate) struct Release {
+    name: &'static str,
+    format: u8,
+}
+
+impl Release {
+    /// Its folder in `tests/formats`, if `.ci/pin` has recorded it.
+    pub(crate) fn recording(&self) -> Option<String> {
+        (self.format >= 5).then(|| format!("{}/{}", self.format, self.name))
+    }
+}
+
+pub(crate) fn releases() -> impl Iterator<Item = Release> {
+    include_str!("../formats/releases.txt").lines().map(|line| {
+        let words: Vec<_> = line.split(' ').collect();
+        Release { name: words[0], format: words[2].parse().expect("a format") }
+    })
+}
+
 /// Unpacks the directory `folder` of `tests/formats` into `data`.
-fn unpack(folder: &str, data: &Path) -> io::Result<()> {
+pub(crate) fn unpack(folder: &str, data: &Path) -> io::Result<()> {
     fs::create_dir_all(data)?;
     for entry in fs::read_dir(format!("{FORMATS}/{folder}"))? {
         let entry = entry?;
@@ -31,7 +52,7 @@ fn unpack(folder: &str, data: &Path) -> io::Result<()> {
 }
 
 /// The answers of a release, from `folder` of `tests/formats`.
-fn answers(folder: &str) -> Map<String, Value> {
+pub(crate) fn answers(folder: &str) -> Map<String, Value> {
     let bytes = fs::read(format!("{FORMATS}/{folder}/answers.json")).expect("the answers");
     serde_json::from_slice(&bytes).expect("JSON")
 }
@@ -219,6 +240,62 @@ fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: &Path) {
             && metrics.contains("\nyakt_raft_snapshot_index "),
         "{metrics}"
     );
+}
+
+#[test]
+#[ignore = "needs the programs of the releases from 0.3.0 on"]
+fn a_cluster_of_a_pinned_release_upgrades_node_by_node_under_load() {
+    for release in releases().filter(|release| release.recording().is_some()) {
+        let (old, new) = (program(release.name), crate::yakt());
+        let mut cluster = Cluster::start(&old, crate::scratch_dir(), 5);
+        let writers = Writers::start("topic", &cluster.addrs());
+        writers.wait_for_progress(2_500);
+        change(&mut cluster, 2, new);
+        change(&mut cluster, 3, new);
+        replace(&mut cluster, 1, 4, new);
+        replace(&mut cluster, 2, 5, &old);
+        transfer(&cluster, 3);
+        take_snapshot(cluster.node(3).http);
+        change(&mut cluster, 3, &old);
+        for id in [3, 5, 1] {
+            change(&mut cluster, id, new);
+            writers.wait_for_progress(50);
+        }
+        assert_eq!(active_format(&cluster), release.format);
+        follow(&mut cluster, "upgrade");
+        assert_eq!(active_format(&cluster), yakt::machine::Version::FORMAT_NEWEST);
+        writers.wait_for_progress(50);
+        writers::assert_kept(&cluster, &writers.finish());
+    }
+}
+
+#[test]
+#[ignore = "needs the programs of the releases from 0.3.0 on"]
+fn nodes_of_a_pinned_release_share_tokens_and_kafka_state_with_ours() {
+    for release in releases() {
+        let Some(folder) = release.recording() else { continue };
+        let mut recording = Recording::unpack(&format!("{folder}/kafka"));
+        recording.start([&program(release.name), crate::yakt(), crate::yakt()], &[]);
+        recording.assert_answers();
+        for (leader, asked) in [(1, 2), (2, 1)] {
+            recording.lead(leader);
+            let name = format!("under-{leader}");
+            for (write, body, read) in [
+                ("/cluster/tokens", json!({ "name": name, "role": "read" }), "/cluster/tokens"),
+                ("/alter_scram_user", json!({ "name": name, "password": "p" }), "/get_scram_users"),
+                ("/create_topic", json!({ "name": name, "partitions": 2 }), "/get_topics"),
+            ] {
+                let answer = Request::post(write, &body).ask(recording.cluster.node(asked).http);
+                assert!(answer.status < 300, "{}", answer.text());
+                for addr in recording.cluster.addrs() {
+                    assert!(
+                        Request::get(read).ask(addr).text().contains(&name),
+                        "{read} at {addr}"
+                    );
+                }
+            }
+        }
+    }
 }
 
 #[test]

@@ -17,6 +17,7 @@ mod kafka;
 mod large;
 mod partitions;
 mod placement;
+mod released;
 mod replay;
 mod settings;
 mod snapshots;

@@ -1,0 +1,125 @@
+//! The frames that `.ci/pin` has recorded between the nodes of each release, and their commands.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+use bytes::Bytes;
+use flate2::read::GzDecoder;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::codec::Parts;
+use crate::env::TokioEnv;
+use crate::kraft::metadata::{KafkaChange, State};
+use crate::machine::command::{
+    Instruction, Label, encode_command, encode_extension, encode_tokens,
+};
+use crate::machine::tokens::TokenChange;
+use crate::machine::{Extension, Version};
+use crate::raft::Payload;
+use crate::raft::network::frame;
+use crate::raft::network::message::{Call, Hello, Request, Return};
+
+const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
+
+/// One example of each variant that the last release lacks.
+fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
+    (vec![], vec![])
+}
+
+/// The newest version and the frames of each recorded release, oldest first.
+#[expect(clippy::disallowed_methods, reason = "it reads the recorded files")]
+fn releases() -> Vec<(Version, String)> {
+    let read = |path: &str| std::fs::read(format!("{FORMATS}/{path}")).expect(path);
+    let release = |line: &str| {
+        let words: Vec<_> = line.split(' ').collect();
+        let version = Version::new(words[2].parse().unwrap(), words[3].parse().unwrap());
+        (version.format > Version::FIRST.format).then(|| {
+            let packed = read(&format!("{}/{}/frames.txt.gz", version.format, words[0]));
+            (version, std::io::read_to_string(GzDecoder::new(&*packed)).unwrap())
+        })
+    };
+    String::from_utf8(read("releases.txt")).unwrap().lines().filter_map(release).collect()
+}
+
+/// Decodes a frame, which must also be encoded as these hexadecimal `digits`.
+fn message<T: Serialize + DeserializeOwned>(digits: &str) -> T {
+    let byte = |at| u8::from_str_radix(&digits[at..at + 2], 16).unwrap();
+    let bytes: Vec<_> = (0..digits.len()).step_by(2).map(byte).collect();
+    let message = frame::decode(&bytes[size_of::<u32>()..]).expect(digits);
+    assert_eq!(frame::encode(&message).unwrap(), bytes);
+    message
+}
+
+/// Checks all `frames`, and returns the commands that they append.
+fn commands(frames: &str) -> Vec<Bytes> {
+    let mut entries = Vec::new();
+    for line in frames.lines() {
+        match line.split_once(' ').unwrap() {
+            ("hello", digits) => _ = message::<Hello>(digits),
+            ("return", digits) => _ = message::<Return<TokioEnv>>(digits),
+            (_, digits) => {
+                if let Request::Append { request, .. } = message::<Call<TokioEnv>>(digits).request {
+                    entries.extend(request.entries);
+                }
+            }
+        }
+    }
+    let commands = entries.into_iter().filter_map(|entry| match entry.payload {
+        Payload::Normal(proposal) => proposal.0.command.clone(),
+        _ => None,
+    });
+    commands.collect()
+}
+
+/// The `T` after the label of `command`.
+fn content<T: DeserializeOwned>(command: &[u8]) -> T {
+    Parts::of_format(command[0], command).unwrap().take::<(Label, T)>().unwrap().1
+}
+
+/// Checks that `examples` has every variant of `T`. serde lists them when it meets another one.
+fn assert_complete<T: DeserializeOwned + Debug>(examples: &[T]) {
+    let refusal = serde_json::from_str::<T>("\"?\"").unwrap_err().to_string();
+    let all: BTreeSet<String> = refusal.split('`').skip(3).step_by(2).map(str::to_owned).collect();
+    let name = |it: &T| format!("{it:?}").chars().take_while(char::is_ascii_alphanumeric).collect();
+    let found: BTreeSet<String> = examples.iter().map(name).collect();
+    assert_eq!(found, all, "add an example to `unreleased`, and a request to `tests/formats`");
+}
+
+#[test]
+fn every_recorded_frame_and_command_keeps_its_bytes_and_its_version() {
+    for (version, frames) in releases() {
+        for bytes in commands(&frames) {
+            let again = match Instruction::<State>::decode(&bytes).unwrap() {
+                Instruction::Command(change) => encode_command::<State>(&change, version.machine),
+                Instruction::Extension(_) => {
+                    encode_extension::<State>(&content::<KafkaChange>(&bytes), version.machine)
+                }
+                Instruction::Tokens(change) => {
+                    assert!(change.format() <= version.format);
+                    Ok(encode_tokens(&change))
+                }
+                Instruction::Library(label) => Ok(label.encode()),
+                Instruction::Tick => panic!("a tick has no bytes"),
+            };
+            assert_eq!(again, Ok(bytes));
+        }
+    }
+}
+
+#[test]
+fn a_command_that_the_last_release_lacks_needs_a_later_version() {
+    let (closed, frames) = releases().pop().unwrap();
+    let (mut kafka, mut tokens) = unreleased();
+    assert!(kafka.iter().all(|change| change.version() > closed.machine));
+    assert!(tokens.iter().all(|change| change.format() > closed.format));
+    for bytes in commands(&frames) {
+        match Label::of(&bytes) {
+            Some(Label::Extension(_)) => kafka.push(content(&bytes)),
+            Some(Label::Tokens) => tokens.push(content(&bytes)),
+            _ => {}
+        }
+    }
+    assert_complete(&kafka);
+    assert_complete(&tokens);
+}

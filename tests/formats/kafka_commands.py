@@ -1,0 +1,151 @@
+"""Causes every command of Kafka mode through Kafka's protocol, and fetches as a broker does.
+
+All requests have flexible versions. The unit test of the recorded frames fails if a command is missing.
+"""
+
+import socket
+import struct
+import uuid
+
+from nodes import HOST, KAFKA, port, send
+
+NULL = b"\0"
+TOPIC, BROKER, METRICS, GROUP = 2, 4, 16, 32
+FEATURES = ["group", "kraft", "metadata", "share", "streams", "transaction"]
+
+
+def pack(kinds, *values):
+    return struct.pack(">" + kinds, *values)
+
+
+def encode(value):
+    """A tuple is a struct without tagged fields. An integer has 32 bits. Bytes are encoded already."""
+    if isinstance(value, tuple):
+        return b"".join(map(encode, value)) + NULL
+    if isinstance(value, list):
+        return pack("b", len(value) + 1) + b"".join(map(encode, value))
+    if isinstance(value, str):
+        return pack("b", len(value.encode()) + 1) + value.encode()
+    return value if isinstance(value, bytes) else pack("?" if isinstance(value, bool) else "i", value)
+
+
+def call(key, version, body):
+    frame = pack("hhih", key, version, 0, -1) + NULL + encode(body)
+    with socket.create_connection((HOST, port(1, KAFKA)), 60) as link, link.makefile("rb") as stream:
+        link.sendall(pack("i", len(frame)) + frame)
+        return stream.read(int.from_bytes(stream.read(4), "big"))[5:]
+
+
+def next_offset():
+    """The high watermark in the answer to a fetch."""
+    return struct.unpack_from(">q", fetch(0), 34)[0]
+
+
+def change(key, version, body):
+    before = next_offset()
+    answer = call(key, version, body)
+    assert next_offset() > before, f"request {key} wrote no record: {answer!r}"
+    return answer
+
+
+def fetch(offset):
+    partition = (0, send("/cluster")["term"], pack("qiqi", offset, -1, -1, 1 << 20))
+    return call(1, 17, (0, 0, 1 << 20, NULL, 0, -1, [(pack("qq", 0, 1), [partition])], [], ""))
+
+
+def bytes_at(answer, start):
+    size = 0
+    for count, byte in enumerate(answer[start:]):
+        size |= (byte & 127) << 7 * count
+        if byte < 128:
+            break
+    assert size > 1, f"no records: {answer!r}"
+    return answer[start + count + 1 : start + count + size]
+
+
+def fetch_log():
+    """The batches after the first offset."""
+    return bytes_at(fetch(struct.unpack_from(">q", fetch(0), 50)[0] + 1), 63)
+
+
+def fetch_snapshot():
+    end, term = pack("q", next_offset()), send("/cluster")["term"]
+    asked = ("__cluster_metadata", [(0, term, (end, term), pack("q", 0))])
+    return bytes_at(call(59, 0, (-1, 1 << 20, [asked])), 62)
+
+
+def directory(broker, number):
+    return pack("qq", broker, number)
+
+
+def write_brokers_and_topics(n):
+    cluster_id, sessions = send("/describe_kafka")["clusterId"], []
+    for broker in (n + 1, n + 2, n + 3, n + 4):
+        listeners = [("PLAINTEXT", "inner", pack("Hh", 9092, 0)), ("OUTER", "outer", pack("Hh", 9093, 3))]
+        features = [(f"{name}.version", pack("hh", 0, 99)) for name in FEATURES]
+        rest = (f"rack-{broker % 2}", False, [directory(broker, number) for number in range(3)], pack("q", -1))
+        epoch = change(62, 4, (broker, cluster_id, uuid.uuid4().bytes, listeners, features, *rest))[6:14]
+        sessions.append(pack("i", broker) + epoch)
+        change(63, 1, (sessions[-1], pack("q", next_offset() - 1), False, False))
+    name, assignments = f"placed-{n}", [(index, [n + 1, n + 2]) for index in range(4)]
+    change(19, 7, ([(name, -1, pack("h", -1), assignments, [("retention.ms", "60000")])], 5000, False))
+    change(19, 7, ([(f"{it}-{n}", 3, pack("h", 2), [], []) for it in ("spread", "deleted")], 5000, False))
+    change(20, 5, ([f"deleted-{n}"], 5000))
+    change(37, 3, ([(name, 5, NULL)], 5000, False))
+    topic = uuid.UUID(send(f"/get_topic_by_name/{name}")["fields"]["topicUUID"]).bytes
+    change(56, 2, (sessions[0], [(topic, [(3, 0, [n + 1], NULL, 0)])]))
+    change(73, 0, (sessions[0], [(directory(n + 1, index), [(topic, [(index,)])]) for index in range(3)]))
+    offline = encode([directory(n + 1, 1)])
+    change(63, 1, sessions[0] + pack("q??bbb", next_offset() - 1, False, False, 1, 0, len(offline)) + offline)
+    change(45, 1, (5000, False, [(name, [(0, [n + 1, n + 3])])]))
+    change(45, 1, (5000, True, [(name, [(2, [n + 1, n + 2, n + 3])])]))
+    change(67, 0, (sessions[0],))
+    change(63, 1, (sessions[2], pack("q", next_offset() - 1), False, True))
+    change(63, 1, (sessions[3], pack("q", next_offset() - 1), True, False))
+    change(64, 0, (n + 4,))
+
+
+def write_settings(n):
+    for kind, owner, name, operation, value in [
+        (TOPIC, f"placed-{n}", "cleanup.policy", 2, "compact"),
+        (TOPIC, f"placed-{n}", "cleanup.policy", 3, "delete"),
+        (BROKER, "", "log.retention.ms", 0, f"{n}000"),
+        (BROKER, str(n + 1), "plugin.setting", 0, "größer"),
+        (BROKER, str(n + 1), "listener.name.outer.ssl.key.password", 0, "example"),
+        (BROKER, "", f"plugin{n}.password", 0, "example"),
+        (BROKER, "", f"plugin{n}.password", 1, NULL),
+        (GROUP, f"group-{n}", "consumer.session.timeout.ms", 0, "50000"),
+        (METRICS, f"metrics-{n}", "metrics", 2, "org.apache.kafka.producer."),
+        (METRICS, f"metrics-{n}", "interval.ms", 0, "1000"),
+        (METRICS, f"metrics-{n}", "interval.ms", 1, NULL),
+    ]:
+        change(44, 1, ([(pack("b", kind), owner, [(name, pack("b", operation), value)])], False))
+    change(33, 2, ([(pack("b", TOPIC), f"placed-{n}", [("segment.ms", "70000")])], False))
+    change(57, 1, (5000, [("metadata.version", pack("hb", 25 + n // 10, 1))], False))
+
+
+def write_security(n):
+    acls = [
+        (pack("b", kind), f"name-{n}", pack("b", pattern), "User:alice", host, pack("bb", 3, permission))
+        for kind, pattern, host, permission in [(2, 3, "*", 3), (3, 4, "192.0.2.1", 2), (5, 3, "*", 3)]
+    ]
+    change(30, 3, (acls,))
+    change(31, 3, (acls[2:],))
+    for user in ("alice", "bob"):
+        send("/alter_scram_user", {"name": f"{user}-{n}", "password": "example"})
+    change(51, 0, ([(f"bob-{n}", pack("b", 1))], []))
+    change(51, 0, ([], [(f"carol-{n}", pack("b", 2), 8192, "salt", "salted")]))
+    for entity, name, removes in [
+        ([("ip", f"192.0.2.{n}")], "connection_creation_rate", False),
+        ([("user", f"alice-{n}"), ("client-id", NULL)], "producer_byte_rate", False),
+        ([("user", NULL)], "request_percentage", False),
+        ([("user", NULL)], "request_percentage", True),
+    ]:
+        change(49, 1, ([(entity, [(name, pack("d", n), removes)])], False))
+
+
+def write_every_command(n):
+    """Uses the broker ids from n + 1 on."""
+    write_brokers_and_topics(n)
+    write_settings(n)
+    write_security(n)

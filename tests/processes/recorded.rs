@@ -1,0 +1,203 @@
+//! The directories and backups that `.ci/pin` has recorded: see `tests/formats/capture.py`.
+
+use std::fs;
+use std::net::SocketAddr;
+use std::path::Path;
+
+use serde_json::{Map, Value, json};
+use yakt::kraft::kafka::protocol::quorum::{
+    FetchPartition, FetchRequest, FetchSnapshotRequest, FetchTopic, FetchedPartition,
+    SnapshotPartition, SnapshotTopic,
+};
+use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
+
+use crate::client::Request;
+use crate::cluster::{Cluster, wait_for};
+use crate::kafka_client::{call, listener};
+use crate::procedure::{inspect, succeeds};
+use crate::releases::{answers, releases, unpack};
+
+/// An unpacked recording, and a cluster that does not run yet.
+pub(crate) struct Recording {
+    pub(crate) cluster: Cluster,
+    answers: Map<String, Value>,
+}
+
+/// The recordings of one kind, `http` or `kafka`, of all releases.
+fn recordings(kind: &str) -> impl Iterator<Item = Recording> {
+    let folders: Vec<_> = releases().filter_map(|release| release.recording()).collect();
+    assert!(!folders.is_empty());
+    folders.into_iter().map(move |folder| Recording::unpack(&format!("{folder}/{kind}")))
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("a text")
+}
+
+/// Checks that `new` is `old`, apart from further fields.
+fn assert_keeps(new: &Value, old: &Value, place: &str) {
+    match (new, old) {
+        (Value::Object(new), Value::Object(old)) => {
+            for (name, old) in old {
+                let place = format!("{place}.{name}");
+                assert_keeps(new.get(name).expect(&place), old, &place);
+            }
+        }
+        (Value::Array(new), Value::Array(old)) if new.len() == old.len() => {
+            new.iter().zip(old).for_each(|(new, old)| assert_keeps(new, old, place));
+        }
+        _ => assert_eq!(new, old, "{place}"),
+    }
+}
+
+/// Record batches without the epoch of the leader that served them.
+fn without_epochs(mut bytes: &[u8]) -> Vec<Vec<u8>> {
+    let mut batches = Vec::new();
+    while !bytes.is_empty() {
+        let end = 12 + u32::from_be_bytes(bytes[8..12].try_into().expect("a length")) as usize;
+        batches.push([&bytes[..12], &bytes[16..end]].concat());
+        bytes = &bytes[end..];
+    }
+    batches
+}
+
+fn fetch(addr: SocketAddr, offset: i64) -> FetchedPartition {
+    let mut asked = FetchPartition { offset, ..FetchPartition::default() };
+    wait_for("the leader serves records", || {
+        let topics = vec![FetchTopic { id: METADATA_TOPIC_ID, partitions: vec![asked.clone()] }];
+        let mut answer = call(addr, &FetchRequest { topics, ..FetchRequest::default() });
+        let partition = answer.topics.pop()?.partitions.pop()?;
+        asked.leader_epoch = partition.leader.epoch;
+        (partition.error == 0).then_some(partition)
+    })
+}
+
+impl Recording {
+    pub(crate) fn unpack(folder: &str) -> Self {
+        let cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 3);
+        for name in ["", "node-1", "node-2", "node-3", "restored"] {
+            unpack(&format!("{folder}/{name}"), &cluster.directory.path().join(name)).expect(name);
+        }
+        Self { cluster, answers: answers(folder) }
+    }
+
+    /// Starts each node with its program, and with `flags`.
+    pub(crate) fn start(&mut self, programs: [&Path; 3], flags: &[&str]) {
+        let cluster = &mut self.cluster;
+        // All nodes have moved, so each needs every address.
+        let all: Vec<_> = (1..=3).map(|id| format!("{id}/{}", cluster.node(id).raft)).collect();
+        for (id, program) in (1..).zip(programs) {
+            let mut command = std::process::Command::new(program);
+            command.args(cluster.command(id).get_args()).args(["-e", &all.join(",")]).args(flags);
+            // Another advertised listener would add records.
+            if let Some(former) = self.answers["listeners"].get(id.to_string()) {
+                command.arg(format!("--kafka={}", listener(cluster.node(id))));
+                command.args(["--kafka-advertise", text(former)]);
+                command.args(["--kafka-authorizer", "--kafka-super-users=User:ANONYMOUS"]);
+            }
+            cluster.run(id, command);
+        }
+        cluster.wait_until_whole();
+    }
+
+    /// Makes node `id` the leader, and returns its listener for brokers.
+    pub(crate) fn lead(&self, id: u64) -> SocketAddr {
+        let node = self.cluster.node(id);
+        Request::post("/cluster/leader", &json!({ "node": id })).ask(node.http).expect(200);
+        listener(node)
+    }
+
+    fn entries(&self, name: &str) -> &Map<String, Value> {
+        self.answers[name].as_object().filter(|it| !it.is_empty()).expect(name)
+    }
+
+    /// Checks that each node answers as the release did.
+    pub(crate) fn assert_answers(&self) {
+        for node in self.cluster.nodes() {
+            for (path, old) in self.entries("reads") {
+                assert_keeps(&Request::get(path).ask(node.http).expect(200), old, path);
+            }
+        }
+    }
+
+    fn assert_batches(&self, name: &str, bytes: &[u8]) {
+        let old = fs::read(self.cluster.directory.path().join(name)).expect(name);
+        assert_eq!(without_epochs(bytes), without_epochs(&old), "{name}");
+    }
+}
+
+#[test]
+fn every_directory_and_backup_has_the_digest_that_its_release_computed() {
+    for recording in recordings("http").chain(recordings("kafka")) {
+        for (name, old) in recording.entries("inspected") {
+            assert!(old["digest"].is_string());
+            assert_keeps(&inspect(&recording.cluster, name), old, name);
+        }
+    }
+}
+
+#[test]
+fn the_directories_of_a_cluster_open_whole_and_take_writes() {
+    for mut recording in recordings("http") {
+        recording.start([crate::yakt(); 3], &[]);
+        recording.assert_answers();
+        let addr = recording.cluster.node(3).http;
+        Request::post("/create_topic", &json!({ "name": "new" })).ask(addr).expect(201);
+    }
+}
+
+#[test]
+fn a_broker_fetches_the_bytes_that_the_release_served() {
+    for mut recording in recordings("kafka") {
+        recording.start([crate::yakt(); 3], &[]);
+        recording.assert_answers();
+        let addr = recording.lead(1);
+        let log = fetch(addr, fetch(addr, 0).log_start_offset + 1).records.expect("records");
+        recording.assert_batches("fetched-log", &log);
+        for id in 1..=3 {
+            let addr = recording.lead(id);
+            let FetchedPartition { snapshot, leader, .. } = fetch(addr, 0);
+            let asked =
+                SnapshotPartition { leader_epoch: leader.epoch, snapshot, ..Default::default() };
+            let topics =
+                vec![SnapshotTopic { name: METADATA_TOPIC.to_owned(), partitions: vec![asked] }];
+            let answer = call(addr, &FetchSnapshotRequest { topics, ..Default::default() });
+            recording.assert_batches("fetched-snapshot", &answer.topics[0].partitions[0].bytes);
+        }
+    }
+}
+
+#[test]
+fn a_backup_and_a_restored_directory_keep_their_topics_and_tokens() {
+    for mut recording in recordings("http").chain(recordings("kafka")) {
+        succeeds(&recording.cluster, &["restore", "backup", "--data", "today"]);
+        let (tokens, reads) =
+            (recording.entries("tokens").clone(), recording.entries("reads").clone());
+        let cluster = &mut recording.cluster;
+        let (data, addr) = (cluster.node(1).data.clone(), cluster.node(1).http);
+        let admin = cluster.directory.path().join("admin.token");
+        fs::write(&admin, succeeds(cluster, &["tokens", "random"])).expect("a file");
+        for name in ["today", "restored"] {
+            fs::remove_dir_all(&data).expect("a directory");
+            fs::rename(cluster.directory.path().join(name), &data).expect(name);
+            let mut command = cluster.command(1);
+            command.args(["--auth", "--admin-token-file"]).arg(&admin);
+            cluster.run(1, command);
+            cluster.wait_until_ready(1);
+            for (secret, role) in &tokens {
+                let get = |path| {
+                    Request::get(path)
+                        .header("authorization", &format!("Bearer {secret}"))
+                        .ask(addr)
+                };
+                if role.is_null() {
+                    get("/get_topics").expect(401);
+                    continue;
+                }
+                assert_eq!(get("/cluster/caller").expect(200)["role"], *role);
+                assert_keeps(&get("/get_topics").expect(200), &reads["/get_topics"], name);
+            }
+            cluster.kill(1);
+        }
+    }
+}
