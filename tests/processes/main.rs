@@ -22,6 +22,7 @@
 //! | `directories` | directories that a node refuses |
 //! | `releases` | directories and programs of earlier releases |
 //! | `recorded` | the directories, backups and fetched bytes of pinned releases |
+//! | `replacements` | new passwords, configs and rules with a full quota |
 //! | `recovery` | backups, restores and recoveries |
 //! | `histories` | directories restored from older copies, and offsets of another history |
 //! | `identity` | copied directories, moved addresses, a first node that lost its directory |
@@ -75,6 +76,7 @@ mod readme;
 mod recorded;
 mod recovery;
 mod releases;
+mod replacements;
 mod replicas;
 mod scratch;
 mod security;

@@ -6,14 +6,18 @@
 //!
 //! A command that keeps a full cluster running declares no growth. That includes every change of a
 //! broker's status, and the restart of a broker with a session, although both extend the history.
+//! Neither does a command that replaces an object by a similar one, such as a new password.
 
-use super::config::config_definition;
+use std::collections::BTreeMap;
+
+use super::config::{config_definition, edit_list};
 use super::limits::{PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use super::state::State;
 use super::{
-    AlterConfigs, BrokerRef, BrokerStatus, Change, ConfigChange, ConfigOperation, ConfigRecord,
-    CreatePartitions, CreateTopic, FeatureName, KafkaChange, KafkaResource, Layout, Listener,
-    PartitionId, RegisterBroker, RegisterBrokerRecord, SecurityRecord, UpdateBroker,
+    Acl, AlterConfigs, BrokerRef, BrokerStatus, Change, ConfigChange, ConfigName, ConfigOperation,
+    ConfigRecord, ConfigResource, ConfigValue, CreatePartitions, CreateTopic, FeatureName,
+    KafkaChange, KafkaResource, Layout, Listener, PartitionId, PartitionRecord, ReassignPartition,
+    RegisterBroker, RegisterBrokerRecord, SecurityRecord, UpdateBroker, Uuid,
 };
 
 /// A partition with up to [`USUAL_REPLICAS`] replicas.
@@ -38,10 +42,21 @@ const BROKER_CHANGE_BYTES: usize = 256;
 /// A config without its value. A resource with a single config has a map of its own.
 const CONFIG_BYTES: usize = 1_024;
 
+/// A value of this many bytes may replace any shorter one. Numbers and passwords fit.
+const SHORT_VALUE_BYTES: usize = 256;
+
 /// The bytes of a config with a value of `len` bytes. The value counts twice: unlike the other
 /// objects, it is as large in a snapshot as in memory.
 const fn config_bytes(len: usize) -> usize {
     CONFIG_BYTES + 2 * len
+}
+
+/// The growth if a value of `after` bytes replaces one of `before` bytes. A new password or key is
+/// often a little longer, so a value may fill its power of two. That bounds the sum of many small
+/// steps.
+fn replacement_bytes(before: usize, after: usize) -> usize {
+    let room = before.max(SHORT_VALUE_BYTES).next_power_of_two();
+    if after <= room { 0 } else { config_bytes(after) - config_bytes(before) }
 }
 
 fn stored_config_bytes(config: &ConfigRecord) -> usize {
@@ -101,34 +116,38 @@ impl State {
 
     /// Like [`estimated_growth`](Self::estimated_growth), for a command of Kafka mode.
     pub(super) fn estimated_kafka_growth(&self, change: &KafkaChange) -> usize {
+        let security = self.kafka().map(|kafka| &kafka.security);
         match change {
             KafkaChange::Trusted(change) => self.estimated_growth(change),
-            KafkaChange::ReassignEqually(change) => {
-                self.estimated_growth(&Change::ReassignPartition(change.clone()))
-            }
-            KafkaChange::AlterConfigs { resource: KafkaResource::Cluster(of), changes, .. } => self
-                .configs_growth(&AlterConfigs { resource: of.clone(), changes: changes.clone() }),
-            KafkaChange::AlterConfigs { resource: KafkaResource::Client(of), changes, .. } => {
-                let growth = |change: &ConfigChange| match &change.operation {
-                    ConfigOperation::Delete => 0,
-                    ConfigOperation::Set(text)
-                    | ConfigOperation::Append(text)
-                    | ConfigOperation::Subtract(text) => {
-                        config_bytes(of.name().len() + text.as_str().len())
-                    }
-                };
-                changes.iter().map(growth).sum()
+            KafkaChange::ReassignEqually(change) => self.reassignment_growth(change),
+            KafkaChange::AlterConfigs { resource, changes, is_whole } => {
+                self.configs_growth(resource, changes, *is_whole)
             }
             KafkaChange::AlterAcls { acls, exist } => {
-                acls.iter().filter(|_| *exist).map(SecurityRecord::bytes_of).sum()
+                let is_new = |acl: &&Acl| {
+                    let known = security.and_then(|it| it.acls_named(acl.resource_type, &acl.name));
+                    *exist && !known.is_some_and(|known| known.contains_key(*acl))
+                };
+                let bytes = |acl| SecurityRecord::bytes_of(&(acl, Uuid::nil()));
+                acls.iter().filter(is_new).map(bytes).sum()
             }
             KafkaChange::AlterScram { user, changes } => {
-                let keys = changes.iter().filter_map(|(_, keys)| keys.as_ref());
-                keys.map(|keys| SecurityRecord::bytes_of(&(user, keys))).sum()
+                // A new password may come with a longer salt, and for both mechanisms.
+                let has =
+                    |kind| security.is_some_and(|it| it.scram.contains_key(&(user.clone(), kind)));
+                if changes.iter().any(|(mechanism, _)| has(*mechanism)) {
+                    return 0;
+                }
+                let set = changes.iter().filter(|(_, keys)| keys.is_some());
+                set.map(|change| SecurityRecord::bytes_of(&(user, change))).sum()
             }
             KafkaChange::AlterQuotas { entity, changes } => {
-                let set = changes.iter().filter(|(_, bits)| bits.is_some());
-                set.map(|change| SecurityRecord::bytes_of(&(entity, change))).sum()
+                let has = |name: &String| {
+                    security
+                        .is_some_and(|it| it.quotas.contains_key(&(entity.clone(), name.clone())))
+                };
+                let new = changes.iter().filter(|(name, bits)| bits.is_some() && !has(name));
+                new.map(|change| SecurityRecord::bytes_of(&(entity, change))).sum()
             }
             KafkaChange::Enable { .. }
             | KafkaChange::Announce(_)
@@ -151,10 +170,11 @@ impl State {
                 partitions_bytes(1, partition.replicas.len())
                     + usize::from(moves) * REASSIGNMENT_BYTES
             }
-            Change::ReassignPartition(reassign) => (reassign.replicas.as_ref())
-                .map_or(0, |replicas| REASSIGNMENT_BYTES + replicas.len() * REPLICA_BYTES),
+            Change::ReassignPartition(reassign) => self.reassignment_growth(reassign),
             Change::RegisterProducer(_) => PRODUCER_BYTES,
-            Change::AlterConfigs(alter) => self.configs_growth(alter),
+            Change::AlterConfigs(AlterConfigs { resource, changes }) => {
+                self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
+            }
             Change::UnregisterBroker(_)
             | Change::DeleteTopic(_)
             | Change::FenceBroker(_)
@@ -218,22 +238,71 @@ impl State {
         self.default_count("default.replication.factor") as usize
     }
 
-    /// A value that replaces a longer one is no growth. So an operator can always turn the deletion
-    /// of topics on again.
-    fn configs_growth(&self, AlterConfigs { resource, changes }: &AlterConfigs) -> usize {
+    /// Another target of the same size for a running move is no growth. Neither is a move that
+    /// ends immediately, because it only reorders or drops replicas.
+    fn reassignment_growth(&self, change: &ReassignPartition) -> usize {
+        let Some(target) = &change.replicas else { return 0 };
+        let is_among = |ids: &[_]| {
+            let has =
+                |it| self.brokers.get(it).is_some_and(|it| ids.contains(&it.fields.broker_id));
+            target.iter().all(has)
+        };
+        let replaces = self.partition(&change.topic, change.partition_id).is_some_and(|it| {
+            let PartitionRecord { replicas, isr, adding, removing, .. } = &it.fields;
+            if adding.is_empty() && removing.is_empty() {
+                is_among(if target.len() == replicas.len() { replicas } else { isr })
+            } else {
+                target.len() + removing.len() <= replicas.len() || is_among(replicas)
+            }
+        });
+        if replaces { 0 } else { REASSIGNMENT_BYTES + target.len() * REPLICA_BYTES }
+    }
+
+    /// The values that `resource` has, including secret ones.
+    fn stored_configs(&self, resource: &KafkaResource) -> BTreeMap<ConfigName, ConfigValue> {
+        match resource {
+            KafkaResource::Client(of) => {
+                self.kafka().map(|it| it.configs_of(of)).unwrap_or_default()
+            }
+            KafkaResource::Cluster(of) => {
+                let secret = self.kafka().into_iter().flat_map(|it| &it.security.passwords);
+                let secret = secret.filter(|((owner, _), _)| ConfigResource::Broker(*owner) == *of);
+                let plain = self.configs_of(of).map(|(name, it)| (name.clone(), it.clone()));
+                plain
+                    .chain(secret.map(|((_, name), it)| (name.clone(), it.expose().clone())))
+                    .collect()
+            }
+        }
+    }
+
+    /// A new config takes the place of a dropped one only if the command sets the whole resource.
+    /// Otherwise several commands under way could each count on the same deletion.
+    fn configs_growth(
+        &self,
+        resource: &KafkaResource,
+        changes: &[ConfigChange],
+        is_whole: bool,
+    ) -> usize {
+        let stored = self.stored_configs(resource);
+        let is_dropped = |name: &ConfigName| is_whole && changes.iter().all(|it| it.name != *name);
+        let mut dropped =
+            stored.iter().filter(|(name, _)| is_dropped(name)).map(|(_, it)| it.as_str());
+        let owner_len = if let KafkaResource::Client(of) = resource { of.name().len() } else { 0 };
         let growth = |ConfigChange { name, operation }: &ConfigChange| {
-            let in_force = || {
-                let definition = config_definition(resource.resource_type(), name.as_str());
-                definition.and_then(|d| self.value_in_force(resource, d).0).map_or(0, str::len)
+            let before = stored.get(name).map(ConfigValue::as_str);
+            let inherited = || {
+                let KafkaResource::Cluster(of) = resource else { return None };
+                self.value_in_force(of, config_definition(of.resource_type(), name.as_str())?).0
             };
+            let list = || before.or_else(inherited).unwrap_or_default();
             let len = match operation {
                 ConfigOperation::Delete => return 0,
                 ConfigOperation::Set(value) => value.as_str().len(),
-                ConfigOperation::Append(items) => in_force() + 1 + items.as_str().len(),
-                ConfigOperation::Subtract(_) => in_force(),
+                ConfigOperation::Append(items) => edit_list(list(), items.as_str(), true).len(),
+                ConfigOperation::Subtract(_) => list().len(),
             };
-            let before = self.configs.get(resource, name.as_str());
-            config_bytes(len).saturating_sub(before.map_or(0, |c| stored_config_bytes(&c.fields)))
+            let replaced = before.or_else(|| dropped.next());
+            replaced.map_or(config_bytes(owner_len + len), |it| replacement_bytes(it.len(), len))
         };
         changes.iter().map(growth).sum()
     }
@@ -243,8 +312,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::kraft::metadata::{
-        BrokerId, ConfigResource, DeleteTopic, RackId, ReassignPartition, RegisterProducer,
-        SecurityProtocol, Timestamp, Uuid,
+        BrokerId, DeleteTopic, RackId, RegisterProducer, SecurityProtocol, Timestamp,
     };
     use crate::machine::Machine;
     use crate::node::QUOTA_BYTES;
@@ -317,7 +385,7 @@ mod tests {
                 replicas: Some((1..=7).map(broker).collect()),
             }),
             Change::RegisterProducer(RegisterProducer { broker: broker(1), producer_id: None }),
-            alter("retention.ms", ConfigOperation::Set("1000000".parse().unwrap())),
+            alter("segment.ms", ConfigOperation::Set("1000000".parse().unwrap())),
             alter("cleanup.policy", ConfigOperation::Append("compact".parse().unwrap())),
         ]);
         let mut state = State::new();
@@ -344,6 +412,12 @@ mod tests {
         for status in [BrokerStatus::Fenced, BrokerStatus::Alive, BrokerStatus::Closed] {
             assert_eq!(apply(&mut state, &update(Some(status)))[0], 0, "{status}");
         }
+    }
+
+    #[test]
+    fn small_steps_cannot_grow_a_value_without_a_limit() {
+        let reached = |from| (from..10_000).find(|len| replacement_bytes(*len, len + 1) > 0);
+        assert_eq!([0, 256, 1_700].map(reached), [Some(256), Some(256), Some(2_048)]);
     }
 
     #[test]
