@@ -226,6 +226,13 @@ impl<M> Replicated<M> {
         epoch.is_some_and(|(id, _)| history.is_none_or(|history| id == history))
     }
 
+    /// Whether `history` is a remembered epoch.
+    #[cfg(feature = "metadata")]
+    pub(crate) fn has_epoch(&self, history: HistoryId) -> bool {
+        let History { former, current, .. } = &self.history;
+        current.is_some_and(|it| it.id == history) || former.iter().any(|it| it.id == history)
+    }
+
     /// The epoch that contains the stamp `at`. `None` if no remembered epoch contains it.
     pub fn history_at(&self, at: Timestamp) -> Option<HistoryId> {
         self.history.epoch_at(at, self.last_stamp()).map(|(id, _)| id)

@@ -6,7 +6,8 @@ use std::net::{SocketAddr, TcpStream};
 use serde_json::{Value, json};
 
 use crate::client::Request;
-use crate::cluster::{Cluster, PATIENCE};
+use crate::cluster::{Cluster, PATIENCE, Process, wait_for};
+use crate::procedure;
 
 /// An open stream of events.
 struct Stream {
@@ -34,6 +35,10 @@ impl Stream {
     fn paragraph(&mut self) -> Vec<String> {
         let lines = self.lines.by_ref().map(|line| line.expect("a line arrives"));
         lines.take_while(|line| !line.is_empty()).collect()
+    }
+
+    fn next_batch(&mut self) -> Value {
+        wait_for("a batch", || Some(self.next()).filter(|event| event.name != "progress")).data
     }
 
     fn next(&mut self) -> Event {
@@ -126,6 +131,114 @@ fn every_place_from_another_cluster_gives_a_snapshot() {
     ] {
         let first = Stream::open(present.node(1).http, &path, &headers).next();
         assert_eq!(first.name, "snapshot", "{path} {headers}");
+    }
+}
+
+#[test]
+fn a_history_counts_wherever_the_request_names_it() {
+    let [(_, foreign), (present, own)] = [(); 2].map(|()| {
+        let cluster = start(1);
+        create(&cluster, "a");
+        let polled = poll(&cluster);
+        create(&cluster, "b");
+        (cluster, polled)
+    });
+    let first = |path: &str, last: &str| {
+        let header =
+            if last.is_empty() { String::new() } else { format!("Last-Event-ID: {last}\r\n") };
+        Stream::open(present.node(1).http, &format!("/watch/{path}"), &header).next().name
+    };
+    let history_of = |polled: &Value| polled["history"].as_str().expect("a history").to_owned();
+    for (polled, expected) in [(&foreign, "snapshot"), (&own, "batch")] {
+        let (history, since) = (history_of(polled), &polled["offset"]);
+        for path in [
+            format!("0?history={history}"),
+            format!("1?history={history}&kinds=TopicRecord&fullIds=true"),
+            format!("1-{history}"),
+            format!("1-{history}?since={since}"),
+            format!("0?since={since}"),
+            format!("0?since=0&history={history}"),
+            format!("0?since={since}&history={history}"),
+            format!("0?since={since}&history={history}&allowGap=true"),
+        ] {
+            for last in ["", "0", "1"] {
+                assert_eq!(first(&path, last), expected, "{path} after {last:?}");
+            }
+            assert_eq!(first(&path, &format!("1-{}", history_of(&own))), "batch", "{path}");
+            assert_eq!(first(&path, &format!("1-{}", history_of(&foreign))), "snapshot", "{path}");
+        }
+    }
+}
+
+/// The first `N` lines of `yakt watch` with `flags`.
+fn printed<const N: usize>(cluster: &Cluster, flags: &str) -> [Value; N] {
+    let mut command =
+        procedure::yakt(cluster, &["watch", "--addr", &cluster.node(1).http.to_string()]);
+    let watch =
+        Process::start(command.args(flags.split(' ')), &cluster.directory.path().join(flags));
+    wait_for(flags, || {
+        let log = watch.log();
+        let lines = log.lines().filter_map(|line| serde_json::from_str(line).ok());
+        lines.take(N).collect::<Vec<_>>().try_into().ok()
+    })
+}
+
+#[test]
+fn the_command_prints_its_place_and_continues_only_in_that_history() {
+    let (former, present) = (start(1), start(1));
+    for name in ["a", "b"] {
+        create(&former, name);
+        create(&present, name);
+    }
+    let [first, second] = printed(&former, "--from=0");
+    for (number, between) in [" --history=", "-"].into_iter().enumerate() {
+        let after = |line: &Value| {
+            let history = line["history"].as_str().expect("a history");
+            format!("--from={}{between}{history}", line["next"])
+        };
+        assert_eq!(printed::<1>(&former, &after(&first))[0], second);
+        let [reset, objects] = printed(&present, &after(&first));
+        assert_eq!(reset["reset"], true);
+        let name = format!("later-{number}");
+        create(&present, &name);
+        let [later] = printed(&present, &after(&objects));
+        assert_eq!(later["records"][0]["fields"]["name"], name);
+    }
+}
+
+#[test]
+fn a_replay_of_a_deleted_topic_has_the_records_of_a_live_watch() {
+    let mut cluster = start(1);
+    let addr = cluster.node(1).http;
+    let mut watched = Vec::new();
+    for _ in 0..3 {
+        let topic = json!({ "name": "t", "configs": { "retention.ms": "1" } });
+        let topic = Request::post("/create_topic", &topic).ask(addr).expect(201);
+        let uuid = topic["fields"]["topicUUID"].as_str().expect("a UUID").to_owned();
+        let mut stream = Stream::open(addr, &format!("/watch/0?topicUUID={uuid}"), "");
+        let mut live = vec![stream.next_batch()];
+        let configs = json!([{ "name": "retention.ms", "operation": "SET", "value": "2" }]);
+        let alter = json!({ "resourceType": "TOPIC", "resourceName": "t", "configs": configs });
+        for request in
+            [Request::post("/alter_configs", &alter), Request::new("DELETE", "/delete_topic/t")]
+        {
+            request.ask(addr).expect(200);
+            live.push(stream.next_batch());
+        }
+        watched.push((uuid, live));
+    }
+    cluster.kill(1);
+    cluster.restart(1);
+    cluster.wait_until_ready(1);
+    for (number, (uuid, live)) in watched.iter().enumerate() {
+        let mut replay = Stream::open(addr, &format!("/watch/0?topicUUID={uuid}"), "");
+        assert_eq!([(); 3].map(|()| replay.next_batch()), live[..]);
+        if number == 0 {
+            assert_eq!(replay.next().name, "progress", "later topics have their own configs");
+        }
+        let flags =
+            format!("--topic-uuid={uuid} --kinds=ConfigRecord --from={}", live[1]["offset"]);
+        assert_eq!(printed::<1>(&cluster, &flags)[0]["records"], live[1]["records"]);
     }
 }
 

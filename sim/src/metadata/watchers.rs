@@ -1,7 +1,7 @@
 //! Tests a node with many readers that wait for changes, and with a watcher that stops reading.
 //!
 //! A node wakes its watchers and long polls a few at a time. The other scenarios have too few
-//! readers to fill that queue.
+//! readers to fill that queue. Some watchers also return with an event's id, or replay a deleted topic.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -63,13 +63,26 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     });
     let checked = readers.await.map_err(|_| Violation::liveness("the readers did not end"))?;
     checked.map_err(|what| Violation::safety(format!("watchers: {what}")))?;
-    run.finish(workload).await
+    let mut run = run.finish(workload).await?;
+
+    // This part comes last, because the checkers of the workload assume that no topic is deleted.
+    let addr = http(run.rng.random_range(1..=NODES));
+    let returning = run.cluster.world().start("returning", move |env| async move {
+        check_returning(&env, &mut Client::new(env.clone()), &addr).await
+    });
+    let checked = returning.await.map_err(|_| Violation::liveness("the watchers did not end"))?;
+    checked.map_err(|what| Violation::safety(format!("watchers: {what}")))?;
+    run.cluster.watch().violation().map_or(Ok(run), Err)
 }
 
 async fn create(writer: &mut Client, addr: &str, name: &str) -> Result<(), String> {
-    match writer.send(addr, &Request::post("/create_topic", json!({ "name": name }))).await {
-        Ok(answer) if answer.status.is_success() => Ok(()),
-        other => Err(format!("creating the topic {name} gave {other:?}")),
+    write(writer, addr, &Request::post("/create_topic", json!({ "name": name }))).await.map(drop)
+}
+
+async fn write(writer: &mut Client, addr: &str, request: &Request) -> Result<Value, String> {
+    match writer.send(addr, request).await {
+        Ok(answer) if answer.status.is_success() => Ok(answer.body),
+        other => Err(format!("{request:?} gave {other:?}")),
     }
 }
 
@@ -155,6 +168,50 @@ async fn poll(env: &SimEnv, addr: &str) -> Result<Arrivals, String> {
         offset = body["offset"].take();
     }
     Ok(arrivals)
+}
+
+/// The text that a watch receives within [`DELAY_MAX`], if it continues after the event `last`.
+async fn resume(env: &SimEnv, addr: &str, target: &str, last: u64) -> Result<String, String> {
+    let failed = |error: std::io::Error| format!("/watch/{target} failed: {error}");
+    let mut stream = rt::dial(env, addr).await.map_err(failed)?;
+    let head = format!("GET /watch/{target} HTTP/1.0\r\nLast-Event-ID: {last}\r\n\r\n");
+    stream.write_all(head.as_bytes()).await.map_err(failed)?;
+    let mut bytes = Vec::new();
+    let read = rt::timeout::<SimEnv, _>(DELAY_MAX, stream.read_to_end(&mut bytes)).await;
+    read.transpose().map_err(failed)?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Creates and deletes topics of one name. A watcher that returns afterwards must get exactly the
+/// config of its own topic. If it comes from another history, it must get a snapshot instead.
+async fn check_returning(env: &SimEnv, writer: &mut Client, addr: &str) -> Result<(), String> {
+    let client = yakt::client::Client::new(env.clone(), [addr]);
+    let mut watch = client.watch(RecordOffset::ZERO, "");
+    while let Some(event) = rt::timeout::<SimEnv, _>(DELAY_MAX, watch.next()).await {
+        event.map_err(|error| error.to_string())?;
+    }
+    let (last, history) = (watch.offset().get(), watch.history().ok_or("a watch has no history")?);
+    let mut topics = Vec::new();
+    for value in ["1001", "1002", "1003"] {
+        let topic = json!({ "name": "reused", "configs": { "retention.ms": value } });
+        let created = write(writer, addr, &Request::post("/create_topic", topic)).await?;
+        write(writer, addr, &Request::delete("/delete_topic/reused")).await?;
+        topics
+            .push((created["fields"]["topicUUID"].as_str().unwrap_or_default().to_owned(), value));
+    }
+    for (uuid, value) in topics {
+        let text =
+            resume(env, addr, &format!("0?topicUUID={uuid}&history={history}"), last).await?;
+        if text.matches("ConfigRecord").count() != 1 || !text.contains(&format!("\"{value}\"")) {
+            return Err(format!("the replay of a topic with the config {value} is {text:?}"));
+        }
+    }
+    for target in ["0?history=0123456789abcdef", "1-0123456789abcdef", "0?since=1"] {
+        if !resume(env, addr, target, last).await?.contains("\r\n\r\nevent: snapshot\n") {
+            return Err(format!("/watch/{target} continued another history at {last}"));
+        }
+    }
+    Ok(())
 }
 
 /// Opens a watch and does not read it. The node must end the stream, and say why.

@@ -122,7 +122,7 @@ impl<E: Env> Watch<E> {
 
     /// Identifies the cluster, and the leadership that wrote the last record. A node uses this
     /// value to detect an offset that was issued before the cluster was rebuilt. `None` until a
-    /// node has sent a history.
+    /// node has sent or accepted a history, and during a snapshot.
     pub fn history(&self) -> Option<&str> {
         self.history.as_deref()
     }
@@ -203,7 +203,8 @@ impl<E: Env> Watch<E> {
     /// The query string, based on the caller's filter. Once a node has sent an offset, the filter's
     /// `since` and `history` are out of date.
     fn query(&self) -> String {
-        let is_start = |part: &&str| part.starts_with("since=") || part.starts_with("history=");
+        let is_start =
+            |part: &&str| value_of("since", part).or(value_of("history", part)).is_some();
         let rest = self
             .filter
             .split('&')
@@ -258,7 +259,11 @@ impl<E: Env> Watch<E> {
         if let Some(id) = &message.id {
             let offset = id.split_once('-').map_or(id.as_str(), |(offset, _)| offset);
             let id: u64 = offset.parse().map_err(|error| invalid(&error))?;
-            self.has_place = true;
+            if !std::mem::replace(&mut self.has_place, true) {
+                // The node has accepted the caller's history, and may be unable to name a later one.
+                let named = self.filter.split('&').find_map(|part| value_of("history", part));
+                self.history = named.map(str::to_owned);
+            }
             self.offset = id.try_into().map_err(|error| invalid(&error))?;
         }
         self.history = history.or(self.history.take());
@@ -267,6 +272,7 @@ impl<E: Env> Watch<E> {
             "objects" => Event::Objects(records),
             "snapshot" => {
                 self.is_partial = true;
+                self.history = None;
                 Event::Snapshot
             }
             "ready" => {
@@ -278,6 +284,11 @@ impl<E: Env> Watch<E> {
     }
 }
 
+/// The value in a `part` of a query, if it has this `name`. Nodes accept a name in any case.
+fn value_of<'a>(name: &str, part: &'a str) -> Option<&'a str> {
+    part.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case(name)).map(|(_, value)| value)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -285,6 +296,16 @@ mod tests {
 
     fn message(event: &str, id: Option<&str>, data: &str) -> Message {
         Message { event: event.to_owned(), id: id.map(str::to_owned), data: data.to_owned() }
+    }
+
+    #[test]
+    fn the_callers_history_lasts_until_a_snapshot() {
+        let client = Client::new(TokioEnv, ["a:1"]);
+        let mut watch = client.watch(RecordOffset::ZERO, "Since=17.5&History=2a");
+        watch.take(&message("progress", Some("9"), r#"{"history":null}"#)).unwrap();
+        assert_eq!(watch.query(), "history=2a");
+        watch.take(&message("snapshot", Some("0"), "{}")).unwrap();
+        assert_eq!((&*watch.query(), watch.history()), ("", None));
     }
 
     #[test]

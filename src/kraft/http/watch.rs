@@ -140,7 +140,8 @@ pub(super) async fn watch<E: Env>(
     };
     let last = headers.get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()));
     let last = last.map(|last| id("Last-Event-ID", &last)).transpose()?;
-    let feed = match service.feed(query.start(id("offset", &offset)?, last)).await {
+    let (start, origin) = query.start(id("offset", &offset)?, last);
+    let feed = match service.feed_from(start, origin).await {
         Ok(feed) => feed,
         Err(error) => return Ok(events::refusal(&headers, error.into())),
     };

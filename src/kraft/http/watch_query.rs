@@ -10,7 +10,7 @@ use super::mgmt::history;
 use crate::http::extract::integer;
 use crate::kraft::api::uuids;
 use crate::kraft::metadata::{Record, RecordOffset, Timestamp, Uuid};
-use crate::kraft::service::{FeedStart, Selection};
+use crate::kraft::service::{FeedStart, Origin, Selection};
 use crate::machine::HistoryId;
 use crate::quote::quoted;
 
@@ -101,13 +101,23 @@ impl std::fmt::Display for EventId {
 
 impl WatchQuery {
     /// The start of a stream with the id `path` in its path, and `last` in `Last-Event-ID`.
-    pub(super) fn start(&self, path: EventId, last: Option<EventId>) -> FeedStart {
+    pub(super) fn start(
+        &self,
+        path: EventId,
+        last: Option<EventId>,
+    ) -> (FeedStart, Option<Origin>) {
+        // A browser that reconnects repeats its URL, so the history in its last id is newer. A plain
+        // id must be from the epoch in the URL: a later epoch may have replaced its records.
+        let history = last.and_then(|id| id.1).or(path.1).or(self.history);
+        let (origin, allows_gap) = (history.map(Origin::Epoch), self.allow_gap == Some(true));
         match (last, self.since) {
-            // A browser that reconnects repeats the query, which is older than its last event.
-            (Some(EventId(offset, history)), _) => FeedStart::Offset(offset, history),
-            (None, Some(since)) if self.allow_gap == Some(true) => FeedStart::Recent(since),
-            (None, Some(since)) => FeedStart::After(since, self.history),
-            (None, None) => FeedStart::Offset(path.0, path.1.or(self.history)),
+            (Some(EventId(offset, _)), since) => {
+                let began = since.filter(|_| !allows_gap).map(Origin::Time);
+                (FeedStart::Offset(offset, history), origin.or(began))
+            }
+            (None, Some(since)) if allows_gap => (FeedStart::Recent(since), origin),
+            (None, Some(since)) => (FeedStart::After(since, self.history), origin),
+            (None, None) => (FeedStart::Offset(path.0, history), origin),
         }
     }
 

@@ -27,6 +27,24 @@ pub enum FeedStart {
     Recent(Timestamp),
 }
 
+/// A sign of a reader's history, beside its [`FeedStart`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Origin {
+    /// The reader has met this epoch.
+    Epoch(HistoryId),
+    /// The reader began after this cluster time.
+    Time(Timestamp),
+}
+
+impl Origin {
+    fn is_in(self, state: &Replicated<State>) -> bool {
+        match self {
+            Self::Epoch(history) => state.has_epoch(history),
+            Self::Time(time) => time == Timestamp::ZERO || state.has_issued(time, None),
+        }
+    }
+}
+
 /// The next thing that a reader must take.
 pub enum News<E: Env> {
     /// The reader's objects are from another history. It discards them. All records follow.
@@ -74,6 +92,15 @@ impl<E: Env> Service<E> {
     ///
     /// See [`ReadError`].
     pub async fn feed(&self, start: FeedStart) -> Result<Feed<E>, ReadError> {
+        self.feed_from(start, None).await
+    }
+
+    /// Like [`feed`](Self::feed). A reader with a foreign `origin` discards its objects first.
+    pub(crate) async fn feed_from(
+        &self,
+        start: FeedStart,
+        origin: Option<Origin>,
+    ) -> Result<Feed<E>, ReadError> {
         // The reader may come from a node that is further ahead. A linearizable read waits until
         // this node has caught up.
         let view = match start {
@@ -81,7 +108,14 @@ impl<E: Env> Service<E> {
             _ => self.read(Consistency::Linearizable).await?,
         };
         let (waiter, loss) = (self.0.room.enter(), self.0.contact.subscribe(self.node()));
-        Ok(Feed { service: self.clone(), waiter, loss, place: place(&view.state, start) })
+        let is_foreign = origin.is_some_and(|origin| !origin.is_in(&view.state));
+        let has_all = view.state.batches_from(RecordOffset::ZERO).is_some();
+        let place = match place(&view.state, start) {
+            Place::At(RecordOffset::ZERO) if is_foreign && has_all => Place::Earlier,
+            Place::At(_) if is_foreign => Place::Lost,
+            place => place,
+        };
+        Ok(Feed { service: self.clone(), waiter, loss, place })
     }
 }
 

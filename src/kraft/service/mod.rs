@@ -56,6 +56,7 @@ mod write;
 
 pub use self::brokers::BrokerLoad;
 pub use self::error::ServiceError;
+pub(crate) use self::feed::Origin;
 pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 pub use self::partitions::{PartitionPage, PartitionQuery};
 pub use self::poll::{Poll, Polled};

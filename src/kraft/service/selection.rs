@@ -53,10 +53,7 @@ fn belongs_to(state: &State, record: &Record, uuid: &Uuid) -> bool {
         Record::Partition(partition) => partition.fields.topic == *uuid,
         Record::RemoveTopic(topic) => topic.fields.uuid == *uuid,
         Record::Config(config) => match &config.fields.resource {
-            // An earlier topic may have had the same name. Its configs are older than this topic.
-            ConfigResource::Topic(name) => state.topic(uuid).is_some_and(|topic| {
-                topic.fields.name == *name && topic.timestamp <= config.timestamp
-            }),
+            ConfigResource::Topic(name) => state.had_name(uuid, name, config.timestamp),
             ConfigResource::Broker(_) => false,
         },
         _ => false,

@@ -11,7 +11,7 @@ use yakt::api::{
 use yakt::client::{Client, ClientError};
 use yakt::env::rt;
 use yakt::metadata::{
-    BrokerId, ConfigResource, PartitionId, RecordOffset, State, Timestamp, TopicName, Uuid,
+    BrokerId, ConfigResource, PartitionId, Record, RecordOffset, State, Timestamp, TopicName, Uuid,
 };
 
 use super::plan::{Action, PARTITIONS, Planned, SCRATCH};
@@ -263,9 +263,14 @@ impl Player {
             let Some(state) = self.fleet.cluster.latest_state() else { return };
             let state = machine::<State>(state.as_ref());
             let batches = state.batches_from(state.offset_after(Timestamp::ZERO));
-            let starts: Vec<_> = batches.into_iter().flatten().map(|batch| batch.offset).collect();
-            let topic =
-                state.topics().nth(topic % 8).map(|it| format!("topicUUID={}", it.fields.uuid));
+            let batches: Vec<_> = batches.into_iter().flatten().collect();
+            let starts: Vec<_> = batches.iter().map(|batch| batch.offset).collect();
+            let deleted = batches.iter().rev().filter_map(|batch| match batch.records().next() {
+                Some(Record::RemoveTopic(removal)) => Some(removal.fields.uuid),
+                _ => None,
+            });
+            let mut topics = deleted.take(2).chain(state.topics().map(|it| it.fields.uuid));
+            let topic = topics.nth(topic % 10).map(|uuid| format!("topicUUID={uuid}"));
             let filter = KINDS.get(kinds % 6).map(|kinds| format!("kinds={kinds}"));
             let filter: Vec<_> = filter.into_iter().chain(topic).collect();
             (starts.iter().rev().nth(back).copied().unwrap_or_default(), filter.join("&"))

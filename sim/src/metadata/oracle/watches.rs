@@ -15,9 +15,8 @@ struct Filter<'a> {
     topic: Option<&'a str>,
     /// The record that created `topic`.
     created: Option<&'a Value>,
-    /// Whether `topic` is deleted during the run. A node that knows of the deletion omits the
-    /// topic's configs, so the configs of such a topic are not judged.
-    is_deleted: bool,
+    /// The record that deleted `topic`. Later configs under its name belong to another topic.
+    removed: Option<&'a Value>,
 }
 
 impl Filter<'_> {
@@ -27,21 +26,19 @@ impl Filter<'_> {
             fields["resourceType"] == "TOPIC"
                 && fields["resourceName"] == created["fields"]["name"]
                 && record["timestamp"].as_f64() >= created["timestamp"].as_f64()
+                && self
+                    .removed
+                    .is_none_or(|it| record["timestamp"].as_f64() < it["timestamp"].as_f64())
         };
         let is_of = |topic| fields["topicUUID"] == topic || self.created.is_some_and(is_own_config);
         self.kinds.is_none_or(|kinds| kinds.split(',').any(|kind| record["name"] == kind))
             && self.topic.is_none_or(is_of)
     }
 
-    fn is_judged(&self, record: &Value) -> bool {
-        !self.is_deleted || record["name"] != "ConfigRecord"
-    }
-
     /// Compares the records that were `sent` with the selected ones among `all`.
     fn compare(&self, what: &str, sent: &[Value], all: &[Value]) -> Checked {
-        let sent: Vec<_> = sent.iter().filter(|it| self.is_judged(it)).cloned().collect();
-        let due = all.iter().filter(|it| self.is_judged(it) && self.selects(it));
-        same_items(what, &sent, &due.cloned().collect::<Vec<_>>())
+        let due = all.iter().filter(|it| self.selects(it));
+        same_items(what, sent, &due.cloned().collect::<Vec<_>>())
     }
 }
 
@@ -114,8 +111,8 @@ impl Oracle {
             let topic = topic?;
             records.find(|it| it["name"] == name && it["fields"]["topicUUID"] == topic)
         };
-        let (created, is_deleted) = (find("TopicRecord"), find("RemoveTopicRecord").is_some());
-        Filter { kinds: parameter(exchange, "kinds"), topic, created, is_deleted }
+        let (created, removed) = (find("TopicRecord"), find("RemoveTopicRecord"));
+        Filter { kinds: parameter(exchange, "kinds"), topic, created, removed }
     }
 
     /// The commands with records at `offset` or later.

@@ -165,6 +165,7 @@ impl State {
                 let RemoveTopicRecord { uuid, name, .. } = &removed.fields;
                 if let Some(topic) = self.topics.number(uuid) {
                     self.partitions.remove_some(topic, usize::MAX);
+                    self.kept.note_removal(self.topics[topic].clone(), removed.timestamp);
                 }
                 self.configs.replay_removal(name);
                 self.topics.replay_removal(removed.clone());

@@ -38,14 +38,15 @@ const kinds = [
 const isAtCapacity = (items: Item[]): boolean =>
   items.length >= KEPT_MAX || (items.length > 0 && items.at(-1)!.recordsBefore - items[0]!.recordsBefore >= RECORDS_MAX);
 
-const pathOf = (next: number | null, since: number, kind: string) => {
-  const parameters = new URLSearchParams();
+const pathOf = (next: string | null, since: number, kind: string) => {
+  // A full id contains the history, so a rebuilt cluster reports a gap.
+  const parameters = new URLSearchParams({ fullIds: "true" });
   if (next === null) {
     parameters.set("since", since.toFixed(3));
     parameters.set("allowGap", "true");
   }
   if (kind) parameters.set("kinds", kind);
-  const query = parameters.size ? `?${parameters}`.replaceAll("%2C", ",") : "";
+  const query = `?${parameters}`.replaceAll("%2C", ",");
   return `/watch/${next ?? 0}${query}`;
 };
 
@@ -82,7 +83,7 @@ export function Changes() {
   const isFull = (items: Item[]) => isAtCapacity(items) && items[0]!.offset >= (anchor.value ?? Infinity);
 
   useEffect(() => {
-    let [disconnect, timer, closed, next]: [(() => void) | null, number, boolean, number | null] = [null, 0, false, null];
+    let [disconnect, timer, closed, next]: [(() => void) | null, number, boolean, string | null] = [null, 0, false, null];
     kept.current = [];
     forgetRecords();
     setLive(true);
@@ -113,7 +114,7 @@ export function Changes() {
     };
     const again = () => { disconnect?.(); disconnect = null; setConnected(false); clearTimeout(timer); timer = setTimeout(connect, RETRY_MS); };
     const onEvent = ({ name, data, id }: StreamEvent) => {
-      if (name === "batch" || name === "ready") next = Number(id);
+      if (name === "batch" || name === "ready") next = id ?? null;
       // One batch after another, because the words depend on the order.
       if (name === "batch") work = work.then(() => keep(JSON.parse(data)));
       // The node no longer has the changes after `next`. The objects that it sends instead are not changes.
