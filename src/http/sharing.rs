@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use crate::env::{Env, rt};
 use crate::probe::buggify;
@@ -32,6 +32,10 @@ const SLICE: Duration = Duration::from_millis(10);
 const RENEWAL: Duration = Duration::from_millis(2);
 
 const _: () = assert!(RENEWAL.as_millis() < SLICE.as_millis(), "a used slice must be renewed");
+
+/// Largest number of connections that a new slice wakes. They run in a row, so their commands share
+/// a batch of the log.
+const WOKEN_MAX: usize = 256;
 
 /// Largest number of steps of one listener on other threads. With two, one request cannot hold up
 /// all others.
@@ -70,6 +74,7 @@ pub(crate) async fn step_aside(is_large: bool) {
 pub(crate) struct Sharing {
     /// The used part of the present slice.
     used: Mutex<Duration>,
+    renewed: Notify,
     /// Keeps the connections that wait for a new slice in order.
     line: Semaphore,
     threads: Semaphore,
@@ -77,8 +82,8 @@ pub(crate) struct Sharing {
 
 impl Sharing {
     pub(crate) fn new() -> Arc<Self> {
-        let (line, threads) = (Semaphore::new(1), Semaphore::new(THREADS_MAX));
-        Arc::new(Self { used: Mutex::default(), line, threads })
+        let (line, threads) = (Semaphore::new(WOKEN_MAX), Semaphore::new(THREADS_MAX));
+        Arc::new(Self { used: Mutex::default(), renewed: Notify::new(), line, threads })
     }
 
     /// Starts the task of a connection.
@@ -129,15 +134,22 @@ impl Sharing {
     /// Waits until the slice has time left.
     async fn turn(&self) -> Option<SemaphorePermit<'_>> {
         let is_used_up = || *self.used.lock() >= SLICE;
+        // The connections that have waited go first.
+        if !is_used_up() && self.line.available_permits() < WOKEN_MAX {
+            rt::yield_now().await;
+        }
         if !is_used_up() {
             return None;
         }
         // The semaphore is never closed.
-        let first = self.line.acquire().await.ok();
-        while is_used_up() {
-            rt::yield_now().await;
+        let place = self.line.acquire().await.ok();
+        loop {
+            let renewed = self.renewed.notified();
+            if !is_used_up() {
+                return place;
+            }
+            renewed.await;
         }
-        first
     }
 
     fn charge<E: Env>(self: &Arc<Self>, time: Duration) {
@@ -152,6 +164,7 @@ impl Sharing {
             rt::detach::<E>(async move {
                 rt::yield_now().await;
                 *this.used.lock() = Duration::ZERO;
+                this.renewed.notify_waiters();
             });
         }
     }
