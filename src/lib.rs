@@ -55,7 +55,7 @@
 //! These features are on by default. A program that embeds a node usually needs only `http`:
 //!
 //! ```toml
-//! yakt = { version = "0.2", default-features = false, features = ["http"] }
+//! yakt = { version = "0.4", default-features = false, features = ["http"] }
 //! ```
 //!
 //! | feature | adds | needs |

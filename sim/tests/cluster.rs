@@ -204,6 +204,24 @@ fn settle_returns_a_violation_that_was_found_before() {
     assert_eq!(settled, Err(broken));
 }
 
+#[test]
+fn a_node_reports_its_disk_only_while_it_is_slow_or_hung() {
+    with_three(|cluster| async move {
+        for (millis, is_slow) in [(20, false), (70, true), (1, false), (600_000, true)] {
+            let latency = Duration::from_millis(millis);
+            cluster.world().disk(&host(2)).set_latency(latency..latency);
+            rt::sleep::<SimEnv>(Duration::from_secs(20)).await;
+            for id in [2, 3] {
+                let asked = cluster.world().start("client", move |env| async move {
+                    Client::new(env).send(&http(id), &Request::get("/cluster")).await
+                });
+                let problems = asked.await.unwrap().unwrap().body["problems"].to_string();
+                assert_eq!(problems.contains("slow disk"), is_slow && id == 2, "{millis} ms");
+            }
+        }
+    });
+}
+
 /// The founder of a cluster of 0.2.0 returns with the new program. It has applied no command, so it
 /// asks whether it must still activate a version. No entry reaches it until it is removed.
 #[test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::Node;
 use super::clock::wall;
 use super::member::Member;
-use super::timing::CLOCK_LEAD_MAX;
+use super::timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE};
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 
@@ -21,6 +21,12 @@ const ROOM_BYTES_MIN: u64 = 1_024;
 /// A refused write is reported for at most this long. Monitors usually check every minute.
 const REFUSAL_MEMORY: Duration = Duration::from_mins(10);
 
+/// A disk is slow if most of its recent syncs took this long. A rotating disk needs 10 to 30 ms.
+const SLOW_SYNC: Duration = Duration::from_millis(50);
+
+/// A single sync is reported once it has taken this long. Writes have timed out by then.
+const HUNG_SYNC: Duration = REQUEST_DEADLINE;
+
 impl<E: Env, M: Machine> Node<E, M> {
     /// The conditions of this node that need an operator, such as a full quota. Each is a sentence
     /// whose wording may change. The call measures the state, as a scrape of the metrics does.
@@ -29,6 +35,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let mut problems = Vec::new();
         if let Some(member) = self.member() {
             problems.extend(member.full_quota());
+            problems.extend(member.slow_disk());
             problems.extend(member.wrong_clocks());
             problems.extend(member.rivals.problem());
         }
@@ -64,6 +71,18 @@ impl<E: Env, M: Machine> Member<E, M> {
             "the quota is {condition}: the state takes {size} of {quota} bytes; delete data, or \
              raise --quota on every node"
         ))
+    }
+
+    fn slow_disk(&self) -> Option<String> {
+        let pace = self.log.writer().pace();
+        let sync = pace.pending.filter(|age| *age >= HUNG_SYNC).unwrap_or(pace.usual());
+        (sync >= SLOW_SYNC).then(|| {
+            format!(
+                "slow disk: a sync takes {} ms; move --data to a faster disk, or take other load \
+                 off it",
+                sync.as_millis()
+            )
+        })
     }
 
     /// Only the leader knows the clocks of the others.

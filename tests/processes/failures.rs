@@ -1,5 +1,6 @@
 //! Nodes are killed, stopped and started again. Acknowledged writes must survive.
 
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
@@ -47,6 +48,35 @@ fn no_acknowledged_write_is_lost_when_all_nodes_are_killed() {
     for node in cluster.nodes() {
         assert_eq!(node.cluster().expect("an answer")["clusterId"], cluster_id);
     }
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs LD_PRELOAD")]
+fn nodes_on_slow_disks_elect_a_leader_and_health_names_the_disks() {
+    let files = crate::scratch::Directory::new(crate::scratch_dir());
+    let (library, delay) = (files.path().join("slow_sync.so"), files.path().join("delay"));
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/processes/slow_sync.c");
+    let built = Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).status();
+    assert!(built.expect("a C compiler").success());
+    let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 5);
+    for id in 1..=5 {
+        let mut command = cluster.command(id);
+        command.env("LD_PRELOAD", &library).env("SLOW_SYNC", &delay);
+        cluster.run(id, command);
+    }
+    cluster.wait_until_whole();
+    let mut ledger = Ledger::new();
+    for millis in [70, 500] {
+        std::fs::write(&delay, vec![0; millis]).expect("a scratch file");
+        cluster.kill(cluster.leader());
+        let leader = cluster.leader();
+        write(&cluster, leader, &format!("after-{millis}"), &mut ledger);
+        let addr = cluster.node(leader).http.to_string();
+        let health = Command::new(crate::yakt()).args(["health", &addr]).output().expect("a run");
+        let text = String::from_utf8_lossy(&health.stdout);
+        assert!(text.contains(&format!("node {leader}: slow disk")), "{text}");
+    }
+    assert_kept(&cluster, &ledger);
 }
 
 #[test]
