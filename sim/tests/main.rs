@@ -20,3 +20,7 @@ mod runner;
 mod subject;
 mod time_limits;
 mod workload;
+
+/// As in the program `sim`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -23,12 +23,16 @@ use yakt_sim::play;
 use yakt_sim::runner::{Piece, Seeds, child};
 use yakt_sim::suite::{Suite, is_long, schedules};
 
+/// As in the program `sim`.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The directory of the schedules.
 const SCHEDULES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/schedules");
 
-/// The number of seeds for each scenario. It is small, so that a newcomer's first `cargo test` is
-/// short.
-const SEEDS: u64 = 2;
+/// The number of seeds for each scenario. A fixed seed only repeats a known run, so CI sweeps fresh
+/// ones instead.
+const SEEDS: u64 = 1;
 
 /// A long run takes about as much time as this many others.
 const LONG_RUN: u64 = 5;

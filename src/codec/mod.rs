@@ -124,11 +124,11 @@ pub(crate) fn encode_in_pieces_as<T: Serialize + ?Sized, E>(
     format: u8,
     value: &T,
     piece_bytes: usize,
-    take: impl FnMut(&[u8]) -> Result<(), E>,
+    mut take: impl FnMut(&[u8]) -> Result<(), E>,
 ) -> Result<(), E> {
     let mut failed = None;
-    let pieces =
-        Pieces { piece: vec![0; piece_bytes.max(1)], filled: 0, take, failed: &mut failed };
+    let take = &mut |piece: &[u8]| take(piece).map_err(|error| failed = Some(error));
+    let pieces = Pieces { piece: vec![0; piece_bytes.max(1)], filled: 0, take };
     match (postcard::serialize_with_flavor(&(format, value), pieces), failed) {
         (_, Some(failed)) => Err(failed),
         (Ok(()), None) => Ok(()),
@@ -137,15 +137,15 @@ pub(crate) fn encode_in_pieces_as<T: Serialize + ?Sized, E>(
 }
 
 /// A postcard output that collects bytes into pieces.
-struct Pieces<'a, F, E> {
+struct Pieces<'a> {
     piece: Vec<u8>,
     /// The number of bytes in `piece` that are in use.
     filled: usize,
-    take: F,
-    failed: &'a mut Option<E>,
+    /// Not generic, because each type of flavor compiles the whole state's encoding again.
+    take: &'a mut dyn FnMut(&[u8]) -> Result<(), ()>,
 }
 
-impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<'_, F, E> {
+impl Pieces<'_> {
     /// Writes bytes that do not fit into the present piece.
     #[cold]
     fn overflow(&mut self, mut bytes: &[u8]) -> postcard::Result<()> {
@@ -165,14 +165,11 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<'_, F, E> {
     fn hand_over(&mut self) -> postcard::Result<()> {
         let taken = (self.take)(&self.piece[..self.filled]);
         self.filled = 0;
-        taken.map_err(|failed| {
-            *self.failed = Some(failed);
-            postcard::Error::SerializeBufferFull
-        })
+        taken.map_err(|()| postcard::Error::SerializeBufferFull)
     }
 }
 
-impl<F: FnMut(&[u8]) -> Result<(), E>, E> postcard::ser_flavors::Flavor for Pieces<'_, F, E> {
+impl postcard::ser_flavors::Flavor for Pieces<'_> {
     type Output = ();
 
     #[inline]

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use super::command::{self, Instruction};
 use super::history::History;
@@ -18,6 +18,9 @@ use super::{
     Progress, Proposal, STAMP_MAX_MICROS, Timestamp, Version,
 };
 use crate::codec::{self, DecodeError, Parts};
+
+/// A digest hashes the state in pieces of this size, so it needs no copy of it.
+const DIGEST_PIECE_BYTES: usize = 4_096;
 
 /// A [`Machine`] with cluster time, a history and an idempotency table. Dereferences to the
 /// machine.
@@ -332,7 +335,12 @@ impl<M: Machine> Replicated<M> {
     /// even if one of them started from the other's snapshot. Computing it costs as much as a
     /// snapshot.
     pub fn digest(&self) -> u64 {
-        xxh3_64(&self.encode())
+        let mut hash = Xxh3Default::new();
+        let Ok(()) = self.encode_in_pieces(DIGEST_PIECE_BYTES, |piece| {
+            hash.update(piece);
+            Ok::<_, std::convert::Infallible>(())
+        });
+        hash.digest()
     }
 
     fn check_envelope(&self) -> Result<(), String> {

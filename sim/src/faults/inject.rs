@@ -12,6 +12,7 @@ use super::stage::Stage;
 use super::{Fault, Planned};
 use crate::record::hosts::{client_host, host};
 use crate::world::env::SimEnv;
+use crate::world::runtime::spawn;
 
 /// The task of a fault, with the fault's time.
 pub(super) type Playing = (u64, madsim::task::JoinHandle<()>);
@@ -41,7 +42,7 @@ impl Stage {
             if time > rt::now::<SimEnv>() {
                 rt::sleep::<SimEnv>(time - rt::now::<SimEnv>()).await;
             }
-            playing.push((at, madsim::task::spawn(self.clone().act(fault))));
+            playing.push((at, spawn(self.clone().act(fault))));
         }
         playing
     }

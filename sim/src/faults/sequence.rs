@@ -13,6 +13,7 @@ use crate::cluster::service::Pinned;
 use crate::record::coverage::Site;
 use crate::record::steps::StepKind;
 use crate::world::env::SimEnv;
+use crate::world::runtime::spawn;
 
 /// Longest time that a sequence waits for a step, in heartbeat intervals. It is long enough for
 /// about twenty elections.
@@ -80,7 +81,7 @@ impl Stage {
     /// Injects `fault` in the background. The enclosing top-level fault does not end until `fault`
     /// has ended.
     pub(super) fn inject_meanwhile(&self, fault: Fault) {
-        let injected = madsim::task::spawn(self.clone().inject_boxed(fault));
+        let injected = spawn(self.clone().inject_boxed(fault));
         self.background.lock().push(injected);
     }
 

@@ -25,7 +25,7 @@ use crate::record::recording::Recording;
 use crate::record::{Outcome, Summary, Verdict, Violation, probes};
 use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
-use crate::world::runtime::simulate;
+use crate::world::runtime::{simulate, spawn};
 use crate::world::{World, WorldConfig};
 
 mod elect_write_read;
@@ -245,7 +245,7 @@ pub(crate) fn play_full(
 async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -> Outcome {
     let started = rt::now::<SimEnv>();
     let (service, cluster) = (run.service, run.cluster.clone());
-    let counting = madsim::task::spawn(count_connections(cluster.clone()));
+    let counting = spawn(count_connections(cluster.clone()));
     let played = match (schedule, script) {
         (Some(schedule), _) => {
             let settings = &schedule.released.settings;

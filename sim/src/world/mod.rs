@@ -223,12 +223,12 @@ impl World {
         });
         self.trace.record(format_args!("start {name}#{start}"));
         let world = self.clone();
-        node.spawn(async move {
+        node.spawn(futures_util::FutureExt::boxed(async move {
             let output = main(env).await;
             world.trace.record(format_args!("exit {name}#{start}"));
             world.end_process(&name);
             output
-        })
+        }))
     }
 
     /// Kills the process on `host` as `kill -9` does. The host's kernel keeps running and closes

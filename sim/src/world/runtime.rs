@@ -49,6 +49,13 @@ impl fmt::Debug for SimRuntime {
     }
 }
 
+/// Starts a task. The box lets all tasks with one type of output share the executor's code.
+pub(crate) fn spawn<T: Send + 'static>(
+    future: impl Future<Output = T> + Send + 'static,
+) -> madsim::task::JoinHandle<T> {
+    madsim::task::spawn(futures_util::FutureExt::boxed(future))
+}
+
 /// Runs one simulation of `seed` until `main` ends. The simulation has its own thread, because
 /// madsim seeds the thread's hash maps.
 ///
@@ -180,7 +187,7 @@ impl AsyncRuntime for SimRuntime {
             // madsim forgets finished tasks when it counts them.
             madsim::runtime::Handle::current().metrics().num_tasks();
         }
-        madsim::task::spawn(future)
+        spawn(future)
     }
 
     fn sleep(duration: Duration) -> SimSleep {

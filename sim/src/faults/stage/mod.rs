@@ -29,6 +29,7 @@ use crate::world::World;
 use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
 use crate::world::rng::SeededRng;
+use crate::world::runtime::spawn;
 
 pub(crate) mod upgrade;
 
@@ -140,17 +141,17 @@ pub(crate) async fn play_full(
     stage.majority_time();
     stage.settings.set_clocks(cluster.world());
     let attendants = [
-        madsim::task::spawn(stage.clone().supervise()),
-        madsim::task::spawn(stage.clone().replace_rotten()),
-        madsim::task::spawn(stage.clone().probe()),
-        madsim::task::spawn(stage.clone().watch_time()),
+        spawn(stage.clone().supervise()),
+        spawn(stage.clone().replace_rotten()),
+        spawn(stage.clone().probe()),
+        spawn(stage.clone().watch_time()),
     ];
     let workload = Workload::play(service, cluster, clients);
     let starting = stage.clone().start_faults(begun, faults, schedule.later_faults);
-    let starting = madsim::task::spawn(starting);
+    let starting = spawn(starting);
     let upgrading = upgrades.then(|| {
         let upgrader = Upgrader { stage: stage.clone(), rng: SeededRng::new(seed) };
-        (0, madsim::task::spawn(upgrader.run()))
+        (0, spawn(upgrader.run()))
     });
     stage.sleep_until_over().await?;
     stage.mend();

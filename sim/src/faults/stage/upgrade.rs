@@ -27,6 +27,7 @@ use crate::record::Violation;
 use crate::record::hosts::http;
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
+use crate::world::runtime::spawn;
 
 /// The name of the scenario.
 pub(crate) const NAME: &str = "upgrade";
@@ -218,7 +219,7 @@ impl Upgrader {
     fn replace(&mut self) -> madsim::task::JoinHandle<()> {
         let (stage, id, is_previous) = (self.stage.clone(), self.any_node(), self.one_in(2));
         let [early, away, stay] = [300, 300, 3_000].map(|most| self.rng.random_range(0..most));
-        madsim::task::spawn(async move {
+        spawn(async move {
             stage.wait(early).await;
             if stage.is_over() {
                 return;
