@@ -202,12 +202,12 @@ fn one_cluster_serves_whatever_the_sources_ids_lists_and_start_times() {
             site.wipe(4);
             site.start(4, &[1, 2, 3]);
             for (_, at, id) in plan {
-                site.start_as(at, id, &Vec::from_iter((1..=3).filter(|_| draw(2) == 0)));
+                site.start_as(at, id, &(1..=3).filter(|_| draw(2) == 0).collect::<Vec<_>>());
                 pass(draw(2) * draw(2_500)).await;
             }
             let serving = site.serving(&[1, 2, 3]).await;
             assert_eq!(serving.len(), 1, "{serving:?} {:?}", site.ends);
-            let losers = Vec::from_iter((1..=3).filter(|at| *at != serving[0]));
+            let losers = (1..=3).filter(|at| *at != serving[0]).collect::<Vec<_>>();
             site.expect(&[serving[0], 4], &losers).await;
         });
     }
@@ -276,7 +276,9 @@ fn after_a_partition_only_the_earliest_grown_cluster_serves() {
         site.world.net().partition(&[&["n1"], &["n2", "n4", "n5"], &["n3", "n6", "n7"]]);
         for (first, others) in [(1, &[][..]), (3, &[6, 7]), (2, &[4, 5])] {
             site.start(first, &[]);
-            others.iter().for_each(|at| site.start(*at, &[first]));
+            for at in &others {
+                site.start(*at, &[first]);
+            }
             pass(1_000).await;
         }
         assert_eq!(site.serving(&[1, 4, 5, 6, 7]).await, [1, 4, 5, 6, 7]);

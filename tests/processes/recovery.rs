@@ -208,7 +208,7 @@ fn one_backup_on_three_nodes_gives_one_cluster() {
         assert!(cluster.node(id).log().contains(&remedy));
         assert_eq!(inspect(&cluster, &format!("restored-{id}"))["node"], id);
     }
-    let addrs = Vec::from_iter(cluster.nodes().iter().map(|it| it.http.to_string())).join(",");
+    let addrs = cluster.nodes().iter().map(|it| it.http.to_string()).collect::<Vec<_>>().join(",");
     refuses(&cluster, &["health", &addrs], "has not joined the restored");
     losers.for_each(|id| start(&mut cluster, id, "empty"));
     cluster.wait_until_whole();
