@@ -67,7 +67,7 @@ fn problem(error: &hyper::Error) -> Problem {
         );
         return Problem::new(Code::HEAD_TOO_LARGE, detail);
     }
-    let detail = format!("the request is not valid HTTP/1.1 without TLS: {error}");
+    let detail = format!("the request is not valid HTTP/1.1: {error}");
     Problem::new(Code::MALFORMED_HEAD, detail)
 }
 

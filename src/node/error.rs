@@ -72,7 +72,7 @@ pub enum RunError {
         "this node does not serve: its cluster {own} was restored or recovered, but {addr} belongs \
          to another cluster with the same data, {other}. Restore or recover only one node. To join \
          that cluster, move this data directory away, and start with an empty directory and -e \
-         ID/{addr}; writes that only this directory has are not taken over. To keep this directory \
+         {addr}; writes that only this directory has are not taken over. To keep this directory \
          instead, stop all nodes of that cluster for good, run `yakt recover` on this directory, \
          and start again"
     )]

@@ -204,7 +204,7 @@ fn one_backup_on_three_nodes_gives_one_cluster() {
     let losers = (1..=3).filter(|id| *id != winner);
     for id in losers.clone() {
         assert_eq!(cluster.wait(id).code(), Some(1));
-        let remedy = format!("an empty directory and -e ID/{}", cluster.node(winner).raft);
+        let remedy = format!("an empty directory and -e {}", cluster.node(winner).raft);
         assert!(cluster.node(id).log().contains(&remedy));
         assert_eq!(inspect(&cluster, &format!("restored-{id}"))["node"], id);
     }
