@@ -27,12 +27,12 @@
 //! | `quota`, `ledger` | the limit on the size of the state |
 //! | `periodic` | regular work, most of it the leader's |
 //! | `leadership/` | the leader, the proof of its leadership, stalled leaders, handover |
-//! | `membership/` | founding, joining, moving and removal of nodes |
+//! | `membership/`, `rivalry` | founding, joining, moving and removal of nodes; other clusters with the same data |
 //! | `clock` | cluster time, and leaders with wrong clocks |
 //! | `peers` | reachability and names of the other members |
 //! | `versions/` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
-//! | `tokens` | the tokens of HTTP clients |
+//! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
 //! | `timing` | durations that depend on each other |
 
@@ -66,6 +66,7 @@ mod quota;
 mod read;
 mod readiness;
 mod requests;
+mod rivalry;
 mod run;
 mod service;
 mod setup;

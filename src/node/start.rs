@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::error::RunError;
 use super::member::{Member, MemberParts, TaskState};
-use super::membership::Rivals;
+use super::rivalry::Rivals;
 use super::service::ServiceSlot;
 use super::setup::Setup;
 use crate::env::{Env, rt};
@@ -12,8 +12,8 @@ use crate::machine::Machine;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::config::raft_config;
 use crate::raft::core_log::CoreLog;
-use crate::raft::election::Election;
 use crate::raft::network::Network;
+use crate::raft::network::election::Election;
 use crate::raft::network::server::LeaderHeard;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::storage::{Identity, OpenError, Store};

@@ -12,7 +12,7 @@ use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use tokio::sync::watch;
 
 use super::config::PURGE_PATIENCE;
-use super::election::Election;
+use super::network::election::Election;
 use super::storage::LogStore;
 use super::types::{Ballot, EntryId, LogEntry, NodeId, TypeConfig};
 use crate::env::{Env, rt};

@@ -49,7 +49,6 @@ pub mod config;
 pub(crate) mod core_log;
 mod counter;
 mod database;
-pub(crate) mod election;
 #[cfg(feature = "inspect")]
 pub mod guard;
 #[cfg(not(feature = "inspect"))]

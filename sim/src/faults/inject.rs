@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::Either;
+use futures_util::future::{Either, join, join_all};
 use yakt::env::rt;
 use yakt::raft::NodeId;
 
 use super::later::{LaterFault, LaterPlanned};
 use super::stage::Stage;
-use super::{Fault, Planned};
+use super::{Fault, Planned, Target};
 use crate::record::hosts::{client_host, host};
+use crate::record::sites::LaterSite;
 use crate::world::env::SimEnv;
 use crate::world::runtime::spawn;
 
@@ -166,6 +167,31 @@ impl Stage {
             Fault::AskRemoval { target, at } => self.ask_removal(node(target), node(at)).await,
             Fault::DelayInbound { target, latency, length } => {
                 self.delay_inbound(node(target), latency, length).await;
+            }
+        }
+    }
+
+    async fn inject_later(&self, fault: LaterFault) {
+        match fault {
+            LaterFault::SlowStorage { first, count, latency, length, kill } => {
+                let nodes =
+                    (first..).take(usize::try_from(count.min(self.cluster.size())).unwrap_or(0));
+                let nodes = nodes.map(|id| self.resolve(Target::Node(id)));
+                let slow = join_all(nodes.map(|id| self.slow_disk(id, latency, length)));
+                let dying = async {
+                    let Some(after) = kill else { return };
+                    self.wait(after).await;
+                    if self.is_over() {
+                        return;
+                    }
+                    let watch = self.cluster.watch();
+                    let leaders = watch.leaders();
+                    self.kill(self.resolve(Target::Leader), length.saturating_sub(after)).await;
+                    watch
+                        .coverage()
+                        .reach_later(LaterSite::SlowElection, watch.leaders() > leaders);
+                };
+                join(slow, dying).await;
             }
         }
     }

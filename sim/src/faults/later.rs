@@ -3,15 +3,12 @@
 //! The types here are private, so they can grow. A schedule's file lists these faults under
 //! `later_faults`. The released [`Schedule`] is the part of a [`FullSchedule`] that programs see.
 
-use futures_util::future::join_all;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use yakt::raft::NodeId;
 
+use super::Schedule;
 use super::draw::{Family, Theme};
-use super::stage::Stage;
-use super::{Schedule, Target};
-use crate::record::sites::LaterSite;
 use crate::world::rng::{SeededRng, spread};
 
 /// One run in this many has slow storage.
@@ -83,33 +80,6 @@ impl FullSchedule {
 impl From<Schedule> for FullSchedule {
     fn from(released: Schedule) -> Self {
         Self { released, later_faults: Vec::new() }
-    }
-}
-
-impl Stage {
-    pub(super) async fn inject_later(&self, fault: LaterFault) {
-        match fault {
-            LaterFault::SlowStorage { first, count, latency, length, kill } => {
-                let nodes =
-                    (first..).take(usize::try_from(count.min(self.cluster.size())).unwrap_or(0));
-                let nodes = nodes.map(|id| self.resolve(Target::Node(id)));
-                let slow = join_all(nodes.map(|id| self.slow_disk(id, latency, length)));
-                let dying = async {
-                    let Some(after) = kill else { return };
-                    self.wait(after).await;
-                    if self.is_over() {
-                        return;
-                    }
-                    let watch = self.cluster.watch();
-                    let leaders = watch.leaders();
-                    self.kill(self.resolve(Target::Leader), length.saturating_sub(after)).await;
-                    watch
-                        .coverage()
-                        .reach_later(LaterSite::SlowElection, watch.leaders() > leaders);
-                };
-                futures_util::future::join(slow, dying).await;
-            }
-        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::fault::Fault;
 use super::front::Front;
+use super::grants::Grant;
 use super::protocol::code;
 use super::protocol::security::acl;
 use super::session::Call;
@@ -95,7 +96,9 @@ impl<E: Env> Front<E> {
         let Some(authorizer) = &self.options.authorizer else { return true };
         let is_allowed = authorizer.allows(state, call, operation, on);
         if is_allowed && !authorizer.super_users.contains(call.principal) {
-            call.session.grants.lock().note(call, operation, on);
+            let (principal, host) = (call.principal.to_owned(), call.host.to_owned());
+            let grant = Grant { principal, host, operation, resource: (on.0, on.1.to_owned()) };
+            call.session.grants.lock().all.push(grant);
         }
         is_allowed
     }

@@ -179,7 +179,7 @@ impl<E: Env> Front<E> {
             None => return refusal(code::PRINCIPAL_DESERIALIZATION_FAILURE),
         };
         let call = Call { principal: &principal, host: &host, ..*call };
-        if crate::buggify!("the leader may change while an envelope is open") {
+        if crate::probe::buggify!("the leader may change while an envelope is open") {
             rt::sleep::<E>(crate::raft::config::ELECTION_TIMEOUT_MAX).await;
         }
         let mut response = Vec::new();

@@ -11,7 +11,7 @@
 //! | `server`, `dispatch` | connections and frames; the choice of a handler |
 //! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
 //! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients` | the other requests |
-//! | `session`, `mapping`, `authorizer` | the user of a connection, and its rights |
+//! | `session`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
 //! | `presence` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `observers`, `snapshots` | the state that all connections share |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
@@ -39,6 +39,7 @@ mod features;
 mod fetch;
 mod fetch_snapshot;
 mod front;
+mod grants;
 mod leadership;
 mod mapping;
 mod number;

@@ -2,37 +2,11 @@
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
-
-use super::authorizer::Resource;
 use super::front::Front;
+use super::grants::{Grant, Grants};
 use super::session::{Call, Session};
 use crate::env::Env;
-use crate::kraft::metadata::{Acl, Uuid};
 use crate::node::warrant::Warrant;
-
-/// The permissions that ACLs have given to the present request of a connection.
-#[derive(Default)]
-pub(super) struct Grants {
-    all: Vec<Grant>,
-    /// The ACLs of the last check, and the number of first grants that they give. Without this, a
-    /// request with many items would check all of them for each one.
-    checked: (OrdMap<i8, OrdMap<String, OrdMap<Acl, Uuid>>>, usize),
-}
-
-struct Grant {
-    principal: String,
-    host: String,
-    operation: i8,
-    resource: (i8, String),
-}
-
-impl Grants {
-    pub(super) fn note(&mut self, call: &Call<'_>, operation: i8, (kind, name): Resource<'_>) {
-        let (principal, host) = (call.principal.to_owned(), call.host.to_owned());
-        self.all.push(Grant { principal, host, operation, resource: (kind, name.to_owned()) });
-    }
-}
 
 impl<E: Env> Front<E> {
     /// Like [`answer`](Self::answer), but changes are made only while the caller has its rights. The

@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use super::fault::{Fault, verdict};
 use super::front::Front;
+use super::grants::Grants;
 use super::protocol::code;
 use super::protocol::security::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
-use super::rights::Grants;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{ScramKeys, ScramMechanism, State};
 use crate::kraft::service::SCRAM_ITERATIONS;

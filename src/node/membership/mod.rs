@@ -48,5 +48,3 @@ mod ping;
 mod removed;
 mod rivals;
 mod waiting;
-
-pub(super) use rivals::Rivals;

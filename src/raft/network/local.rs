@@ -5,11 +5,11 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use uuid::Uuid;
 
+use super::election::Election;
 use crate::env::{Env, rt};
 use crate::raft::any_machine::Raft;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::counter::Counter;
-use crate::raft::election::Election;
 use crate::raft::guard::Guard;
 use crate::raft::observe::Observer;
 use crate::raft::types::{NodeId, Term};

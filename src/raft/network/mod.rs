@@ -14,7 +14,7 @@
 //! | module | subject |
 //! |---|---|
 //! | `peers`, `peer` | openraft's view of the network, with a client for each peer |
-//! | `canvass` | a candidate's requests for votes |
+//! | `election`, `canvass` | time for votes on slow disks, and a candidate's requests |
 //! | [`client`], `connection` | the calling side: a channel that reopens its connection |
 //! | `entrance`, [`server`], `appends`, `receiving` | the answering side |
 //! | [`message`], [`frame`] | the requests and answers, and their bytes |
@@ -26,6 +26,7 @@ mod canvass;
 pub mod client;
 mod commit_notices;
 mod connection;
+pub(crate) mod election;
 mod entrance;
 pub mod frame;
 pub mod health;

@@ -12,7 +12,6 @@ use x509_cert::ext::pkix::SubjectAltName;
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::name::Name;
 
-use super::lists::Lists;
 use super::pem::chain;
 use crate::transport::{Certificate, Untrusted};
 
@@ -104,17 +103,6 @@ impl Certificate {
         })
     }
 
-    /// The reason why this certificate itself is not valid at the second `now`.
-    pub(super) fn lapse(&self, lists: &Lists, now: u64) -> Option<String> {
-        if now > self.not_after.as_secs() {
-            Some(format!("expired at {}", self.expiry()))
-        } else if now < self.not_before.as_secs() {
-            Some(format!("is not valid before {}; check the clocks", date(self.not_before)))
-        } else {
-            lists.revoke(self).then(|| "is revoked".to_owned())
-        }
-    }
-
     /// Explains the `error` that the check of this certificate gave, as the rest of a sentence.
     pub(super) fn refusal(&self, error: &rustls::Error) -> String {
         use CertificateError as Why;
@@ -151,6 +139,6 @@ impl Certificate {
     }
 }
 
-fn date(since_epoch: Duration) -> String {
+pub(super) fn date(since_epoch: Duration) -> String {
     DateTime::from_unix_duration(since_epoch).map_or_else(|_| "never".into(), |it| it.to_string())
 }

@@ -3,10 +3,12 @@
 use std::io;
 use std::path::Path;
 
-use x509_cert::der::Decode;
+use x509_cert::der::{AnyRef, Decode, Tag, Tagged};
 
-use super::pem::{BEGIN, has_objects};
 use crate::env::text_file::read_bytes;
+
+/// The start of every object.
+pub(super) const BEGIN: &str = "-----BEGIN ";
 
 /// Reads a PEM file in any encoding that includes ASCII, or in UTF-16.
 ///
@@ -32,6 +34,15 @@ pub fn read_pem(path: &Path) -> io::Result<String> {
         }
         None => Ok(text),
     }
+}
+
+/// Whether a certificate, a list, or a key without a password begins in `text`.
+fn has_objects(text: &str) -> bool {
+    let labels = ["CERTIFICATE", "X509 CRL", "PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
+    let mut parts = text.split(BEGIN).skip(1).filter_map(|part| part.split_once("-----"));
+    parts.any(|(label, rest)| {
+        labels.contains(&label) && !rest.starts_with('\\') && !rest.contains("Proc-Type:")
+    })
 }
 
 fn shell_word(text: &str) -> String {
@@ -78,9 +89,7 @@ fn other_binary(bytes: &[u8], file: &str) -> Option<String> {
             ("a certificate in DER, not PEM", "x509 -inform der")
         }
         _ if x509_cert::request::CertReq::from_der(bytes).is_ok() => return Some(REQUEST.into()),
-        _ if x509_cert::crl::CertificateList::from_der(bytes).is_ok()
-            || super::lists::is_version_1(bytes) =>
-        {
+        _ if x509_cert::crl::CertificateList::from_der(bytes).is_ok() || is_version_1(bytes) => {
             ("a CRL in DER, not PEM", "crl -inform der")
         }
         _ => return None,
@@ -115,4 +124,11 @@ pub(super) fn other_text(text: &str, file: &str) -> Option<String> {
     } else {
         return None;
     })
+}
+
+/// Whether `der` is a CRL that begins without the field of its version (RFC 5280 §5.1).
+pub(super) fn is_version_1(der: &[u8]) -> bool {
+    let parts = Vec::<AnyRef<'_>>::from_der(der).unwrap_or_default();
+    let fields = parts.first().and_then(|it| it.decode_as::<Vec<AnyRef<'_>>>().ok());
+    fields.is_some_and(|it| it.first().is_some_and(|first| first.tag() == Tag::Sequence))
 }

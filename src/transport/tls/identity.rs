@@ -8,8 +8,8 @@ use x509_cert::der::{Any, AnyRef, Decode, Encode, Tag, TagNumber};
 
 use super::files::other_text;
 use super::flaws;
-use super::material::provider;
 use super::pem::{chain, objects};
+use super::trust::provider;
 use crate::transport::Certificate;
 
 #[derive(Debug)]

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use rustls::pki_types::CertificateRevocationListDer;
 use x509_cert::der::oid::db::rfc5280::ID_CE_ISSUING_DISTRIBUTION_POINT;
-use x509_cert::der::{AnyRef, Decode, Tag, Tagged};
 
-use super::describe::distinguished;
+use super::describe::{date, distinguished};
+use super::files::is_version_1;
 use super::pem::{Crl, crls, objects};
 use crate::transport::Certificate;
 
@@ -64,9 +64,15 @@ impl Lists {
     }
 }
 
-/// Whether `der` is a list that begins without the field of its version (RFC 5280 §5.1).
-pub(super) fn is_version_1(der: &[u8]) -> bool {
-    let parts = Vec::<AnyRef<'_>>::from_der(der).unwrap_or_default();
-    let fields = parts.first().and_then(|it| it.decode_as::<Vec<AnyRef<'_>>>().ok());
-    fields.is_some_and(|it| it.first().is_some_and(|first| first.tag() == Tag::Sequence))
+impl Certificate {
+    /// The reason why this certificate itself is not valid at the second `now`.
+    pub(super) fn lapse(&self, lists: &Lists, now: u64) -> Option<String> {
+        if now > self.not_after.as_secs() {
+            Some(format!("expired at {}", self.expiry()))
+        } else if now < self.not_before.as_secs() {
+            Some(format!("is not valid before {}; check the clocks", date(self.not_before)))
+        } else {
+            lists.revoke(self).then(|| "is revoked".to_owned())
+        }
+    }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustls::client::{Resumption, verify_server_name};
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::UnixTime;
 use rustls::server::{NoServerSessionStorage, ParsedCertificate};
 use rustls::sign::SingleCertAndKey;
 use rustls::time_provider::TimeProvider;
@@ -12,7 +12,7 @@ use rustls::{ClientConfig, ServerConfig};
 
 use super::identity::Identity;
 use super::steady::Steady;
-use super::trust::{Refusal, Trust};
+use super::trust::{Refusal, Trust, name, provider};
 use super::verifier::Verifier;
 use crate::sync::Mutex;
 use crate::transport::{Certificate, Scrutiny, Untrusted};
@@ -42,16 +42,6 @@ pub(super) struct Material {
     clock: Arc<Clock>,
     host: Option<String>,
     own_refusal: Mutex<Steady<Option<Refusal>>>,
-}
-
-pub(super) fn provider() -> rustls::crypto::CryptoProvider {
-    use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
-    #[expect(deprecated, reason = "ring has no post-quantum key exchange; it needs no CMake")]
-    let mut provider = rustls::crypto::ring::default_provider();
-    // A server of rustls chooses P-384 wherever it can, and ring has only slow, portable code for
-    // it. A new leader makes many handshakes on the thread that must send its heartbeats.
-    provider.kx_groups = vec![X25519, SECP256R1];
-    provider
 }
 
 impl Material {
@@ -129,11 +119,6 @@ impl Material {
                 Untrusted(format!("the certificate {:?} {}", own.subject, own.refusal(&error)))
             })
     }
-}
-
-pub(super) fn name(host: &str) -> Result<ServerName<'static>, Untrusted> {
-    let illegal = |_| Untrusted(format!("no certificate can name the host {host:?}"));
-    host.to_owned().try_into().map_err(illegal)
 }
 
 /// The text of `error`, with the explanation of [`Trust`] if it has one.

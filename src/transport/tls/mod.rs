@@ -213,7 +213,7 @@ impl Tls {
         host: String,
     ) -> io::Result<Secured<S>> {
         let connector = TlsConnector::from(Arc::clone(&self.material().map_err(invalid)?.client));
-        let opened = connector.connect(material::name(&host).map_err(invalid)?, stream).await;
+        let opened = connector.connect(trust::name(&host).map_err(invalid)?, stream).await;
         let stream = opened.map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => io::Error::other("the TLS handshake got no answer"),
             _ => explained(error),

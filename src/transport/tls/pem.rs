@@ -5,10 +5,7 @@ use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
 use x509_cert::crl::CertificateList;
 use x509_cert::der::Decode;
 
-use super::files::other_text;
-
-/// The start of every object.
-pub(super) const BEGIN: &str = "-----BEGIN ";
+use super::files::{BEGIN, other_text};
 
 /// The objects of one kind in `text`. `None` if the text is damaged. The parser's own message may
 /// quote a line of a key.
@@ -24,15 +21,6 @@ pub(in crate::transport) fn objects<T: PemObject>(text: &str) -> Option<Vec<T>> 
     let lines = parted.lines().map(|line| line.trim_matches([' ', '\t', '\r', '\u{feff}']));
     let plain = lines.collect::<Vec<_>>().join("\n");
     T::pem_slice_iter(plain.as_bytes()).collect::<Result<_, _>>().ok()
-}
-
-/// Whether a certificate, a list, or a key without a password begins in `text`.
-pub(super) fn has_objects(text: &str) -> bool {
-    let labels = ["CERTIFICATE", "X509 CRL", "PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY"];
-    let mut parts = text.split(BEGIN).skip(1).filter_map(|part| part.split_once("-----"));
-    parts.any(|(label, rest)| {
-        labels.contains(&label) && !rest.starts_with('\\') && !rest.contains("Proc-Type:")
-    })
 }
 
 /// The certificates in `text`. There is at least one.

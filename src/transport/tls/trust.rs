@@ -14,7 +14,6 @@ use rustls::{CertificateError, DistinguishedName, RootCertStore};
 use super::authorities::Authorities;
 use super::flaws;
 use super::lists::{Lists, NUMBERED};
-use super::material::{name, provider};
 use super::steady::{Steady, span};
 use crate::sync::Mutex;
 use crate::transport::{Certificate, Untrusted};
@@ -213,4 +212,19 @@ impl Trust {
             None => Refusal { why: about(own.refusal(&error)), error },
         }
     }
+}
+
+pub(super) fn provider() -> rustls::crypto::CryptoProvider {
+    use rustls::crypto::ring::kx_group::{SECP256R1, X25519};
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange; it needs no CMake")]
+    let mut provider = rustls::crypto::ring::default_provider();
+    // A server of rustls chooses P-384 wherever it can, and ring has only slow, portable code for
+    // it. A new leader makes many handshakes on the thread that must send its heartbeats.
+    provider.kx_groups = vec![X25519, SECP256R1];
+    provider
+}
+
+pub(super) fn name(host: &str) -> Result<ServerName<'static>, Untrusted> {
+    let illegal = |_| Untrusted(format!("no certificate can name the host {host:?}"));
+    host.to_owned().try_into().map_err(illegal)
 }

@@ -8,13 +8,14 @@ use futures_util::stream::FuturesUnordered;
 use tokio::io::AsyncWriteExt;
 
 use super::card::{Card, Ruling, Stage};
-use super::{ASK_PAUSE, Knowledge, Rival, SETTLED_AFTER, SETTLED_PAUSE};
+use super::{ASK_PAUSE, SETTLED_AFTER, SETTLED_PAUSE};
 use crate::codec;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::membership::callers::hear_callers;
+use crate::node::rivalry::{Knowledge, Rival};
 use crate::node::timing::IDENTIFY_LIMIT;
 use crate::raft::config::STRANGER_BYTES_MAX;
 use crate::raft::network::message::{CARD_PREFIX, Call, Hello, Request, Response, Return};

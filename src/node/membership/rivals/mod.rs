@@ -15,12 +15,9 @@
 //! Limit: rivals that cannot reach each other both serve. When they meet, the loser's writes remain
 //! only in its directories.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join;
-use tokio::sync::Notify;
-use uuid::Uuid;
 
 use self::card::Stage;
 use crate::env::Env;
@@ -29,9 +26,9 @@ use crate::machine::Machine;
 use crate::node::clock::wall;
 use crate::node::error::RunError;
 use crate::node::member::Member;
+use crate::node::rivalry::Rivals;
 use crate::node::timing::IDENTIFY_LIMIT;
-use crate::raft::storage::{Origin, OriginStore};
-use crate::sync::Mutex;
+use crate::raft::storage::Origin;
 
 mod card;
 mod exchange;
@@ -58,57 +55,7 @@ const _: () = assert!(
     "a window must cover the slowest answer, and two rounds of a rival"
 );
 
-/// A cluster, and the Raft address of one of its nodes.
-type Rival = (Uuid, String);
-
-/// A node's knowledge of other clusters with its data.
-pub(crate) struct Rivals<E: Env> {
-    store: OriginStore,
-    knowledge: Mutex<Knowledge<E>>,
-    changed: Notify,
-}
-
-struct Knowledge<E: Env> {
-    origin: Option<Origin>,
-    /// The origin on the disk.
-    saved: Option<Origin>,
-    /// Whether this node has finished the questions of its start.
-    has_asked: bool,
-    has_seen_leader: bool,
-    /// The directories of the members that have the origin.
-    informed: BTreeSet<Uuid>,
-    /// The addresses of the winners that losers have named.
-    referred: BTreeSet<String>,
-    /// A cluster that serves beside this one, and the time of its last card.
-    beside: Option<(Rival, rt::Instant<E>)>,
-    /// The cluster because of which this node stops.
-    end: Option<Rival>,
-}
-
-impl<E: Env> Knowledge<E> {
-    fn lose(&mut self, winner: Rival) {
-        if let Some(origin) = &mut self.origin {
-            origin.lost_to = Some(winner.clone());
-        }
-        self.end = Some(winner);
-    }
-}
-
 impl<E: Env> Rivals<E> {
-    pub(crate) fn new(store: OriginStore) -> Self {
-        let knowledge = Knowledge {
-            origin: store.found.clone(),
-            saved: store.found.clone(),
-            has_asked: false,
-            has_seen_leader: false,
-            informed: BTreeSet::new(),
-            referred: BTreeSet::new(),
-            beside: None,
-            end: store.found.as_ref().and_then(|origin| origin.lost_to.clone()),
-        };
-        Self { store, knowledge: Mutex::new(knowledge), changed: Notify::new() }
-    }
-
     /// See [`Node::problems`](crate::node::Node::problems).
     pub(crate) fn problem(&self) -> Option<String> {
         let ((cluster, addr), at) = self.knowledge.lock().beside.clone()?;
@@ -118,13 +65,6 @@ impl<E: Env> Rivals<E> {
                  restore or a recovery; stop all nodes of one of the two clusters"
             )
         })
-    }
-
-    /// Waits until `is_met`. Only one task may wait at a time.
-    async fn until(&self, is_met: fn(&Knowledge<E>) -> bool) {
-        while !is_met(&self.knowledge.lock()) {
-            self.changed.notified().await;
-        }
     }
 }
 
