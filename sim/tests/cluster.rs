@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use hyper::StatusCode;
-use yakt::env::rt;
+use yakt::env::{Env, rt};
 use yakt::machine::Version;
 use yakt::node::NodeOptions;
 
@@ -233,6 +233,7 @@ fn a_founder_that_waits_for_entries_learns_of_its_removal() {
             options.ensemble = if id == 1 { vec![] } else { vec!["n1:5010".to_owned()] };
             options.newest_version = bool::then_some(is_previous, Version::FIRST);
             world.start(&host(id), move |env| async move {
+                let listener = env.listen(&http(id)).await.unwrap();
                 let node = SYSTEM.node(env, options);
                 let formed = async {
                     let voters = || node.status().nodes.iter().filter(|it| it.voter).count();
@@ -243,7 +244,7 @@ fn a_founder_that_waits_for_entries_learns_of_its_removal() {
                     node.stop();
                     std::future::pending::<()>().await;
                 };
-                match rt::race::<SimEnv, _, _>(node.run(), formed).await {
+                match rt::race::<SimEnv, _, _>(node.serve(listener), formed).await {
                     rt::Select2::First(ended) => format!("{ended:?}"),
                     rt::Select2::Second(()) => unreachable!("it never ends"),
                 }

@@ -276,7 +276,7 @@ fn after_a_partition_only_the_earliest_grown_cluster_serves() {
         site.world.net().partition(&[&["n1"], &["n2", "n4", "n5"], &["n3", "n6", "n7"]]);
         for (first, others) in [(1, &[][..]), (3, &[6, 7]), (2, &[4, 5])] {
             site.start(first, &[]);
-            for at in &others {
+            for at in others {
                 site.start(*at, &[first]);
             }
             pass(1_000).await;

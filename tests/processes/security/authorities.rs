@@ -21,10 +21,10 @@ struct Issued {
 }
 
 /// A node's certificate for `host`, or an authority. Its `life` is in seconds from now.
-fn issue(name: &str, host: Option<String>, by: Option<&Issued>, life: [i64; 2]) -> Issued {
+fn issue(name: &str, host: Option<&str>, by: Option<&Issued>, life: [i64; 2]) -> Issued {
     let now = TokioEnv.wall_clock().as_secs();
     let life = life.map(|it| Duration::from_secs(now.saturating_add_signed(it)));
-    let mut params = CertificateParams::new(Vec::from_iter(host.clone())).unwrap();
+    let mut params = CertificateParams::new(Vec::from_iter(host.map(str::to_owned))).unwrap();
     [params.not_before, params.not_after] = life.map(|it| date_time_ymd(1970, 1, 1) + it);
     params.distinguished_name.push(DnType::CommonName, name);
     match host {
@@ -43,7 +43,7 @@ impl Issued {
     /// Writes `NAME.pem`, with a node's certificate that this authority has signed, and `chain`.
     fn equip(&self, cluster: &Cluster, name: &str, chain: &str) {
         let leaf =
-            issue(name, Some(cluster.node(1).raft.ip().to_string()), Some(self), [-YEAR, YEAR]);
+            issue(name, Some(&cluster.node(1).raft.ip().to_string()), Some(self), [-YEAR, YEAR]);
         write(
             cluster,
             &format!("{name}.pem"),

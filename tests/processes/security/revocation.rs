@@ -105,7 +105,7 @@ fn a_slow_body_changes_nothing_and_a_stream_ends() {
             // A caller may revoke itself, and learns of the success.
             Some("gone") => drop(attempt(&cluster, "tokens revoke gone", &own).unwrap()),
             Some(_) => {
-                drop(wait_for("the expiry", || attempt(&cluster, "tokens whoami", &own).err()))
+                drop(wait_for("the expiry", || attempt(&cluster, "tokens whoami", &own).err()));
             }
         }
         for (mut line, body) in changes {
