@@ -14,6 +14,7 @@ import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.FetchSnapshotRequestData;
 import org.apache.kafka.common.message.FetchSnapshotResponseData;
+import org.apache.kafka.common.metadata.RemoveTopicRecord;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
@@ -36,6 +37,7 @@ class Controller {
   long offset;
   int epoch;
   int lastEpoch;
+  boolean publishesBeforeRemovals;
 
   Controller(int port) throws IOException {
     socket = new Socket("127.0.0.1", port);
@@ -128,6 +130,10 @@ class Controller {
         if (!batch.isControlBatch()) {
           var value = new ByteBufferAccessor(record.value());
           var message = MetadataRecordSerde.INSTANCE.read(value, record.valueSize()).message();
+          if (publishesBeforeRemovals && message instanceof RemoveTopicRecord) {
+            image = delta.apply(new MetadataProvenance(offset, lastEpoch, 0, true));
+            delta = new MetadataDelta.Builder().setImage(image).build();
+          }
           // Kafka's controller writes its first records in a transaction.
           if (!message.getClass().getSimpleName().endsWith("TransactionRecord")) {
             delta.replay(message);

@@ -47,10 +47,21 @@ public class Oracle {
       }
       compare(both.get(0), both.get(1), story.toString());
     }
-    var late = new Controller(Integer.parseInt(args[1]));
-    late.follow();
-    compare(both.get(0), late, "a new broker");
+    compare(both.get(0), newBroker(args[1], true), "a new broker that publishes before removals");
+    // Kafka's broker keeps the configs of a topic that is created and removed between two images,
+    // under either controller. Then it must keep the same ones.
+    var late = newBroker(args[1], false);
+    if (!late.metadata().equals(both.get(0).metadata())) {
+      compare(newBroker(args[0], false), late, "a new broker");
+    }
     System.out.println("equal; " + reached.size() + " pairs of request and error code: " + reached);
+  }
+
+  static Controller newBroker(String port, boolean publishesBeforeRemovals) throws Exception {
+    var controller = new Controller(Integer.parseInt(port));
+    controller.publishesBeforeRemovals = publishesBeforeRemovals;
+    controller.follow();
+    return controller;
   }
 
   static void compare(Controller kafka, Controller yakt, String story) {
