@@ -10,6 +10,7 @@ import re
 from typing import Any
 
 import schemathesis  # type: ignore[import-not-found]
+from schemathesis.core import failures  # type: ignore[import-not-found]
 from schemathesis.openapi import checks  # type: ignore[import-not-found]
 
 NUMBER_OR_FLAG = re.compile(r"\s*([-+]?\d+(\.\d+)?(e[-+]?\d+)?|true|false)\s*", re.IGNORECASE)
@@ -42,7 +43,7 @@ def repeats_fields(body: object) -> bool:
 
 def filter_failure(_context: object, failure: object, case: Any, response: Any) -> bool:
     """Whether `failure` counts."""
-    if isinstance(failure, checks.AcceptedNegativeData):
+    if isinstance(failure, failures.AcceptedNegativeData):
         return not (is_lenient("", case.body) or repeats_fields(case.body))
     if isinstance(failure, checks.RejectedPositiveData):
         return " is unknown; " not in response.text
