@@ -74,7 +74,9 @@ fn nodes_on_slow_disks_elect_a_leader_and_health_names_the_disks() {
         let addr = cluster.node(leader).http.to_string();
         let health = Command::new(crate::yakt()).args(["health", &addr]).output().expect("a run");
         let text = String::from_utf8_lossy(&health.stdout);
-        assert!(text.contains(&format!("node {leader}: slow disk")), "{text}");
+        // Nodes with the same problem share a line.
+        let mut slow = text.lines().filter_map(|line| line.split_once(": slow disk"));
+        assert!(slow.any(|(nodes, _)| nodes.contains(&format!("node {leader}"))), "{text}");
     }
     assert_kept(&cluster, &ledger);
 }
