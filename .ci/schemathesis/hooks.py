@@ -3,7 +3,9 @@
 A node reads "7" as a number, and 7 as a config's value. A schema cannot allow the first without
 losing the number's range. A node also refuses an unknown name that resembles a known one.
 
-The hook drops only these two verdicts. Every other check still judges the same answer.
+Two names of tokens are reserved. A pattern would need a lookahead, which many clients cannot read.
+
+The hook drops only these verdicts. Every other check still judges the same answer.
 """
 
 import re
@@ -41,12 +43,18 @@ def repeats_fields(body: object) -> bool:
     return any(name != "name" and name in body and body[name] == it for name, it in body["fields"].items())
 
 
+def names_reserved_token(case: Any) -> bool:
+    """Whether the request asks for a token with a reserved name: see docs/security.md."""
+    name = case.body.get("name") if isinstance(case.body, dict) else None
+    return bool(case.path == "/cluster/tokens" and name in ("anonymous", "unknown"))
+
+
 def filter_failure(_context: object, failure: object, case: Any, response: Any) -> bool:
     """Whether `failure` counts."""
     if isinstance(failure, failures.AcceptedNegativeData):
         return not (is_lenient("", case.body) or repeats_fields(case.body))
     if isinstance(failure, checks.RejectedPositiveData):
-        return " is unknown; " not in response.text
+        return " is unknown; " not in response.text and not names_reserved_token(case)
     return True
 
 
