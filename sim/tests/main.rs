@@ -8,6 +8,7 @@ mod bugs;
 mod cluster;
 mod command_line;
 mod env_contract;
+mod full_quota;
 mod layers;
 mod limits;
 mod names;
