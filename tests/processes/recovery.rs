@@ -60,6 +60,7 @@ fn a_restore_has_every_write_before_the_backup_and_is_another_cluster() {
     follow(&mut cluster, "restore");
     cluster.wait_until_whole();
     writers::assert_kept(&cluster, &ledger);
+    assert!(cluster.nodes().iter().all(|node| !node.log().contains("cannot be resolved")));
     let (new, node) = (status(&cluster, 3), cluster.node(3).http);
     assert_ne!(new["clusterId"], old["clusterId"]);
     assert_eq!(new["permanentId"], old["clusterId"]);

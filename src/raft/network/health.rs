@@ -147,6 +147,10 @@ impl<E: Env> PeerHealth<E> {
     /// `reason` says why. If `addr` was noted as the peer's new address, it is forgotten: see
     /// [`Moves`].
     pub fn failed(&self, addr: &str, reason: &str) {
+        // The snapshot of a restored node has no address for it. The next entries bring one.
+        if addr.is_empty() {
+            return;
+        }
         self.moves.failed(self.peer, addr);
         let line = {
             let mut record = self.shared.record.lock();
