@@ -132,7 +132,9 @@ fn a_full_quota_is_reported_and_allows_replacements_while_leaders_fail() {
     for seed in 1..=2 {
         simulate(seed, || async {
             let world = World::new(WorldConfig::default());
-            NODES.into_iter().for_each(|id| start(&world, id));
+            for id in NODES {
+                start(&world, id);
+            }
             pass(5_000).await;
             world.clone().start("operator", |env| operate(world, env)).await.unwrap();
         });
