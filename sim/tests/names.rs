@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
 use yakt::env::{Env, Listener, TaskWorker, rt};
-use yakt::raft::config::{LOOKUP_INTERVAL, LOOKUP_PATIENCE};
-use yakt::raft::network::Names;
+use yakt::raft::config::{LOOKUP_INTERVAL, LOOKUP_PATIENCE, RECONNECT_PAUSE};
+use yakt::raft::network::client::Target;
+use yakt::raft::network::health::Health;
+use yakt::raft::network::{Channel, Moves, Names};
 use yakt_sim::{SimEnv, SimFile, SimListener, SimRuntime, SimStream, World, WorldConfig, simulate};
 
 /// A long time, compared with every operation here.
@@ -313,5 +315,34 @@ fn the_memory_is_bounded_and_keeps_what_is_used() {
         assert_eq!(reached(&names).await.expect("it is remembered"), "a");
         let forgotten = names.connect("former-0:80").await.err();
         assert!(forgotten.is_some(), "the oldest unused name is forgotten");
+    });
+}
+
+#[test]
+fn only_a_new_failure_of_an_address_makes_a_peer_unreachable() {
+    play(|env, _| async move {
+        env.answers([found(&["a:81"])]);
+        let peer = Health::new(env.clone(), Moves::default()).peer(2);
+        let channel = |addr: &str| {
+            let target = Target { addr: addr.to_owned(), member: None, cluster: None };
+            Channel::new(Names::new(env.clone()), target).reporting(peer.clone())
+        };
+        let failures = || peer.unreachable().map(|outage| outage.failures);
+        channel("").connect(LONG).await.expect_err("nothing listens");
+        assert_eq!(failures(), None, "a restored node has no address at first");
+
+        let channel = channel("peer:81");
+        for count in 1..=2 {
+            channel.connect(LONG).await.expect_err("nothing listens");
+            assert_eq!(failures(), Some(count));
+            rt::sleep::<Scripted>(RECONNECT_PAUSE / 10).await;
+        }
+        // The peer answers on another channel.
+        peer.reached();
+        channel.connect(LONG).await.expect_err("the channel pauses");
+        assert_eq!(failures(), None, "the answer is newer than the failure");
+        rt::sleep::<Scripted>(RECONNECT_PAUSE).await;
+        channel.connect(LONG).await.expect_err("nothing listens");
+        assert_eq!(failures(), Some(1));
     });
 }

@@ -134,7 +134,9 @@ impl<E: Env> Channel<E> {
         if self.live().is_some() {
             return Ok(());
         }
+        let called = rt::now::<E>();
         let mut attempt = self.attempt();
+        let is_old = attempt.borrow().as_ref().is_some_and(|(_, ended)| *ended < called);
         let ended = attempt.wait_for(Option::is_some);
         let connected = match rt::timeout::<E, _>(limit, ended).await {
             Some(Ok(ended)) => ended.as_ref().map_or(Ok(()), |(result, _)| result.clone()),
@@ -143,7 +145,10 @@ impl<E: Env> Channel<E> {
             Some(Err(_)) => Err(io::Error::from(io::ErrorKind::NotConnected).into()),
             None => Err(timed_out(limit)),
         };
-        if let (Some(health), Err(failure)) = (&self.health, &connected) {
+        // An old failure begins no outage: the peer may have answered on another channel since.
+        if let (Some(health), Err(failure)) = (&self.health, &connected)
+            && (!is_old || health.unreachable().is_some())
+        {
             health.failed(&self.target.addr, failure.message());
         }
         connected.map_err(|failure| CallError::NotSent(failure.into()))
