@@ -97,6 +97,23 @@ def small_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
             yield f"{name}, topics/s", statistics.median(creation_rate(quorum, connections, 2) for _ in range(3))
 
 
+def fence(quorum: Quorum, observer: Observer, epoch: int) -> None:
+    """Fences broker 1, and fetches the records. The load may depose the leader, and a broker then asks the next."""
+
+    def attempt(node: int) -> None:
+        with quorum.connect(node) as connection:
+            if not connection.heartbeat(1, epoch, wants_fence=True):
+                raise RuntimeError("the broker was not fenced")
+            observer.leader = connection
+            observer.catch_up()
+
+    try:
+        attempt(quorum.leader())
+    except OSError as error:
+        print(f"the leader failed ({error}); the next figure includes its replacement", file=sys.stderr)
+        quorum.at_any_node(attempt)
+
+
 def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
     quorum.start()
     with quorum.connect(quorum.leader(whole=True)) as leader, closing(Sessions(quorum, BROKERS)) as sessions:
@@ -116,9 +133,7 @@ def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
         yield "… a new broker fetches everything, ms", milliseconds_since(begin)
 
         epoch, begin = sessions.silence(1), time.monotonic()
-        if not leader.heartbeat(1, epoch, wants_fence=True):
-            raise RuntimeError("the broker was not fenced")
-        observer.catch_up()
+        fence(quorum, observer, epoch)
         yield f"… 1 of {BROKERS} brokers fenced, and the records fetched, ms", milliseconds_since(begin)
 
         quorum.leader(whole=True)
