@@ -1,10 +1,16 @@
 //! Kafka's `ssl.principal.mapping.rules`: from the subject of a certificate to the name of a user.
+//!
+//! A rule has the result that it has in Kafka, or it is refused when it is read.
 
 use std::str::FromStr;
 
-use regex_lite::{Captures, Regex};
+use regex_lite::Regex;
 
+use self::replacement::Replacement;
 use crate::quote::quoted;
+
+mod pattern;
+mod replacement;
 
 /// A list such as `RULE:^CN=([^,]*),.*$/$1/L,DEFAULT`. The first rule that matches a whole subject
 /// gives the name. `DEFAULT` gives the subject itself.
@@ -28,7 +34,7 @@ pub struct PrincipalRules {
 struct Rule {
     whole: Regex,
     pattern: Regex,
-    replacement: String,
+    replacement: Replacement,
     case: Option<char>,
 }
 
@@ -51,49 +57,35 @@ impl Rule {
         let (pattern, rest) = text.strip_prefix("RULE:").and_then(split_part).ok_or_else(wrong)?;
         let (replacement, rest) = split_part(rest).ok_or_else(wrong)?;
         let case = rest.chars().next().filter(|c| matches!(c, 'L' | 'U'));
-        let compiled =
-            |it: &str| Regex::new(it).map_err(|error| format!("{}: {error}", quoted(pattern)));
-        let (pattern, whole) = (compiled(pattern)?, compiled(&format!("^(?:{pattern})$"))?);
-        let rule = Self { whole, pattern, replacement: replacement.to_owned(), case };
+        let of_pattern = |error| format!("the pattern {}: {error}", quoted(pattern));
+        let (pattern, whole) = (
+            pattern::compile(pattern).map_err(of_pattern)?,
+            pattern::whole(pattern).map_err(of_pattern)?,
+        );
+        let replacement = Replacement::parse(replacement, &pattern)
+            .map_err(|error| format!("the replacement {}: {error}", quoted(replacement)))?;
+        let rule = Self { whole, pattern, replacement, case };
         Ok((rule, &rest[usize::from(case.is_some())..]))
-    }
-
-    /// The replacement by Java's rules: `$1a` is group 1 and a letter. A group that the pattern lacks
-    /// stays as text.
-    fn expand(&self, groups: &Captures<'_>) -> String {
-        let (mut name, mut chars) = (String::new(), self.replacement.chars().peekable());
-        while let Some(c) = chars.next() {
-            let mut group = None;
-            while c == '$'
-                && let Some(digit) = chars.peek().and_then(|digit| digit.to_digit(10))
-                && let longer = group.unwrap_or(0) * 10 + digit as usize
-                && longer < groups.len()
-            {
-                group = chars.next().map(|_| longer);
-            }
-            match (c, group) {
-                (_, Some(group)) => name.push_str(groups.get(group).map_or("", |it| it.as_str())),
-                ('\\', _) => name.extend(chars.next()),
-                _ => name.push(c),
-            }
-        }
-        name
     }
 
     fn apply(&self, subject: &str) -> Option<String> {
         self.whole.find(subject)?;
-        let name = self.pattern.replace_all(subject, |groups: &Captures<'_>| self.expand(groups));
+        let name = self.replacement.apply(&self.pattern, subject);
         Some(match self.case {
             Some('L') => name.to_lowercase(),
             Some(_) => name.to_uppercase(),
-            None => name.into_owned(),
+            None => name,
         })
     }
 }
 
 impl PrincipalRules {
-    /// The name of the user whose certificate has `subject`. `None` if no rule matches.
+    /// The name of the user whose certificate has `subject`. `None` if no rule matches. A
+    /// subject with a line break has a name only if the first rule is `DEFAULT`.
     pub fn name(&self, subject: &str) -> Option<String> {
+        if self.rules.first()?.is_some() && subject.contains(pattern::LINE_ENDS) {
+            return None;
+        }
         let name = |rule: &Option<Rule>| {
             rule.as_ref().map_or(Some(subject.into()), |it| it.apply(subject))
         };
@@ -139,6 +131,29 @@ mod tests {
 
     fn name(rules: &str, subject: &str) -> Option<String> {
         rules.parse::<PrincipalRules>().unwrap().name(subject)
+    }
+
+    #[test]
+    fn named_groups_and_empty_matches_are_replaced_as_in_java() {
+        for (rule, expected) in [
+            ("RULE:^CN=(?<name>[^,]+).*$/${name}/", "alice"),
+            ("RULE:(?i)cn=(?<a>\\w+)(?:,ou=\\w+)*/${a}1$1\\$/", "alice1alice$"),
+            ("RULE:.*/x/", "xx"),
+            ("RULE:CN=(.*?)/$1/", "alice,OU=staff"),
+        ] {
+            assert_eq!(name(rule, "CN=alice,OU=staff").as_deref(), Some(expected), "{rule}");
+        }
+        assert_eq!(name("RULE:CN=(a).*/$1/,DEFAULT", "CN=a\u{2028}b"), None);
+    }
+
+    #[test]
+    fn rules_that_java_reads_differently_are_refused() {
+        let patterns = r"(.*+)a a{2}+ [[:alpha:]] [--a] \<a a\b \v (?U)\w+ (?iu)é (?x)a (?m)^a (.*)+ (?:(a)b)* (?P<a>a) (?<a_b>a) \p{L} (?=a)a \Qa\E [a&&b]";
+        let rules = patterns.split(' ').map(|it| format!("RULE:{it}/x/"));
+        let replacements = ["(a)/${b}", "(a)/$b", "(a)/$", "(a)/${1}", "a/$1", "(a)/$2$3"];
+        for rule in rules.chain(replacements.map(|it| format!("RULE:{it}/"))) {
+            assert!(rule.parse::<PrincipalRules>().is_err(), "{rule}");
+        }
     }
 
     #[test]
