@@ -137,3 +137,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} elected a replica that was not in sync. Records may be lost."
+
+      # For example, a broker has not returned after a restore, or a stored config harms brokers.
+      - alert: YaktKafkaProblem
+        expr: max by (job, kind) (yakt_kafka_problems and on (job, instance) yakt_raft_is_leader == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has the problem {{ $labels.kind }}. `yakt health` names the remedy."

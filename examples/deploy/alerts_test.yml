@@ -314,3 +314,20 @@ tests:
           - exp_labels: {severity: critical, job: yakt}
             exp_annotations:
               summary: "yakt elected a replica that was not in sync. Records may be lost."
+
+  - name: brokers that do not return after a restore are reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_raft_is_leader{job="yakt", instance="a"}'
+        values: 1x60
+      - series: 'yakt_kafka_problems{job="yakt", instance="a", kind="awaited_broker"}'
+        values: 0x9 2x10 0x40
+    alert_rule_test:
+      - {alertname: YaktKafkaProblem, eval_time: 9m}
+      - alertname: YaktKafkaProblem
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: yakt, kind: awaited_broker}
+            exp_annotations:
+              summary: "yakt has the problem awaited_broker. `yakt health` names the remedy."
+      - {alertname: YaktKafkaProblem, eval_time: 22m}

@@ -1,6 +1,6 @@
 //! `yakt health`: everything that needs attention, and an exit code.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use serde_json::json;
@@ -19,7 +19,7 @@ use super::{Failure, Reported, counted, print};
 ///
 /// The exit code is 0 if all addresses belong to one cluster, all nodes are ready voters and report no
 /// problem, all brokers are active, and all partitions have a leader and their replicas in sync.
-/// Otherwise it is 1.
+/// Kafka mode must have no problem either, such as a harmful config. Otherwise it is 1.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -78,7 +78,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
             cluster.leader.map_or_else(|| "no leader".to_owned(), |id| format!("node {id} leads"));
         print::result(format_args!("nodes:      {up} of {} up, {leader}", nodes.len()))?;
         if let Some(it) = health {
-            let active = it.brokers.saturating_sub(it.fenced_brokers.len());
+            let absent: BTreeSet<_> = it.fenced_brokers.iter().chain(&it.awaited_brokers).collect();
+            let active = it.brokers.saturating_sub(absent.len());
             print::result(format_args!(
                 "brokers:    {active} of {} active\npartitions: {} in {}; {} offline, {} under-replicated, {} moving",
                 it.brokers,
@@ -191,4 +192,5 @@ fn troubles(health: &Health) -> impl Iterator<Item = String> {
     ]
     .into_iter()
     .filter_map(|(count, text)| (count > 0).then_some(text))
+    .chain(health.problems.iter().map(|problem| print::line(&problem.message)))
 }

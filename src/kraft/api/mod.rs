@@ -30,7 +30,9 @@ pub use self::broker::{
     HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
 };
 pub use self::kafka::{AlterScramUserRequest, KafkaStatus, ScramUser};
-pub use self::overview::{Health, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition};
+pub use self::overview::{
+    Health, KafkaProblem, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition,
+};
 pub use self::partition::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
     ElectionType, PartitionName, ReassignPartitionRequest,

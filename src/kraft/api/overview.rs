@@ -35,6 +35,25 @@ pub struct Health {
     pub unbalanced: usize,
     /// Partitions that are being moved.
     pub moving: usize,
+    /// The Kafka brokers that have not returned since a restore or a recovery. Absent if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaited_brokers: Vec<BrokerId>,
+    /// The problems of Kafka mode, at most 20 of each kind. Absent if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<KafkaProblem>,
+}
+
+/// A condition of Kafka mode that needs an operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({
+    "kind": "awaited_broker", "message": "broker 2 has not returned since the restore or recovery"
+})))]
+#[non_exhaustive]
+pub struct KafkaProblem {
+    /// The label `kind` of the metric `yakt_kafka_problems`. Releases may add kinds.
+    pub kind: String,
+    /// The problem and its remedy, for people.
+    pub message: String,
 }
 
 /// The moves that empty some brokers, or that even out the brokers.

@@ -1,5 +1,8 @@
 //! The metrics of the metadata. A scrape costs O(brokers + configs).
 
+use std::collections::BTreeSet;
+
+use super::overview::problems;
 use crate::kraft::metadata::{BrokerStatus, State};
 use crate::metrics::Scrape;
 
@@ -21,9 +24,17 @@ pub(super) fn add(to: &mut Scrape, state: &State) {
     to.counter("yakt_unclean_elections", help, elections.unclean);
     let help = "Leaderships returned to the preferred leader, in the whole cluster";
     to.counter("yakt_preferred_elections", help, elections.preferred);
+    let counts = problems::counts(state)
+        .map(|(kind, count)| (vec![("kind", kind.to_owned())], count as u64));
+    to.gauges("yakt_kafka_problems", "Problems of Kafka mode that `yakt health` names", counts);
 
     // The names that Prometheus' JMX exporter gives to the metrics of Kafka's controller.
-    let fenced = count(BrokerStatus::Fenced);
+    let awaited: BTreeSet<_> = problems::awaited_brokers(state).collect();
+    let absent = state
+        .brokers()
+        .map(|it| &it.fields)
+        .filter(|it| it.broker_status == BrokerStatus::Fenced || awaited.contains(&it.broker_id));
+    let fenced = absent.count();
     for (name, help, value) in [
         ("activecontrollercount", "Whether this node leads", usize::from(to.leads())),
         ("activebrokercount", "Brokers that are not fenced", state.brokers().count() - fenced),

@@ -12,6 +12,7 @@ use crate::kraft::metadata::{
 use crate::node::{Consistency, ReadError};
 
 mod layout;
+pub(super) mod problems;
 
 impl<E: Env> Service<E> {
     /// The numbers of brokers and partitions that need attention. Costs O(brokers).
@@ -33,6 +34,8 @@ impl<E: Env> Service<E> {
             under_replicated: troubles.under_replicated,
             unbalanced: troubles.unbalanced,
             moving: troubles.moving,
+            awaited_brokers: problems::awaited_brokers(state).collect(),
+            problems: problems::all(state),
         })
     }
 

@@ -80,6 +80,8 @@ export interface ClusterHealth {
   underReplicated: number;
   unbalanced: number;
   moving: number;
+  awaitedBrokers?: number[];
+  problems?: { kind: string; message: string }[];
 }
 
 export interface PlannedMove {

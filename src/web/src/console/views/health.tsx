@@ -39,6 +39,7 @@ function problemsOf(health: ClusterHealth | undefined, down: Member[], troubled:
     some(health?.offline, "partition", "offline"),
     some(down.length, "node", "down"),
     some(health?.fencedBrokers.length, "broker", "fenced"),
+    health?.problems?.length ? `Kafka mode has ${plural(health.problems.length, "problem")}` : "",
     some(health?.underReplicated, "partition", "under-replicated"),
     troubled ? `${plural(troubled, "node")} ${troubled === 1 ? "reports" : "report"} a problem` : "",
   ].filter(Boolean);
@@ -72,6 +73,7 @@ export function Health(): JSX.Element {
             {health && <>The cluster has <a href="#/brokers">{plural(health.brokers, "broker")}</a>, <a href="#/topics">{plural(health.topics, "topic")}</a> and{" "}
               <a href="#/partitions">{plural(health.partitions, "partition")}</a>.</>}
           </p>
+          {health?.problems?.map(({ message }) => <p><strong>Kafka:</strong> {message}</p>)}
           {troubled.flatMap(({ node, problems }) => problems?.map((problem) => <p><strong>Node {node}:</strong> {problem}</p>))}
         </div>
       </header>

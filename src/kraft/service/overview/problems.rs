@@ -1,0 +1,55 @@
+//! The conditions of Kafka mode that need an operator.
+//!
+//! They follow from the replicated state, so every node reports the same ones. Each ends by itself
+//! when its cause is gone. [`KINDS`] feeds `/describe_health`, and so `yakt health` and the console.
+//! It also feeds the metric `yakt_kafka_problems`.
+
+use crate::kraft::api::KafkaProblem;
+use crate::kraft::metadata::{BrokerId, State};
+
+/// Largest number of reported problems of one kind.
+const REPORTED_MAX: usize = 20;
+
+/// The problems of one kind. Each is a sentence with its remedy.
+type Found<'a> = Box<dyn Iterator<Item = String> + 'a>;
+
+type Search = fn(&State) -> Found<'_>;
+
+/// The name of each kind, and the search for it.
+const KINDS: &[(&str, Search)] = &[("awaited_broker", awaited)];
+
+fn found(state: &State, search: Search) -> impl Iterator<Item = String> {
+    state.kafka().map(|_| search(state)).into_iter().flatten().take(REPORTED_MAX)
+}
+
+pub(super) fn all(state: &State) -> Vec<KafkaProblem> {
+    let problems = KINDS.iter().flat_map(|(kind, search)| {
+        found(state, *search).map(|message| KafkaProblem { kind: (*kind).to_owned(), message })
+    });
+    problems.collect()
+}
+
+/// The number of reported problems of every kind.
+pub(in crate::kraft::service) fn counts(
+    state: &State,
+) -> impl Iterator<Item = (&'static str, usize)> {
+    KINDS.iter().map(|(kind, search)| (*kind, found(state, *search).count()))
+}
+
+/// The brokers that have not registered since a restore or a recovery. Their records may still say
+/// that they are active.
+pub(in crate::kraft::service) fn awaited_brokers(state: &State) -> impl Iterator<Item = BrokerId> {
+    let brokers = state.brokers().map(|broker| &broker.fields);
+    brokers
+        .filter(|broker| state.kafka().is_some_and(|it| broker.broker_epoch < it.first_offset()))
+        .map(|broker| broker.broker_id)
+}
+
+fn awaited(state: &State) -> Found<'_> {
+    Box::new(awaited_brokers(state).map(|id| {
+        format!(
+            "broker {id} has not returned since the restore or recovery; start it as docs/kafka.md \
+             describes, or run `yakt brokers remove {id}` if it is gone for good"
+        )
+    }))
+}
