@@ -14,7 +14,9 @@ use super::extract::{Consistency, OffsetPath, Query};
 use super::pages::Pages;
 use super::problems::of_read;
 use super::schema::{BrokerAnswer, ClientAnswer, READ, snapshot_name};
+use crate::access::Need;
 use crate::env::Env;
+use crate::http::access::Principal;
 use crate::http::description::refusals;
 use crate::http::extract::integer;
 use crate::http::sharing::step_aside;
@@ -82,7 +84,7 @@ pub(super) fn history<'de, D: Deserializer<'de>>(
 }
 
 /// The parameters of a poller.
-type Asked = (OffsetPath, Query<Consistency, PollQuery>);
+type Asked = (Principal, OffsetPath, Query<Consistency, PollQuery>);
 
 /// Poll the metadata as a broker
 ///
@@ -144,7 +146,7 @@ pub(super) async fn clients<E: Env>(
 
 async fn poll<E: Env>(
     service: &Service<E>,
-    (OffsetPath(previous), Query(consistency, query, _)): Asked,
+    (caller, OffsetPath(previous), Query(consistency, query, _)): Asked,
     audience: Audience,
 ) -> Result<Response, Problem> {
     let mut poll = Poll::new(previous, audience);
@@ -166,5 +168,9 @@ async fn poll<E: Env>(
             &view.state.image(kind, audience),
         ),
     };
-    pages?.with_gaps(has_gaps).respond(service.queue()).await
+    pages?
+        .with_gaps(has_gaps)
+        .for_admin(caller.role().meets(Need::Admin))
+        .respond(service.queue())
+        .await
 }

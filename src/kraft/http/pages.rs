@@ -23,6 +23,7 @@ pub(super) const PAGE_BYTES: usize = 64 << 10;
 
 /// The part of an answer that is not rendered yet. Each remaining top-level JSON member is an
 /// object that contains lists of records.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Pages {
     /// The beginning of the next page.
     begun: Vec<u8>,
@@ -36,6 +37,8 @@ pub(super) struct Pages {
     over: bool,
     /// Whether the search for the next record may take long.
     has_gaps: bool,
+    /// Whether the reader may see the configs of plug-ins.
+    is_for_admin: bool,
 }
 
 type Lists = Vec<(&'static str, List)>;
@@ -147,12 +150,18 @@ impl Pages {
             preceded: true,
             over: false,
             has_gaps: false,
+            is_for_admin: false,
         })
     }
 
     /// These pages, for lists that may pass many objects between two records.
     pub(super) fn with_gaps(self, has_gaps: bool) -> Self {
         Self { has_gaps, ..self }
+    }
+
+    /// These pages, for a reader with or without the role `admin`.
+    pub(super) fn for_admin(self, is_for_admin: bool) -> Self {
+        Self { is_for_admin, ..self }
     }
 
     /// The answer to a request. Each page waits in `queue` for its turn.
@@ -184,6 +193,9 @@ impl Pages {
             }
             self.preceded = !matches!(next, Next::List(..) | Next::Member(..));
             match next {
+                Next::Item(Item::Record(record)) if !self.is_for_admin => {
+                    serde_json::to_writer(&mut *page, &record.concealed().unwrap_or(record))?;
+                }
                 Next::Item(item) => serde_json::to_writer(&mut *page, &item)?,
                 Next::List(name, list) => {
                     serde_json::to_writer(&mut *page, name)?;

@@ -39,7 +39,9 @@ use utoipa::ToSchema;
 use super::extract::{PathText, Query};
 use super::schema::READ;
 use super::watch_query::{EventId, WatchQuery};
+use crate::access::Need;
 use crate::env::{Env, rt};
+use crate::http::access::Principal;
 use crate::http::description::refusals;
 use crate::http::{Code, Problem, events};
 use crate::kraft::metadata::{Batch, Record, RecordOffset, State as Metadata};
@@ -132,6 +134,7 @@ struct ServerSentEvent {
 pub(super) async fn watch<E: Env>(
     State(service): State<Service<E>>,
     PathText(offset): PathText,
+    caller: Principal,
     headers: HeaderMap,
     Query(query, ..): Query<WatchQuery>,
 ) -> Result<Response, Problem> {
@@ -149,7 +152,8 @@ pub(super) async fn watch<E: Env>(
     let (end, ended) = oneshot::channel();
     let told = (feed.offset(), rt::now::<E>());
     let (full_ids, filter) = (query.full_ids == Some(true), query.into_selection());
-    let watcher = Watcher { service, feed, filter, full_ids, told, held: None, pieces };
+    let is_admin = caller.role().meets(Need::Admin);
+    let watcher = Watcher { service, is_admin, feed, filter, full_ids, told, held: None, pieces };
     rt::detach::<E>(async move {
         let cut = match watcher.run().await {
             Err(End::Gone) => return,
@@ -199,6 +203,8 @@ struct Watcher<E: Env> {
     service: Service<E>,
     feed: Feed<E>,
     filter: Selection,
+    /// Whether the client may see the configs of plug-ins.
+    is_admin: bool,
     /// Whether ids contain the history.
     full_ids: bool,
     /// The last offset that the client received, and when it was sent.
@@ -338,8 +344,11 @@ impl<E: Env> Watcher<E> {
             if self.pieces.is_closed() {
                 return Err(End::Gone);
             }
-            let may_have_more =
-                self.service.queue().run(|| append(&mut text, size, records, wants)).await;
+            let may_have_more = self
+                .service
+                .queue()
+                .run(|| append(&mut text, size, records, wants, self.is_admin))
+                .await;
             if !may_have_more || text.len() >= size {
                 return Ok((text, may_have_more));
             }
@@ -379,6 +388,7 @@ fn append(
     size: usize,
     records: &mut impl Iterator<Item: Borrow<Record>>,
     wants: impl Fn(&Record) -> bool,
+    is_admin: bool,
 ) -> bool {
     for _ in 0..EXAMINED_MAX {
         let Some(record) = records.next() else { return false };
@@ -389,8 +399,9 @@ fn append(
         if !text.is_empty() {
             text.push(b',');
         }
+        let concealed = record.concealed().filter(|_| !is_admin);
         // Writing to memory fails only if a record has no JSON form, and every record has one.
-        drop(serde_json::to_writer(&mut *text, record));
+        drop(serde_json::to_writer(&mut *text, concealed.as_ref().unwrap_or(record)));
         if text.len() >= size {
             break;
         }

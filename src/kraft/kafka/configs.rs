@@ -17,8 +17,8 @@ use super::session::Call;
 use super::topics::topic_id;
 use crate::env::{Env, Pauses};
 use crate::kraft::metadata::{
-    ClientResource, ConfigChange, ConfigOperation, ConfigResource, ConfigSource, KafkaChange,
-    KafkaResource, ResourceName, ResourceType, State, check_metrics_request,
+    ClientResource, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigSource,
+    KafkaChange, KafkaResource, ResourceName, ResourceType, State, check_metrics_request,
 };
 use crate::node::Consistency;
 use crate::quote::quoted;
@@ -126,16 +126,19 @@ fn described(state: &State, query: &ConfigQuery) -> Result<Vec<DescribedConfig>,
             });
             let of = if let ConfigResource::Broker(id) = brokers { id } else { None };
             let secret = state.kafka().into_iter().flat_map(|it| it.security.password_names(of));
-            let secret = secret.map(|name| DescribedConfig {
+            let hidden = |name: &ConfigName| DescribedConfig {
                 value: None,
                 is_secret: true,
                 ..set(name, &"", source)
+            };
+            let others = state.configs_of(&brokers).map(|(name, value)| {
+                if brokers.may_be_secret(name.as_str()) {
+                    hidden(name)
+                } else {
+                    set(name, value, source)
+                }
             });
-            state
-                .configs_of(&brokers)
-                .map(|(name, value)| set(name, value, source))
-                .chain(secret)
-                .collect()
+            others.chain(secret.map(hidden)).collect()
         }
         KafkaResource::Client(client) => {
             let source = CLIENT_SOURCES[usize::from(query.kind == resource::GROUP)];

@@ -1,4 +1,4 @@
-//! The metrics of the metadata. A scrape costs O(brokers + configs).
+//! The metrics of the metadata. A scrape costs O(brokers + configs + ACLs).
 
 use std::collections::BTreeSet;
 

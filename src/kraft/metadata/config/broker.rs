@@ -5,7 +5,7 @@ use super::ConfigType::{self, Boolean, Choice, List, Password, Ratio, Text};
 use super::definition::{INT_MAX, int, long};
 use super::topic::{CODECS, TIMESTAMP_TYPES};
 
-const fn config(
+pub(super) const fn config(
     name: &'static str,
     value_type: ConfigType,
     default: Option<&'static str>,

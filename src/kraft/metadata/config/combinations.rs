@@ -17,8 +17,8 @@ const COMPARED_CONFIGS_MAX: usize = 10_000;
 /// A cleaner thread needs more bytes than this to find duplicates.
 const CLEANER_BYTES: i64 = 1 << 20;
 
-const REMOTE: &str = "remote.storage.enable";
-const REMOTE_DELETE: &str = "remote.log.delete.on.disable";
+pub(super) const REMOTE: &str = "remote.storage.enable";
+pub(super) const REMOTE_DELETE: &str = "remote.log.delete.on.disable";
 const COPY_DISABLE: &str = "remote.log.copy.disable";
 
 /// A rule for several configs of one resource.

@@ -19,6 +19,13 @@ pub struct ConfigDefinition {
     pub documentation: &'static str,
 }
 
+impl ConfigDefinition {
+    /// The config `name` in a sorted table.
+    pub(super) fn find(table: &'static [Self], name: &str) -> Option<&'static Self> {
+        table.get(table.binary_search_by_key(&name, |definition| definition.name).ok()?)
+    }
+}
+
 /// The values that a config can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub enum ConfigType {

@@ -12,10 +12,15 @@
 
 mod broker;
 mod combinations;
+mod controller;
 mod definition;
 mod in_force;
 mod kafka;
+mod releases;
+mod safe_values;
 mod scope;
+mod stored;
+mod tables;
 mod topic;
 mod values;
 
@@ -35,8 +40,7 @@ pub fn config_definition(
     resource_type: ResourceType,
     name: &str,
 ) -> Option<&'static ConfigDefinition> {
-    let all = config_definitions(resource_type);
-    all.get(all.binary_search_by_key(&name, |definition| definition.name).ok()?)
+    ConfigDefinition::find(config_definitions(resource_type), name)
 }
 
 /// The definitions of all configs that a topic or a broker can have, sorted by name.
@@ -53,19 +57,20 @@ mod tests {
 
     #[test]
     fn tables_are_sorted_and_defaults_are_legal() {
-        for resource_type in [ResourceType::Topic, ResourceType::Broker] {
-            let all = config_definitions(resource_type);
+        for all in [ResourceType::Topic, ResourceType::Broker].map(tables::kafka_tables).concat() {
             assert!(all.is_sorted_by(|one, next| one.name < next.name));
             for definition in all {
-                let default = definition.default.unwrap_or_default();
-                assert_eq!(definition.value_type.check(default), Ok(()), "{}", definition.name);
                 if let Some(default) = definition.default {
+                    assert_eq!(definition.value_type.check(default), Ok(()), "{}", definition.name);
                     assert_eq!(plain_value(definition, default).as_deref(), Ok(default));
                 }
                 let is_sentence = definition.documentation.ends_with('.');
                 assert!(is_sentence && definition.documentation.len() < 100, "{}", definition.name);
                 if let Some(name) = definition.broker_name {
-                    assert!(config_definition(ResourceType::Broker, name).is_some(), "{name}");
+                    assert!(
+                        tables::kafka_definition(ResourceType::Broker, name).is_some(),
+                        "{name}"
+                    );
                 }
             }
         }

@@ -1,5 +1,7 @@
 //! Where a config takes effect. Setting it elsewhere is refused (KIP-226).
 
+use super::controller::is_hidden_setting;
+use super::releases::CORDONED;
 use crate::kraft::metadata::ConfigResource;
 
 const READ_ONLY: &str = "brokers read it only from their files; set it there";
@@ -28,11 +30,10 @@ impl Scope {
             return Self::Any;
         }
         match name {
-            "default.replication.factor"
-            | "delete.topic.enable"
-            | "num.partitions"
-            | "unclean.leader.election.enable" => Self::Cluster,
-            "ssl.client.auth"
+            _ if is_hidden_setting(name) => Self::Cluster,
+            "unclean.leader.election.enable" => Self::Cluster,
+            CORDONED
+            | "ssl.client.auth"
             | "ssl.enabled.protocols"
             | "ssl.endpoint.identification.algorithm"
             | "ssl.protocol" => Self::Broker,
@@ -63,7 +64,7 @@ impl Scope {
     }
 
     /// Why a value for `resource` has no effect, and the remedy.
-    const fn obstacle(self, resource: &ConfigResource) -> Option<&'static str> {
+    pub(super) const fn obstacle(self, resource: &ConfigResource) -> Option<&'static str> {
         match (self, resource) {
             (Self::File(reason), _) => Some(reason),
             (Self::Cluster, ConfigResource::Broker(Some(_))) => {

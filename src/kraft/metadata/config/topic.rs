@@ -10,7 +10,7 @@ pub(super) const CODECS: &[&str] = &["uncompressed", "zstd", "lz4", "snappy", "g
 /// Whether a record's timestamp is set by the producer or by the broker.
 pub(super) const TIMESTAMP_TYPES: &[&str] = &["CreateTime", "LogAppendTime"];
 
-const fn config(
+pub(super) const fn config(
     name: &'static str,
     value_type: ConfigType,
     default: &'static str,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::layout::{Broker, Layout, Partition};
 use super::{Service, ServiceError};
 use crate::env::Env;
+use crate::http::sharing::step_aside;
 use crate::kraft::api::{Health, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition};
 use crate::kraft::metadata::{
     BrokerId, PartitionRecord, Rejection, RejectionCode, State, Timestamp,
@@ -15,13 +16,15 @@ mod layout;
 pub(super) mod problems;
 
 impl<E: Env> Service<E> {
-    /// The numbers of brokers and partitions that need attention. Costs O(brokers).
+    /// The numbers of brokers and partitions that need attention. Costs O(brokers), and in Kafka
+    /// mode also O(configs + ACLs).
     ///
     /// # Errors
     ///
     /// See [`ReadError`].
     pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
         let state = &self.read_with_time(consistency).await?.state;
+        step_aside(problems::take_long(state)).await;
         let fenced = state.brokers().filter(|it| !it.fields.is_active());
         let troubles = state.partition_troubles();
         Ok(Health {

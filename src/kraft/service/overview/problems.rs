@@ -5,10 +5,17 @@
 //! It also feeds the metric `yakt_kafka_problems`.
 
 use crate::kraft::api::KafkaProblem;
-use crate::kraft::metadata::{BrokerId, State};
+use crate::kraft::metadata::{BrokerId, METADATA_VERSION, State};
+use crate::quote::quoted;
 
 /// Largest number of reported problems of one kind.
 const REPORTED_MAX: usize = 20;
+
+/// The first `metadata.version` at which the host of an ACL may be a range.
+const RANGES_LEVEL: u16 = 32;
+
+/// The size of about 30,000 ACLs, which a search passes in a few milliseconds.
+const BRIEF_SECURITY_BYTES: usize = 10 << 20;
 
 /// The problems of one kind. Each is a sentence with its remedy.
 type Found<'a> = Box<dyn Iterator<Item = String> + 'a>;
@@ -16,10 +23,21 @@ type Found<'a> = Box<dyn Iterator<Item = String> + 'a>;
 type Search = fn(&State) -> Found<'_>;
 
 /// The name of each kind, and the search for it.
-const KINDS: &[(&str, Search)] = &[("awaited_broker", awaited)];
+const KINDS: &[(&str, Search)] = &[
+    ("awaited_broker", awaited),
+    ("harmful_config", |state| Box::new(state.harmful_configs())),
+    ("ignored_acl", ignored_acls),
+];
 
 fn found(state: &State, search: Search) -> impl Iterator<Item = String> {
     state.kafka().map(|_| search(state)).into_iter().flatten().take(REPORTED_MAX)
+}
+
+/// Whether the searches could keep the node's thread busy for too long.
+pub(super) fn take_long(state: &State) -> bool {
+    state
+        .kafka()
+        .is_some_and(|it| state.may_have_long_gaps() || it.security.bytes > BRIEF_SECURITY_BYTES)
 }
 
 pub(super) fn all(state: &State) -> Vec<KafkaProblem> {
@@ -52,4 +70,19 @@ fn awaited(state: &State) -> Found<'_> {
              describes, or run `yakt brokers remove {id}` if it is gone for good"
         )
     }))
+}
+
+fn ignored_acls(state: &State) -> Found<'_> {
+    let kafka = state.kafka().filter(|_| state.feature_level(METADATA_VERSION) < RANGES_LEVEL);
+    let mut rules = kafka.into_iter().flat_map(|kafka| kafka.security.acls());
+    // The role `read` may not list ACLs, so the text names no user and no resource.
+    let found = rules.find(|(rule, _)| rule.host.contains('/')).map(|(rule, _)| {
+        format!(
+            "ACLs for a range of hosts, such as {}, are not enforced everywhere below \
+             {METADATA_VERSION} {RANGES_LEVEL}; raise that level, or name single addresses with \
+             kafka-acls.sh",
+            quoted(&rule.host)
+        )
+    });
+    Box::new(found.into_iter())
 }

@@ -1,0 +1,81 @@
+//! The stored values that harm Kafka's brokers, or that only seem to be in force.
+//!
+//! Earlier versions accepted them, and so does a cluster outside Kafka mode. They stay until an
+//! operator changes them.
+
+use super::combinations::{REMOTE, REMOTE_DELETE};
+use super::controller::{TIERED, unenforced};
+use super::releases::{CORDONED, LEVEL_4_3};
+use super::scope::Scope;
+use super::tables::{counts_threads, kafka_definition, without_listener};
+use super::{is_in_file, items};
+use crate::kraft::metadata::state::State;
+use crate::kraft::metadata::{
+    ConfigRecord, ConfigResource, METADATA_VERSION, ResourceType, Stamped,
+};
+
+impl State {
+    /// Each harmful value, with its remedy. The texts contain no secret. Costs O(configs).
+    pub(crate) fn harmful_configs(&self) -> impl Iterator<Item = String> {
+        self.configs.all().filter_map(|config| self.harm_of_config(config))
+    }
+
+    fn harm_of_config(&self, config: &Stamped<ConfigRecord>) -> Option<String> {
+        let ConfigRecord { resource, name, value } = &config.fields;
+        let (name, value) = (name.as_str(), value.as_ref()?.as_str());
+        let (harm, owner) = match resource {
+            ConfigResource::Topic(topic) if name == REMOTE => {
+                return (value == "true" && !self.is_tiered()).then(|| format!(
+                    "topic {topic} has {REMOTE}=true, so a broker without tiered storage ignores \
+                         its configs; run `yakt configs set topic:{topic} {REMOTE}=false \
+                         {REMOTE_DELETE}=true` if they lack it, and otherwise `yakt configs set \
+                         brokers {TIERED}=true`"));
+            }
+            ConfigResource::Topic(topic) => {
+                let is_size = matches!(name, "segment.bytes" | "segment.index.bytes");
+                let harm = is_size.then(|| self.illegal(ResourceType::Topic, name, value));
+                (harm.flatten()?, format!("topic:{topic}"))
+            }
+            ConfigResource::Broker(id) => {
+                let harm = (self.ignored(resource, name, value))
+                    .or_else(|| self.illegal(ResourceType::Broker, without_listener(name), value))
+                    .or_else(|| distant_threads(name, value));
+                (harm?, id.map_or_else(|| "brokers".to_owned(), |id| format!("broker:{id}")))
+            }
+        };
+        Some(format!("config {name} of {resource} {harm}; run `yakt configs reset {owner} {name}`"))
+    }
+
+    fn illegal(&self, of: ResourceType, name: &str, value: &str) -> Option<String> {
+        // A provider of TLS may know further values, and a config provider fills in `${…}`.
+        let is_judged = !is_in_file(name) && !name.starts_with("ssl.") && !value.contains("${");
+        let definition = kafka_definition(of, name).filter(|_| is_judged)?;
+        self.safe_value(definition, value).err().map(|allowed| format!("must be {allowed}"))
+    }
+
+    fn ignored(&self, resource: &ConfigResource, name: &str, value: &str) -> Option<String> {
+        let reason = match (name, Scope::of(resource, name)) {
+            ("log.retention.hours" | "log.retention.minutes", _) => "use log.retention.ms",
+            (CORDONED, _) if self.feature_level(METADATA_VERSION) < LEVEL_4_3 => {
+                items(value).next().map(|_| "it needs the metadata.version of Kafka 4.3")?
+            }
+            (_, Scope::Cluster) => Scope::Cluster.obstacle(resource)?,
+            _ => unenforced(name)?,
+        };
+        Some(format!("has no effect ({reason})"))
+    }
+}
+
+/// A broker changes a number of threads at most by the factor 2. Its file is unknown here, so this
+/// compares with Kafka's default.
+fn distant_threads(name: &str, value: &str) -> Option<String> {
+    let definition = kafka_definition(ResourceType::Broker, without_listener(name))?;
+    let default: u64 = definition.default.filter(|_| counts_threads(name))?.parse().ok()?;
+    let count: u64 = value.trim().parse().ok()?;
+    (!(default / 2..=default * 2).contains(&count)).then(|| {
+        format!(
+            "is {count}, so a broker with the usual {default} refuses all its dynamic configs, \
+             including the retention (if the value fits, set it again through a broker)"
+        )
+    })
+}
