@@ -12,13 +12,8 @@ use crate::kraft::metadata::{Change, ElectLeaders, Election, PartitionId, State,
 use crate::node::Node;
 use crate::raft::Term;
 
-/// Pause between two searches for partitions whose preferred leader could lead: Kafka's default of
-/// `leader.imbalance.check.interval.seconds`.
-const BALANCE_INTERVAL: Duration = Duration::from_mins(5);
-
-/// Pause between two searches for leaderless partitions that allow an unclean election. Kafka waits
-/// five minutes, but an index makes the search cheap here.
-const UNCLEAN_INTERVAL: Duration = Duration::from_secs(1);
+/// A waiting search notices a change of its interval after at most this time.
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Pause after a full round, in which other commands are applied. Kafka uses the same.
 const ROUND_PAUSE: Duration = Duration::from_millis(10);
@@ -32,17 +27,43 @@ const NAMED_MAX: usize = 10;
 /// A topic's UUID and the number of one of its partitions.
 type Key = (Uuid, PartitionId);
 
-/// Moves leaderships back to the preferred leaders, every five minutes. Never returns.
+/// Pause between two searches for partitions whose preferred leader could lead. `None` for never.
+fn balance_interval(state: &State) -> Option<Duration> {
+    let seconds = state.controller_number("leader.imbalance.check.interval.seconds");
+    seconds.filter(|_| state.rebalances_leaders()).map(Duration::from_secs)
+}
+
+/// Pause between two searches for leaderless partitions that allow an unclean election. Kafka's
+/// default is five minutes. It is a second here, because an index makes the search cheap.
+fn unclean_interval(state: &State) -> Option<Duration> {
+    state.controller_number("unclean.leader.election.interval.ms").map(Duration::from_millis)
+}
+
+/// Waits for an `interval` that may change meanwhile.
+async fn wait<E: Env>(node: &Node<E, State>, interval: fn(&State) -> Option<Duration>) {
+    let begun = rt::now::<E>();
+    loop {
+        let interval = node.image().and_then(|image| interval(&image.state));
+        let left = interval.unwrap_or(Duration::MAX).saturating_sub(rt::now::<E>() - begun);
+        if left.is_zero() {
+            return;
+        }
+        rt::sleep::<E>(left.min(SETTINGS_INTERVAL)).await;
+    }
+}
+
+/// Moves leaderships back to the preferred leaders, by default every five minutes. Never returns.
 pub(super) async fn restore_preferred_leaders<E: Env>(node: &Node<E, State>, term: Term) {
     loop {
-        rt::sleep::<E>(BALANCE_INTERVAL).await;
+        wait(node, balance_interval).await;
         let Some(image) = node.image() else { continue };
         // One search serves all rounds. The machine skips a partition that has changed since.
         let mut search = image.state.unbalanced_partitions();
         loop {
             let round = next_round(&mut search).await;
             let is_full = round.len() == ELECTIONS_MAX;
-            if !hold(node, term, Election::Preferred, round).await || !is_full {
+            let is_on = node.image().is_some_and(|now| now.state.rebalances_leaders());
+            if !is_on || !hold(node, term, Election::Preferred, round).await || !is_full {
                 break;
             }
             rt::sleep::<E>(ROUND_PAUSE).await;
@@ -52,9 +73,13 @@ pub(super) async fn restore_preferred_leaders<E: Env>(node: &Node<E, State>, ter
 
 /// Elects leaders for the leaderless partitions that allow an unclean election. Never returns.
 pub(super) async fn elect_unclean_leaders<E: Env>(node: &Node<E, State>, term: Term) {
-    let (mut pause, mut searched, mut reported) = (UNCLEAN_INTERVAL, None, None);
+    let (mut has_more, mut searched, mut reported) = (false, None, None);
     loop {
-        rt::sleep::<E>(std::mem::replace(&mut pause, UNCLEAN_INTERVAL)).await;
+        if std::mem::take(&mut has_more) {
+            rt::sleep::<E>(ROUND_PAUSE).await;
+        } else {
+            wait(node, unclean_interval).await;
+        }
         let Some(image) = node.image() else { continue };
         // Fencings and operators cause unclean elections too, so the warning follows the counter.
         let total = image.state.election_counts().unclean;
@@ -72,7 +97,7 @@ pub(super) async fn elect_unclean_leaders<E: Env>(node: &Node<E, State>, term: T
         if round.is_empty() {
             searched = position;
         } else if hold(node, term, Election::Unclean, round).await && is_full {
-            pause = ROUND_PAUSE;
+            has_more = true;
         }
     }
 }

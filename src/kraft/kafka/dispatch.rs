@@ -92,13 +92,7 @@ impl<E: Env> Front<E> {
             Err(_) if is_open => String::new(),
             principal => principal?,
         };
-        self.answer_as(
-            Call { version: 0, principal: &principal, host: &session.host, session },
-            frame,
-            answer,
-        )
-        .await
-        .map(drop)
+        self.answer_as(Call::new(&principal, &session.host, session), frame, answer).await.map(drop)
     }
 
     fn answer_as<'a>(
@@ -125,7 +119,11 @@ impl<E: Env> Front<E> {
                 if AUDITED.contains(&key) && call.principal != ANONYMOUS {
                     tracing::info!(target: "yakt::audit", caller = call.principal, address = call.host, request, "request of a Kafka client");
                 }
-                let call = Call { version, ..call };
+                let call = Call {
+                    version,
+                    client_id: Header::client_id(rest).unwrap_or_default(),
+                    ..call
+                };
                 let answering = self.dispatch(header, rest, &call, answer);
                 let answered = aside(self.is_large(key, frame), answering).await;
                 self.durations.lock().entry(request).or_default().record(rt::now::<E>() - begun);
@@ -178,7 +176,7 @@ impl<E: Env> Front<E> {
             None if self.options.authorizer.is_none() => (ANONYMOUS.to_owned(), String::new()),
             None => return refusal(code::PRINCIPAL_DESERIALIZATION_FAILURE),
         };
-        let call = Call { principal: &principal, host: &host, ..*call };
+        let call = Call { principal: &principal, host: &host, is_forwarded: true, ..*call };
         if crate::probe::buggify!("the leader may change while an envelope is open") {
             rt::sleep::<E>(crate::raft::config::ELECTION_TIMEOUT_MAX).await;
         }

@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use super::KafkaOptions;
 use super::fault::Fault;
 use super::leadership::Leadership;
+use super::mutations::Buckets;
 use super::observers::Observers;
 use super::snapshots::Snapshots;
 use crate::env::{Env, rt};
@@ -46,6 +47,7 @@ pub(super) struct Front<E: Env> {
     pub(super) own: KafkaController,
     pub(super) observers: Observers<E>,
     pub(super) snapshots: Snapshots<E>,
+    pub(super) buckets: Buckets<E>,
     /// One permit for each password that may be checked at the same time.
     pub(super) hashing: Semaphore,
     /// The time of requests, by their name.
@@ -56,7 +58,7 @@ pub(super) struct Front<E: Env> {
 
 impl<E: Env> Front<E> {
     pub(super) fn new(service: Service<E>, options: KafkaOptions, own: KafkaController) -> Self {
-        let (observers, snapshots, warnings, refusals) = Default::default();
+        let (observers, snapshots, buckets, warnings, refusals) = Default::default();
         let durations = Arc::<Mutex<BTreeMap<&'static str, Latency>>>::default();
         let measured = Arc::clone(&durations);
         service.node().add_metrics(move |scrape, _| {
@@ -66,7 +68,18 @@ impl<E: Env> Front<E> {
             scrape.latencies("yakt_kafka_request_duration_seconds", help, all);
         });
         let hashing = Semaphore::new(1);
-        Self { service, options, own, observers, snapshots, hashing, durations, warnings, refusals }
+        Self {
+            service,
+            options,
+            own,
+            observers,
+            snapshots,
+            buckets,
+            hashing,
+            durations,
+            warnings,
+            refusals,
+        }
     }
 
     /// Logs the refusal of `caller` at `address`. A repeated one is logged twice a minute.

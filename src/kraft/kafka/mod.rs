@@ -13,7 +13,7 @@
 //! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients` | the other requests |
 //! | `session`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
 //! | `presence` | turns Kafka mode on, and keeps the list of controllers current |
-//! | `front`, `leadership`, `observers`, `snapshots` | the state that all connections share |
+//! | `front`, `leadership`, `mutations`, `observers`, `snapshots` | the state that all connections share |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
 //! | `protocol` | the bytes |
 
@@ -42,6 +42,7 @@ mod front;
 mod grants;
 mod leadership;
 mod mapping;
+mod mutations;
 mod number;
 mod observers;
 mod partitions;

@@ -39,7 +39,7 @@ impl<E: Env> Front<E> {
             (*acls, *count) = (kafka.security.acls.clone(), 0);
         }
         let holds = |Grant { principal, host, operation, resource: (kind, name) }: &Grant| {
-            let call = Call { version: 0, principal, host, session };
+            let call = Call::new(principal, host, session);
             authorizer.allows(&view.state, &call, *operation, (*kind, name))
         };
         *count += all[*count..].iter().take_while(|it| holds(it)).count();

@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, watch};
 use super::front::{Front, Trouble};
 use crate::env::{Env, Listener, rt};
 use crate::http::sharing::Sharing;
+use crate::kraft::metadata::ConfigResource;
 use crate::transport::{HANDSHAKE_LIMIT, Scrutiny, TlsMode, is_exposed};
 
 /// Largest size of a request. An ISR change of 100,000 partitions takes 6 MB.
@@ -57,8 +58,8 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
             tracing::warn!(%addr, "the Kafka port has no authorizer, so every certificate and user may do everything; see --kafka-authorizer");
         }
     }
-    let max = front.options.connections;
-    let slots = Arc::new(Semaphore::new(max.min(Semaphore::MAX_PERMITS)));
+    let all = front.options.connections.min(Semaphore::MAX_PERMITS);
+    let slots = Arc::new(Semaphore::new(all));
     let large = Arc::new(Semaphore::new(LARGE_FRAMES_MAX));
     let (serving, sharing) = (watch::Sender::new(()), Sharing::new());
     loop {
@@ -73,7 +74,9 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
                 continue;
             }
         };
-        let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
+        let max = front.configured_connections().map_or(all, |max| max.min(all));
+        let slot = Arc::clone(&slots).try_acquire_owned().ok();
+        let Some(slot) = slot.filter(|_| all - slots.available_permits() <= max) else {
             let text = format_args!("refused {client}: all {max} Kafka connections are in use");
             front.warn(Trouble::Accept, text);
             continue;
@@ -157,6 +160,10 @@ async fn answer_all<E: Env>(
         answer[..size_of::<u32>()].copy_from_slice(&size.to_be_bytes());
         in_time::<E, _>(stream.write_all(&answer)).await?;
         in_time::<E, _>(stream.flush()).await?;
+        let pause = std::mem::take(&mut *session.pause.lock());
+        if !pause.is_zero() {
+            rt::sleep::<E>(pause.min(IDLE_LIMIT)).await;
+        }
         // Requests that have already arrived would otherwise be answered without any pause.
         if stream.fill_buf().now_or_never().transpose()?.is_some() {
             rt::yield_now().await;
@@ -166,6 +173,14 @@ async fn answer_all<E: Env>(
 }
 
 impl<E: Env> Front<E> {
+    /// The config `max.connections` of this controller's id.
+    fn configured_connections(&self) -> Option<usize> {
+        let (view, own) = (self.service.node().image()?, ConfigResource::Broker(Some(self.own.id)));
+        let config =
+            view.state.configs_of(&own).find(|(name, _)| name.as_str() == "max.connections");
+        config?.1.as_str().parse().ok()
+    }
+
     fn requires_tls(&self) -> bool {
         let of_node = self.service.node().transport().mode();
         of_node.is_some_and(|mode| self.options.tls_mode.unwrap_or(mode) == TlsMode::Require)

@@ -41,6 +41,17 @@ pub(super) struct Call<'a> {
     /// The IP address, as Java writes it.
     pub(super) host: &'a str,
     pub(super) session: &'a Session,
+    /// The `client.id` in the request's header.
+    pub(super) client_id: &'a str,
+    /// Whether the request came from a broker in an envelope.
+    pub(super) is_forwarded: bool,
+}
+
+impl<'a> Call<'a> {
+    /// A direct request whose header is not read yet.
+    pub(super) const fn new(principal: &'a str, host: &'a str, session: &'a Session) -> Self {
+        Self { version: 0, principal, host, session, client_id: "", is_forwarded: false }
+    }
 }
 
 type Credential = ((String, ScramMechanism), ScramKeys);
@@ -62,6 +73,8 @@ pub(super) struct Session {
     own: Result<String, String>,
     sasl: Mutex<Sasl>,
     pub(super) grants: Mutex<Grants>,
+    /// The time after the present answer in which no request is read.
+    pub(super) pause: Mutex<Duration>,
 }
 
 /// `address` as Java writes it: an IPv6 address has all eight groups.
@@ -106,6 +119,7 @@ impl<E: Env> Front<E> {
             own,
             sasl: Mutex::new(Sasl::Unused),
             grants: Mutex::default(),
+            pause: Mutex::default(),
         }
     }
 

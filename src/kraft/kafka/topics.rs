@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::authorizer::CLUSTER;
 use super::fault::{Fault, verdict};
 use super::front::{Front, each, repeated};
+use super::mutations::Meter;
 use super::number::{checked, int, replicas};
 use super::protocol::admin::{
     CreatePartitionsRequest, CreatePartitionsResponse, CreateTopicsRequest, CreateTopicsResponse,
@@ -17,11 +18,12 @@ use super::protocol::{METADATA_TOPIC, code};
 use super::render::source_id;
 use super::session::Call;
 use crate::env::Env;
+use crate::http::sharing::step_aside;
 use crate::kraft::api::{self, CreateTopicRequest, Replicas};
 use crate::kraft::metadata::limits::PARTITIONS_CREATED_MAX;
 use crate::kraft::metadata::{
-    Change, ConfigResource, ConfigSource, DeleteTopic, KafkaChange, Record, ResourceType, State,
-    Uuid, config_definitions,
+    Change, ConfigResource, ConfigSource, DeleteTopic, KafkaChange, PartitionId, Record,
+    ResourceType, State, Uuid, config_definitions,
 };
 use crate::kraft::service::WriteOptions;
 use crate::quote::quoted;
@@ -31,6 +33,11 @@ const CONFIGS_VERSION: i16 = 5;
 
 /// The first version of `DeleteTopics` that knows `TOPIC_DELETION_DISABLED`.
 const DISABLED_VERSION: i16 = 3;
+
+/// The first versions of the requests that know `THROTTLING_QUOTA_EXCEEDED`.
+const STRICT_CREATION: i16 = 6;
+const STRICT_GROWTH: i16 = 3;
+const STRICT_DELETION: i16 = 5;
 
 fn named_twice() -> Fault {
     Fault::new(code::INVALID_REQUEST, "the request names this topic twice")
@@ -138,7 +145,23 @@ fn doomed(state: &State, topic: &TopicRef) -> Result<(String, Uuid), Fault> {
     }
 }
 
+/// The number of partitions of a topic.
+async fn size(state: &State, topic: Uuid) -> usize {
+    step_aside(true).await;
+    state.partitions_of(&topic, PartitionId::MIN).count()
+}
+
 impl<E: Env> Front<E> {
+    fn meter<'a>(&'a self, call: &'a Call<'a>, strict_version: i16) -> Meter<'a, E> {
+        let view = self.service.node().image();
+        Meter::new(
+            &self.buckets,
+            view.as_ref().map(|it| &*it.state),
+            call,
+            call.version >= strict_version,
+        )
+    }
+
     pub(super) async fn create_topics(
         &self,
         request: CreateTopicsRequest,
@@ -177,16 +200,17 @@ impl<E: Env> Front<E> {
                 .then_some(())
                 .ok_or_else(|| Fault::new(code::POLICY_VIOLATION, message()))
         });
+        let meter = &self.meter(call, STRICT_CREATION);
         let topics = topics.into_iter().zip(screened).collect();
         let topics = each(topics, |(topic, screened): (NewTopic, _)| async move {
             let created = match admitted.clone().and(screened) {
                 Err(fault) => Err(fault),
-                Ok(()) => self.create_topic(&topic, validate_only, call).await,
+                Ok(()) => self.create_topic(&topic, validate_only, call, meter).await,
             };
             let (error, message) = verdict(&created);
             CreatedTopic { name: topic.name, error, message, ..created.unwrap_or_default() }
         });
-        CreateTopicsResponse { throttle_ms: 0, topics: topics.await }
+        CreateTopicsResponse { topics: topics.await, throttle_ms: meter.finish() }
     }
 
     async fn create_topic(
@@ -194,6 +218,7 @@ impl<E: Env> Front<E> {
         topic: &NewTopic,
         validate_only: bool,
         call: &Call<'_>,
+        meter: &Meter<'_, E>,
     ) -> Result<CreatedTopic, Fault> {
         let mut view = self.lead()?;
         // A deposed leader may still have a topic that was deleted.
@@ -215,6 +240,10 @@ impl<E: Env> Front<E> {
         let configs =
             (call.version >= CONFIGS_VERSION).then(|| configs_in_force(&view.state, &request));
         drop(view);
+        if meter.has_quota() {
+            self.service.create_topic(request.clone(), WriteOptions::new(None, true)).await?;
+            meter.charge(partitions)?;
+        }
         let created =
             self.service.create_topic(request, WriteOptions::new(None, validate_only)).await?;
         let id = if let Record::Topic(topic) = created { topic.fields.uuid } else { Uuid::nil() };
@@ -234,17 +263,17 @@ impl<E: Env> Front<E> {
         let twice = &repeated(topics.iter().map(|topic| topic.name.clone()));
         let mut seen = BTreeSet::new();
         topics.retain(|topic| seen.insert(topic.name.clone()));
-        let view = &self.read().await;
+        let (view, meter) = (&self.read().await, &self.meter(call, STRICT_GROWTH));
         let topics = each(topics, |topic| async move {
             let grown = match view {
                 Err(fault) => Err(fault.clone()),
                 Ok(_) if twice.contains(&topic.name) => Err(named_twice()),
-                Ok(view) => self.grow_topic(&view.state, call, &topic, validate_only).await,
+                Ok(view) => self.grow_topic(&view.state, call, &topic, validate_only, meter).await,
             };
             let (error, message) = verdict(&grown.map_err(Fault::by_name));
             NamedResult { name: topic.name, error, message }
         });
-        CreatePartitionsResponse { throttle_ms: 0, topics: topics.await }
+        CreatePartitionsResponse { topics: topics.await, throttle_ms: meter.finish() }
     }
 
     async fn grow_topic(
@@ -253,13 +282,22 @@ impl<E: Env> Front<E> {
         call: &Call<'_>,
         topic: &Growth,
         validate_only: bool,
+        meter: &Meter<'_, E>,
     ) -> Result<Record, Fault> {
         self.authorize(state, call, acl::ALTER, (acl::TOPIC, &topic.name))?;
-        let count = checked(topic.count).unwrap_or(0);
-        let mut request = api::CreatePartitionsRequest::new(topic_id(state, &topic.name)?, count);
+        let (id, count) = (topic_id(state, &topic.name)?, checked(topic.count).unwrap_or(0));
+        let mut request = api::CreatePartitionsRequest::new(id, count);
         if let Some(lists) = &topic.assignments {
             let lists = lists.iter().map(|list| replicas(&list.ids).map(Replicas));
             request.assignments = Some(lists.collect::<Result<_, _>>()?);
+        }
+        if topic.count < 0 {
+            let message = format!("the partition count {} is negative", topic.count);
+            return Err(Fault::new(code::INVALID_PARTITIONS, message));
+        }
+        if meter.has_quota() {
+            self.service.create_partitions(request.clone(), WriteOptions::new(None, true)).await?;
+            meter.charge((count as usize).saturating_sub(size(state, id).await))?;
         }
         Ok(self.service.create_partitions(request, WriteOptions::new(None, validate_only)).await?)
     }
@@ -284,6 +322,14 @@ impl<E: Env> Front<E> {
             topic.name = Some(name.clone());
         }
         allowed.map(|()| (name, id))
+    }
+
+    async fn delete_topic(&self, topic: Uuid, meter: &Meter<'_, E>) -> Result<(), Fault> {
+        if meter.has_quota() {
+            meter.charge(size(&self.lead()?.state, topic).await)?;
+        }
+        let change = Change::DeleteTopic(DeleteTopic { topic });
+        self.write(KafkaChange::Trusted(change), false).await.map(drop)
     }
 
     pub(super) async fn delete_topics(
@@ -318,13 +364,11 @@ impl<E: Env> Front<E> {
         // A topic may also be named once by its name, and once by its id.
         let twice = &repeated(found.iter().filter_map(|(_, found)| Some(found.as_ref().ok()?.1)));
         found.retain(|(asked, _)| !twice.contains(&asked.id));
+        let meter = &self.meter(call, STRICT_DELETION);
         let topics = each(found, |(asked, found)| async move {
             let deleted = match &found {
                 Ok((_, id)) if twice.contains(id) => Err(named_twice()),
-                Ok((_, topic)) => {
-                    let change = Change::DeleteTopic(DeleteTopic { topic: *topic });
-                    self.write(KafkaChange::Trusted(change), false).await
-                }
+                Ok((_, topic)) => self.delete_topic(*topic, meter).await,
                 Err(fault) => Err(fault.clone()),
             };
             let deleted = if asked.id.is_nil() { deleted.map_err(Fault::by_name) } else { deleted };
@@ -332,6 +376,6 @@ impl<E: Env> Front<E> {
             let (name, id) = found.map_or((asked.name, asked.id), |(name, id)| (Some(name), id));
             DeletedTopic { name, id, error, message }
         });
-        DeleteTopicsResponse { throttle_ms: 0, topics: topics.await }
+        DeleteTopicsResponse { topics: topics.await, throttle_ms: meter.finish() }
     }
 }

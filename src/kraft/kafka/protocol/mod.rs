@@ -163,6 +163,12 @@ impl Header {
         Ok((Self { key, version, correlation_id: Field::read(from)? }, from.rest))
     }
 
+    /// The `client.id` in the `rest` of a frame. `None` if it is null or malformed.
+    pub(crate) fn client_id(rest: &[u8]) -> Option<&str> {
+        let (length, rest) = rest.split_first_chunk()?;
+        str::from_utf8(rest.get(..usize::try_from(i16::from_be_bytes(*length)).ok()?)?).ok()
+    }
+
     /// Reads the request from the `rest` of its frame. Like Kafka, this ignores bytes after it.
     pub fn body<R: Request>(self, rest: &[u8]) -> Result<R, Malformed> {
         let from = &mut Reader::new(rest, FIXED);
