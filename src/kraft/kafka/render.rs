@@ -12,9 +12,9 @@ use super::protocol::records::{self, Levels, LogRecord, NoOpRecord, Voter, Voter
 use super::protocol::security::{AclBinding, EntityPart, acl};
 use super::protocol::{SECURITY_PROTOCOLS, resource};
 use crate::kraft::metadata::{
-    Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, KRAFT_VERSION,
-    KafkaController, KafkaRecord, Record, RegisterBrokerRecord, ResourceName, ResourceType,
-    ScramMechanism, SecurityRecord, State,
+    Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, Entry,
+    KRAFT_VERSION, KafkaController, PartitionEntry, Record, RegisterBrokerRecord, ResourceName,
+    ResourceType, ScramMechanism, SecurityRecord, State,
 };
 
 /// A feature's level for Kafka.
@@ -56,27 +56,13 @@ pub(super) fn voters<'a>(controllers: impl Iterator<Item = &'a KafkaController>)
 }
 
 /// Kafka's form of `record`. `state` is from the same time or later.
-pub(super) fn record(state: &State, record: KafkaRecord) -> LogRecord {
+pub(super) fn record(state: &State, record: Entry) -> LogRecord {
     match record {
-        KafkaRecord::Plain(record) => plain(state, &record),
-        KafkaRecord::Partition(partition, leader, directories) => {
-            LogRecord::Partition(records::PartitionRecord {
-                index: int(partition.partition_id),
-                topic: partition.topic,
-                replicas: ints(&partition.replicas),
-                isr: ints(&partition.isr),
-                removing: ints(&partition.removing),
-                adding: ints(&partition.adding),
-                leader: leader.map_or(-1, int),
-                recovery_state: partition.recovering.into(),
-                leader_epoch: int(partition.leader_epoch),
-                partition_epoch: int(partition.partition_epoch),
-                directories,
-            })
-        }
-        KafkaRecord::Security(record) => security((*record).clone()),
-        KafkaRecord::Controllers(controllers) => voters(controllers.values()),
-        KafkaRecord::ClientConfig(config) => {
+        Entry::Plain(record) => plain(state, &record),
+        Entry::Partition(entry) => partition(state, &entry),
+        Entry::Security(record) => security((*record).clone()),
+        Entry::Controllers(controllers) => voters(controllers.values()),
+        Entry::ClientConfig(config) => {
             let ClientConfig { resource, name, value } = &*config;
             LogRecord::Config(records::ConfigRecord {
                 kind: match resource {
@@ -89,6 +75,23 @@ pub(super) fn record(state: &State, record: KafkaRecord) -> LogRecord {
             })
         }
     }
+}
+
+fn partition(state: &State, entry: &PartitionEntry) -> LogRecord {
+    let (row, lists) = (&entry.row, entry.row.lists());
+    LogRecord::Partition(records::PartitionRecord {
+        index: int(row.partition_id()),
+        topic: entry.topic.fields.uuid,
+        replicas: ints(lists.all),
+        isr: ints(&lists.isr),
+        removing: ints(lists.removing),
+        adding: ints(lists.adding),
+        leader: lists.leader.map_or(-1, int),
+        recovery_state: lists.recovering.into(),
+        leader_epoch: int(row.leader_epoch()),
+        partition_epoch: int(row.partition_epoch()),
+        directories: state.kafka().map(|kafka| kafka.directories_in(entry)).unwrap_or_default(),
+    })
 }
 
 fn plain(state: &State, record: &Record) -> LogRecord {

@@ -1,11 +1,11 @@
 //! The metadata as a replicated state machine.
 
-use super::decide::{Decision, PART_PARTITIONS, decide, decide_after_search, decide_for_kafka};
+use super::decide::{PART_PARTITIONS, Reply, decide, decide_after_search};
 use super::rules::{Rules, VERSION};
-use super::state::State;
+use super::state::{State, kraft_version};
 use super::{
-    Change, ClientResource, KafkaChange, KafkaClusterId, KafkaResource, Layout, Record, Rejection,
-    ScramMechanism, Timestamp,
+    Change, ClientResource, KafkaChange, KafkaClusterId, KafkaResource, Layout, Op, Order, Record,
+    Rejection, ScramMechanism, Timestamp,
 };
 use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
@@ -24,6 +24,11 @@ const BRIEF_PARTITIONS: u32 = 100;
 /// some milliseconds if each topic has 10,000 partitions.
 const PART_FINDINGS: usize = 16;
 
+/// The released form of `reply`. [`Outcome`] has no success without a record.
+fn released(reply: Reply, now: Timestamp) -> Record {
+    reply.map_or_else(|| kraft_version(now).into(), |entry| entry.to_record(now))
+}
+
 impl State {
     /// The answer that `change` would get at the cluster time `now`. Changes nothing.
     ///
@@ -31,12 +36,12 @@ impl State {
     ///
     /// When the command would be refused.
     pub fn preview(&self, now: Timestamp, change: &Change) -> Outcome {
-        decide(self, now, change).map(Decision::into_answer)
+        self.preview_order(now, change.into())
     }
 
-    /// Like [`preview`](Self::preview), for a command of Kafka mode.
-    pub(crate) fn preview_for_kafka(&self, now: Timestamp, change: &KafkaChange) -> Outcome {
-        decide_for_kafka(self, now, change).map(Decision::into_answer)
+    /// Like [`preview`](Self::preview), for any command.
+    pub(crate) fn preview_order(&self, now: Timestamp, order: Order<'_>) -> Outcome {
+        decide(self, now, order).map(|decision| released(decision.into_answer(), now))
     }
 
     /// Begins to turn Kafka mode on. The search for obstacles reads the whole state, in parts.
@@ -46,19 +51,19 @@ impl State {
         let mut part = move |state: &mut Self| {
             let obstacle = findings.by_ref().take(size).flatten().next();
             (obstacle.is_some() || findings.peek().is_none()).then(|| {
-                decide_after_search(state, now, id, obstacle).map(|it| it.take_all(state, now))
+                decide_after_search(state, now, id, obstacle)
+                    .map(|it| released(it.take_all(state, now), now))
             })
         };
         part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
     }
 
-    /// Applies the first part of a decision.
-    fn carry_out(
-        &mut self,
-        now: Timestamp,
-        decided: Result<Decision, Rejection>,
-    ) -> Progress<Self> {
-        let mut decision = match decided {
+    /// Applies the first part of a command.
+    fn carry_out(&mut self, now: Timestamp, order: Order<'_>) -> Progress<Self> {
+        if let (Op::Enable { cluster_id, only_if_unused: false }, None) = (order.op, self.kafka()) {
+            return self.begin_enabling(now, cluster_id);
+        }
+        let mut decision = match decide(self, now, order) {
             Ok(decision) => decision,
             Err(rejection) => return Progress::Done(Err(rejection)),
         };
@@ -66,10 +71,10 @@ impl State {
         // own size, because the size must not change the result.
         let part = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
         match decision.take_part(self, now, part) {
-            Some(answer) => Progress::Done(Ok(answer)),
-            None => {
-                Progress::More(Box::new(move |state| decision.take_part(state, now, part).map(Ok)))
-            }
+            Some(answer) => Progress::Done(Ok(released(answer, now))),
+            None => Progress::More(Box::new(move |state| {
+                decision.take_part(state, now, part).map(|it| Ok(released(it, now)))
+            })),
         }
     }
 }
@@ -106,16 +111,11 @@ impl Extension<State> for KafkaChange {
     }
 
     fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
-        match *self {
-            Self::Enable { cluster_id, only_if_unused: false } if state.kafka().is_none() => {
-                state.begin_enabling(now, cluster_id)
-            }
-            _ => state.carry_out(now, decide_for_kafka(state, now, self)),
-        }
+        state.carry_out(now, self.into())
     }
 
     fn growth_bytes(&self, state: &State) -> u64 {
-        state.estimated_kafka_growth(self) as u64
+        state.estimated_growth(self) as u64
     }
 }
 
@@ -127,11 +127,11 @@ impl Machine for State {
 
     /// Never panics. A command that contradicts the state is refused.
     fn apply(&mut self, now: Timestamp, change: &Change) -> Outcome {
-        Ok(decide(self, now, change)?.take_all(self, now))
+        Ok(released(decide(self, now, change.into())?.take_all(self, now), now))
     }
 
     fn begin(&mut self, now: Timestamp, change: &Change) -> Progress<Self> {
-        self.carry_out(now, decide(self, now, change))
+        self.carry_out(now, change.into())
     }
 
     fn is_brief(&self, change: &Change) -> bool {

@@ -7,15 +7,15 @@
 //! # How a command changes the state
 //!
 //! ```text
-//! Change ──decide──▶ Record, Record, … ──replay──▶ State
-//!            │ or
-//!            └─────▶ Rejection
+//! Change | KafkaChange ─▶ Op ──decide──▶ Reply, [Entry] ──replay──▶ State and its log
+//!                                │ or
+//!                                └─────▶ Rejection
 //! ```
 //!
-//! 1. `decide` compares the command with the state. The result is a [`Rejection`], or a list of
-//!    [`Record`]s.
-//! 2. [`State::replay`] applies each record. Every change of the state is described by a record.
-//! 3. The answer is the main record, such as the record of a new topic.
+//! 1. `decide` compares the operation with the state. The result is a [`Rejection`], or a reply and
+//!    a list of entries.
+//! 2. The state replays each entry. Every change of the state is described by an entry.
+//! 3. The inner types are private, and can grow. Callers get replies and entries as [`Record`]s.
 //!
 //! Records have consecutive offsets. Only a restore, a recovery and the start of [`KafkaMode`] leave
 //! a gap. The records of one command are a [`Batch`].
@@ -88,6 +88,7 @@ pub use self::command::{
     RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 pub(crate) use self::command::{KafkaChange, KafkaResource, ReplicaDirectory};
+use self::command::{Op, Order};
 pub(crate) use self::config::check_metrics_request;
 pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
@@ -96,14 +97,15 @@ pub use self::config::{
 pub use self::feature::{FEATURES, Feature};
 pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION};
 pub use self::machine::Outcome;
+pub(crate) use self::record::ClientConfig;
 pub use self::record::{
     Acl, ClientResource, ConfigRecord, FeatureLevelRecord, Fields, KafkaController, PartitionRange,
     PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, QuotaEntity, Record,
     RegisterBrokerRecord, RegistrationChangeBrokerRecord, RemoveTopicRecord, ScramKeys,
     ScramMechanism, SecurityRecord, Stamped, TopicRecord,
 };
-pub(crate) use self::record::{ClientConfig, KafkaRecord};
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
+pub(crate) use self::state::{Entry, PartitionEntry};
 pub use self::state::{KafkaMode, PartitionTroubles, State};
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,

@@ -14,9 +14,9 @@ use super::config::{config_definition, edit_list};
 use super::limits::{PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use super::state::State;
 use super::{
-    Acl, AlterConfigs, BrokerRef, BrokerStatus, Change, ConfigChange, ConfigName, ConfigOperation,
+    Acl, AlterConfigs, BrokerRef, BrokerStatus, ConfigChange, ConfigName, ConfigOperation,
     ConfigRecord, ConfigResource, ConfigValue, CreatePartitions, CreateTopic, FeatureName,
-    KafkaChange, KafkaResource, Layout, Listener, PartitionId, PartitionRecord, ReassignPartition,
+    KafkaResource, Layout, Listener, Op, Order, PartitionId, PartitionRecord, ReassignPartition,
     RegisterBroker, RegisterBrokerRecord, SecurityRecord, UpdateBroker, Uuid,
 };
 
@@ -114,34 +114,49 @@ impl State {
             })
     }
 
-    /// Like [`estimated_growth`](Self::estimated_growth), for a command of Kafka mode.
-    pub(super) fn estimated_kafka_growth(&self, change: &KafkaChange) -> usize {
+    /// The most that `change` adds to [`estimated_bytes`](Self::estimated_bytes).
+    pub(super) fn estimated_growth<'a>(&self, change: impl Into<Order<'a>>) -> usize {
         let security = self.kafka().map(|kafka| &kafka.security);
-        match change {
-            KafkaChange::Trusted(change) => self.estimated_growth(change),
-            KafkaChange::ReassignEqually(change) => self.reassignment_growth(change),
-            KafkaChange::AlterConfigs { resource, changes, is_whole } => {
-                self.configs_growth(resource, changes, *is_whole)
+        match change.into().op {
+            Op::RegisterBroker(broker) => self.registration_growth(broker),
+            Op::UpdateBroker(update) => self.update_growth(update),
+            Op::CreateTopic(topic) => self.topic_growth(topic),
+            Op::CreatePartitions(more) => self.partitions_growth(more),
+            Op::CreatePartition(partition) => {
+                let moves = !partition.adding.is_empty() || !partition.removing.is_empty();
+                partitions_bytes(1, partition.replicas.len())
+                    + usize::from(moves) * REASSIGNMENT_BYTES
             }
-            KafkaChange::AlterAcls { acls, exist } => {
+            Op::ReassignPartition(reassign) | Op::ReassignEqually(reassign) => {
+                self.reassignment_growth(reassign)
+            }
+            Op::RegisterProducer(_) => PRODUCER_BYTES,
+            Op::AlterConfigs(AlterConfigs { resource, changes }) => {
+                self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
+            }
+            Op::AlterAnyConfigs { resource, changes, is_whole } => {
+                self.configs_growth(resource, changes, is_whole)
+            }
+            Op::AlterAcls { acls, exist } => {
                 let is_new = |acl: &&Acl| {
                     let known = security.and_then(|it| it.acls_named(acl.resource_type, &acl.name));
-                    *exist && !known.is_some_and(|known| known.contains_key(*acl))
+                    exist && !known.is_some_and(|known| known.contains_key(*acl))
                 };
                 let bytes = |acl| SecurityRecord::bytes_of(&(acl, Uuid::nil()));
                 acls.iter().filter(is_new).map(bytes).sum()
             }
-            KafkaChange::AlterScram { user, changes } => {
+            Op::AlterScram(user, changes) => {
                 // A new password may come with a longer salt, and for both mechanisms.
-                let has =
-                    |kind| security.is_some_and(|it| it.scram.contains_key(&(user.clone(), kind)));
+                let has = |kind| {
+                    security.is_some_and(|it| it.scram.contains_key(&(user.to_owned(), kind)))
+                };
                 if changes.iter().any(|(mechanism, _)| has(*mechanism)) {
                     return 0;
                 }
                 let set = changes.iter().filter(|(_, keys)| keys.is_some());
                 set.map(|change| SecurityRecord::bytes_of(&(user, change))).sum()
             }
-            KafkaChange::AlterQuotas { entity, changes } => {
+            Op::AlterQuotas(entity, changes) => {
                 let has = |name: &String| {
                     security
                         .is_some_and(|it| it.quotas.contains_key(&(entity.clone(), name.clone())))
@@ -149,41 +164,21 @@ impl State {
                 let new = changes.iter().filter(|(name, bits)| bits.is_some() && !has(name));
                 new.map(|change| SecurityRecord::bytes_of(&(entity, change))).sum()
             }
-            KafkaChange::Enable { .. }
-            | KafkaChange::Announce(_)
-            | KafkaChange::Retire(_)
-            | KafkaChange::FailDirectories { .. }
-            | KafkaChange::AssignDirectories { .. }
-            | KafkaChange::UpdateFeatures(_) => 0,
-        }
-    }
-
-    /// The most that `change` adds to [`estimated_bytes`](Self::estimated_bytes).
-    pub(super) fn estimated_growth(&self, change: &Change) -> usize {
-        match change {
-            Change::RegisterBroker(broker) => self.registration_growth(broker),
-            Change::UpdateBroker(update) => self.update_growth(update),
-            Change::CreateTopic(topic) => self.topic_growth(topic),
-            Change::CreatePartitions(more) => self.partitions_growth(more),
-            Change::CreatePartition(partition) => {
-                let moves = !partition.adding.is_empty() || !partition.removing.is_empty();
-                partitions_bytes(1, partition.replicas.len())
-                    + usize::from(moves) * REASSIGNMENT_BYTES
-            }
-            Change::ReassignPartition(reassign) => self.reassignment_growth(reassign),
-            Change::RegisterProducer(_) => PRODUCER_BYTES,
-            Change::AlterConfigs(AlterConfigs { resource, changes }) => {
-                self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
-            }
-            Change::UnregisterBroker(_)
-            | Change::DeleteTopic(_)
-            | Change::FenceBroker(_)
-            | Change::UnfenceBroker(_)
-            | Change::BeginShutdown(_)
-            | Change::AlterPartition(_)
-            | Change::ElectLeaders(_)
-            | Change::AllocateProducerIds(_)
-            | Change::UpdateFeature(_) => 0,
+            Op::Enable { .. }
+            | Op::Announce(_)
+            | Op::Retire(_)
+            | Op::FailDirectories(..)
+            | Op::AssignDirectories(..)
+            | Op::UpdateFeatures(_)
+            | Op::UnregisterBroker(_)
+            | Op::DeleteTopic(_)
+            | Op::FenceBroker(_)
+            | Op::UnfenceBroker(_)
+            | Op::BeginShutdown(_)
+            | Op::AlterPartition(_)
+            | Op::ElectLeaders(_)
+            | Op::AllocateProducerIds(_)
+            | Op::UpdateFeature(_) => 0,
         }
     }
 
@@ -311,6 +306,7 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kraft::metadata::Change;
     use crate::kraft::metadata::{
         BrokerId, DeleteTopic, RackId, RegisterProducer, SecurityProtocol, Timestamp,
     };

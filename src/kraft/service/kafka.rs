@@ -76,7 +76,7 @@ impl<E: Env> Service<E> {
         if options.validate_only {
             let state = &self.read(Consistency::Linearizable).await?.state;
             step_aside(true).await;
-            return Ok(state.preview_for_kafka(state.last_stamp(), change)?);
+            return Ok(state.preview_order(state.last_stamp(), change.into())?);
         }
         Ok(self.node().propose_extension(change, options.idempotency, REQUEST_DEADLINE).await??)
     }

@@ -9,12 +9,14 @@ use serde::{Deserialize, Serialize};
 
 mod broker;
 mod kafka;
+mod op;
 mod partition;
 mod setting;
 mod topic;
 
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
 pub(crate) use self::kafka::{KafkaChange, KafkaResource, ReplicaDirectory};
+pub(crate) use self::op::{Op, Order};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,
     ReassignPartition,

@@ -8,6 +8,7 @@
 //! When a broker stops being active, it leaves the ISRs before its own record changes. When it
 //! becomes active, its record changes first. Then partitions without a leader may elect it.
 
+use super::kafka::check_free;
 use super::step::Step;
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::Feature;
@@ -33,6 +34,7 @@ fn records_of(next: RegisterBrokerRecord, now: Timestamp) -> [Record; 2] {
 impl Decider<'_> {
     pub(super) fn register_broker(&self, change: &RegisterBroker) -> Result<Decision, Rejection> {
         let id = change.broker_id;
+        self.state.kafka().map_or(Ok(()), |kafka| check_free(kafka, id))?;
         let former = self.state.brokers.latest(id);
         let live = former.filter(|former| !former.fields.is_closed());
         if let Some(live) = live {
@@ -83,7 +85,7 @@ impl Decider<'_> {
         let is_active = fields.is_active();
         let record = Record::from(Stamped { timestamp: self.now, fields });
         records.push(record.clone());
-        let mut decision = Decision { answer: record, ..Decision::records(records) };
+        let mut decision = Decision::records(records).answering(record);
         // Kafka's brokers name the epochs of ISR members, so their requests become stale anyway.
         let names_ids = self.state.kafka.is_none();
         if former.is_some() && names_ids && self.state.rules.has(Rule::RenewedPartitions) {
@@ -175,7 +177,7 @@ impl Decider<'_> {
         let before = self.live_broker(&change.broker)?;
         let next = updated(&before.fields, change, self.state.rules.has(Rule::LastingShutdown))?;
         let (decision, answer) = self.change_broker(before, next);
-        Ok(Decision { answer, ..decision })
+        Ok(decision.answering(answer))
     }
 
     /// The live broker that a heartbeat identifies.
@@ -253,7 +255,7 @@ impl Decider<'_> {
         let has_other_dirs = self.state.kafka.is_some() && next.log_dirs != before.fields.log_dirs;
         let records = records_of(next, self.now);
         let change = records[1].clone();
-        let mut decision = Decision::records(records.into());
+        let mut decision = Decision::records(records);
         if was_active && !is_active {
             decision.steps.push_front(Step::Leave { broker: id, from: Slot::MIN });
         } else if is_active && !was_active {

@@ -33,11 +33,8 @@ impl Decider<'_> {
             return Err(invalid_config("the command must change at least one config".to_owned()));
         };
         let answer = answer.clone();
-        let changed: Vec<_> = records.into_iter().filter_map(|(_, record)| record).collect();
-        if changed.is_empty() {
-            return Ok(Decision::unchanged(answer));
-        }
-        Ok(Decision { answer, ..Decision::records(changed) })
+        let changed = records.into_iter().filter_map(|(_, record)| record);
+        Ok(Decision::records(changed).answering(answer))
     }
 
     /// Returns a pair for each config: its resulting record, and the record to write. The latter is

@@ -1,8 +1,8 @@
 //! The election of a partition's leader, and the partition's next record.
 
 use super::Decider;
-use crate::kraft::metadata::state::{Replicas, Row, Slot, TopicNumber};
-use crate::kraft::metadata::{BrokerId, PartitionId, Record, Uuid};
+use crate::kraft::metadata::state::{Entry, Replicas, Row, Slot, TopicNumber};
+use crate::kraft::metadata::{BrokerId, PartitionId, Uuid};
 
 impl Replicas {
     /// Whether a replica may become leader without a loss of records.
@@ -87,10 +87,10 @@ impl Decider<'_> {
         may_join.then(|| row.changed(self.now, row.leader_epoch(), &lists.to_replicas()))
     }
 
-    /// The next record of a partition, or `None` if nothing changes.
-    pub(super) fn next_partition(&self, slot: Slot, next: &Replicas) -> Option<Record> {
+    /// The next entry of a partition, or `None` if nothing changes.
+    pub(super) fn next_partition(&self, slot: Slot, next: &Replicas) -> Option<Entry> {
         let row = self.next_row(self.state.partitions.row(slot), next)?;
-        Some(self.state.partition_record(&row).into())
+        Some(self.state.partition_entry(row))
     }
 
     /// `row` with its replicas replaced by `next`, or `None` if nothing changes.

@@ -1,8 +1,8 @@
 //! Chooses the records that a command writes, as KRaft's controller does.
 //!
 //! ```text
-//! command + state → decision: the answer, and steps that write records
-//! step + state    → some records, which are replayed immediately
+//! op + state   → decision: the reply, and steps that write entries
+//! step + state → some entries, which are replayed immediately
 //! ```
 //!
 //! Most decisions write one or two records. But a command can change hundreds of thousands of
@@ -15,8 +15,8 @@
 
 use std::collections::VecDeque;
 
-use super::state::State;
-use super::{Change, Record, Rejection, Timestamp};
+use super::state::{Entry, State};
+use super::{Op, Order, Rejection, Timestamp};
 
 mod brokers;
 mod configs;
@@ -26,53 +26,61 @@ mod partitions;
 mod placement;
 mod proposer;
 mod reassignments;
+mod security;
 mod settings;
 mod step;
 mod topics;
 
-pub(super) use self::kafka::{decide_after_search, decide_for_kafka};
+pub(super) use self::kafka::decide_after_search;
 use self::step::Step;
 
 /// Largest number of partitions that one part of a decision changes. A part takes about 1 ms. No
 /// work may block a node for more than 20 ms.
 pub(super) const PART_PARTITIONS: usize = 1_000;
 
-/// An accepted command: its answer, and its remaining steps.
-#[derive(Debug)]
+/// The main object of an accepted command, if it has one.
+pub(super) type Reply = Option<Entry>;
+
+/// An accepted command: its answer, and its remaining steps. The default does nothing.
+#[derive(Debug, Default)]
 pub(super) struct Decision {
-    answer: Record,
+    answer: Reply,
     steps: VecDeque<Step>,
 }
 
 impl Decision {
     /// The command changes nothing, because the state already contains `answer`.
-    fn unchanged(answer: impl Into<Record>) -> Self {
-        Self { answer: answer.into(), steps: VecDeque::new() }
+    fn unchanged(answer: impl Into<Entry>) -> Self {
+        Self::default().answering(answer)
     }
 
-    /// The command writes one record, which is its answer.
-    fn record(record: impl Into<Record>) -> Self {
-        let record = record.into();
-        Self { answer: record.clone(), steps: [Step::Replay(record)].into() }
+    /// The command writes one entry, which is its answer.
+    fn record(entry: impl Into<Entry>) -> Self {
+        Self::records([entry])
     }
 
-    /// The command writes these records. The first one is its answer.
-    ///
-    /// # Panics
-    ///
-    /// When `records` is empty.
-    fn records(records: Vec<Record>) -> Self {
-        let answer = records[0].clone();
-        Self { answer, steps: records.into_iter().map(Step::Replay).collect() }
+    /// The command writes these entries. The first one is its answer.
+    fn records(entries: impl IntoIterator<Item: Into<Entry>>) -> Self {
+        let mut entries = entries.into_iter().map(Into::into).peekable();
+        Self { answer: entries.peek().cloned(), steps: entries.map(Step::Replay).collect() }
+    }
+
+    fn answering(self, answer: impl Into<Entry>) -> Self {
+        Self { answer: Some(answer.into()), ..self }
+    }
+
+    /// Adds an entry after the other steps.
+    fn write(&mut self, entry: impl Into<Entry>) {
+        self.steps.push_back(Step::Replay(entry.into()));
     }
 
     /// The answer, without the steps.
-    pub(super) fn into_answer(self) -> Record {
+    pub(super) fn into_answer(self) -> Reply {
         self.answer
     }
 
     /// Runs all steps, and returns the answer.
-    pub(super) fn take_all(mut self, state: &mut State, now: Timestamp) -> Record {
+    pub(super) fn take_all(mut self, state: &mut State, now: Timestamp) -> Reply {
         loop {
             if let Some(answer) = self.take_part(state, now, PART_PARTITIONS) {
                 return answer;
@@ -87,7 +95,7 @@ impl Decision {
         state: &mut State,
         now: Timestamp,
         partitions: usize,
-    ) -> Option<Record> {
+    ) -> Option<Reply> {
         let mut left = partitions;
         while let Some(step) = self.steps.front_mut() {
             if !step.take(state, now, &mut left) {
@@ -95,22 +103,25 @@ impl Decision {
             }
             self.steps.pop_front();
         }
-        Some(self.answer.clone())
+        Some(self.answer.take())
     }
 }
 
-/// Chooses the records that `change` writes, or refuses it. `now` is the command's stamp: its
+/// Chooses the entries that `order` writes, or refuses it. `now` is the command's stamp: its
 /// unique timestamp in cluster time.
 pub(super) fn decide(
     state: &State,
     now: Timestamp,
-    change: &Change,
+    order: Order<'_>,
 ) -> Result<Decision, Rejection> {
     let decider = Decider { state, now };
-    if state.kafka.is_some() {
-        decider.check_harmless(change)?;
+    match order {
+        Order { op: Op::Enable { .. }, .. } => {}
+        Order { is_for_kafka: true, .. } => _ = decider.kafka()?,
+        Order { op, .. } if state.kafka.is_some() => decider.check_harmless(op)?,
+        _ => {}
     }
-    decider.decide(change)
+    decider.decide(order.op)
 }
 
 /// Applies the rules. Contains the state before a command or a step, and the command's stamp.
@@ -121,25 +132,40 @@ struct Decider<'a> {
 }
 
 impl Decider<'_> {
-    fn decide(&self, change: &Change) -> Result<Decision, Rejection> {
-        match change {
-            Change::RegisterBroker(change) => self.register_broker(change),
-            Change::UpdateBroker(change) => self.update_broker(change),
-            Change::UnregisterBroker(change) => self.unregister_broker(change),
-            Change::FenceBroker(broker) => self.fence_broker(*broker),
-            Change::UnfenceBroker(broker) => self.unfence_broker(*broker),
-            Change::BeginShutdown(broker) => self.begin_shutdown(*broker),
-            Change::CreateTopic(change) => self.create_topic(change),
-            Change::CreatePartitions(change) => self.create_partitions(change),
-            Change::DeleteTopic(change) => self.delete_topic(change),
-            Change::CreatePartition(change) => self.create_partition(change),
-            Change::AlterPartition(change) => self.alter_partition(change),
-            Change::ElectLeaders(change) => self.elect_leaders(change),
-            Change::ReassignPartition(change) => self.reassign_partition(change),
-            Change::RegisterProducer(change) => self.register_producer(change),
-            Change::AllocateProducerIds(change) => self.allocate_producer_ids(change),
-            Change::AlterConfigs(change) => self.alter_configs(change),
-            Change::UpdateFeature(change) => self.update_feature(change),
+    fn decide(&self, op: Op<'_>) -> Result<Decision, Rejection> {
+        match op {
+            Op::RegisterBroker(change) => self.register_broker(change),
+            Op::UpdateBroker(change) => self.update_broker(change),
+            Op::UnregisterBroker(change) => self.unregister_broker(change),
+            Op::FenceBroker(broker) => self.fence_broker(broker),
+            Op::UnfenceBroker(broker) => self.unfence_broker(broker),
+            Op::BeginShutdown(broker) => self.begin_shutdown(broker),
+            Op::CreateTopic(change) => self.create_topic(change),
+            Op::CreatePartitions(change) => self.create_partitions(change),
+            Op::DeleteTopic(change) => self.delete_topic(change),
+            Op::CreatePartition(change) => self.create_partition(change),
+            Op::AlterPartition(change) => self.alter_partition(change),
+            Op::ElectLeaders(change) => self.elect_leaders(change),
+            Op::ReassignPartition(change) => self.reassign_partition(change),
+            Op::RegisterProducer(change) => self.register_producer(change),
+            Op::AllocateProducerIds(change) => self.allocate_producer_ids(change),
+            Op::AlterConfigs(change) => self.alter_configs(change),
+            Op::UpdateFeature(change) => self.update_feature(change),
+            Op::UpdateFeatures(updates) => self.update_features(updates),
+            Op::ReassignEqually(change) => self.reassign_equally(change),
+            Op::FailDirectories(broker, failed) => self.fail_directories(broker, failed),
+            Op::AssignDirectories(broker, all) => {
+                self.assign_directories(self.kafka()?, broker, all)
+            }
+            Op::AlterAnyConfigs { resource, changes, is_whole } => {
+                self.alter_any_configs(self.kafka()?, resource, changes, is_whole)
+            }
+            Op::AlterAcls { acls, exist } => self.alter_acls(acls, exist),
+            Op::AlterScram(user, changes) => self.alter_scram(user, changes),
+            Op::AlterQuotas(entity, changes) => self.alter_quotas(entity, changes),
+            Op::Enable { cluster_id, only_if_unused } => self.enable(cluster_id, only_if_unused),
+            Op::Announce(controller) => self.announce(controller),
+            Op::Retire(node) => self.retire(node),
         }
     }
 }

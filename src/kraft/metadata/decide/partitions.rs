@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::{ELECTIONS_MAX, REPLICAS_MAX};
-use crate::kraft::metadata::state::{BrokerEntry, Replicas, Slot};
+use crate::kraft::metadata::state::{BrokerEntry, Entry, Replicas, Slot};
 use crate::kraft::metadata::{
     AlterPartition, BrokerId, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation,
-    IsrMember, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Record,
-    Rejection, RejectionCode, Stamped, Uuid,
+    IsrMember, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Rejection,
+    RejectionCode, Stamped, Uuid,
 };
 
 impl Decider<'_> {
@@ -40,7 +40,8 @@ impl Decider<'_> {
             leader_epoch: LeaderEpoch::ZERO,
             recovering: false,
         };
-        Ok(Decision::record(Stamped { timestamp: self.now, fields }))
+        let row = self.state.row_of(&Stamped { timestamp: self.now, fields });
+        Ok(Decision::record(self.state.partition_entry(row)))
     }
 
     /// The ids of `brokers`, which must be live and distinct.
@@ -265,7 +266,7 @@ impl Decider<'_> {
                 Err(rejection) => drop(refused.get_or_insert(rejection)),
             }
         }
-        let records: Vec<Record> = elected.into_values().collect();
+        let records: Vec<Entry> = elected.into_values().collect();
         match (records.first(), refused) {
             (Some(_), _) => Ok(Decision::records(records)),
             (None, Some(refused)) => Err(refused),
@@ -277,7 +278,7 @@ impl Decider<'_> {
     }
 
     /// The record of a partition after an election.
-    fn elected(&self, slot: Slot, election: Election) -> Result<Record, Rejection> {
+    fn elected(&self, slot: Slot, election: Election) -> Result<Entry, Rejection> {
         let mut next = self.state.partitions.row(slot).lists().to_replicas();
         let preferred = next.all.first().copied();
         let is_done = match election {

@@ -57,7 +57,7 @@ impl State {
 
     /// The replicas that the machine would choose for the new partitions of `change`.
     fn assignments(&self, change: &Change) -> Option<Vec<Vec<BrokerRef>>> {
-        let mut decision = decide(self, self.last_change(), change).ok()?;
+        let mut decision = decide(self, self.last_change(), change.into()).ok()?;
         let Step::Create { placement, cost, .. } = decision.steps.pop_back()? else { return None };
         let refs = |ids: Vec<BrokerId>| ids.into_iter().map(BrokerRef::Id).collect();
         (placement.len() * cost <= PLACED_COST_MAX).then(|| placement.map(refs).collect())

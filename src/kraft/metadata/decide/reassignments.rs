@@ -63,6 +63,25 @@ impl Decider<'_> {
         Ok(self.changed(slot, &next))
     }
 
+    /// A move that must keep the number of replicas (KIP-860).
+    pub(super) fn reassign_equally(
+        &self,
+        change: &ReassignPartition,
+    ) -> Result<Decision, Rejection> {
+        let decision = self.reassign_partition(change)?;
+        let slot = self.slot(&change.topic, change.partition_id)?;
+        let lists = self.state.partitions.row(slot).lists();
+        let before = lists.all.len() - lists.removing.len();
+        match change.replicas.as_ref().map(Vec::len) {
+            Some(after) if after != before => {
+                let message =
+                    format!("the replication factor would change from {before} to {after}");
+                Err(Rejection::new(RejectionCode::InvalidReplicationFactor, message))
+            }
+            _ => Ok(decision),
+        }
+    }
+
     /// The ids of the brokers that will store a partition. They must be registered and distinct. If
     /// `count` is given, there must be `count` of them.
     pub(super) fn assignment(

@@ -54,6 +54,20 @@ impl Decider<'_> {
             && self.state.topics.len() == 0
     }
 
+    /// Sets several levels: all of them, or none.
+    pub(super) fn update_features(&self, updates: &[UpdateFeature]) -> Result<Decision, Rejection> {
+        let mut decision = Decision::default();
+        for update in updates {
+            let (name, present) = (&update.name, self.state.feature_level(update.name.as_str()));
+            if update.allow_downgrade && update.level > present {
+                let message = format!("{name} is at level {present}; a downgrade cannot raise it");
+                return Err(Rejection::new(RejectionCode::LossyDowngrade, message));
+            }
+            decision.steps.extend(self.update_feature(update)?.steps);
+        }
+        Ok(decision)
+    }
+
     /// Sets the level of a feature.
     ///
     /// Every live broker with a session must support the new level, unless it is 0. Brokers without

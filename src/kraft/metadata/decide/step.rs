@@ -1,16 +1,14 @@
 //! The steps of a decision.
 
 use std::iter::Peekable;
-use std::sync::Arc;
+
 use std::vec;
 
 use super::Decider;
 use super::placement::Placement;
-use crate::kraft::metadata::record::Controllers;
-use crate::kraft::metadata::state::{Row, Slot, Slots, State, TopicNumber};
-use crate::kraft::metadata::{
-    BrokerId, ClientConfig, KafkaClusterId, PartitionId, Record, SecurityRecord, Timestamp, Uuid,
-};
+
+use crate::kraft::metadata::state::{Entry, Row, Slot, Slots, State, TopicNumber};
+use crate::kraft::metadata::{BrokerId, KafkaClusterId, PartitionId, Timestamp, Uuid};
 
 /// Examining this many partitions takes about as long as changing one.
 const EXAMINED_PER_CHANGE: usize = 16;
@@ -18,8 +16,8 @@ const EXAMINED_PER_CHANGE: usize = 16;
 /// One step of a decision. It sees the changes of earlier steps.
 #[derive(Debug)]
 pub(super) enum Step {
-    /// Replays a record.
-    Replay(Record),
+    /// Replays an entry.
+    Replay(Entry),
     /// Removes a broker from the ISRs of its partitions, because it stops being active. The next
     /// part begins at `from`.
     Leave { broker: BrokerId, from: Slot },
@@ -34,12 +32,6 @@ pub(super) enum Step {
     Assign { broker: BrokerId, replicas: vec::IntoIter<(Slot, Uuid)> },
     /// Turns Kafka mode on.
     Enable(KafkaClusterId),
-    /// Replaces the controllers.
-    Controllers(Controllers),
-    /// Sets a config of a group or subscription.
-    ClientConfig(Arc<ClientConfig>),
-    /// Sets an ACL, a credential, a quota or a secret config.
-    Security(Arc<SecurityRecord>),
     /// Creates partitions of a topic, with consecutive numbers from `next`. Each takes `cost` from
     /// the budget.
     Create { topic: Uuid, next: PartitionId, placement: Peekable<Placement>, cost: usize },
@@ -53,8 +45,8 @@ impl Step {
     /// many more partitions may be processed before the command pauses.
     pub(super) fn take(&mut self, state: &mut State, now: Timestamp, left: &mut usize) -> bool {
         match self {
-            Self::Replay(record) => {
-                state.replay(record);
+            Self::Replay(entry) => {
+                state.replay_entry(now, entry.clone());
                 true
             }
             Self::Leave { broker, from } => {
@@ -96,18 +88,6 @@ impl Step {
             }
             Self::Enable(cluster_id) => {
                 state.enable_kafka(now, *cluster_id);
-                true
-            }
-            Self::Controllers(controllers) => {
-                state.replay_controllers(now, Arc::clone(controllers));
-                true
-            }
-            Self::ClientConfig(config) => {
-                state.replay_client_config(now, Arc::clone(config));
-                true
-            }
-            Self::Security(record) => {
-                state.replay_security(now, Arc::clone(record));
                 true
             }
             Self::Create { topic, next, placement, cost } => {

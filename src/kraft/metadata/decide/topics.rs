@@ -9,7 +9,7 @@ use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::Slot;
 use crate::kraft::metadata::{
     BrokerRef, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigValue,
-    CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, Record, RegisterBrokerRecord,
+    CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, RegisterBrokerRecord,
     Rejection, RejectionCode, RemoveTopicRecord, Stamped, TopicRecord,
 };
 
@@ -50,9 +50,7 @@ impl Decider<'_> {
         let changes: Vec<_> = configs.iter().map(set).collect();
         let resource = ConfigResource::Topic(name.clone());
         let records = self.changed_configs(&resource, &changes)?;
-        decision
-            .steps
-            .extend(records.into_iter().filter_map(|(_, record)| record).map(Step::Replay));
+        records.into_iter().filter_map(|(_, record)| record).for_each(|it| decision.write(it));
         if let Some(layout) = layout {
             let placement = self.placement(layout)?;
             let (next, cost) = (PartitionId::MIN, placement.cost());
@@ -182,7 +180,7 @@ impl Decider<'_> {
         };
         let (cost, mut placement) = (placement.cost(), placement.peekable());
         let first = self.new_partition(number, next, placement.peek().cloned().unwrap_or_default());
-        let answer = self.state.partition_record(&first).into();
+        let answer = Some(self.state.partition_entry(first));
         let steps = [Step::Create { topic: *topic, next, placement, cost }].into();
         Ok(Decision { answer, steps })
     }
@@ -203,9 +201,9 @@ impl Decider<'_> {
             name: self.state.topics[number].fields.name.clone(),
             partitions: RemoveTopicRecord::ranges(partitions.map(|(id, _)| id)),
         };
-        let record = Record::from(Stamped { timestamp: self.now, fields });
-        let steps = [Step::Clear(number), Step::Replay(record.clone())].into();
-        Ok(Decision { answer: record, steps })
+        let mut decision = Decision::record(Stamped { timestamp: self.now, fields });
+        decision.steps.push_front(Step::Clear(number));
+        Ok(decision)
     }
 }
 

@@ -6,10 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::kraft::metadata::{
-    BrokerId, ConfigName, ConfigValue, Host, ListenerName, PartitionRecord, Port, Record,
-    SecurityRecord, Uuid,
-};
+use crate::kraft::metadata::{BrokerId, ConfigName, ConfigValue, Host, ListenerName, Port};
 use crate::raft::NodeId;
 
 /// A node as Kafka's brokers know it.
@@ -72,16 +69,4 @@ impl ClientConfig {
     pub(crate) fn bytes(&self) -> usize {
         self.resource.name().len() + self.value.as_ref().map_or(0, |value| value.as_str().len())
     }
-}
-
-/// The content of one offset, with everything that a Kafka broker needs.
-#[derive(Clone, Debug)]
-pub(crate) enum KafkaRecord {
-    /// Any record except that of a partition.
-    Plain(Record),
-    /// A partition, the id of its leader, and the log directory of each replica.
-    Partition(PartitionRecord, Option<BrokerId>, Vec<Uuid>),
-    Controllers(Controllers),
-    ClientConfig(Arc<ClientConfig>),
-    Security(Arc<SecurityRecord>),
 }

@@ -29,7 +29,7 @@ mod setting;
 mod topic;
 
 pub use self::broker::{RegisterBrokerRecord, RegistrationChangeBrokerRecord};
-pub(crate) use self::kafka::{ClientConfig, Controllers, KafkaRecord};
+pub(crate) use self::kafka::{ClientConfig, Controllers};
 pub use self::kafka::{ClientResource, KafkaController};
 pub use self::security::{Acl, QuotaEntity, ScramKeys, ScramMechanism, SecurityRecord};
 pub use self::setting::{

@@ -1,12 +1,8 @@
-//! The state of the metadata, and how records change it.
+//! The state of the metadata, and how entries change it.
 //!
-//! [`State::replay`] applies one record. Every node that replays the same records reaches the same
-//! state, whether it begins with the first record or with a snapshot. Commands that change many
-//! partitions take two shortcuts, which lead to the same state as `replay`:
-//!
-//! - `State::replay_row` accepts a partition in its stored form, instead of as a record.
-//! - `Step::Clear` removes a deleted topic's partitions incrementally, ahead of the `RemoveTopic`
-//!   record.
+//! `State::replay_entry` applies one entry. Every node that replays the same entries reaches the same
+//! state, whether it begins with the first entry or with a snapshot. `Step::Clear` takes a shortcut to
+//! the same state: it removes a deleted topic's partitions incrementally, ahead of the topic.
 //!
 //! All collections are persistent. Cloning the state copies only some pointers. Readers and
 //! snapshots use a clone while the node replays the next records. Replaying a record costs
@@ -27,22 +23,21 @@
 //! |---|---|
 //! | `brokers`, `topics`, `partitions`, `producers`, `settings` | the objects and their indexes |
 //! | `recent` | the changes of the last ten minutes, for diffs |
-//! | `kept` | the latest records, for watchers |
+//! | `entry`, `log` | the content of an offset, and the latest entries |
 //! | `kafka` | the state for Kafka's brokers |
 //! | `chunked` | a list that is cheap to append to |
 //! | `snapshot`, `invariants` | writing, reading and checking the whole state |
 
 use super::rules::{Rule, Rules, VERSION};
-use super::{
-    PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp, TopicRecord,
-};
+use super::{PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp};
 
 mod brokers;
 mod bulk_load;
 mod chunked;
+mod entry;
 mod invariants;
 mod kafka;
-mod kept;
+mod log;
 mod partitions;
 mod producers;
 mod recent;
@@ -51,10 +46,11 @@ mod snapshot;
 mod topics;
 
 pub(super) use self::brokers::{BrokerEntry, Brokers};
-pub(super) use self::chunked::ChunkedList;
+pub(super) use self::entry::kraft_version;
+pub(crate) use self::entry::{Entry, PartitionEntry};
 pub use self::kafka::KafkaMode;
-pub(super) use self::kafka::{Content, placeholder};
-use self::kept::KeptRecords;
+pub(super) use self::log::Entries;
+use self::log::Log;
 pub use self::partitions::PartitionTroubles;
 pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Row, Slot, Slots};
 pub(super) use self::producers::Producers;
@@ -98,7 +94,7 @@ pub struct State {
     pub(super) features: Features,
     pub(super) kafka: Option<KafkaMode>,
     /// Not part of snapshots and digests.
-    kept: KeptRecords,
+    pub(super) log: Log,
 }
 
 impl Default for State {
@@ -114,7 +110,7 @@ impl Default for State {
             configs: Configs::default(),
             features: Features::default(),
             kafka: None,
-            kept: KeptRecords::default(),
+            log: Log::default(),
         }
     }
 }
@@ -152,20 +148,39 @@ impl State {
     ///
     /// When the record contradicts the state, for example because it names an unknown topic.
     pub fn replay(&mut self, record: &Record) {
-        self.advance(record.timestamp());
-        if !matches!(record, Record::Partition(_)) {
-            self.note_record(record);
+        let entry = match record {
+            Record::Partition(partition) => self.partition_entry(self.row_of(partition)),
+            _ => record.clone().into(),
+        };
+        self.replay_entry(record.timestamp(), entry);
+    }
+
+    /// Applies the next entry, which the command with the stamp `now` writes.
+    pub(super) fn replay_entry(&mut self, now: Timestamp, mut entry: Entry) {
+        self.advance(now);
+        self.replay_for_kafka(&mut entry);
+        match &entry {
+            Entry::Plain(record) => self.replay_plain(record),
+            Entry::Partition(partition) => {
+                self.partitions.replay(partition.row.clone(), self.rules)
+            }
+            // Readers of records get this one, and their copy must equal the state.
+            _ => self.features.replay(kraft_version(now).into()),
         }
+        self.log.push(now, entry, self.kafka.as_ref().map(|_| self.partitions.len()));
+    }
+
+    fn replay_plain(&mut self, record: &Record) {
         match record {
             Record::RegisterBroker(broker) => self.brokers.replay(broker),
             Record::RegistrationChange(change) => self.brokers.replay_change(change.clone()),
             Record::Topic(topic) => self.topics.replay(topic.clone()),
-            Record::Partition(partition) => self.replay_partition(partition),
+            Record::Partition(_) => unreachable!("a partition has its own entry"),
             Record::RemoveTopic(removed) => {
                 let RemoveTopicRecord { uuid, name, .. } = &removed.fields;
                 if let Some(topic) = self.topics.number(uuid) {
                     self.partitions.remove_some(topic, usize::MAX);
-                    self.kept.note_removal(self.topics[topic].clone(), removed.timestamp);
+                    self.log.note_removal(self.topics[topic].clone(), removed.timestamp);
                 }
                 self.configs.replay_removal(name);
                 self.topics.replay_removal(removed.clone());
@@ -175,21 +190,11 @@ impl State {
             Record::Config(config) => self.configs.replay(config.clone()),
             Record::FeatureLevel(feature) => self.features.replay(feature.clone()),
         }
-        self.kept.push(record.clone());
     }
 
-    /// Like [`replay`](Self::replay) for a partition record, but takes the row.
-    ///
-    /// This avoids converting the topic and the leader to UUIDs and back. The record is built only
-    /// while its batch is short enough to be kept for watchers.
+    /// Replays the entry of a partition.
     pub(super) fn replay_row(&mut self, row: Row) {
-        let stamp = row.stamp();
-        self.advance(stamp);
-        if !self.kept.skips(stamp) {
-            self.kept.push(self.partition_record(&row).into());
-        }
-        self.note_row(&row);
-        self.partitions.replay(row, self.rules);
+        self.replay_entry(row.stamp(), self.partition_entry(row));
     }
 
     /// Skips the offsets that lost records may have had. A cluster writes less than one record per
@@ -198,8 +203,8 @@ impl State {
         if self.rules.has(Rule::SkippedOffsets) {
             let skipped = RecordOffset::try_from(now.micros()).unwrap_or(self.next_offset);
             self.next_offset = self.next_offset.max(skipped);
-            // The kept records must end at the next offset.
-            self.kept = KeptRecords::default();
+            // The log must end at the next offset.
+            self.log = Log::default();
         }
     }
 
@@ -215,7 +220,7 @@ impl State {
         self.topics.forget_removed(stamp);
     }
 
-    fn replay_partition(&mut self, partition: &Stamped<PartitionRecord>) {
+    pub(super) fn row_of(&self, partition: &Stamped<PartitionRecord>) -> Row {
         let PartitionRecord { topic, partition_id, leader, .. } = &partition.fields;
         let Some(topic) = self.topics.number(topic) else { panic!("there is no topic {topic}") };
         let leader = leader.map(|uuid| {
@@ -224,41 +229,26 @@ impl State {
                 panic!("the leader {uuid} of partition {partition_id} is unknown or replaced")
             })
         });
-        let row = Row::of(topic, leader, partition);
-        self.note_row(&row);
-        self.partitions.replay(row, self.rules);
-    }
-
-    /// The latest records and the offset of the first one.
-    pub(super) fn kept_records(&self) -> (RecordOffset, &ChunkedList<Record>) {
-        let records = self.kept.records();
-        let first = self.next_offset.get() - records.len() as u64;
-        (RecordOffset::try_from(first).unwrap_or(self.next_offset), records)
+        Row::of(topic, leader, partition)
     }
 
     /// The record of the partition in a slot.
     pub(super) fn partition_in(&self, slot: Slot) -> Stamped<PartitionRecord> {
-        self.partition_record(self.partitions.row(slot))
+        let row = self.partitions.row(slot);
+        row.to_record(
+            self.topics[row.topic()].fields.uuid,
+            self.leader_of(row).map(|it| it.fields.uuid),
+        )
     }
 
-    /// The record of a partition. A row names the leader only by broker id. The record uses the
-    /// latest incarnation's UUID, because earlier incarnations are closed and cannot lead.
-    pub(super) fn partition_record(&self, row: &Row) -> Stamped<PartitionRecord> {
-        let Replicas { all, isr, removing, adding, leader, recovering } = row.lists().to_replicas();
-        let TopicRecord { uuid: topic, .. } = self.topics[row.topic()].fields;
-        let leader = leader.and_then(|id| self.brokers.latest(id)).map(|broker| broker.fields.uuid);
-        let fields = PartitionRecord {
-            partition_id: row.partition_id(),
-            topic,
-            replicas: all,
-            isr,
-            removing,
-            adding,
-            leader,
-            partition_epoch: row.partition_epoch(),
-            leader_epoch: row.leader_epoch(),
-            recovering,
-        };
-        Stamped { timestamp: row.stamp(), fields }
+    pub(super) fn partition_entry(&self, row: Row) -> Entry {
+        let (topic, leader) = (self.topics[row.topic()].clone(), self.leader_of(&row).cloned());
+        let moved = self.kafka().and_then(|kafka| kafka.directories.moved(&row));
+        Entry::Partition(PartitionEntry { row, topic, leader, moved })
+    }
+
+    /// Only the latest incarnation of a broker can lead.
+    fn leader_of(&self, row: &Row) -> Option<&BrokerEntry> {
+        self.brokers.latest(row.lists().leader?)
     }
 }

@@ -16,7 +16,7 @@ use super::partitions::{ElectionCounts, Lists, Origins, Partitions, Row, Written
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
 use super::topics::{RemovedTopicEntry, TopicEntry, TopicNumber, Topics};
-use super::{KeptRecords, State};
+use super::{Log, State};
 use crate::codec::{DecodeError, Parts};
 use crate::kraft::metadata::rules::Rules;
 use crate::kraft::metadata::{
@@ -211,7 +211,7 @@ impl Snapshot for State {
             configs: Configs::restore(last, head.configs),
             features: Features::restore(head.features),
             kafka: head.kafka.map(KafkaMode::restore),
-            kept: KeptRecords::default(),
+            log: Log::default(),
         };
         state.check_last_change(now).map_err(DecodeError::corrupt)?;
         state.check_contents().map_err(DecodeError::corrupt)?;

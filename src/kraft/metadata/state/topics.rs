@@ -24,7 +24,7 @@ const FORGOTTEN_PER_RECORD: usize = 4;
 
 /// The number of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(in crate::kraft::metadata) struct TopicNumber(u32);
+pub(crate) struct TopicNumber(u32);
 
 impl TopicNumber {
     fn new(index: usize) -> Self {

@@ -102,5 +102,5 @@ fn watchers_share_the_records_of_a_batch() {
     let watch = || cluster.state.batches_from(offset).unwrap().next().unwrap();
     let (one, other) = (watch(), watch());
     assert_eq!(one.records().len(), 501);
-    assert!(one.records().zip(other.records()).all(|(a, b)| std::ptr::eq(a, b)));
+    assert!(one.entries().zip(other.entries()).all(|(a, b)| std::ptr::eq(a, b)));
 }

@@ -151,8 +151,9 @@ impl State {
     /// Whether more records may follow `offset` than this node keeps. A diff may then have to pass
     /// millions of changes.
     pub(crate) fn is_far_past(&self, offset: Timestamp) -> bool {
-        let (first, kept) = self.kept_records();
-        first.get() > 0 && kept.get(0).map_or(self.last_change(), Record::timestamp) > offset
+        let (entries, watched) = (self.log.entries(), self.log.watched());
+        let first = entries.get(entries.len() - watched).map_or(self.last_change(), |it| it.0);
+        self.next_offset().get() > watched as u64 && first > offset
     }
 
     /// Adds the changes that only brokers see.

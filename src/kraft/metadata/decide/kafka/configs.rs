@@ -13,10 +13,9 @@ use crate::kraft::metadata::config::{
     is_list, is_secret,
 };
 use crate::kraft::metadata::decide::configs::invalid_config;
-use crate::kraft::metadata::decide::step::Step;
 use crate::kraft::metadata::decide::{Decider, Decision};
 use crate::kraft::metadata::limits::CONFIG_CHANGES_MAX;
-use crate::kraft::metadata::state::KafkaMode;
+use crate::kraft::metadata::state::{Entry, KafkaMode};
 use crate::kraft::metadata::{
     AlterConfigs, BrokerId, ClientConfig, ClientResource, ConfigChange, ConfigName,
     ConfigOperation, ConfigRecord, ConfigResource, ConfigValue, KafkaResource, Rejection,
@@ -34,7 +33,7 @@ const fn brokers(resource: &ConfigResource) -> Option<Option<BrokerId>> {
 }
 
 impl Decider<'_> {
-    pub(super) fn alter_any_configs(
+    pub(in crate::kraft::metadata::decide) fn alter_any_configs(
         &self,
         kafka: &KafkaMode,
         resource: &KafkaResource,
@@ -67,7 +66,7 @@ impl Decider<'_> {
                 self.alter_topic(&AlterConfigs { resource: resource.clone(), changes })
             }
             KafkaResource::Cluster(resource) => self.alter_brokers(resource, changes),
-            KafkaResource::Client(resource) => self.alter_clients(kafka, resource, changes),
+            KafkaResource::Client(resource) => Self::alter_clients(kafka, resource, changes),
         }
     }
 
@@ -78,7 +77,7 @@ impl Decider<'_> {
             let message = format!("there is no {}", change.resource);
             return Err(Rejection::new(RejectionCode::UnknownTopic, message));
         }
-        if change.changes.is_empty() { Ok(self.nothing()) } else { self.alter_configs(change) }
+        if change.changes.is_empty() { Ok(Decision::default()) } else { self.alter_configs(change) }
     }
 
     fn alter_brokers(
@@ -89,13 +88,14 @@ impl Decider<'_> {
         if let ConfigResource::Broker(Some(id)) = resource {
             self.live_broker(&(*id).into())?;
         }
-        let (mut decision, mut proposed) = (self.nothing(), Proposed::new(self.state, resource));
+        let (mut decision, mut proposed) =
+            (Decision::default(), Proposed::new(self.state, resource));
         for ConfigChange { name, operation } in changes {
             let definition = config_definition(ResourceType::Broker, name.as_str());
             let value = match (definition.filter(|it| !is_in_file(it.name)), operation) {
                 (_, operation) if is_secret(name.as_str()) => {
                     let record = password(resource, name, operation)?;
-                    decision.steps.push_back(Step::Security(record.into()));
+                    decision.write(Entry::Security(record.into()));
                     continue;
                 }
                 (Some(definition), operation) => {
@@ -109,19 +109,18 @@ impl Decider<'_> {
             };
             check_readable(&name, value.as_ref()).map_err(invalid_config)?;
             let fields = ConfigRecord { resource: resource.clone(), name, value };
-            decision.steps.push_back(Step::Replay(Stamped { timestamp: self.now, fields }.into()));
+            decision.write(Stamped { timestamp: self.now, fields });
         }
         proposed.check().map_err(invalid_config)?;
         Ok(decision)
     }
 
     fn alter_clients(
-        &self,
         kafka: &KafkaMode,
         resource: &ClientResource,
         changes: Vec<ConfigChange>,
     ) -> Result<Decision, Rejection> {
-        let (mut decision, mut configs) = (self.nothing(), kafka.configs_of(resource));
+        let (mut decision, mut configs) = (Decision::default(), kafka.configs_of(resource));
         for ConfigChange { name, operation } in changes {
             let before = configs.remove(&name);
             let value = match operation {
@@ -134,7 +133,7 @@ impl Decider<'_> {
             configs.extend(value.clone().map(|value| (name.clone(), value)));
             if value != before {
                 let config = ClientConfig { resource: resource.clone(), name, value };
-                decision.steps.push_back(Step::ClientConfig(Arc::new(config)));
+                decision.write(Entry::ClientConfig(Arc::new(config)));
             }
         }
         check_client_configs(resource, &configs).map_err(invalid_config)?;

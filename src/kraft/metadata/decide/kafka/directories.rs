@@ -9,7 +9,7 @@ use crate::kraft::metadata::state::{KafkaMode, Row, Slot};
 use crate::kraft::metadata::{BrokerId, Incarnation, Rejection, ReplicaDirectory, Uuid};
 
 impl Decider<'_> {
-    pub(super) fn fail_directories(
+    pub(in crate::kraft::metadata::decide) fn fail_directories(
         &self,
         broker: Incarnation,
         failed: &[Uuid],
@@ -24,7 +24,7 @@ impl Decider<'_> {
         Ok(self.change_broker(before, next).0)
     }
 
-    pub(super) fn assign_directories(
+    pub(in crate::kraft::metadata::decide) fn assign_directories(
         &self,
         kafka: &KafkaMode,
         broker: Incarnation,
@@ -40,7 +40,7 @@ impl Decider<'_> {
             let row = self.state.partitions.row(*slot);
             row.lists().all.contains(&broker) && kafka.directories.of(row, broker) != *directory
         });
-        let mut decision = self.nothing();
+        let mut decision = Decision::default();
         let replicas = moved.into_iter().collect::<Vec<_>>().into_iter();
         decision.steps.push_back(Step::Assign { broker, replicas });
         Ok(decision)

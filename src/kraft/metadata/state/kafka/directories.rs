@@ -80,7 +80,7 @@ impl Directories {
     }
 
     /// The directories of a partition's replicas, unless all of them are certainly at home.
-    pub(super) fn moved(&self, row: &Row) -> Option<Arc<[Uuid]>> {
+    pub(in crate::kraft::metadata) fn moved(&self, row: &Row) -> Option<Arc<[Uuid]>> {
         let all = || row.lists().all.iter().map(|id| self.of(row, *id)).collect();
         self.moved.contains_key(&row.topic()).then(all)
     }

@@ -1,8 +1,4 @@
 //! The part of the state that exists only while the cluster serves Kafka's brokers.
-//!
-//! Brokers and watchers share one sequence of offsets. Some offsets have a content that no
-//! [`Record`] can hold, such as the list of controllers. Watchers get the record of `kraft.version`
-//! there again, which changes nothing for them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,19 +7,17 @@ use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use self::directories::{Directories, WrittenDirectories};
-pub(in crate::kraft::metadata) use self::log::Content;
-use self::log::Log;
+
 use self::security::Security;
-use super::{Row, Slot, State};
+use super::{Entry, PartitionEntry, Row, Slot, State};
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::{
-    BrokerId, ClientConfig, ClientResource, ConfigName, ConfigValue, FeatureLevelRecord,
-    KRAFT_VERSION, KafkaClusterId, KafkaController, KafkaRecord, Record, RecordOffset,
-    SecurityRecord, Stamped, Timestamp, Uuid,
+    BrokerId, ClientConfig, ClientResource, ConfigName, ConfigValue, KafkaClusterId,
+    KafkaController, Record, RecordOffset, SecurityRecord, Timestamp, Uuid,
 };
 
 mod directories;
-mod log;
+
 mod resume;
 mod security;
 
@@ -38,8 +32,6 @@ pub struct KafkaMode {
     configs: ClientConfigs,
     pub(in crate::kraft::metadata) directories: Directories,
     pub(crate) security: Security,
-    /// Not part of snapshots and digests.
-    pub(in crate::kraft::metadata) log: Log,
 }
 
 /// The form of a [`KafkaMode`] in a snapshot.
@@ -92,6 +84,23 @@ impl KafkaMode {
         self.configs.get(resource).cloned().unwrap_or_default()
     }
 
+    /// The log directory of each replica of `partition`.
+    pub(crate) fn directories_in(&self, partition: &PartitionEntry) -> Vec<Uuid> {
+        let homes = partition.row.lists().all.iter().map(|id| self.directories.home(*id));
+        partition.moved.as_deref().map_or_else(|| homes.collect(), Vec::from)
+    }
+
+    fn replay_config(&mut self, config: &ClientConfig) {
+        let mut all = self.configs.remove(&config.resource).unwrap_or_default();
+        match &config.value {
+            Some(value) => all.insert(config.name.clone(), value.clone()),
+            None => all.remove(&config.name),
+        };
+        if !all.is_empty() {
+            self.configs.insert(config.resource.clone(), all);
+        }
+    }
+
     pub(super) fn written(&self) -> WrittenKafkaMode {
         WrittenKafkaMode {
             cluster_id: self.cluster_id,
@@ -113,15 +122,8 @@ impl KafkaMode {
             controllers: Arc::new(written.controllers.into_iter().map(|c| (c.node, c)).collect()),
             configs: written.configs.into_iter().collect(),
             directories: Directories::restore(written.directories),
-            log: Log::default(),
         }
     }
-}
-
-/// The record that watchers get at an offset whose content only brokers understand.
-pub(in crate::kraft::metadata) fn placeholder(now: Timestamp) -> Stamped<FeatureLevelRecord> {
-    let name = KRAFT_VERSION.parse().expect("a legal name");
-    Stamped { timestamp: now, fields: FeatureLevelRecord { name, feature_level: 1 } }
 }
 
 impl State {
@@ -143,86 +145,34 @@ impl State {
             configs: ClientConfigs::default(),
             directories,
             security: Security::default(),
-            log: Log::default(),
         });
     }
 
-    /// Replaces the controllers. Takes one offset.
-    pub(in crate::kraft::metadata) fn replay_controllers(
-        &mut self,
-        now: Timestamp,
-        controllers: Controllers,
-    ) {
+    /// Applies the part of `entry` that only Kafka mode stores, before the other part. New replicas
+    /// get their directories here.
+    pub(super) fn replay_for_kafka(&mut self, entry: &mut Entry) {
         let Some(kafka) = &mut self.kafka else { return };
-        kafka.controllers = Arc::clone(&controllers);
-        self.replay_unwatched(now, KafkaRecord::Controllers(controllers));
-    }
-
-    /// Sets or resets the config of a group or subscription. Takes one offset.
-    pub(in crate::kraft::metadata) fn replay_client_config(
-        &mut self,
-        now: Timestamp,
-        config: Arc<ClientConfig>,
-    ) {
-        let Some(kafka) = &mut self.kafka else { return };
-        let mut all = kafka.configs.remove(&config.resource).unwrap_or_default();
-        match &config.value {
-            Some(value) => all.insert(config.name.clone(), value.clone()),
-            None => all.remove(&config.name),
-        };
-        if !all.is_empty() {
-            kafka.configs.insert(config.resource.clone(), all);
-        }
-        self.replay_unwatched(now, KafkaRecord::ClientConfig(config));
-    }
-
-    /// Sets or removes an ACL, a credential, a quota or a secret config. Takes one offset.
-    pub(in crate::kraft::metadata) fn replay_security(
-        &mut self,
-        now: Timestamp,
-        record: Arc<SecurityRecord>,
-    ) {
-        let Some(kafka) = &mut self.kafka else { return };
-        kafka.security.replay((*record).clone());
-        self.replay_unwatched(now, KafkaRecord::Security(record));
-    }
-
-    fn replay_unwatched(&mut self, now: Timestamp, record: KafkaRecord) {
-        let placeholder = Arc::new(placeholder(now));
-        self.advance(now);
-        self.features.replay(Arc::clone(&placeholder));
-        self.kept.push(placeholder.into());
-        self.log_for_kafka(Content::Other(Box::new(record)));
-    }
-
-    /// Notes a record for the brokers. It is about to be replayed, and is not that of a partition.
-    pub(super) fn note_record(&mut self, record: &Record) {
-        let Some(kafka) = &mut self.kafka else { return };
-        match record {
-            Record::RegisterBroker(broker) => kafka.directories.note_broker(&broker.fields),
-            Record::RemoveTopic(topic) => {
+        match entry {
+            Entry::Plain(Record::RegisterBroker(broker)) => {
+                kafka.directories.note_broker(&broker.fields)
+            }
+            Entry::Plain(Record::RemoveTopic(topic)) => {
                 if let Some(number) = self.topics.number(&topic.fields.uuid) {
                     kafka.directories.remove_topic(number);
                 }
             }
-            _ => {}
-        }
-        self.log_for_kafka(Content::Record(record.clone()));
-    }
-
-    /// Notes a partition for the brokers. `row` is about to be stored.
-    pub(super) fn note_row(&mut self, row: &Row) {
-        let Some(kafka) = &mut self.kafka else { return };
-        let slot = self.partitions.slot(row.topic(), row.partition_id());
-        let before = slot.map_or(&[][..], |slot| self.partitions.row(slot).lists().all);
-        kafka.directories.change(row, before, &self.brokers);
-        let (topic, moved) = (self.topics[row.topic()].fields.uuid, kafka.directories.moved(row));
-        self.log_for_kafka(Content::Partition { topic, row: row.clone(), moved });
-    }
-
-    fn log_for_kafka(&mut self, content: Content) {
-        if let Some(kafka) = &mut self.kafka {
-            kafka.log.push(self.last_change, content, self.partitions.len());
+            Entry::Plain(_) => {}
+            Entry::Partition(PartitionEntry { row, moved, .. }) => {
+                let slot = self.partitions.slot(row.topic(), row.partition_id());
+                let before = slot.map_or(&[][..], |slot| self.partitions.row(slot).lists().all);
+                if before != row.lists().all {
+                    kafka.directories.change(row, before, &self.brokers);
+                    *moved = kafka.directories.moved(row);
+                }
+            }
+            Entry::Controllers(controllers) => kafka.controllers = Arc::clone(controllers),
+            Entry::ClientConfig(config) => kafka.replay_config(config),
+            Entry::Security(record) => kafka.security.replay((**record).clone()),
         }
     }
 

@@ -4,8 +4,7 @@
 //! are now lost. A second use of such a number would mix up different messages. So the counters skip
 //! ahead, by more than the time since the last known command could have used.
 
-use super::Log;
-use crate::kraft::metadata::state::State;
+use crate::kraft::metadata::state::{State, kraft_version};
 use crate::kraft::metadata::{ProducerId, ProducerIdBlockRecord, Stamped, Timestamp, Uuid};
 
 /// The epochs of a partition skip this many, and one more for each lost second.
@@ -18,10 +17,10 @@ impl State {
     /// Skips ahead in the counters that brokers have seen. The offsets were skipped already.
     pub(in crate::kraft::metadata) fn resume_kafka(&mut self, now: Timestamp) {
         let Some(kafka) = &mut self.kafka else { return };
-        (kafka.first_offset, kafka.log) = (self.next_offset, Log::default());
+        kafka.first_offset = self.next_offset;
         let seconds = now.micros().saturating_sub(self.last_change.micros()) / 1_000_000;
         let skipped = u32::try_from(EPOCHS_SKIPPED_MIN + seconds).unwrap_or(u32::MAX);
-        self.replay(&super::placeholder(now).into());
+        self.replay(&kraft_version(now).into());
         // A cluster issues less than one producer id per microsecond on average.
         if let Some(first) = self.producers.next_id()
             && let Ok(next) = ProducerId::try_from(now.micros().max(first.get() + 1))

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use crate::kraft::metadata::state::topics::TopicNumber;
 use crate::kraft::metadata::{
-    BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Stamped, Timestamp,
+    BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Stamped, Timestamp, Uuid,
 };
 
 /// A partition.
 #[derive(Clone, Debug)]
-pub(in crate::kraft::metadata) struct Row {
+pub(crate) struct Row {
     topic: TopicNumber,
     partition_id: PartitionId,
     stamp: Timestamp,
@@ -45,32 +45,32 @@ enum PackedReplicas {
 
 /// The replicas of a partition, and their roles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::kraft::metadata) struct Replicas {
+pub(crate) struct Replicas {
     /// All replicas, the preferred leader first.
-    pub(in crate::kraft::metadata) all: Vec<BrokerId>,
+    pub(crate) all: Vec<BrokerId>,
     /// The replicas in sync.
-    pub(in crate::kraft::metadata) isr: Vec<BrokerId>,
+    pub(crate) isr: Vec<BrokerId>,
     /// The replicas that a reassignment removes.
-    pub(in crate::kraft::metadata) removing: Vec<BrokerId>,
+    pub(crate) removing: Vec<BrokerId>,
     /// The replicas that a reassignment adds.
-    pub(in crate::kraft::metadata) adding: Vec<BrokerId>,
-    pub(in crate::kraft::metadata) leader: Option<BrokerId>,
+    pub(crate) adding: Vec<BrokerId>,
+    pub(crate) leader: Option<BrokerId>,
     /// See [`PartitionRecord::recovering`].
-    pub(in crate::kraft::metadata) recovering: bool,
+    pub(crate) recovering: bool,
 }
 
 /// Like [`Replicas`], but borrowed from a row.
-pub(in crate::kraft::metadata) struct Lists<'a> {
-    pub(in crate::kraft::metadata) all: &'a [BrokerId],
-    pub(in crate::kraft::metadata) isr: Isr<'a>,
-    pub(in crate::kraft::metadata) removing: &'a [BrokerId],
-    pub(in crate::kraft::metadata) adding: &'a [BrokerId],
-    pub(in crate::kraft::metadata) leader: Option<BrokerId>,
-    pub(in crate::kraft::metadata) recovering: bool,
+pub(crate) struct Lists<'a> {
+    pub(crate) all: &'a [BrokerId],
+    pub(crate) isr: Isr<'a>,
+    pub(crate) removing: &'a [BrokerId],
+    pub(crate) adding: &'a [BrokerId],
+    pub(crate) leader: Option<BrokerId>,
+    pub(crate) recovering: bool,
 }
 
 /// The replicas in sync.
-pub(in crate::kraft::metadata) enum Isr<'a> {
+pub(crate) enum Isr<'a> {
     /// An array and the number of ids in use.
     Few([BrokerId; USUAL_REPLICAS_MAX], usize),
     Listed(&'a [BrokerId]),
@@ -118,12 +118,12 @@ impl Lists<'_> {
     };
 
     /// Whether a reassignment is in progress.
-    pub(in crate::kraft::metadata) const fn is_reassigned(&self) -> bool {
+    pub(crate) const fn is_reassigned(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
     }
 
     /// Whether these are the lists of `replicas`.
-    pub(in crate::kraft::metadata) fn are(&self, replicas: &Replicas) -> bool {
+    pub(crate) fn are(&self, replicas: &Replicas) -> bool {
         let Replicas { all, isr, removing, adding, leader, recovering } = replicas;
         (self.leader, self.recovering) == (*leader, *recovering)
             && self.all == all
@@ -132,7 +132,7 @@ impl Lists<'_> {
             && self.adding == adding
     }
 
-    pub(in crate::kraft::metadata) fn to_replicas(&self) -> Replicas {
+    pub(crate) fn to_replicas(&self) -> Replicas {
         Replicas {
             all: self.all.to_vec(),
             isr: self.isr.to_vec(),
@@ -155,7 +155,7 @@ impl Replicas {
 impl Row {
     /// The partition that `record` describes. `leader` is the leader's broker id, because the
     /// record has only its UUID.
-    pub(in crate::kraft::metadata) fn of(
+    pub(crate) fn of(
         topic: TopicNumber,
         leader: Option<BrokerId>,
         record: &Stamped<PartitionRecord>,
@@ -173,8 +173,28 @@ impl Row {
         }
     }
 
+    /// The released record of this partition.
+    pub(crate) fn to_record(&self, topic: Uuid, leader: Option<Uuid>) -> Stamped<PartitionRecord> {
+        let Replicas { all: replicas, isr, removing, adding, recovering, .. } =
+            self.lists().to_replicas();
+        let Self { partition_id, partition_epoch, leader_epoch, .. } = *self;
+        let fields = PartitionRecord {
+            partition_id,
+            topic,
+            replicas,
+            isr,
+            removing,
+            adding,
+            leader,
+            partition_epoch,
+            leader_epoch,
+            recovering,
+        };
+        Stamped { timestamp: self.stamp, fields }
+    }
+
     /// A new partition, created at `stamp`. Both of its epochs are zero.
-    pub(in crate::kraft::metadata) fn new(
+    pub(crate) fn new(
         topic: TopicNumber,
         partition_id: PartitionId,
         stamp: Timestamp,
@@ -191,7 +211,7 @@ impl Row {
     }
 
     /// This partition after a change at `stamp`. Every change increments the partition epoch.
-    pub(in crate::kraft::metadata) fn changed(
+    pub(crate) fn changed(
         &self,
         stamp: Timestamp,
         leader_epoch: LeaderEpoch,
@@ -203,7 +223,7 @@ impl Row {
     }
 
     /// This partition at `stamp`, with both epochs `by` higher.
-    pub(in crate::kraft::metadata) fn with_epochs_raised(&self, stamp: Timestamp, by: u32) -> Self {
+    pub(crate) fn with_epochs_raised(&self, stamp: Timestamp, by: u32) -> Self {
         let partition_epoch = self.partition_epoch.get().saturating_add(by).try_into();
         let leader_epoch = self.leader_epoch.get().saturating_add(by).try_into();
         Self {
@@ -214,29 +234,29 @@ impl Row {
         }
     }
 
-    pub(in crate::kraft::metadata) const fn topic(&self) -> TopicNumber {
+    pub(crate) const fn topic(&self) -> TopicNumber {
         self.topic
     }
 
-    pub(in crate::kraft::metadata) const fn partition_id(&self) -> PartitionId {
+    pub(crate) const fn partition_id(&self) -> PartitionId {
         self.partition_id
     }
 
     /// The stamp of its last change.
-    pub(in crate::kraft::metadata) const fn stamp(&self) -> Timestamp {
+    pub(crate) const fn stamp(&self) -> Timestamp {
         self.stamp
     }
 
-    pub(in crate::kraft::metadata) const fn partition_epoch(&self) -> PartitionEpoch {
+    pub(crate) const fn partition_epoch(&self) -> PartitionEpoch {
         self.partition_epoch
     }
 
-    pub(in crate::kraft::metadata) const fn leader_epoch(&self) -> LeaderEpoch {
+    pub(crate) const fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
 
     #[inline]
-    pub(in crate::kraft::metadata) fn lists(&self) -> Lists<'_> {
+    pub(crate) fn lists(&self) -> Lists<'_> {
         match &self.packed {
             PackedReplicas::Usual { replicas, in_sync, leader, ids } => {
                 let all = &ids[..usize::from(*replicas)];

@@ -1,25 +1,23 @@
-//! Changes of ACLs, SCRAM credentials and client quotas. The listener has checked their form.
+//! Changes of ACLs, SCRAM credentials and client quotas. The proposer has checked their form.
 //!
 //! A broker fails on the removal of an object that it lacks, so no such record is written.
 
 use std::collections::BTreeSet;
 
-use crate::kraft::metadata::decide::step::Step;
-use crate::kraft::metadata::decide::{Decider, Decision};
-use crate::kraft::metadata::state::KafkaMode;
+use super::{Decider, Decision};
+use crate::kraft::metadata::state::Entry;
 use crate::kraft::metadata::{
     Acl, QuotaEntity, Rejection, RejectionCode, ScramKeys, ScramMechanism, SecurityRecord, Uuid,
 };
 use crate::quote::quoted;
 
-impl Decider<'_> {
-    fn secure(&self, records: impl Iterator<Item = SecurityRecord>) -> Decision {
-        let mut decision = self.nothing();
-        decision.steps.extend(records.map(|record| Step::Security(record.into())));
-        decision
-    }
+fn secure(records: impl Iterator<Item = SecurityRecord>) -> Decision {
+    Decision::records(records.map(|record| Entry::Security(record.into())))
+}
 
-    pub(super) fn alter_acls(&self, kafka: &KafkaMode, acls: &[Acl], exist: bool) -> Decision {
+impl Decider<'_> {
+    pub(super) fn alter_acls(&self, acls: &[Acl], exist: bool) -> Result<Decision, Rejection> {
+        let kafka = self.kafka()?;
         let records = BTreeSet::from_iter(acls).into_iter().zip(1..).filter_map(|(acl, number)| {
             let known = kafka.security.acls_named(acl.resource_type, &acl.name);
             let known = known.and_then(|rules| rules.get(acl).copied());
@@ -27,36 +25,36 @@ impl Decider<'_> {
             let id = known.unwrap_or(Uuid::from_u64_pair(self.now.micros(), number));
             (known.is_some() != exist).then(|| SecurityRecord::Acl(acl.clone(), id, exist))
         });
-        self.secure(records)
+        Ok(secure(records))
     }
 
     pub(super) fn alter_scram(
         &self,
-        kafka: &KafkaMode,
+
         user: &str,
         changes: &[(ScramMechanism, Option<ScramKeys>)],
     ) -> Result<Decision, Rejection> {
+        let kafka = self.kafka()?;
         let has = |mechanism| kafka.security.scram.contains_key(&(user.to_owned(), mechanism));
         let due = changes.iter().filter(|(mechanism, keys)| keys.is_some() || has(*mechanism));
         if due.clone().next().is_none() {
             let message = format!("the user {} has no such credential", quoted(user));
             return Err(Rejection::new(RejectionCode::UnknownCredential, message));
         }
-        Ok(self.secure(
-            due.map(|(kind, keys)| SecurityRecord::Scram(user.into(), *kind, keys.clone())),
-        ))
+        Ok(secure(due.map(|(kind, keys)| SecurityRecord::Scram(user.into(), *kind, keys.clone()))))
     }
 
     pub(super) fn alter_quotas(
         &self,
-        kafka: &KafkaMode,
+
         entity: &QuotaEntity,
         changes: &[(String, Option<u64>)],
-    ) -> Decision {
+    ) -> Result<Decision, Rejection> {
+        let kafka = self.kafka()?;
         let known = |name: &String| kafka.security.quotas.get(&(entity.clone(), name.clone()));
         let due = changes.iter().filter(|(name, bits)| known(name) != bits.as_ref());
-        self.secure(
+        Ok(secure(
             due.map(|(name, bits)| SecurityRecord::Quota(entity.clone(), name.clone(), *bits)),
-        )
+        ))
     }
 }

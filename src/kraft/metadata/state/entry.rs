@@ -1,0 +1,86 @@
+//! The content of one offset. Every change of the state is an entry.
+//!
+//! A reader gets its own form of an entry: a [`Record`], or Kafka's bytes. `Record` is frozen. So its
+//! readers get the record of `kraft.version` for an entry of a later kind, which changes nothing for
+//! them.
+
+use std::sync::Arc;
+
+use super::brokers::BrokerEntry;
+use super::partitions::Row;
+use super::topics::TopicEntry;
+use crate::kraft::metadata::record::Controllers;
+use crate::kraft::metadata::{
+    ClientConfig, FeatureLevelRecord, KRAFT_VERSION, Record, RegisterBrokerRecord, SecurityRecord,
+    Stamped, Timestamp, Uuid,
+};
+
+/// The memory of an entry without its long texts and lists, roughly.
+const FIELDS_BYTES: usize = 128;
+
+/// The whole new value of one object.
+#[derive(Clone, Debug)]
+pub(crate) enum Entry {
+    /// An object whose released record has all of its fields.
+    Plain(Record),
+    Partition(PartitionEntry),
+    Controllers(Controllers),
+    ClientConfig(Arc<ClientConfig>),
+    Security(Arc<SecurityRecord>),
+}
+
+/// A partition, with the objects to which it referred at its time.
+#[derive(Clone, Debug)]
+pub(crate) struct PartitionEntry {
+    pub(crate) row: Row,
+    pub(crate) topic: TopicEntry,
+    pub(super) leader: Option<BrokerEntry>,
+    /// The directories of the replicas, unless all are in their brokers' homes.
+    pub(super) moved: Option<Arc<[Uuid]>>,
+}
+
+impl<T: Into<Record>> From<T> for Entry {
+    fn from(record: T) -> Self {
+        Self::Plain(record.into())
+    }
+}
+
+impl Entry {
+    /// The released form of this entry, which the command with `stamp` wrote.
+    pub(crate) fn to_record(&self, stamp: Timestamp) -> Record {
+        match self {
+            Self::Plain(record) => record.clone(),
+            Self::Partition(PartitionEntry { row, topic, leader, .. }) => {
+                row.to_record(topic.fields.uuid, leader.as_ref().map(|it| it.fields.uuid)).into()
+            }
+            _ => kraft_version(stamp).into(),
+        }
+    }
+
+    /// A rough estimate of its memory. Partitions do not count, because their number is limited.
+    pub(super) fn weight(&self) -> usize {
+        FIELDS_BYTES
+            + match self {
+                Self::Partition(_) => return 0,
+                Self::Plain(Record::Config(it)) => {
+                    it.fields.value.as_ref().map_or(0, |it| it.as_str().len())
+                }
+                Self::Plain(Record::RegisterBroker(broker)) => {
+                    let RegisterBrokerRecord { listeners, log_dirs, features, .. } = &broker.fields;
+                    (listeners.len() + log_dirs.len() + features.len()) * FIELDS_BYTES
+                }
+                Self::Plain(Record::RemoveTopic(it)) => {
+                    size_of_val(it.fields.partitions.as_slice())
+                }
+                Self::ClientConfig(config) => config.bytes(),
+                Self::Security(record) => SecurityRecord::bytes_of(record),
+                Self::Plain(_) | Self::Controllers(_) => 0,
+            }
+    }
+}
+
+/// The record of `kraft.version`, whose level never changes in Kafka mode.
+pub(in crate::kraft::metadata) fn kraft_version(now: Timestamp) -> Stamped<FeatureLevelRecord> {
+    let name = KRAFT_VERSION.parse().expect("a legal name");
+    Stamped { timestamp: now, fields: FeatureLevelRecord { name, feature_level: 1 } }
+}
