@@ -14,7 +14,8 @@ use super::render::binding;
 use super::session::Call;
 use crate::codec::encoded_len;
 use crate::env::{Env, Pauses};
-use crate::kraft::metadata::{Acl, KafkaChange};
+use crate::kraft::metadata::security::AclFault;
+use crate::kraft::metadata::{Acl, KafkaChange, State};
 use crate::kraft::service::View;
 use crate::machine::COMMAND_BYTES_MAX;
 
@@ -32,29 +33,19 @@ fn invalid(message: impl std::fmt::Display) -> Fault {
     Fault::new(code::INVALID_REQUEST, message)
 }
 
-fn rule(binding: AclBinding) -> Result<Acl, Fault> {
+fn rule(state: &State, binding: AclBinding) -> Result<Acl, Fault> {
     let AclBinding { resource_type, name, pattern, principal, host, operation, permission } =
         binding;
-    let faults = [
-        (
-            !(acl::TOPIC..=acl::LAST_RESOURCE_TYPE).contains(&resource_type),
-            "an illegal resource type",
-        ),
-        (!matches!(pattern, acl::LITERAL | acl::PREFIXED), "an illegal pattern type"),
-        (!(acl::ALL..=acl::LAST_OPERATION).contains(&operation), "an illegal operation"),
-        (!matches!(permission, acl::ALLOW | acl::DENY), "an illegal permission"),
-        (name.is_empty(), "an empty resource name"),
-        (
-            resource_type == acl::CLUSTER && name != acl::CLUSTER_NAME,
-            "a cluster other than kafka-cluster",
-        ),
-        (!principal.contains(':'), "a principal without a type, such as User:"),
-    ];
-    if let Some((_, fault)) = faults.into_iter().find(|(is_there, _)| *is_there) {
-        return Err(invalid(format!("the ACL has {fault}")));
+    if !matches!((pattern, permission), (acl::LITERAL | acl::PREFIXED, acl::ALLOW | acl::DENY)) {
+        return Err(invalid("the ACL has an illegal pattern type or permission"));
     }
     let (is_prefix, allows) = (pattern == acl::PREFIXED, permission == acl::ALLOW);
-    Ok(Acl { resource_type, name, is_prefix, principal, host, operation, allows })
+    let rule = Acl { resource_type, name, is_prefix, principal, host, operation, allows };
+    match state.check_acl(&rule) {
+        Ok(()) => Ok(rule),
+        Err(fault @ AclFault::TooNew) => Err(Fault::new(code::UNSUPPORTED_VERSION, fault)),
+        Err(fault) => Err(invalid(fault)),
+    }
 }
 
 fn check(filter: &DescribeAclsRequest) -> Result<(), Fault> {
@@ -150,8 +141,8 @@ impl<E: Env> Front<E> {
         request: CreateAclsRequest,
         call: &Call<'_>,
     ) -> CreateAclsResponse {
-        let admitted = self.read_acls(call, acl::ALTER).await.map(drop);
-        let rules = request.acls.into_iter().map(|it| admitted.clone().and_then(|()| rule(it)));
+        let view = self.read_acls(call, acl::ALTER).await;
+        let rules = request.acls.into_iter().map(move |it| rule(&view.clone()?.state, it));
         let rules: Vec<_> = rules.collect();
         let written = self.write_acls(rules.iter().flatten().cloned().collect(), true).await;
         let results = rules.into_iter().map(|rule| verdict(&rule.and(written.clone())));

@@ -9,12 +9,12 @@ use super::protocol::code;
 use super::protocol::security::acl;
 use super::session::Call;
 use crate::env::Env;
-use crate::kraft::metadata::{Acl, State};
+use crate::kraft::metadata::State;
 use crate::kraft::service::View;
 use crate::quote::quoted;
 
 /// The names of the operations from `ALL` on, as `kafka-acls.sh` takes them.
-const OPERATIONS: [&str; 10] = [
+const OPERATIONS: [&str; 12] = [
     "All",
     "Read",
     "Write",
@@ -25,6 +25,8 @@ const OPERATIONS: [&str; 10] = [
     "ClusterAction",
     "DescribeConfigs",
     "AlterConfigs",
+    "IdempotentWrite",
+    "CreateTokens",
 ];
 
 /// The settings of the authorizer. Every node needs the same ones.
@@ -42,45 +44,19 @@ pub(super) type Resource<'a> = (i8, &'a str);
 
 pub(super) const CLUSTER: Resource<'static> = (acl::CLUSTER, acl::CLUSTER_NAME);
 
-/// Whether `rule` is about `operation`. Only a permission implies others.
-fn covers(rule: &Acl, operation: i8) -> bool {
-    let implies = match operation {
-        acl::DESCRIBE => {
-            matches!(rule.operation, acl::READ | acl::WRITE | acl::DELETE | acl::ALTER)
-        }
-        acl::DESCRIBE_CONFIGS => rule.operation == acl::ALTER_CONFIGS,
-        _ => false,
-    };
-    rule.operation == acl::ALL || rule.operation == operation || (rule.allows && implies)
-}
-
 impl Authorizer {
-    /// A denial wins. Without a rule for the resource, the default decides.
+    /// Without a rule for the resource, the default decides.
     pub(super) fn allows(
         &self,
         state: &State,
         call: &Call<'_>,
         operation: i8,
-        (kind, name): Resource<'_>,
+        resource: Resource<'_>,
     ) -> bool {
-        if self.super_users.contains(call.principal) {
-            return true;
-        }
-        let Some(kafka) = state.kafka() else { return false };
-        let named =
-            |name: &str| kafka.security.acls_named(kind, name).into_iter().flat_map(|it| it.keys());
-        let starts = name.char_indices().map(|(at, c)| &name[..at + c.len_utf8()]);
-        let rules = starts.flat_map(named).filter(|rule| rule.is_prefix || rule.name == name);
-        let mut rules = rules.chain(named("*").filter(|rule| !rule.is_prefix)).peekable();
-        if rules.peek().is_none() {
-            return self.allows_without_acl;
-        }
-        let applies = |rule: &&Acl| {
-            (rule.principal == call.principal || rule.principal == "User:*")
-                && (rule.host == call.host || rule.host == "*")
-                && covers(rule, operation)
-        };
-        rules.filter(applies).map(|rule| rule.allows).min() == Some(true)
+        self.super_users.contains(call.principal)
+            || state
+                .acls_allow(call.principal, call.host, operation, resource)
+                .unwrap_or(self.allows_without_acl)
     }
 }
 
@@ -117,6 +93,7 @@ impl<E: Env> Front<E> {
         let (code, kind) = match on.0 {
             acl::TOPIC => (code::TOPIC_AUTHORIZATION_FAILED, "topic"),
             acl::GROUP => (code::GROUP_AUTHORIZATION_FAILED, "group"),
+            acl::USER => (65, "user"),
             _ => (code::CLUSTER_AUTHORIZATION_FAILED, "cluster"),
         };
         let name =

@@ -103,8 +103,9 @@ impl<E: Env> Front<E> {
             if self.is_foreign(id, Some(&request.cluster_id)) {
                 return Err(Fault::new(code::INCONSISTENT_CLUSTER_ID, "it has another cluster id"));
             }
+            let previous_epoch = offset(request.previous_epoch);
             let broker = registration(request, self.options.session_timeout)?;
-            match self.service.register_kafka_broker(broker).await? {
+            match self.service.register_kafka_broker(broker, previous_epoch).await? {
                 Record::RegisterBroker(broker) => Ok(long(broker.fields.broker_epoch)),
                 other => Err(unexpected(&other)),
             }
@@ -139,7 +140,11 @@ impl<E: Env> Front<E> {
             beat.metadata_offset = Some(next);
             (beat.want_fence, beat.want_shut_down) =
                 (Some(request.want_fence), Some(request.want_shut_down));
-            Ok::<_, Fault>(self.service.kafka_heartbeat(beat, request.offline_dirs).await?)
+            Ok::<_, Fault>(
+                self.service
+                    .kafka_heartbeat(beat, request.offline_dirs, request.cordoned_dirs)
+                    .await?,
+            )
         };
         match answered.await {
             Ok(answer) => BrokerHeartbeatResponse {

@@ -14,25 +14,8 @@ use super::protocol::security::{
 };
 use super::session::Call;
 use crate::env::Env;
+use crate::kraft::metadata::security::clients::{check_quotas, scram_keys};
 use crate::kraft::metadata::{KafkaChange, QuotaEntity, ScramKeys, ScramMechanism};
-use crate::kraft::service::SCRAM_ITERATIONS;
-use crate::quote::quoted;
-
-/// Kafka's largest number of rounds of PBKDF2.
-const ITERATIONS_MAX: u32 = 16_384;
-
-/// Largest length of a salt. Kafka's tools send 26 bytes.
-const SALT_BYTES_MAX: usize = 1_024;
-
-/// The names of quotas, whether they apply to IP addresses, and the limit of those that are integers.
-#[expect(clippy::cast_precision_loss, reason = "Kafka compares with the same float")]
-const QUOTAS: [(&str, bool, Option<f64>); 5] = [
-    ("connection_creation_rate", true, Some(i32::MAX as f64)),
-    ("consumer_byte_rate", false, Some(i64::MAX as f64)),
-    ("controller_mutation_rate", false, None),
-    ("producer_byte_rate", false, Some(i64::MAX as f64)),
-    ("request_percentage", false, None),
-];
 
 type ScramChange = (ScramMechanism, Option<ScramKeys>);
 
@@ -46,18 +29,9 @@ fn mechanism(user: &str, number: i8) -> Result<ScramMechanism, Fault> {
 }
 
 fn upsertion(it: &ScramUpsertion) -> Result<ScramChange, Fault> {
-    let (mechanism, allowed) =
-        (mechanism(&it.name, it.mechanism)?, SCRAM_ITERATIONS..=ITERATIONS_MAX);
-    if it.salted_password.is_empty() {
-        return Err(Fault::new(code::UNACCEPTABLE_CREDENTIAL, "the salted password is empty"));
-    }
-    let iterations = u32::try_from(it.iterations).ok().filter(|count| allowed.contains(count));
-    let iterations = iterations.filter(|_| it.salt.len() <= SALT_BYTES_MAX).ok_or_else(|| {
-        let message =
-            format!("expected {allowed:?} iterations, and at most {SALT_BYTES_MAX} bytes of salt");
-        Fault::new(code::UNACCEPTABLE_CREDENTIAL, message)
-    })?;
-    Ok((mechanism, Some(mechanism.keys(&it.salted_password, it.salt.to_vec(), iterations))))
+    let mechanism = mechanism(&it.name, it.mechanism)?;
+    let keys = scram_keys(mechanism, &it.salted_password, &it.salt, it.iterations);
+    Ok((mechanism, Some(keys.map_err(|why| Fault::new(code::UNACCEPTABLE_CREDENTIAL, why))?)))
 }
 
 /// As in Kafka, the last part of a kind counts.
@@ -66,48 +40,13 @@ fn entity(parts: &[EntityPart]) -> QuotaEntity {
     parts.into_iter().collect()
 }
 
-/// Checks `entity`, and returns whether it is an IP address. A broker fails on a host name that it
-/// cannot resolve, so none is accepted.
-fn is_ip(entity: &QuotaEntity) -> Result<bool, String> {
-    let is_client = |(kind, name): &(String, Option<String>)| {
-        matches!(kind.as_str(), "user" | "client-id") && name.as_deref() != Some("")
-    };
-    match &entity[..] {
-        [(kind, name)] if kind == "ip" => match name {
-            Some(name) if name.parse::<std::net::IpAddr>().is_err() => {
-                Err(format!("{} is not an IP address", quoted(name)))
-            }
-            _ => Ok(true),
-        },
-        [_, ..] if entity.iter().all(is_client) => Ok(false),
-        _ => {
-            Err("a quota is for an ip, or for a user, a client-id or both; no name is empty".into())
-        }
-    }
-}
-
-fn quota(change: &QuotaChange, is_ip: bool) -> Result<(String, Option<u64>), String> {
-    let (name, bits) = (quoted(&change.name), change.value_bits.cast_unsigned());
-    let known = QUOTAS.iter().find(|(known, of_ip, _)| *known == change.name && *of_ip == is_ip);
-    let value = f64::from_bits(bits);
-    match known {
-        _ if change.removes => Ok((change.name.clone(), None)),
-        None => Err(format!("there is no quota {name} for this kind of entity")),
-        Some(_) if !value.is_finite() || value <= 0.0 => Err(format!("{name} must be above 0")),
-        Some((.., Some(max))) if value > *max || value.fract() > 1e-6 => {
-            Err(format!("{name} must be an integer of at most {max}"))
-        }
-        Some(_) => Ok((change.name.clone(), Some(bits))),
-    }
-}
-
 fn quota_change(entry: &QuotaEntry) -> Result<KafkaChange, String> {
-    if let Some(name) = repeated(entry.changes.iter().map(|it| &it.name)).first() {
-        return Err(format!("the request names the quota {} twice", quoted(name)));
-    }
     let entity = entity(&entry.entity);
-    let is_ip = is_ip(&entity)?;
-    let changes = entry.changes.iter().map(|it| quota(it, is_ip)).collect::<Result<_, _>>()?;
+    let change = |it: &QuotaChange| {
+        (it.name.clone(), (!it.removes).then_some(it.value_bits.cast_unsigned()))
+    };
+    let changes: Vec<_> = entry.changes.iter().map(change).collect();
+    check_quotas(&entity, &changes)?;
     Ok(KafkaChange::AlterQuotas { entity, changes })
 }
 

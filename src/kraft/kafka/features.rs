@@ -11,11 +11,8 @@ use super::protocol::code;
 use super::protocol::security::acl;
 use super::session::Call;
 use crate::env::Env;
-use crate::kraft::metadata::{KafkaChange, UpdateFeature};
+use crate::kraft::metadata::{ELR_VERSION, KafkaChange, UpdateFeature};
 use crate::quote::quoted;
-
-/// The feature of KIP-966, which YAKt lacks. Kafka's tools turn it off in a downgrade.
-const ELIGIBLE_LEADERS: &str = "eligible.leader.replicas.version";
 
 fn update(update: &FeatureUpdate) -> Result<UpdateFeature, Fault> {
     let invalid = |what| {
@@ -45,9 +42,11 @@ impl<E: Env> Front<E> {
         let last: BTreeMap<_, _> =
             request.updates.iter().map(|it| (it.name.as_str(), it)).collect();
         let updated = async {
-            self.lead_for(call, acl::ALTER)?;
-            let updates =
-                last.values().filter(|it| (it.name.as_str(), it.level) != (ELIGIBLE_LEADERS, 0));
+            let has_elr = self.lead_for(call, acl::ALTER)?.state.has_kafka_levels();
+            // Kafka's tools turn this feature off in a downgrade, but version 2 does not know it.
+            let updates = last
+                .values()
+                .filter(|it| has_elr || (it.name.as_str(), it.level) != (ELR_VERSION, 0));
             let updates = updates.map(|it| update(it)).collect::<Result<_, _>>()?;
             self.write(KafkaChange::UpdateFeatures(updates), request.validate_only).await
         };

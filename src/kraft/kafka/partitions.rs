@@ -87,13 +87,8 @@ async fn due_elections(state: &State, election: Election) -> Vec<TopicPartitions
     let (mut all, mut examined) = (Vec::new(), 0);
     for topic in state.topics() {
         let mut partitions = Vec::new();
-        for partition in state.partitions_of(&topic.fields.uuid, PartitionId::MIN) {
-            let leader = partition.fields.leader.and_then(|leader| state.broker(&leader.into()));
-            let is_settled = leader.is_some_and(|leader| {
-                election == Election::Unclean
-                    || partition.fields.replicas.first() == Some(&leader.fields.broker_id)
-            });
-            partitions.extend((!is_settled).then(|| int(partition.fields.partition_id)));
+        for (id, is_due) in state.due_elections(&topic.fields.uuid, election) {
+            partitions.extend(is_due.then(|| int(id)));
             examined += 1;
             if examined % EXAMINED_AT_ONCE == 0 {
                 rt::yield_now().await;

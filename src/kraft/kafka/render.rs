@@ -3,6 +3,8 @@
 //! Kafka's own controller writes changes, such as `PartitionChangeRecord`. A broker also accepts the
 //! whole record of an object that it knows. A record that Kafka lacks becomes a `NoOpRecord`.
 
+use std::collections::BTreeMap;
+
 use uuid::Uuid;
 
 use super::number::{int, ints, long};
@@ -12,9 +14,10 @@ use super::protocol::records::{self, Levels, LogRecord, NoOpRecord, Voter, Voter
 use super::protocol::security::{AclBinding, EntityPart, acl};
 use super::protocol::{SECURITY_PROTOCOLS, resource};
 use crate::kraft::metadata::{
-    Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, Entry,
-    KRAFT_VERSION, KafkaController, PartitionEntry, Record, RegisterBrokerRecord, ResourceName,
-    ResourceType, ScramMechanism, SecurityRecord, State,
+    Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, DelegationToken,
+    Entry, FeatureName, FeatureRange, KRAFT_VERSION, KafkaController, Listener, PartitionEntry,
+    Record, RegisterBrokerRecord, ResourceName, ResourceType, ScramMechanism, SecurityRecord,
+    State, level,
 };
 
 /// A feature's level for Kafka.
@@ -60,6 +63,43 @@ pub(super) fn record(state: &State, record: Entry) -> LogRecord {
     match record {
         Entry::Plain(record) => plain(state, &record),
         Entry::Partition(entry) => partition(state, &entry),
+        Entry::Broker(record, cordoned) => broker(&record.fields, cordoned.as_deref()),
+        Entry::Idle => LogRecord::NoOp(NoOpRecord {}),
+        Entry::Token(it, false) => {
+            LogRecord::RemoveToken(records::RemoveTokenRecord { id: it.id.clone() })
+        }
+        Entry::Token(it, true) => {
+            let DelegationToken {
+                id,
+                owner,
+                requester,
+                renewers,
+                issued_ms,
+                expires_ms,
+                expires_max_ms,
+            } = (*it).clone();
+            LogRecord::Token(records::TokenRecord {
+                owner,
+                requester,
+                renewers,
+                issued_ms,
+                expires_max_ms,
+                expires_ms,
+                id,
+            })
+        }
+        Entry::Registration(it, false) => {
+            LogRecord::UnregisterController(records::UnregisterControllerRecord { id: int(it.id) })
+        }
+        Entry::Registration(it, true) => {
+            LogRecord::RegisterController(records::RegisterControllerRecord {
+                id: int(it.id),
+                incarnation: it.incarnation,
+                can_migrate: false,
+                listeners: listeners(&it.listeners),
+                features: features(&it.features),
+            })
+        }
         Entry::Security(record) => security((*record).clone()),
         Entry::Controllers(controllers) => voters(controllers.values()),
         Entry::ClientConfig(config) => {
@@ -79,7 +119,12 @@ pub(super) fn record(state: &State, record: Entry) -> LogRecord {
 
 fn partition(state: &State, entry: &PartitionEntry) -> LogRecord {
     let (row, lists) = (&entry.row, entry.row.lists());
-    LogRecord::Partition(records::PartitionRecord {
+    let versioned = if state.has_level(level::ELR) {
+        LogRecord::Partition
+    } else {
+        LogRecord::PartitionWithoutElr
+    };
+    versioned(records::PartitionRecord {
         index: int(row.partition_id()),
         topic: entry.topic.fields.uuid,
         replicas: ints(lists.all),
@@ -90,13 +135,15 @@ fn partition(state: &State, entry: &PartitionEntry) -> LogRecord {
         recovery_state: lists.recovering.into(),
         leader_epoch: int(row.leader_epoch()),
         partition_epoch: int(row.partition_epoch()),
+        elr: Some(ints(lists.elr)).filter(|elr| !elr.is_empty()),
+        last_known_elr: lists.last_leader.map(|id| vec![int(id)]),
         directories: state.kafka().map(|kafka| kafka.directories_in(entry)).unwrap_or_default(),
     })
 }
 
 fn plain(state: &State, record: &Record) -> LogRecord {
     match record {
-        Record::RegisterBroker(record) => broker(&record.fields),
+        Record::RegisterBroker(record) => broker(&record.fields, None),
         Record::Topic(topic) => LogRecord::Topic(records::TopicRecord {
             name: topic.fields.name.to_string(),
             id: topic.fields.uuid,
@@ -127,7 +174,7 @@ fn plain(state: &State, record: &Record) -> LogRecord {
     }
 }
 
-fn broker(broker: &RegisterBrokerRecord) -> LogRecord {
+fn broker(broker: &RegisterBrokerRecord, cordoned: Option<&[Uuid]>) -> LogRecord {
     let (broker_id, broker_epoch) = (int(broker.broker_id), long(broker.broker_epoch));
     if broker.is_closed() {
         return LogRecord::UnregisterBroker(records::UnregisterBrokerRecord {
@@ -135,7 +182,28 @@ fn broker(broker: &RegisterBrokerRecord) -> LogRecord {
             broker_epoch,
         });
     }
-    let listeners = broker.listeners.iter().map(|listener| {
+    let record = records::RegisterBrokerRecord {
+        broker_id,
+        is_migrating: false,
+        incarnation: broker.uuid,
+        broker_epoch,
+        listeners: listeners(&broker.listeners),
+        features: features(&broker.features),
+        rack: Some(broker.rack_id.to_string()).filter(|rack| !rack.is_empty()),
+        is_fenced: broker.broker_status == BrokerStatus::Fenced,
+        in_controlled_shutdown: broker.in_controlled_shutdown,
+        log_dirs: broker.log_dirs.clone(),
+        cordoned_dirs: cordoned.map(Vec::from),
+    };
+    if cordoned.is_some() {
+        LogRecord::BrokerWithCordons(record)
+    } else {
+        LogRecord::RegisterBroker(record)
+    }
+}
+
+fn listeners(all: &[Listener]) -> Vec<BrokerListener> {
+    let listeners = all.iter().map(|listener| {
         let mut protocols = (0..).zip(SECURITY_PROTOCOLS);
         let protocol = protocols.find(|(_, name)| *name == listener.security_protocol.as_str());
         BrokerListener {
@@ -145,23 +213,16 @@ fn broker(broker: &RegisterBrokerRecord) -> LogRecord {
             protocol: protocol.map_or(0, |(id, _)| id),
         }
     });
-    let features = broker.features.iter().map(|(name, range)| FeatureLevels {
+    listeners.collect()
+}
+
+fn features(all: &BTreeMap<FeatureName, FeatureRange>) -> Vec<FeatureLevels> {
+    let features = all.iter().map(|(name, range)| FeatureLevels {
         name: name.to_string(),
         min: level(range.min()),
         max: level(range.max()),
     });
-    LogRecord::RegisterBroker(records::RegisterBrokerRecord {
-        broker_id,
-        is_migrating: false,
-        incarnation: broker.uuid,
-        broker_epoch,
-        listeners: listeners.collect(),
-        features: features.collect(),
-        rack: Some(broker.rack_id.to_string()).filter(|rack| !rack.is_empty()),
-        is_fenced: broker.broker_status == BrokerStatus::Fenced,
-        in_controlled_shutdown: broker.in_controlled_shutdown,
-        log_dirs: broker.log_dirs.clone(),
-    })
+    features.collect()
 }
 
 fn config(config: &ConfigRecord) -> LogRecord {

@@ -5,6 +5,7 @@
 //!
 //! A change of [`FEATURES`] needs a new [version](crate::machine::Machine::VERSION).
 
+use super::rules::Rule;
 use super::state::State;
 
 /// The feature that selects the formats of Kafka's records.
@@ -12,6 +13,22 @@ pub(crate) const METADATA_VERSION: &str = "metadata.version";
 
 /// The feature by which brokers learn the controllers from the metadata (KIP-853).
 pub(crate) const KRAFT_VERSION: &str = "kraft.version";
+
+/// The feature of eligible leader replicas (KIP-966).
+pub(crate) const ELR_VERSION: &str = "eligible.leader.replicas.version";
+
+/// The levels of `metadata.version` from which a cluster has these things.
+pub(crate) mod level {
+    /// Kafka 3.9. Older brokers cannot learn the controllers from the metadata.
+    pub(crate) const OLDEST: u16 = 21;
+    pub(crate) const ELR: u16 = 23;
+    pub(crate) const CORDONS: u16 = 30;
+    pub(crate) const ACL_RANGES: u16 = 32;
+    pub(crate) const UNREGISTERED_CONTROLLERS: u16 = 33;
+    pub(crate) const NEWEST: u16 = 33;
+    /// The levels that change the records. No downgrade undoes them.
+    pub(crate) const LASTING: [u16; 4] = [ELR, CORDONS, ACL_RANGES, UNREGISTERED_CONTROLLERS];
+}
 
 /// A feature that this release knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,9 +70,35 @@ pub const FEATURES: &[Feature] = &[
     },
 ];
 
-/// All features in Kafka mode, sorted by name. The records have one form from Kafka 4.0 to 4.2, so
-/// no downgrade loses data.
+/// All features in Kafka mode, sorted by name.
 const KAFKA_FEATURES: &[Feature] = &[
+    Feature::lossless(ELR_VERSION, 1, 1, 0),
+    Feature::lossless("group.version", 1, 1, 1),
+    Feature::lossless(KRAFT_VERSION, 1, 1, 1),
+    Feature {
+        is_downgrade_lossy: true,
+        ..Feature::lossless(METADATA_VERSION, level::OLDEST, level::NEWEST, 25)
+    },
+    Feature::lossless("share.version", 1, 2, 0),
+    Feature::lossless("streams.version", 1, 1, 0),
+    Feature::lossless("transaction.version", 1, 2, 2),
+];
+
+/// The levels with which Kafka formats a cluster at this level of `metadata.version`, by name.
+pub(super) fn levels_at(metadata: u16) -> [(&'static str, u16); 6] {
+    let from = |level: u16| u16::from(metadata >= level);
+    [
+        (ELR_VERSION, from(26)),
+        ("group.version", from(22)),
+        (METADATA_VERSION, metadata),
+        ("share.version", from(28) + from(31)),
+        ("streams.version", from(29)),
+        ("transaction.version", 2 * from(24)),
+    ]
+}
+
+/// The features of Kafka mode in version 2 of the machine.
+const FIRST_KAFKA_FEATURES: &[Feature] = &[
     Feature::lossless("group.version", 1, 1, 1),
     Feature::lossless(KRAFT_VERSION, 1, 1, 1),
     Feature::lossless(METADATA_VERSION, 25, 29, 25),
@@ -85,7 +128,27 @@ impl State {
     /// The features whose levels this cluster can set, sorted by name. Kafka mode has more features
     /// and other levels than [`FEATURES`].
     pub const fn known_features(&self) -> &'static [Feature] {
-        if self.kafka.is_some() { KAFKA_FEATURES } else { FEATURES }
+        match self.kafka {
+            Some(_) if self.rules.has(Rule::KafkaLevels) => KAFKA_FEATURES,
+            Some(_) => FIRST_KAFKA_FEATURES,
+            None => FEATURES,
+        }
+    }
+
+    /// Whether Kafka mode is on, with the commands and levels of version 3.
+    pub(crate) const fn has_kafka_levels(&self) -> bool {
+        self.kafka.is_some() && self.rules.has(Rule::KafkaLevels)
+    }
+
+    /// Whether `metadata.version` is at least at this [`level`].
+    pub(crate) fn has_level(&self, level: u16) -> bool {
+        self.feature_level(METADATA_VERSION) >= level
+    }
+
+    /// Whether partitions keep eligible leader replicas.
+    pub(crate) fn keeps_elr(&self) -> bool {
+        self.kafka.is_some()
+            && self.features.get(ELR_VERSION).is_some_and(|it| it.fields.feature_level > 0)
     }
 
     /// The level at which the cluster uses a feature. 0 for an unknown feature.

@@ -4,7 +4,7 @@ use super::decide::{PART_PARTITIONS, Reply, decide, decide_after_search};
 use super::rules::{Rules, VERSION};
 use super::state::{State, kraft_version};
 use super::{
-    Change, ClientResource, KafkaChange, KafkaClusterId, KafkaResource, Layout, Op, Order, Record,
+    Change, ClientResource, Founding, KafkaChange, KafkaResource, Layout, Op, Order, Record,
     Rejection, ScramMechanism, Timestamp,
 };
 use crate::codec::{DecodeError, Parts};
@@ -45,13 +45,13 @@ impl State {
     }
 
     /// Begins to turn Kafka mode on. The search for obstacles reads the whole state, in parts.
-    fn begin_enabling(&mut self, now: Timestamp, id: KafkaClusterId) -> Progress<Self> {
+    fn begin_enabling(&mut self, now: Timestamp, founding: Founding) -> Progress<Self> {
         let mut findings = self.kafka_findings().peekable();
         let size = if buggify!("obstacles are sought in tiny parts") { 1 } else { PART_FINDINGS };
         let mut part = move |state: &mut Self| {
             let obstacle = findings.by_ref().take(size).flatten().next();
             (obstacle.is_some() || findings.peek().is_none()).then(|| {
-                decide_after_search(state, now, id, obstacle)
+                decide_after_search(state, now, &founding, obstacle)
                     .map(|it| released(it.take_all(state, now), now))
             })
         };
@@ -60,8 +60,11 @@ impl State {
 
     /// Applies the first part of a command.
     fn carry_out(&mut self, now: Timestamp, order: Order<'_>) -> Progress<Self> {
-        if let (Op::Enable { cluster_id, only_if_unused: false }, None) = (order.op, self.kafka()) {
-            return self.begin_enabling(now, cluster_id);
+        if let Op::Enable(founding) = &order.op
+            && !founding.only_if_unused
+            && self.kafka.is_none()
+        {
+            return self.begin_enabling(now, founding.clone());
         }
         let mut decision = match decide(self, now, order) {
             Ok(decision) => decision,
@@ -107,6 +110,16 @@ impl Extension<State> for KafkaChange {
                 });
                 versions.fold(2, u32::max)
             }
+            Self::Found { .. }
+            | Self::Register { .. }
+            | Self::Cordon { .. }
+            | Self::ForwardConfigs { .. }
+            | Self::RegisterController(_)
+            | Self::UnregisterController(_)
+            | Self::CreateToken(_)
+            | Self::AlterToken { .. }
+            | Self::SweepTokens { .. }
+            | Self::Idle => 3,
         }
     }
 

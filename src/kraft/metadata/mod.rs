@@ -45,6 +45,7 @@
 //! | `format_1` | the state and the rules of release 0.1.0, to read its directories |
 //! | `view` | snapshots, diffs, lists, and batches for watchers |
 //! | `decide` | the rules by which a command is accepted or refused |
+//! | `security` | the form and the meaning of ACLs, client quotas and SCRAM credentials |
 //! | `config`, `feature` | the tables of Kafka's configs and features, and the values in force |
 //! | `state` | the objects, their indexes, and the form of a snapshot |
 //! | `command`, `record`, `rejection` | the input and the outputs |
@@ -72,6 +73,7 @@ mod machine;
 mod record;
 mod rejection;
 mod rules;
+pub(crate) mod security;
 mod size;
 mod state;
 #[cfg(test)]
@@ -87,22 +89,26 @@ pub use self::command::{
     Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
     RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
-pub(crate) use self::command::{KafkaChange, KafkaResource, ReplicaDirectory};
-use self::command::{Op, Order};
+use self::command::{Founding, Op, Order};
+#[cfg(feature = "inspect")]
+pub use self::command::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
+#[cfg(not(feature = "inspect"))]
+pub(crate) use self::command::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
 pub(crate) use self::config::check_metrics_request;
 pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
     config_definitions,
 };
+pub(crate) use self::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::feature::{FEATURES, Feature};
-pub(crate) use self::feature::{KRAFT_VERSION, METADATA_VERSION};
 pub use self::machine::Outcome;
 pub(crate) use self::record::ClientConfig;
 pub use self::record::{
-    Acl, ClientResource, ConfigRecord, FeatureLevelRecord, Fields, KafkaController, PartitionRange,
-    PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, QuotaEntity, Record,
-    RegisterBrokerRecord, RegistrationChangeBrokerRecord, RemoveTopicRecord, ScramKeys,
-    ScramMechanism, SecurityRecord, Stamped, TopicRecord,
+    Acl, ClientResource, ConfigRecord, DelegationToken, FeatureLevelRecord, Fields,
+    KafkaController, PartitionRange, PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord,
+    QuotaEntity, Record, RegisterBrokerRecord, RegisteredController,
+    RegistrationChangeBrokerRecord, RemoveTopicRecord, ScramKeys, ScramMechanism, SecurityRecord,
+    Stamped, TopicRecord,
 };
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
 pub(crate) use self::state::{Entry, PartitionEntry};
@@ -115,7 +121,7 @@ pub use self::value::{
 };
 pub use self::view::{
     Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
-    Diff, Image, ListedPartition, PartitionHealth, Records,
+    Diff, EligibleLeaders, Image, ListedPartition, PartitionHealth, Records,
 };
 #[doc(hidden)]
 pub use crate::compat::metadata::*;

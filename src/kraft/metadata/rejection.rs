@@ -162,6 +162,14 @@ codes! {
     KafkaModeOff = "kafka_mode_off", Conflict, 42;
     /// The user has no such SCRAM credential.
     UnknownCredential = "unknown_credential", NotFound, 91;
+    /// No delegation token has that id. Version 3.
+    UnknownDelegationToken = "unknown_delegation_token", NotFound, 62;
+    /// The caller is neither the owner nor a renewer of the delegation token. Version 3.
+    NotTokenRenewer = "not_token_renewer", Conflict, 63;
+    /// The delegation token has expired. Version 3.
+    ExpiredDelegationToken = "expired_delegation_token", Conflict, 66;
+    /// No controller of Kafka has registered with that id. Version 3.
+    UnknownController = "unknown_controller", NotFound, 136;
 }
 
 impl fmt::Display for RejectionCode {

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The newest version of the machine.
-pub(super) const VERSION: u32 = 2;
+pub(super) const VERSION: u32 = 3;
 
 /// A rule that a version introduced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +33,16 @@ pub(super) enum Rule {
     SkippedOffsets,
     /// Refusals name their remedy. Their texts are replicated, for retries.
     HelpfulRefusals,
+    /// Kafka mode has the features and levels of Kafka 3.9 to 4.4.
+    KafkaLevels,
+    /// Kafka mode refuses the configs by which brokers would lose messages, or exit.
+    SafeConfigs,
+    /// A replica whose directory is gone is not in sync, even as the last member of its ISR.
+    LostDirectories,
+    /// After a restore or a recovery, partitions wait for the last members of their ISRs.
+    AwaitedBrokers,
+    /// Chosen producer ids cannot make a block skip the free ids.
+    NearestBlock,
 }
 
 impl Rule {
@@ -49,6 +59,11 @@ impl Rule {
             | Self::PeriodicElections
             | Self::SkippedOffsets
             | Self::HelpfulRefusals => 2,
+            Self::KafkaLevels
+            | Self::SafeConfigs
+            | Self::LostDirectories
+            | Self::AwaitedBrokers
+            | Self::NearestBlock => 3,
         }
     }
 }

@@ -110,6 +110,7 @@ impl State {
                     kafka.client_configs().map(|(of, _, it)| of.name().len() + it.as_str().len());
                 kafka.directories.moved_count() * MOVED_REPLICA_BYTES
                     + texts.map(config_bytes).sum::<usize>()
+                    + kafka.registered_controllers().map(SecurityRecord::bytes_of).sum::<usize>()
                     + kafka.security.bytes
             })
     }
@@ -118,7 +119,7 @@ impl State {
     pub(super) fn estimated_growth<'a>(&self, change: impl Into<Order<'a>>) -> usize {
         let security = self.kafka().map(|kafka| &kafka.security);
         match change.into().op {
-            Op::RegisterBroker(broker) => self.registration_growth(broker),
+            Op::RegisterBroker(broker, _) => self.registration_growth(broker),
             Op::UpdateBroker(update) => self.update_growth(update),
             Op::CreateTopic(topic) => self.topic_growth(topic),
             Op::CreatePartitions(more) => self.partitions_growth(more),
@@ -164,7 +165,18 @@ impl State {
                 let new = changes.iter().filter(|(name, bits)| bits.is_some() && !has(name));
                 new.map(|change| SecurityRecord::bytes_of(&(entity, change))).sum()
             }
-            Op::Enable { .. }
+            Op::CreateToken(token) => SecurityRecord::bytes_of(&(&token.id, token)),
+            Op::RegisterController(it) => {
+                let is_known =
+                    self.kafka().is_some_and(|kafka| kafka.registered.contains_key(&it.id));
+                if is_known { 0 } else { SecurityRecord::bytes_of(it) }
+            }
+            Op::Cordon(..)
+            | Op::UnregisterController(_)
+            | Op::AlterToken { .. }
+            | Op::SweepTokens(_)
+            | Op::Idle
+            | Op::Enable(_)
             | Op::Announce(_)
             | Op::Retire(_)
             | Op::FailDirectories(..)

@@ -7,8 +7,8 @@ use crate::http::sharing::step_aside;
 use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest, KafkaStatus};
 use crate::kraft::controller;
 use crate::kraft::metadata::{
-    Change, Incarnation, KafkaChange, KafkaClusterId, KafkaMode, Record, RegisterBroker, Rejection,
-    RejectionCode, State, Uuid,
+    Change, Incarnation, KafkaChange, KafkaClusterId, KafkaMode, Record, RecordOffset,
+    RegisterBroker, Rejection, RejectionCode, State, Uuid, level,
 };
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -86,6 +86,7 @@ impl<E: Env> Service<E> {
     pub(crate) async fn register_kafka_broker(
         &self,
         mut broker: RegisterBroker,
+        previous_epoch: Option<RecordOffset>,
     ) -> Result<Record, ServiceError> {
         let (deadline, broker_id) = (Deadline::from_now(), broker.broker_id);
         let state = &self.read(Consistency::Linearizable).await?.state;
@@ -102,15 +103,20 @@ impl<E: Env> Service<E> {
         if let Some(session) = &mut broker.session {
             session.replaces = replaces;
         }
-        let change = KafkaChange::Trusted(Change::RegisterBroker(broker));
+        let change = if state.has_kafka_levels() {
+            KafkaChange::Register { broker, previous_epoch }
+        } else {
+            KafkaChange::Trusted(Change::RegisterBroker(broker))
+        };
         self.write_for_kafka(&change, WriteOptions::default()).await
     }
 
-    /// Renews the session of a Kafka broker, and notes its `failed` log directories.
+    /// Renews the session of a Kafka broker, and notes its `failed` and `cordoned` log directories.
     pub(crate) async fn kafka_heartbeat(
         &self,
         request: HeartbeatRequest,
         failed: Vec<Uuid>,
+        cordoned: Option<Vec<Uuid>>,
     ) -> Result<HeartbeatAnswer, ServiceError> {
         let broker = request.session();
         let state = &self.read(Consistency::Stale).await?.state;
@@ -123,6 +129,16 @@ impl<E: Env> Service<E> {
             let change = KafkaChange::FailDirectories { broker, directories };
             self.write_for_kafka(&change, WriteOptions::default()).await?;
             tracing::warn!(broker = %broker.broker_id, "a log directory of a broker has failed");
+        }
+        if let Some(mut directories) = cordoned.filter(|_| state.has_level(level::CORDONS)) {
+            directories.sort_unstable();
+            directories.dedup();
+            if state.kafka().and_then(|it| it.cordoned_directories(broker.broker_id))
+                != Some(&directories)
+            {
+                let change = KafkaChange::Cordon { broker, directories };
+                self.write_for_kafka(&change, WriteOptions::default()).await?;
+            }
         }
         Ok(controller::kafka_heartbeat(self.node(), request, REQUEST_DEADLINE).await?)
     }

@@ -3,11 +3,9 @@
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::{Env, rt};
 use crate::kraft::api::{AlterScramUserRequest, ScramUser};
+pub(crate) use crate::kraft::metadata::security::clients::SCRAM_ITERATIONS;
 use crate::kraft::metadata::{KafkaChange, ScramMechanism, State};
 use crate::node::ProposeError;
-
-/// The rounds of PBKDF2: Kafka's default, and its minimum.
-pub(crate) const SCRAM_ITERATIONS: u32 = 4_096;
 
 /// Largest length of a name and of a password, in bytes.
 const TEXT_BYTES_MAX: usize = 1_024;

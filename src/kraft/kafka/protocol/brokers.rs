@@ -27,6 +27,7 @@ messages! {
         want_fence: bool,
         want_shut_down: bool,
         offline_dirs: Vec<Uuid> [1..] {0},
+        cordoned_dirs: Option<Vec<Uuid>> [2..] {1},
     }
     BrokerHeartbeatResponse {
         throttle_ms: i32,

@@ -1,4 +1,4 @@
-//! The records of `__cluster_metadata`, in their versions for `metadata.version` 25 to 29.
+//! The records of `__cluster_metadata`, in their versions for `metadata.version` 21 to 33.
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -19,7 +19,7 @@ messages! {
         rack: Option<String>,
         is_fenced: bool,
         in_controlled_shutdown: bool,
-        log_dirs: Vec<Uuid> {0},
+        log_dirs: Vec<Uuid> {0}, cordoned_dirs: Option<Vec<Uuid>> [4..] {1},
     }
     UnregisterBrokerRecord { broker_id: i32, broker_epoch: i64 }
     TopicRecord { name: String, id: Uuid }
@@ -35,6 +35,7 @@ messages! {
         leader_epoch: i32,
         partition_epoch: i32,
         directories: Vec<Uuid>,
+        elr: Option<Vec<i32>> [2..] {1}, last_known_elr: Option<Vec<i32>> [2..] {2},
     }
     ConfigRecord { kind: i8, resource: String, name: String, value: Option<String> }
     RemoveTopicRecord { id: Uuid }
@@ -54,6 +55,16 @@ messages! {
     RemoveAclRecord { id: Uuid }
     QuotaRecord { entity: Vec<EntityPart>, name: String, value_bits: i64, removes: bool }
     ScramRecord { name: String, mechanism: i8, salt: Bytes, stored_key: Bytes, server_key: Bytes, iterations: i32 }
+    TokenRecord {
+        owner: String, requester: String, renewers: Vec<String>, issued_ms: i64,
+        expires_max_ms: i64, expires_ms: i64, id: String,
+    }
+    RemoveTokenRecord { id: String }
+    RegisterControllerRecord {
+        id: i32, incarnation: Uuid, can_migrate: bool, listeners: Vec<BrokerListener>,
+        features: Vec<FeatureLevels>,
+    }
+    UnregisterControllerRecord { id: i32 }
     RemoveScramRecord { name: String, mechanism: i8 }
 
     SnapshotHeaderRecord { version: i16, last_timestamp_ms: i64 }
@@ -93,6 +104,7 @@ macro_rules! records {
                         for number in [FRAME_VERSION, $kind, $version] {
                             to.varint(number.into());
                         }
+                        to.form.version = $version;
                         record.write(&mut to);
                     })*
                     $(Self::$control(record) => record.write(&mut to),)*
@@ -105,7 +117,10 @@ macro_rules! records {
                     $(Some($key) => Self::$control(Field::read(from)?),)*
                     Some(_) => return Err(Malformed("a control record has an unknown type")),
                     None => match [from.varint()?, from.varint()?, from.varint()?] {
-                        $([FRAME_VERSION, $kind, $version] => Self::$data(Field::read(from)?),)*
+                        $([FRAME_VERSION, $kind, $version] => {
+                            from.form.version = $version;
+                            Self::$data(Field::read(from)?)
+                        })*
                         _ => return Err(Malformed("a record has an unknown type or version")),
                     },
                 };
@@ -131,6 +146,12 @@ records! {
         RemoveAcl(RemoveAclRecord) = 19, 0;
         NoOp(NoOpRecord) = 20, 0;
         RemoveScram(RemoveScramRecord) = 22, 0;
+        Token(TokenRecord) = 10, 0;
+        RemoveToken(RemoveTokenRecord) = 26, 0;
+        RegisterController(RegisterControllerRecord) = 27, 0;
+        UnregisterController(UnregisterControllerRecord) = 29, 0;
+        PartitionWithoutElr(PartitionRecord) = 3, 1;
+        BrokerWithCordons(RegisterBrokerRecord) = 0, 4;
     }
     control {
         SnapshotHeader(SnapshotHeaderRecord) = 3;

@@ -65,34 +65,4 @@ messages! {
     AlterUserScramCredentialsResponse { throttle_ms: i32, users: Vec<NamedResult> }
 }
 
-/// The numbers in ACLs. In a filter, `ANY` matches every value.
-pub mod acl {
-    pub const ANY: i8 = 1;
-
-    pub const TOPIC: i8 = 2;
-    pub const GROUP: i8 = 3;
-    pub const CLUSTER: i8 = 4;
-    pub const LAST_RESOURCE_TYPE: i8 = 7;
-
-    pub const MATCH: i8 = 2;
-    pub const LITERAL: i8 = 3;
-    pub const PREFIXED: i8 = 4;
-
-    pub const DENY: i8 = 2;
-    pub const ALLOW: i8 = 3;
-
-    pub const ALL: i8 = 2;
-    pub const READ: i8 = 3;
-    pub const WRITE: i8 = 4;
-    pub const CREATE: i8 = 5;
-    pub const DELETE: i8 = 6;
-    pub const ALTER: i8 = 7;
-    pub const DESCRIBE: i8 = 8;
-    pub const CLUSTER_ACTION: i8 = 9;
-    pub const DESCRIBE_CONFIGS: i8 = 10;
-    pub const ALTER_CONFIGS: i8 = 11;
-    pub const LAST_OPERATION: i8 = 15;
-
-    /// The name of the only resource of the type [`CLUSTER`].
-    pub const CLUSTER_NAME: &str = "kafka-cluster";
-}
+pub use crate::kraft::metadata::security::acl;

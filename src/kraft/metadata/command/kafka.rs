@@ -3,18 +3,21 @@
 //! [`Change`] is frozen, so these are an [`Extension`](crate::machine::Extension). A command that
 //! writes no record of a released kind answers with the record of `kraft.version`.
 
+#![allow(missing_docs, unreachable_pub, reason = "only the feature `inspect` exports them")]
+
 use serde::{Deserialize, Serialize};
 
-use super::{Change, ConfigChange, Incarnation, ReassignPartition, UpdateFeature};
+use super::{Change, ConfigChange, Incarnation, ReassignPartition, RegisterBroker, UpdateFeature};
 use crate::kraft::metadata::{
-    Acl, ClientResource, ConfigResource, KafkaClusterId, KafkaController, PartitionId, QuotaEntity,
-    ScramKeys, ScramMechanism, Uuid,
+    Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, KafkaClusterId,
+    KafkaController, PartitionId, QuotaEntity, RecordOffset, RegisteredController, ScramKeys,
+    ScramMechanism, Uuid,
 };
 use crate::raft::NodeId;
 
 /// A change that only the service for Kafka's brokers proposes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum KafkaChange {
+pub enum KafkaChange {
     /// Turns Kafka mode on for good.
     Enable {
         cluster_id: KafkaClusterId,
@@ -48,19 +51,48 @@ pub(crate) enum KafkaChange {
     AlterScram { user: String, changes: Vec<(ScramMechanism, Option<ScramKeys>)> },
     /// Sets or removes quotas. A value has the bits of an `f64`.
     AlterQuotas { entity: QuotaEntity, changes: Vec<(String, Option<u64>)> },
+    /// Like `Enable`, with any text as the id. A `level` of `metadata.version` also chooses the
+    /// other levels. Version 3.
+    Found { cluster_id: String, level: Option<u16>, only_if_unused: bool },
+    /// Registers a broker, which may name the epoch in which it last stopped cleanly. Version 3.
+    Register { broker: RegisterBroker, previous_epoch: Option<RecordOffset> },
+    /// Sets the directories of a broker that take no new replicas (KIP-1066). Version 3.
+    Cordon { broker: Incarnation, directories: Vec<Uuid> },
+    /// Like `AlterConfigs`, for changes that a broker has checked. Version 3.
+    ForwardConfigs { resource: KafkaResource, changes: Vec<ConfigChange>, is_whole: bool },
+    /// Registers one of Kafka's controllers. Version 3.
+    RegisterController(RegisteredController),
+    /// Forgets one of Kafka's controllers. Version 3.
+    UnregisterController(BrokerId),
+    /// Creates a delegation token. Version 3.
+    CreateToken(DelegationToken),
+    /// Changes the expiry of a delegation token for the principal `caller`. Version 3.
+    AlterToken { id: String, caller: String, now_ms: i64, change: TokenPeriod },
+    /// Removes some delegation tokens that have expired. Version 3.
+    SweepTokens { now_ms: i64 },
+    /// Takes one offset, and changes no object. Version 3.
+    Idle,
+}
+
+/// The milliseconds for which a delegation token is to last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TokenPeriod {
+    Renew(i64),
+    /// A negative period removes the token.
+    Expire(i64),
 }
 
 /// The log directory of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ReplicaDirectory {
-    pub(crate) topic: Uuid,
-    pub(crate) partition_id: PartitionId,
-    pub(crate) directory: Uuid,
+pub struct ReplicaDirectory {
+    pub topic: Uuid,
+    pub partition_id: PartitionId,
+    pub directory: Uuid,
 }
 
 /// Any owner of configs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum KafkaResource {
+pub enum KafkaResource {
     Cluster(ConfigResource),
     Client(ClientResource),
 }

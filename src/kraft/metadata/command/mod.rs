@@ -15,8 +15,9 @@ mod setting;
 mod topic;
 
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
-pub(crate) use self::kafka::{KafkaChange, KafkaResource, ReplicaDirectory};
-pub(crate) use self::op::{Op, Order};
+#[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
+pub use self::kafka::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
+pub(crate) use self::op::{Founding, Op, Order};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,
     ReassignPartition,

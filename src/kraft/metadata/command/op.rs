@@ -7,15 +7,16 @@ use super::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, CreatePartition,
     CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Incarnation, KafkaChange,
     KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer, ReplicaDirectory,
-    UnregisterBroker, UpdateBroker, UpdateFeature,
+    TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 use crate::kraft::metadata::{
-    Acl, KafkaClusterId, KafkaController, QuotaEntity, ScramKeys, ScramMechanism, Uuid,
+    Acl, BrokerId, DelegationToken, KafkaController, QuotaEntity, RecordOffset,
+    RegisteredController, ScramKeys, ScramMechanism, Uuid,
 };
 use crate::raft::NodeId;
 
 /// An operation, and the way by which it came.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) struct Order<'a> {
     pub(crate) op: Op<'a>,
     /// Whether it came as a [`KafkaChange`]. It then needs Kafka mode, and may speak for a broker.
@@ -23,9 +24,11 @@ pub(crate) struct Order<'a> {
 }
 
 /// An operation. [`Change`] and [`KafkaChange`] describe the variants.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(crate) enum Op<'a> {
-    RegisterBroker(&'a RegisterBroker),
+    /// A registration, and the broker epoch of the last clean stop.
+    RegisterBroker(&'a RegisterBroker, Option<RecordOffset>),
+    Cordon(Incarnation, &'a [Uuid]),
     UpdateBroker(&'a UpdateBroker),
     UnregisterBroker(&'a UnregisterBroker),
     FenceBroker(Incarnation),
@@ -44,21 +47,48 @@ pub(crate) enum Op<'a> {
     RegisterProducer(&'a RegisterProducer),
     AllocateProducerIds(&'a AllocateProducerIds),
     AlterConfigs(&'a AlterConfigs),
-    AlterAnyConfigs { resource: &'a KafkaResource, changes: &'a [ConfigChange], is_whole: bool },
+    AlterAnyConfigs {
+        resource: &'a KafkaResource,
+        changes: &'a [ConfigChange],
+        is_whole: bool,
+    },
     UpdateFeature(&'a UpdateFeature),
     UpdateFeatures(&'a [UpdateFeature]),
-    AlterAcls { acls: &'a [Acl], exist: bool },
+    AlterAcls {
+        acls: &'a [Acl],
+        exist: bool,
+    },
     AlterScram(&'a str, &'a [(ScramMechanism, Option<ScramKeys>)]),
     AlterQuotas(&'a QuotaEntity, &'a [(String, Option<u64>)]),
-    Enable { cluster_id: KafkaClusterId, only_if_unused: bool },
+    Enable(Founding),
     Announce(&'a KafkaController),
     Retire(NodeId),
+    RegisterController(&'a RegisteredController),
+    UnregisterController(BrokerId),
+    CreateToken(&'a DelegationToken),
+    AlterToken {
+        id: &'a str,
+        caller: &'a str,
+        now_ms: i64,
+        change: TokenPeriod,
+    },
+    SweepTokens(i64),
+    Idle,
+}
+
+/// The start of Kafka mode.
+#[derive(Clone, Debug)]
+pub(crate) struct Founding {
+    pub(crate) cluster_id: String,
+    /// The level of `metadata.version` that chooses all levels. By default, they stay.
+    pub(crate) level: Option<u16>,
+    pub(crate) only_if_unused: bool,
 }
 
 impl<'a> From<&'a Change> for Order<'a> {
     fn from(change: &'a Change) -> Self {
         let op = match change {
-            Change::RegisterBroker(it) => Op::RegisterBroker(it),
+            Change::RegisterBroker(it) => Op::RegisterBroker(it, None),
             Change::UpdateBroker(it) => Op::UpdateBroker(it),
             Change::UnregisterBroker(it) => Op::UnregisterBroker(it),
             Change::FenceBroker(it) => Op::FenceBroker(*it),
@@ -83,9 +113,11 @@ impl<'a> From<&'a Change> for Order<'a> {
 impl<'a> From<&'a KafkaChange> for Order<'a> {
     fn from(change: &'a KafkaChange) -> Self {
         let op = match change {
-            &KafkaChange::Enable { cluster_id, only_if_unused } => {
-                Op::Enable { cluster_id, only_if_unused }
-            }
+            &KafkaChange::Enable { cluster_id, only_if_unused } => Op::Enable(Founding {
+                cluster_id: cluster_id.to_string(),
+                level: None,
+                only_if_unused,
+            }),
             KafkaChange::Announce(controller) => Op::Announce(controller),
             KafkaChange::Retire(node) => Op::Retire(*node),
             KafkaChange::Trusted(change) => Self::from(change).op,
@@ -95,7 +127,8 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             KafkaChange::AssignDirectories { broker, replicas } => {
                 Op::AssignDirectories(*broker, replicas)
             }
-            KafkaChange::AlterConfigs { resource, changes, is_whole } => {
+            KafkaChange::AlterConfigs { resource, changes, is_whole }
+            | KafkaChange::ForwardConfigs { resource, changes, is_whole } => {
                 Op::AlterAnyConfigs { resource, changes, is_whole: *is_whole }
             }
             KafkaChange::UpdateFeatures(updates) => Op::UpdateFeatures(updates),
@@ -103,6 +136,21 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             KafkaChange::AlterAcls { acls, exist } => Op::AlterAcls { acls, exist: *exist },
             KafkaChange::AlterScram { user, changes } => Op::AlterScram(user, changes),
             KafkaChange::AlterQuotas { entity, changes } => Op::AlterQuotas(entity, changes),
+            &KafkaChange::Found { ref cluster_id, level, only_if_unused } => {
+                Op::Enable(Founding { cluster_id: cluster_id.clone(), level, only_if_unused })
+            }
+            KafkaChange::Register { broker, previous_epoch } => {
+                Op::RegisterBroker(broker, *previous_epoch)
+            }
+            KafkaChange::Cordon { broker, directories } => Op::Cordon(*broker, directories),
+            KafkaChange::RegisterController(controller) => Op::RegisterController(controller),
+            KafkaChange::UnregisterController(id) => Op::UnregisterController(*id),
+            KafkaChange::CreateToken(token) => Op::CreateToken(token),
+            KafkaChange::AlterToken { id, caller, now_ms, change } => {
+                Op::AlterToken { id, caller, now_ms: *now_ms, change: *change }
+            }
+            KafkaChange::SweepTokens { now_ms } => Op::SweepTokens(*now_ms),
+            KafkaChange::Idle => Op::Idle,
         };
         Self { op, is_for_kafka: true }
     }

@@ -9,30 +9,34 @@
 //! becomes active, its record changes first. Then partitions without a leader may elect it.
 
 use super::kafka::check_free;
-use super::step::Step;
+use super::step::{RowChange, Step};
 use super::{Decider, Decision};
-use crate::kraft::metadata::feature::Feature;
+use crate::kraft::metadata::feature::{Feature, METADATA_VERSION};
 use crate::kraft::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
 use crate::kraft::metadata::rules::Rule;
-use crate::kraft::metadata::state::{BrokerEntry, Slot};
+use crate::kraft::metadata::state::{BrokerEntry, Entry, Slot, State};
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, Epoch, Incarnation, Record, RecordOffset, RegisterBroker,
-    RegisterBrokerRecord, RegistrationChangeBrokerRecord, Rejection, RejectionCode, Session,
-    Stamped, Timestamp, UnregisterBroker, UpdateBroker, Uuid,
+    BrokerId, BrokerStatus, Epoch, Incarnation, RecordOffset, RegisterBroker, RegisterBrokerRecord,
+    RegistrationChangeBrokerRecord, Rejection, RejectionCode, Session, Stamped, Timestamp,
+    UnregisterBroker, UpdateBroker, Uuid,
 };
 
 /// Kafka reserves the directory ids below this number, and uses some of them as markers.
 const RESERVED_DIRS: u128 = 100;
 
 /// The new record of a broker, and the record of the change.
-fn records_of(next: RegisterBrokerRecord, now: Timestamp) -> [Record; 2] {
+fn records_of(state: &State, next: RegisterBrokerRecord, now: Timestamp) -> [Entry; 2] {
     let change = RegistrationChangeBrokerRecord::from(&next);
     let change = Stamped { timestamp: now, fields: change };
-    [Stamped { timestamp: now, fields: next }.into(), change.into()]
+    [state.broker_entry(Stamped { timestamp: now, fields: next }.into()), change.into()]
 }
 
 impl Decider<'_> {
-    pub(super) fn register_broker(&self, change: &RegisterBroker) -> Result<Decision, Rejection> {
+    pub(super) fn register_broker(
+        &self,
+        change: &RegisterBroker,
+        previous_epoch: Option<RecordOffset>,
+    ) -> Result<Decision, Rejection> {
         let id = change.broker_id;
         self.state.kafka().map_or(Ok(()), |kafka| check_free(kafka, id))?;
         let former = self.state.brokers.latest(id);
@@ -77,13 +81,18 @@ impl Decider<'_> {
         });
         let epoch = closed.as_ref().or(former.map(|former| &former.fields));
         let epoch = epoch.map_or(Epoch::ZERO, |former| former.epoch.next());
-        let mut records: Vec<_> =
-            closed.into_iter().flat_map(|closed| records_of(closed, self.now)).collect();
+        let mut records: Vec<_> = closed
+            .into_iter()
+            .flat_map(|closed| records_of(self.state, closed, self.now))
+            .collect();
         let offset = self.state.next_offset().get() + records.len() as u64;
         let broker_epoch = RecordOffset::try_from(offset).unwrap_or(RecordOffset::MAX);
         let fields = registered(change, epoch, broker_epoch);
         let is_active = fields.is_active();
-        let record = Record::from(Stamped { timestamp: self.now, fields });
+        let is_clean = live.is_some_and(|it| Some(it.fields.broker_epoch) == previous_epoch)
+            && !self.state.is_awaited(id);
+        let restart = former.and_then(|former| self.restart(&former.fields, &fields, is_clean));
+        let record = Entry::from(Stamped { timestamp: self.now, fields });
         records.push(record.clone());
         let mut decision = Decision::records(records).answering(record);
         // Kafka's brokers name the epochs of ISR members, so their requests become stale anyway.
@@ -93,10 +102,39 @@ impl Decider<'_> {
                 .steps
                 .push_back(Step::Renew { broker: id, rest: self.state.partitions.all_slots() });
         }
+        decision.steps.extend(restart);
         if is_active {
             decision.steps.extend(self.returning(id));
         }
         Ok(decision)
+    }
+
+    /// The step for the replicas that may have lost messages between two registrations.
+    fn restart(
+        &self,
+        before: &RegisterBrokerRecord,
+        after: &RegisterBrokerRecord,
+        is_clean: bool,
+    ) -> Option<Step> {
+        let (broker, partitions) = (after.broker_id, &self.state.partitions);
+        let has_other_disks = self.state.rules.has(Rule::LostDirectories)
+            && match self.state.kafka() {
+                // The replicas of a broker from before Kafka mode have no messages.
+                Some(kafka) if before.is_closed() && before.broker_epoch < kafka.first_offset() => {
+                    false
+                }
+                // A new directory may replace one that failed earlier.
+                Some(_) => after.has_lost_directory(before) || before.has_lost_directory(after),
+                None => after.has_lost_directory(before),
+            };
+        let is_unclean = !is_clean && self.state.keeps_elr();
+        (is_unclean || has_other_disks).then(|| {
+            let mut slots: Vec<_> =
+                partitions.with_eligible().chain(partitions.in_sync(broker, Slot::MIN)).collect();
+            slots.sort();
+            slots.dedup();
+            Step::rows(RowChange::Restart { broker, is_unclean, has_other_disks }, slots)
+        })
     }
 
     /// Updates a live incarnation that registers again. It keeps its status and its broker epoch.
@@ -117,7 +155,16 @@ impl Decider<'_> {
         }
         self.check_session(change.broker_id, session)?;
         let next = RegisterBrokerRecord { epoch: before.epoch.next(), ..amended };
-        Ok(self.change_broker(live, next).0)
+        let is_fenced = before.broker_status == BrokerStatus::Fenced;
+        let restart = self.restart(before, &next, true).filter(|_| is_fenced);
+        Ok(match restart {
+            Some(restart) => {
+                let mut decision = Decision::records(records_of(self.state, next, self.now));
+                decision.steps.push_back(restart);
+                decision
+            }
+            None => self.change_broker(live, next).0,
+        })
     }
 
     /// Checks the part of a registration that only brokers with a session have.
@@ -146,6 +193,9 @@ impl Decider<'_> {
         let owners = log_dirs.iter().filter_map(|dir| self.state.brokers.owner_of_dir(dir));
         if let Some(owner) = owners.into_iter().find(|owner| *owner != id) {
             return invalid(&format!("logDirs: a log directory belongs to broker {owner}"));
+        }
+        if self.state.has_kafka_levels() && !features.contains_key(METADATA_VERSION) {
+            return invalid("features: metadata.version is missing");
         }
         for Feature { name, .. } in self.state.known_features() {
             let level = self.state.feature_level(name);
@@ -249,11 +299,11 @@ impl Decider<'_> {
         &self,
         before: &BrokerEntry,
         next: RegisterBrokerRecord,
-    ) -> (Decision, Record) {
+    ) -> (Decision, Entry) {
         let id = next.broker_id;
         let (was_active, is_active) = (before.fields.is_active(), next.is_active());
         let has_other_dirs = self.state.kafka.is_some() && next.log_dirs != before.fields.log_dirs;
-        let records = records_of(next, self.now);
+        let records = records_of(self.state, next, self.now);
         let change = records[1].clone();
         let mut decision = Decision::records(records);
         if was_active && !is_active {
@@ -261,8 +311,8 @@ impl Decider<'_> {
         } else if is_active && !was_active {
             decision.steps.extend(self.returning(id));
         } else if has_other_dirs {
-            let slots: Vec<_> = self.state.partitions.in_sync(id, Slot::MIN).collect();
-            decision.steps.push_back(Step::LeaveOffline { broker: id, slots: slots.into_iter() });
+            let slots = self.state.partitions.in_sync(id, Slot::MIN);
+            decision.steps.push_back(Step::rows(RowChange::LeaveOffline(id), slots));
         }
         (decision, change)
     }
@@ -270,7 +320,7 @@ impl Decider<'_> {
     /// The step that elects leaders for the leaderless partitions of a broker that became active.
     fn returning(&self, broker: BrokerId) -> Option<Step> {
         let slots: Vec<_> = self.state.partitions.leaderless_of(broker).collect();
-        (!slots.is_empty()).then(|| Step::Return { slots: slots.into_iter() })
+        (!slots.is_empty()).then(|| Step::rows(RowChange::Return, slots))
     }
 }
 

@@ -1,67 +1,157 @@
 //! The election of a partition's leader, and the partition's next record.
+//!
+//! The first of these candidates that can lead is elected:
+//!
+//! 1. The present leader, and then the ISR in the order of the replicas.
+//! 2. If the ISR is empty, the [eligible leader replicas](super::eligible).
+//! 3. If there are none either, the last known leader. It may lack messages.
+//! 4. If the caller accepts a loss, any replica.
 
 use super::Decider;
-use crate::kraft::metadata::state::{Entry, Replicas, Row, Slot, TopicNumber};
-use crate::kraft::metadata::{BrokerId, PartitionId, Uuid};
+use crate::kraft::metadata::state::{Entry, Replicas, Row, Slot, State, TopicNumber};
+use crate::kraft::metadata::{BrokerId, Election, PartitionId, Uuid};
+
+/// Whether an election may choose a replica that lacks messages.
+#[derive(Clone, Copy)]
+pub(super) enum Unclean {
+    Never,
+    /// See [`State::may_elect_uncleanly`].
+    IfAllowed,
+    Always,
+}
 
 impl Replicas {
     /// Whether a replica may become leader without a loss of records.
     fn is_eligible(&self, id: BrokerId, is_active: impl Fn(BrokerId) -> bool) -> bool {
-        self.isr.contains(&id) && is_active(id)
+        if self.isr.is_empty() { &self.elr } else { &self.isr }.contains(&id) && is_active(id)
     }
 
     /// Keeps the leader if it is eligible. Otherwise elects the first eligible replica. If no
     /// replica is eligible, the partition is left without a leader.
-    pub(super) fn elect(&mut self, is_active: impl Fn(BrokerId) -> bool) {
+    fn elect(&mut self, is_active: impl Fn(BrokerId) -> bool) {
         let is_eligible = |id: &BrokerId| self.is_eligible(*id, &is_active);
         if !self.leader.as_ref().is_some_and(is_eligible) {
             self.leader = self.all.iter().copied().find(is_eligible);
         }
+        if let Some(id) = self.leader.filter(|_| self.isr.is_empty()) {
+            self.isr.push(id);
+            self.elr.retain(|other| *other != id);
+        }
     }
 
-    /// Elects the first active replica, if there is no leader. The ISR then contains only this
-    /// replica, because no other replica is known to have the same records.
-    pub(super) fn elect_uncleanly(&mut self, is_active: impl Fn(BrokerId) -> bool) {
-        if self.leader.is_none()
-            && let Some(id) = self.all.iter().copied().find(|id| is_active(*id))
-        {
-            self.leader = Some(id);
-            self.isr = vec![id];
-            self.recovering = true;
-        }
+    /// Elects `id`. The ISR then contains only this replica, because no other replica is known to
+    /// have the same records.
+    fn elect_uncleanly(&mut self, id: BrokerId) {
+        self.leader = Some(id);
+        self.isr = vec![id];
+        self.elr.clear();
+        self.recovering = true;
+    }
+}
+
+impl Row {
+    /// Whether an election of this kind could change the leader.
+    pub(in crate::kraft::metadata) fn needs(&self, election: Election) -> bool {
+        let lists = self.lists();
+        lists.leader.is_none()
+            || (election == Election::Preferred && lists.leader.as_ref() != lists.all.first())
+    }
+}
+
+impl State {
+    /// Whether the topic's configs allow an unclean election, and the partition awaits no better
+    /// replica after a restore.
+    pub(in crate::kraft::metadata) fn may_elect_uncleanly(&self, row: &Row) -> bool {
+        let lists = row.lists();
+        let mut better = lists.isr.iter().chain(lists.elr).chain(&lists.last_leader);
+        self.allows_unclean_leaders(&self.topics[row.topic()].fields.name)
+            && !better.any(|id| self.is_awaited(*id))
     }
 }
 
 impl Decider<'_> {
-    /// Elects an eligible leader. If there is none, the topic's configs decide whether an unclean
-    /// leader is elected.
-    pub(super) fn elect(
+    /// Completes the change of `row` to `next`, whose replicas and ISR the caller has set.
+    pub(super) fn elect(&self, row: &Row, next: &mut Replicas, unclean: Unclean) {
+        self.note_eligible(row, next);
+        self.elect_among(row, next, unclean, |id| self.state.can_lead(row, id));
+    }
+
+    fn elect_among(
         &self,
-        replicas: &mut Replicas,
-        topic: TopicNumber,
-        is_active: impl Fn(BrokerId) -> bool,
+        row: &Row,
+        next: &mut Replicas,
+        unclean: Unclean,
+        can_lead: impl Fn(BrokerId) -> bool,
     ) {
-        let allows_unclean =
-            || self.state.allows_unclean_leaders(&self.state.topics[topic].fields.name);
-        replicas.elect(&is_active);
-        if replicas.leader.is_none() && allows_unclean() {
-            replicas.elect_uncleanly(&is_active);
+        let keeps_elr = self.state.keeps_elr();
+        next.elect(&can_lead);
+        if next.leader.is_none() {
+            let is_last_hope = keeps_elr && next.isr.is_empty() && next.elr.is_empty();
+            let last = next.last_leader.filter(|id| is_last_hope && can_lead(*id));
+            let is_allowed = match unclean {
+                Unclean::Never => false,
+                Unclean::IfAllowed => self.state.may_elect_uncleanly(row),
+                Unclean::Always => true,
+            };
+            let others = next.all.iter().copied().filter(|id| is_allowed && can_lead(*id));
+            if let Some(id) = last.or_else(|| self.fullest(others)) {
+                next.elect_uncleanly(id);
+            }
         }
+        // Without the feature, the lists last only while they are all that the partition has.
+        if !keeps_elr && (!next.isr.is_empty() || !row.lists().isr.is_empty()) {
+            (next.elr, next.last_leader) = (Vec::new(), None);
+        }
+        next.last_leader.take_if(|_| next.leader.is_some());
+    }
+
+    /// The first of the replicas that have kept their log directories for the longest time. Kafka
+    /// takes the first replica, even one on a new disk.
+    pub(super) fn fullest(&self, replicas: impl Iterator<Item = BrokerId>) -> Option<BrokerId> {
+        replicas.min_by_key(|id| self.state.brokers.losses.get(id).copied())
     }
 
     /// A partition after `broker` has left its ISR, or `None` if nothing changes.
     ///
-    /// The last member of an ISR stays in it, since it is known to have all records. Only its
-    /// leadership ends. (KRaft does the same when the Eligible Leader Replicas feature of KIP-966
-    /// is off.)
+    /// The last member of an ISR is known to have all records. So it stays, and only its leadership
+    /// ends, unless it becomes an eligible leader replica.
     pub(super) fn partition_without(&self, slot: Slot, broker: BrokerId) -> Option<Row> {
         let row = self.state.partitions.row(slot);
         let mut next = row.lists().to_replicas();
+        let is_last = next.isr == [broker];
         next.isr.retain(|id| *id != broker);
-        self.elect(&mut next, row.topic(), |id| id != broker && self.state.can_lead(row, id));
-        if next.isr.is_empty() {
+        self.note_eligible(row, &mut next);
+        let can_lead = |id| id != broker && self.state.can_lead(row, id);
+        self.elect_among(row, &mut next, Unclean::IfAllowed, can_lead);
+        if next.isr.is_empty() && is_last && !next.elr.contains(&broker) {
             next.isr.push(broker);
         }
+        self.next_row(row, &next)
+    }
+
+    /// A partition whose replica on `broker` may lack messages, or `None` if nothing changes.
+    ///
+    /// The replica leaves the ELR. If it `is_emptied`, it also loses every other claim to the lead,
+    /// unless it is the only replica. Otherwise the others would cut their logs to its length.
+    pub(super) fn partition_distrusting(
+        &self,
+        slot: Slot,
+        broker: BrokerId,
+        is_emptied: bool,
+    ) -> Option<Row> {
+        let row = self.state.partitions.row(slot);
+        let lists = row.lists();
+        let has_claim = lists.isr.contains(&broker) || lists.last_leader == Some(broker);
+        let is_deposed = is_emptied && has_claim && lists.all.len() > 1;
+        if !is_deposed && !lists.elr.contains(&broker) {
+            return None;
+        }
+        let mut next = lists.to_replicas();
+        next.isr.retain(|id| *id != broker);
+        self.note_eligible(row, &mut next);
+        next.elr.retain(|id| *id != broker);
+        next.last_leader.take_if(|id| is_deposed && *id == broker);
+        self.elect_among(row, &mut next, Unclean::IfAllowed, |id| self.state.can_lead(row, id));
         self.next_row(row, &next)
     }
 
@@ -69,7 +159,7 @@ impl Decider<'_> {
     pub(super) fn partition_with_leader(&self, slot: Slot) -> Option<Row> {
         let row = self.state.partitions.row(slot);
         let mut next = row.lists().to_replicas();
-        self.elect(&mut next, row.topic(), |id| self.state.can_lead(row, id));
+        self.elect(row, &mut next, Unclean::IfAllowed);
         self.next_row(row, &next)
     }
 
@@ -97,7 +187,7 @@ impl Decider<'_> {
     ///
     /// The leader epoch is incremented when the leader changes (including to no leader), and when a
     /// replica is removed. A change of the ISR alone does not increment it.
-    fn next_row(&self, row: &Row, next: &Replicas) -> Option<Row> {
+    pub(super) fn next_row(&self, row: &Row, next: &Replicas) -> Option<Row> {
         let before = row.lists();
         let is_removed = |id: &BrokerId| !next.all.contains(id);
         let new_leadership = next.leader != before.leader || before.all.iter().any(is_removed);

@@ -21,6 +21,8 @@ use super::{Op, Order, Rejection, Timestamp};
 mod brokers;
 mod configs;
 mod elections;
+mod eligible;
+mod features;
 mod kafka;
 mod partitions;
 mod placement;
@@ -29,6 +31,7 @@ mod reassignments;
 mod security;
 mod settings;
 mod step;
+mod tokens;
 mod topics;
 
 pub(super) use self::kafka::decide_after_search;
@@ -115,8 +118,8 @@ pub(super) fn decide(
     order: Order<'_>,
 ) -> Result<Decision, Rejection> {
     let decider = Decider { state, now };
-    match order {
-        Order { op: Op::Enable { .. }, .. } => {}
+    match &order {
+        Order { op: Op::Enable(_), .. } => {}
         Order { is_for_kafka: true, .. } => _ = decider.kafka()?,
         Order { op, .. } if state.kafka.is_some() => decider.check_harmless(op)?,
         _ => {}
@@ -134,7 +137,8 @@ struct Decider<'a> {
 impl Decider<'_> {
     fn decide(&self, op: Op<'_>) -> Result<Decision, Rejection> {
         match op {
-            Op::RegisterBroker(change) => self.register_broker(change),
+            Op::RegisterBroker(change, previous) => self.register_broker(change, previous),
+            Op::Cordon(broker, directories) => self.cordon(broker, directories),
             Op::UpdateBroker(change) => self.update_broker(change),
             Op::UnregisterBroker(change) => self.unregister_broker(change),
             Op::FenceBroker(broker) => self.fence_broker(broker),
@@ -149,7 +153,7 @@ impl Decider<'_> {
             Op::ReassignPartition(change) => self.reassign_partition(change),
             Op::RegisterProducer(change) => self.register_producer(change),
             Op::AllocateProducerIds(change) => self.allocate_producer_ids(change),
-            Op::AlterConfigs(change) => self.alter_configs(change),
+            Op::AlterConfigs(change) => Ok(self.forgetting_eligible(self.alter_configs(change)?)),
             Op::UpdateFeature(change) => self.update_feature(change),
             Op::UpdateFeatures(updates) => self.update_features(updates),
             Op::ReassignEqually(change) => self.reassign_equally(change),
@@ -157,15 +161,25 @@ impl Decider<'_> {
             Op::AssignDirectories(broker, all) => {
                 self.assign_directories(self.kafka()?, broker, all)
             }
-            Op::AlterAnyConfigs { resource, changes, is_whole } => {
-                self.alter_any_configs(self.kafka()?, resource, changes, is_whole)
-            }
+            Op::AlterAnyConfigs { resource, changes, is_whole } => self
+                .alter_any_configs(self.kafka()?, resource, changes, is_whole)
+                .map(|it| self.forgetting_eligible(it)),
             Op::AlterAcls { acls, exist } => self.alter_acls(acls, exist),
             Op::AlterScram(user, changes) => self.alter_scram(user, changes),
             Op::AlterQuotas(entity, changes) => self.alter_quotas(entity, changes),
-            Op::Enable { cluster_id, only_if_unused } => self.enable(cluster_id, only_if_unused),
+            Op::Enable(founding) => self.enable(&founding),
             Op::Announce(controller) => self.announce(controller),
             Op::Retire(node) => self.retire(node),
+            Op::RegisterController(it) => {
+                Ok(Decision::record(Entry::Registration(it.clone().into(), true)))
+            }
+            Op::UnregisterController(id) => self.unregister_controller(id),
+            Op::CreateToken(it) => Ok(Decision::record(Entry::Token(it.clone().into(), true))),
+            Op::AlterToken { id, caller, now_ms, change } => {
+                self.alter_token(id, caller, now_ms, change)
+            }
+            Op::SweepTokens(now_ms) => self.sweep_tokens(now_ms),
+            Op::Idle => Ok(Decision::record(Entry::Idle)),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::{ELECTIONS_MAX, REPLICAS_MAX};
 use crate::kraft::metadata::state::{BrokerEntry, Entry, Replicas, Slot};
@@ -158,7 +159,7 @@ impl Decider<'_> {
         next.recovering = change.recovering;
         next.complete_reassignment();
         let row = self.state.partitions.row(slot);
-        self.elect(&mut next, row.topic(), |id| self.state.can_lead(row, id));
+        self.elect(row, &mut next, Unclean::IfAllowed);
         Ok(self.changed(slot, &next))
     }
 
@@ -279,29 +280,25 @@ impl Decider<'_> {
 
     /// The record of a partition after an election.
     fn elected(&self, slot: Slot, election: Election) -> Result<Entry, Rejection> {
-        let mut next = self.state.partitions.row(slot).lists().to_replicas();
+        let row = self.state.partitions.row(slot);
+        let mut next = row.lists().to_replicas();
         let preferred = next.all.first().copied();
-        let is_done = match election {
-            Election::Preferred => next.leader.is_some() && next.leader == preferred,
-            Election::Unclean => next.leader.is_some(),
-        };
-        if is_done {
+        if !row.needs(election) {
             let message = "the partition already has a leader that the election would keep";
             return Err(Rejection::new(RejectionCode::ElectionNotNeeded, message));
         }
-        let is_active = |id| self.state.can_lead(self.state.partitions.row(slot), id);
+        let is_active = |id| self.state.can_lead(row, id);
         let (code, message) = match election {
             Election::Preferred => {
                 if preferred.is_some_and(|id| next.isr.contains(&id) && is_active(id)) {
                     next.leader = preferred;
                 }
-                next.elect(is_active);
+                self.elect(row, &mut next, Unclean::Never);
                 let message = "the preferred leader is not in sync, or not active";
                 (RejectionCode::PreferredLeaderUnavailable, message)
             }
             Election::Unclean => {
-                next.elect(is_active);
-                next.elect_uncleanly(is_active);
+                self.elect(row, &mut next, Unclean::Always);
                 (RejectionCode::EligibleLeaderUnavailable, "no replica is active")
             }
         };

@@ -7,6 +7,7 @@
 //!
 //! A reassignment that adds no replica may be complete after step 1.
 
+use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::REPLICAS_MAX;
 use crate::kraft::metadata::state::Replicas;
@@ -42,22 +43,25 @@ impl Decider<'_> {
         change: &ReassignPartition,
     ) -> Result<Decision, Rejection> {
         let slot = self.slot(&change.topic, change.partition_id)?;
-        let lists = self.state.partitions.row(slot).lists();
+        let row = self.state.partitions.row(slot);
+        let lists = row.lists();
         let origin = self.state.partitions.origins().of(slot, &lists);
         let mut next = lists.to_replicas();
-        let can_lead = |id| self.state.can_lead(self.state.partitions.row(slot), id);
+
         match &change.replicas {
             Some(target) => {
                 let target = self.assignment(target, None)?;
                 begin(&mut next, &origin, target)?;
                 next.complete_reassignment();
-                next.elect(can_lead);
+                self.elect(row, &mut next, Unclean::Never);
             }
             None => {
-                let number = self.state.partitions.row(slot).topic();
-                let topic = &self.state.topics[number].fields.name;
-                cancel(&mut next, origin, self.state.allows_unclean_leaders(topic))?;
-                self.elect(&mut next, number, can_lead);
+                let topic = &self.state.topics[row.topic()].fields.name;
+                let heir = self
+                    .fullest(origin.iter().copied())
+                    .filter(|_| self.state.allows_unclean_leaders(topic));
+                cancel(&mut next, origin, heir)?;
+                self.elect(row, &mut next, Unclean::IfAllowed);
             }
         }
         Ok(self.changed(slot, &next))
@@ -105,6 +109,9 @@ impl Decider<'_> {
         for broker in brokers {
             let registered = self.live_broker(broker).map_err(|error| invalid(error.message))?;
             let id = registered.fields.broker_id;
+            if self.state.is_cordoned(id) {
+                return Err(invalid(format!("all log directories of broker {id} are cordoned")));
+            }
             if ids.contains(&id) {
                 return Err(invalid(format!("an assignment contains broker {broker} twice")));
             }
@@ -144,27 +151,28 @@ fn begin(
 /// KRaft only drops the `adding` replicas, so it keeps those of an earlier target. Version 1 does
 /// the same, because it remembers no origin.
 ///
-/// If only added replicas are in sync, the first remaining replica leads and may lack records. This
-/// needs `is_unclean_allowed`.
+/// If only added replicas are in sync, this needs an `heir`: the remaining replica that an unclean
+/// election would choose. It may lack records, so an eligible leader replica comes first.
 fn cancel(
     replicas: &mut Replicas,
     origin: Vec<BrokerId>,
-    is_unclean_allowed: bool,
+    heir: Option<BrokerId>,
 ) -> Result<(), Rejection> {
-    let Replicas { all, isr, removing, adding, recovering, .. } = replicas;
+    let Replicas { all, isr, removing, adding, elr, recovering, .. } = replicas;
     if removing.is_empty() && adding.is_empty() {
         let message = "the partition is not being reassigned";
         return Err(Rejection::new(RejectionCode::NoReassignment, message));
     }
     isr.retain(|id| origin.contains(id));
     *all = origin;
+    let is_unclean = isr.is_empty() && !elr.iter().any(|id| all.contains(id));
     if isr.is_empty() {
-        let Some(first) = all.first().filter(|_| is_unclean_allowed) else {
+        let Some(heir) = heir else {
             let message = "no replica that would stay is in sync, so records would be lost";
             return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
         };
-        isr.push(*first);
-        *recovering = true;
+        isr.extend(is_unclean.then_some(heir));
+        *recovering |= is_unclean;
     }
     removing.clear();
     adding.clear();

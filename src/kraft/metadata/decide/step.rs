@@ -8,7 +8,7 @@ use super::Decider;
 use super::placement::Placement;
 
 use crate::kraft::metadata::state::{Entry, Row, Slot, Slots, State, TopicNumber};
-use crate::kraft::metadata::{BrokerId, KafkaClusterId, PartitionId, Timestamp, Uuid};
+use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, Uuid};
 
 /// Examining this many partitions takes about as long as changing one.
 const EXAMINED_PER_CHANGE: usize = 16;
@@ -21,17 +21,15 @@ pub(super) enum Step {
     /// Removes a broker from the ISRs of its partitions, because it stops being active. The next
     /// part begins at `from`.
     Leave { broker: BrokerId, from: Slot },
-    /// Elects leaders for these partitions, because one of their replicas became active.
-    Return { slots: vec::IntoIter<Slot> },
+    /// Changes these partitions.
+    Rows { change: RowChange, slots: vec::IntoIter<Slot> },
     /// Increments the epochs of the partitions whose leader may have asked to add an earlier
     /// incarnation of `broker` to the ISR. `rest` contains the slots that are not examined yet.
     Renew { broker: BrokerId, rest: Slots },
-    /// Like `Leave`, but only for the replicas whose log directories have failed.
-    LeaveOffline { broker: BrokerId, slots: vec::IntoIter<Slot> },
     /// Moves replicas of a broker to these directories.
     Assign { broker: BrokerId, replicas: vec::IntoIter<(Slot, Uuid)> },
     /// Turns Kafka mode on.
-    Enable(KafkaClusterId),
+    Enable(String),
     /// Creates partitions of a topic, with consecutive numbers from `next`. Each takes `cost` from
     /// the budget.
     Create { topic: Uuid, next: PartitionId, placement: Peekable<Placement>, cost: usize },
@@ -40,7 +38,44 @@ pub(super) enum Step {
     Clear(TopicNumber),
 }
 
+/// The change of each partition of a step.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum RowChange {
+    /// An election, because a replica became active.
+    Return,
+    /// The broker leaves the ISR, if the log directory of its replica has failed.
+    LeaveOffline(BrokerId),
+    /// The broker is back after an unclean stop, or with other disks.
+    Restart {
+        broker: BrokerId,
+        is_unclean: bool,
+        has_other_disks: bool,
+    },
+    ForgetEligible,
+}
+
+impl RowChange {
+    fn of(self, decider: Decider<'_>, slot: Slot) -> Option<Row> {
+        match self {
+            Self::Return => decider.partition_with_leader(slot),
+            Self::LeaveOffline(broker) => decider.partition_without_offline(slot, broker),
+            Self::Restart { broker, is_unclean, has_other_disks } => {
+                // A replica in a known directory is only offline, because its disk may return.
+                let row = decider.state.partitions.row(slot);
+                let is_emptied = has_other_disks && !decider.state.knows_directory(row, broker);
+                (is_unclean || is_emptied)
+                    .then(|| decider.partition_distrusting(slot, broker, is_emptied))?
+            }
+            Self::ForgetEligible => decider.partition_without_eligible(slot),
+        }
+    }
+}
+
 impl Step {
+    pub(super) fn rows(change: RowChange, slots: impl IntoIterator<Item = Slot>) -> Self {
+        Self::Rows { change, slots: Vec::from_iter(slots).into_iter() }
+    }
+
     /// Continues the step, and returns whether it is complete. `left` is the remaining budget: how
     /// many more partitions may be processed before the command pauses.
     pub(super) fn take(&mut self, state: &mut State, now: Timestamp, left: &mut usize) -> bool {
@@ -59,9 +94,9 @@ impl Step {
                     decider.partition_without(slot, broker)
                 })
             }
-            Self::Return { slots } => replay_some(slots, state, now, left, |decider, slot| {
-                decider.partition_with_leader(slot)
-            }),
+            Self::Rows { change, slots } => {
+                replay_some(slots, state, now, left, |decider, slot| change.of(decider, slot))
+            }
             Self::Renew { broker, rest } => {
                 while *left > 0 && rest.len() > 0 {
                     *left -= 1;
@@ -73,21 +108,19 @@ impl Step {
                 }
                 rest.len() == 0
             }
-            Self::LeaveOffline { broker, slots } => {
-                replay_some(slots, state, now, left, |decider, slot| {
-                    decider.partition_without_offline(slot, *broker)
-                })
-            }
             Self::Assign { broker, replicas } => {
                 for (slot, directory) in replicas.by_ref().take(*left) {
                     *left -= 1;
+                    let was_online = state.is_online(state.partitions.row(slot), *broker);
                     state.assign_directory(slot, *broker, directory);
-                    state.replay_row(Decider { state, now }.partition_assigned(slot, *broker));
+                    state.replay_row(
+                        Decider { state, now }.partition_assigned(slot, *broker, was_online),
+                    );
                 }
                 replicas.len() == 0
             }
             Self::Enable(cluster_id) => {
-                state.enable_kafka(now, *cluster_id);
+                state.enable_kafka(now, cluster_id);
                 true
             }
             Self::Create { topic, next, placement, cost } => {

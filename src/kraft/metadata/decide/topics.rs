@@ -106,7 +106,8 @@ impl Decider<'_> {
         seed: u64,
     ) -> Result<Placement, Rejection> {
         check_partition_count(partitions)?;
-        let live = || self.state.brokers().map(|broker| &broker.fields);
+        let all = || self.state.brokers().map(|broker| &broker.fields);
+        let live = || all().filter(|broker| !self.state.is_cordoned(broker.broker_id));
         let max = live().count().min(REPLICAS_MAX);
         let problem = if !live().any(RegisterBrokerRecord::is_active) {
             "no broker is active".to_owned()
@@ -135,7 +136,9 @@ impl Decider<'_> {
                 replication_factor: replicas,
             });
         };
-        Err(Rejection::new(RejectionCode::InvalidReplicationFactor, problem))
+        let hint =
+            if live().count() < all().count() { "; cordoned brokers do not count" } else { "" };
+        Err(Rejection::new(RejectionCode::InvalidReplicationFactor, problem + hint))
     }
 
     /// Adds partitions to a topic. The answer is the record of the first new partition.

@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 
 use crate::kraft::metadata::{
     BrokerId, BrokerStatus, Epoch, FeatureName, FeatureRange, Host, Listener, Port, RackId,
-    RecordOffset, SecurityProtocol, SessionTimeout, Uuid,
+    RecordOffset, SecurityProtocol, Session, SessionTimeout, Uuid,
 };
 
 /// A live broker as it is now, or a closed broker as it was when it was closed.
@@ -70,6 +70,18 @@ impl RegisterBrokerRecord {
     pub const fn is_active(&self) -> bool {
         matches!(self.broker_status, BrokerStatus::Alive | BrokerStatus::Unfenced)
             && !self.in_controlled_shutdown
+    }
+
+    /// Whether the broker has named its log directories. The default one says nothing about a disk.
+    fn names_directories(&self) -> bool {
+        self.session_timeout_ms.is_some() && self.log_dirs != [Session::default_log_dir(self.uuid)]
+    }
+
+    /// Whether the broker has lost a log directory since its record `before`.
+    pub(crate) fn has_lost_directory(&self, before: &Self) -> bool {
+        self.names_directories()
+            && before.names_directories()
+            && before.log_dirs.iter().any(|it| !self.log_dirs.contains(it))
     }
 
     /// Whether the broker was unregistered, or replaced by a new incarnation.

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::kraft::metadata::{BrokerId, ConfigName, ConfigValue, Host, ListenerName, Port};
+use crate::kraft::metadata::{
+    BrokerId, ConfigName, ConfigValue, FeatureName, FeatureRange, Host, Listener, ListenerName,
+    Port, Uuid,
+};
 use crate::raft::NodeId;
 
 /// A node as Kafka's brokers know it.
@@ -32,6 +35,20 @@ pub struct KafkaController {
     pub host: Host,
     /// The port of its listener.
     pub port: Port,
+}
+
+/// One of Kafka's own controllers, which observes this cluster (KIP-919).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RegisteredController {
+    /// Its `node.id`.
+    pub id: BrokerId,
+    /// The id of its process.
+    pub incarnation: Uuid,
+    /// Its listeners.
+    pub listeners: Vec<Listener>,
+    /// The levels of each feature that it supports.
+    pub features: BTreeMap<FeatureName, FeatureRange>,
 }
 
 /// All controllers, by node.

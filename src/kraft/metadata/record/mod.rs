@@ -26,15 +26,17 @@ mod broker;
 mod kafka;
 mod security;
 mod setting;
+mod token;
 mod topic;
 
 pub use self::broker::{RegisterBrokerRecord, RegistrationChangeBrokerRecord};
 pub(crate) use self::kafka::{ClientConfig, Controllers};
-pub use self::kafka::{ClientResource, KafkaController};
+pub use self::kafka::{ClientResource, KafkaController, RegisteredController};
 pub use self::security::{Acl, QuotaEntity, ScramKeys, ScramMechanism, SecurityRecord};
 pub use self::setting::{
     ConfigRecord, FeatureLevelRecord, ProducerIdBlockRecord, ProducerIdsRecord,
 };
+pub use self::token::DelegationToken;
 pub use self::topic::{PartitionRange, PartitionRecord, RemoveTopicRecord, TopicRecord};
 
 /// The `type` of every envelope.

@@ -7,6 +7,7 @@ use imbl::{OrdMap, Vector};
 
 use super::bulk_load;
 use super::recent::{RecentChange, RecentChanges};
+use crate::kraft::metadata::rules::{Rule, Rules};
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, RegisterBrokerRecord, RegistrationChangeBrokerRecord, Stamped, Timestamp,
     Uuid,
@@ -25,6 +26,8 @@ pub(in crate::kraft::metadata) struct Brokers {
     former: OrdMap<Uuid, BrokerEntry>,
     /// The changes of registered brokers, in the order of the log.
     changes: Vector<BrokerChangeEntry>,
+    /// The time at which each id last lost a log directory.
+    pub(in crate::kraft::metadata) losses: OrdMap<BrokerId, Timestamp>,
     index: Index,
 }
 
@@ -51,10 +54,17 @@ impl Brokers {
         latest: Vec<BrokerEntry>,
         former: Vec<BrokerEntry>,
         changes: Vec<BrokerChangeEntry>,
+        losses: Vec<(BrokerId, Timestamp)>,
     ) -> Self {
         let latest = bulk_load::map(latest.into_iter().map(|b| (b.fields.broker_id, b)));
         let former = bulk_load::map(former.into_iter().map(|b| (b.fields.uuid, b)));
-        let mut brokers = Self { latest, former, changes: changes.into(), index: Index::default() };
+        let mut brokers = Self {
+            latest,
+            former,
+            changes: changes.into(),
+            losses: losses.into_iter().collect(),
+            index: Index::default(),
+        };
         brokers.index = brokers.indexed(now);
         brokers
     }
@@ -71,7 +81,7 @@ impl Brokers {
     }
 
     /// Applies the new value of a broker, which may be a new incarnation.
-    pub(super) fn replay(&mut self, broker: &BrokerEntry) {
+    pub(super) fn replay(&mut self, broker: &BrokerEntry, rules: Rules) {
         let RegisterBrokerRecord { uuid, broker_id, .. } = broker.fields;
         let previous = self.latest.insert(broker_id, broker.clone());
         if let Some(previous) = &previous {
@@ -80,6 +90,11 @@ impl Brokers {
                 broker.timestamp >= changed,
                 "the new record of broker {broker_id} is older than the last one, of {changed}"
             );
+            if rules.has(Rule::LostDirectories)
+                && broker.fields.has_lost_directory(&previous.fields)
+            {
+                self.losses.insert(broker_id, broker.timestamp);
+            }
             for dir in owned_dirs(previous) {
                 self.index.log_dirs.remove(&dir);
             }

@@ -11,8 +11,8 @@ use super::partitions::Row;
 use super::topics::TopicEntry;
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::{
-    ClientConfig, FeatureLevelRecord, KRAFT_VERSION, Record, RegisterBrokerRecord, SecurityRecord,
-    Stamped, Timestamp, Uuid,
+    ClientConfig, DelegationToken, FeatureLevelRecord, KRAFT_VERSION, Record, RegisterBrokerRecord,
+    RegisteredController, SecurityRecord, Stamped, Timestamp, Uuid,
 };
 
 /// The memory of an entry without its long texts and lists, roughly.
@@ -23,10 +23,18 @@ const FIELDS_BYTES: usize = 128;
 pub(crate) enum Entry {
     /// An object whose released record has all of its fields.
     Plain(Record),
+    /// A broker, and its cordoned directories if it has reported them.
+    Broker(BrokerEntry, Option<Arc<[Uuid]>>),
     Partition(PartitionEntry),
     Controllers(Controllers),
     ClientConfig(Arc<ClientConfig>),
     Security(Arc<SecurityRecord>),
+    /// A delegation token, and whether it exists.
+    Token(Arc<DelegationToken>, bool),
+    /// One of Kafka's controllers, and whether it is registered.
+    Registration(Arc<RegisteredController>, bool),
+    /// Changes no object.
+    Idle,
 }
 
 /// A partition, with the objects to which it referred at its time.
@@ -41,7 +49,10 @@ pub(crate) struct PartitionEntry {
 
 impl<T: Into<Record>> From<T> for Entry {
     fn from(record: T) -> Self {
-        Self::Plain(record.into())
+        match record.into() {
+            Record::RegisterBroker(broker) => Self::Broker(broker, None),
+            record => Self::Plain(record),
+        }
     }
 }
 
@@ -50,6 +61,7 @@ impl Entry {
     pub(crate) fn to_record(&self, stamp: Timestamp) -> Record {
         match self {
             Self::Plain(record) => record.clone(),
+            Self::Broker(broker, _) => broker.clone().into(),
             Self::Partition(PartitionEntry { row, topic, leader, .. }) => {
                 row.to_record(topic.fields.uuid, leader.as_ref().map(|it| it.fields.uuid)).into()
             }
@@ -65,7 +77,7 @@ impl Entry {
                 Self::Plain(Record::Config(it)) => {
                     it.fields.value.as_ref().map_or(0, |it| it.as_str().len())
                 }
-                Self::Plain(Record::RegisterBroker(broker)) => {
+                Self::Broker(broker, _) => {
                     let RegisterBrokerRecord { listeners, log_dirs, features, .. } = &broker.fields;
                     (listeners.len() + log_dirs.len() + features.len()) * FIELDS_BYTES
                 }
@@ -74,7 +86,9 @@ impl Entry {
                 }
                 Self::ClientConfig(config) => config.bytes(),
                 Self::Security(record) => SecurityRecord::bytes_of(record),
-                Self::Plain(_) | Self::Controllers(_) => 0,
+                Self::Token(token, _) => SecurityRecord::bytes_of(token),
+                Self::Registration(controller, _) => SecurityRecord::bytes_of(controller),
+                Self::Plain(_) | Self::Controllers(_) | Self::Idle => 0,
             }
     }
 }

@@ -248,10 +248,12 @@ impl State {
 /// Checks the lists of a partition. `brokers` contains the id of each broker and whether it is
 /// active, sorted by id. Searching this slice is faster than a lookup in an `imbl` map.
 fn check_lists(lists: &Lists<'_>, brokers: &[(BrokerId, bool)]) -> Check {
-    let Lists { all, isr, removing, adding, leader, recovering } = lists;
+    let Lists { all, isr, removing, adding, elr, last_leader, leader, recovering } = lists;
+    ensure!(elr.iter().all(|id| !isr.contains(id)), "its ISR contains one of the ELR {elr:?}");
+    ensure!(leader.and(*last_leader).is_none(), "it has a leader and a last known leader");
     ensure!(all.len() <= REPLICAS_MAX, "it has {} replicas, more than {REPLICAS_MAX}", all.len());
     check_distinct(all)?;
-    for some in [&**isr, *removing, *adding] {
+    for some in [&**isr, *removing, *adding, *elr, last_leader.as_slice()] {
         ensure!(some.len() <= all.len(), "{some:?} is longer than its {} replicas", all.len());
         check_distinct(some)?;
         ensure!(

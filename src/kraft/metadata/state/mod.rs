@@ -75,7 +75,10 @@ pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 /// - Only a partition that is being reassigned has an origin: some of its replicas, none of which
 ///   is being added.
 /// - If an ISR has several members, all of them are active. The last member stays in the ISR when
-///   it is fenced or closed, because it is known to have all data.
+///   it is fenced or closed, because it is known to have all data. It leaves if its directory is
+///   gone, or as an eligible leader replica.
+/// - Eligible leader replicas are replicas outside the ISR. Only a partition without a leader has
+///   a last known leader.
 /// - The leader of a partition is active and in the ISR.
 /// - In Kafka mode, no leader is in a failed directory, and no live broker has a controller's id.
 /// - No record has a later stamp than the last change.
@@ -162,8 +165,10 @@ impl State {
         match &entry {
             Entry::Plain(record) => self.replay_plain(record),
             Entry::Partition(partition) => {
-                self.partitions.replay(partition.row.clone(), self.rules)
+                self.partitions.replay(partition.row.clone(), self.rules);
             }
+            Entry::Broker(broker, _) => self.brokers.replay(broker, self.rules),
+            Entry::Idle => {}
             // Readers of records get this one, and their copy must equal the state.
             _ => self.features.replay(kraft_version(now).into()),
         }
@@ -172,10 +177,11 @@ impl State {
 
     fn replay_plain(&mut self, record: &Record) {
         match record {
-            Record::RegisterBroker(broker) => self.brokers.replay(broker),
             Record::RegistrationChange(change) => self.brokers.replay_change(change.clone()),
             Record::Topic(topic) => self.topics.replay(topic.clone()),
-            Record::Partition(_) => unreachable!("a partition has its own entry"),
+            Record::RegisterBroker(_) | Record::Partition(_) => {
+                unreachable!("it has its own entry")
+            }
             Record::RemoveTopic(removed) => {
                 let RemoveTopicRecord { uuid, name, .. } = &removed.fields;
                 if let Some(topic) = self.topics.number(uuid) {
@@ -245,6 +251,13 @@ impl State {
         let (topic, leader) = (self.topics[row.topic()].clone(), self.leader_of(&row).cloned());
         let moved = self.kafka().and_then(|kafka| kafka.directories.moved(&row));
         Entry::Partition(PartitionEntry { row, topic, leader, moved })
+    }
+
+    /// The entry of a registered broker, which keeps its cordoned directories while it is live.
+    pub(super) fn broker_entry(&self, broker: BrokerEntry) -> Entry {
+        let kafka = self.kafka().filter(|_| !broker.fields.is_closed());
+        let cordoned = kafka.and_then(|kafka| kafka.cordons.get(&broker.fields.broker_id).cloned());
+        Entry::Broker(broker, cordoned)
     }
 
     /// Only the latest incarnation of a broker can lead.

@@ -85,14 +85,18 @@ impl Producers {
     /// The first id of the next block, and the first id after the block. `None` if too few ids are
     /// left.
     ///
-    /// The ids that clients chose can leave gaps that are too short for a block. After `GAPS_MAX`
-    /// such gaps, the block begins after the highest chosen id. This bounds the search.
-    pub(in crate::kraft::metadata) fn next_block(&self) -> Option<(ProducerId, ProducerId)> {
+    /// The ids that clients chose can leave gaps that are too short for a block. No later search
+    /// passes them again. Unless `is_nearest`, the block begins after the highest chosen id if there
+    /// are `GAPS_MAX` such gaps.
+    pub(in crate::kraft::metadata) fn next_block(
+        &self,
+        is_nearest: bool,
+    ) -> Option<(ProducerId, ProducerId)> {
         const GAPS_MAX: usize = 1_000;
         let after = |id: ProducerId| ProducerId::try_from(id.get() + 1).ok();
         let mut first = self.next_id()?;
         for gap in 0.. {
-            if gap == GAPS_MAX {
+            if gap == GAPS_MAX && !is_nearest {
                 first = after(self.entries.get_max()?.0)?;
             }
             let end = ProducerId::try_from(first.get() + PRODUCER_ID_BLOCK_LEN).ok()?;

@@ -12,7 +12,9 @@ use serde::{Deserialize, Serialize, Serializer};
 
 use super::brokers::{BrokerChangeEntry, BrokerEntry, Brokers};
 use super::kafka::{KafkaMode, WrittenKafkaMode};
-use super::partitions::{ElectionCounts, Lists, Origins, Partitions, Row, WrittenOrigins};
+use super::partitions::{
+    ElectionCounts, Lists, Origins, Partitions, Row, WrittenEligible, WrittenOrigins,
+};
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
 use super::topics::{RemovedTopicEntry, TopicEntry, TopicNumber, Topics};
@@ -48,6 +50,10 @@ struct Written<'a> {
     elections: ElectionCounts,
     #[serde(with = "Since::<2>")]
     kafka: Option<WrittenKafkaMode>,
+    #[serde(with = "Since::<3>")]
+    losses: Vec<(BrokerId, Timestamp)>,
+    #[serde(with = "Since::<3>")]
+    eligible: WrittenEligible,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
 }
@@ -75,6 +81,10 @@ struct ReadHead {
     elections: ElectionCounts,
     #[serde(with = "Since::<2>")]
     kafka: Option<WrittenKafkaMode>,
+    #[serde(with = "Since::<3>")]
+    losses: Vec<(BrokerId, Timestamp)>,
+    #[serde(with = "Since::<3>")]
+    eligible: WrittenEligible,
     /// The number of slots. The content of each slot follows.
     partitions: u64,
 }
@@ -189,6 +199,8 @@ impl Snapshot for State {
             origins: self.partitions.origins().written(),
             elections: self.partitions.elections(),
             kafka: self.kafka.as_ref().map(KafkaMode::written),
+            losses: self.brokers.losses.clone().into_iter().collect(),
+            eligible: self.partitions.written_eligible(),
             partitions: &self.partitions,
         }
     }
@@ -198,13 +210,24 @@ impl Snapshot for State {
         let last = head.last_change;
         let topics = Topics::restore(last, head.topics, head.removed_topics, head.removed_since);
         let rows = read_partitions(parts, head.partitions, &topics)?;
-        let partitions =
-            Partitions::restore(last, rows, Origins::restore(head.origins), head.elections);
+        let partitions = Partitions::restore(
+            last,
+            rows,
+            Origins::restore(head.origins),
+            head.elections,
+            head.eligible,
+        );
         let state = Self {
             rules: head.rules,
             last_change: last,
             next_offset: head.next_offset,
-            brokers: Brokers::restore(last, head.brokers, head.former_brokers, head.broker_changes),
+            brokers: Brokers::restore(
+                last,
+                head.brokers,
+                head.former_brokers,
+                head.broker_changes,
+                head.losses,
+            ),
             topics,
             partitions: partitions.map_err(DecodeError::corrupt)?,
             producers: Producers::restore(last, head.producers, head.producer_id_block),

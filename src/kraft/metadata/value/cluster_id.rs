@@ -27,6 +27,12 @@ impl KafkaClusterId {
         id
     }
 
+    /// The id that is written as `text`. For any other text, a stand-in that is derived from it.
+    pub(crate) fn standing_for(text: &str) -> Self {
+        let derived = |_| Self::of(Uuid::from_u128(xxhash_rust::xxh3::xxh3_128(text.as_bytes())));
+        text.parse().unwrap_or_else(derived)
+    }
+
     /// Its bytes.
     pub const fn uuid(self) -> Uuid {
         self.0

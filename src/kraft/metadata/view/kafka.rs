@@ -4,11 +4,28 @@ use std::sync::Arc;
 
 use crate::kraft::metadata::state::{Entry, KafkaMode, State};
 use crate::kraft::metadata::{
-    ClientConfig, ConfigName, ConfigResource, ConfigValue, METADATA_VERSION, PartitionId,
+    BrokerId, ClientConfig, ConfigName, ConfigResource, ConfigValue, METADATA_VERSION, PartitionId,
     RecordOffset, Timestamp, Uuid,
 };
 
+/// The replicas outside the ISR that a partition may elect (KIP-966).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct EligibleLeaders {
+    /// The eligible leader replicas, which have every committed message.
+    pub replicas: Vec<BrokerId>,
+    /// The last leader of a partition that has none. It is elected if no other replica is eligible.
+    pub last_known: Option<BrokerId>,
+}
+
 impl State {
+    /// The eligible leaders of a partition. `None` if there is no such partition.
+    pub fn eligible_leaders(&self, topic: &Uuid, id: PartitionId) -> Option<EligibleLeaders> {
+        let lists =
+            self.partitions.row(self.partitions.slot(self.topics.number(topic)?, id)?).lists();
+        Some(EligibleLeaders { replicas: lists.elr.to_vec(), last_known: lists.last_leader })
+    }
+
     /// The log directory of each replica of a partition. `None` outside Kafka mode.
     pub fn replica_directories(&self, topic: &Uuid, id: PartitionId) -> Option<Vec<Uuid>> {
         let slot = self.partitions.slot(self.topics.number(topic)?, id)?;
@@ -42,7 +59,7 @@ impl State {
             self.features().filter(|it| it.fields.feature_level > 0).collect();
         features.sort_by_key(|feature| feature.fields.name.as_str() != METADATA_VERSION);
         let head = (features.into_iter().map(|feature| Entry::from(feature.clone())))
-            .chain(self.brokers().map(|broker| broker.clone().into()))
+            .chain(self.brokers().map(|broker| self.broker_entry(broker.clone())))
             .chain(self.producer_id_block().map(|block| block.clone().into()));
         let topics = self.topics.by_uuid().values().flat_map(move |number| {
             let slots = self.partitions.of_topic(*number, PartitionId::MIN);
@@ -58,6 +75,13 @@ impl State {
         });
         let security = self.kafka().into_iter().flat_map(KafkaMode::security_records);
         let security = security.map(|record| Entry::Security(record.into()));
-        head.chain(topics).chain(configs).chain(clients).chain(security)
+        let later = self.kafka().into_iter().flat_map(|kafka| {
+            let tokens =
+                kafka.security.tokens.values().map(|it| Entry::Token(Arc::clone(it), true));
+            tokens.chain(
+                kafka.registered.values().map(|it| Entry::Registration(Arc::clone(it), true)),
+            )
+        });
+        head.chain(topics).chain(configs).chain(clients).chain(security).chain(later)
     }
 }

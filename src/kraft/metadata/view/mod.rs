@@ -17,4 +17,5 @@ pub use self::diff::{
     Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions, Diff,
 };
 pub use self::image::{Audience, Image, Records};
+pub use self::kafka::EligibleLeaders;
 pub use self::partition_list::{ListedPartition, PartitionHealth};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{ElectionCounts, Slot, State};
 use crate::kraft::metadata::{
-    BrokerId, BrokerRef, BrokerStatus, ConfigRecord, FeatureLevelRecord, PartitionId,
+    BrokerId, BrokerRef, BrokerStatus, ConfigRecord, Election, FeatureLevelRecord, PartitionId,
     PartitionRecord, ProducerId, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,
     RegistrationChangeBrokerRecord, Stamped, TopicRecord, Uuid,
 };
@@ -164,11 +164,23 @@ impl State {
                 let row = self.partitions.row(slot);
                 // A partition with several active replicas is found only through the first one.
                 let first = row.lists().all.iter().find(|id| self.can_lead(row, **id));
-                let topic = &self.topics[row.topic()].fields.name;
-                (first == Some(&id) && self.allows_unclean_leaders(topic))
-                    .then(|| self.key_of(slot))
+                (first == Some(&id) && self.may_elect_uncleanly(row)).then(|| self.key_of(slot))
             })
         })
+    }
+
+    /// Each partition of `topic`, and whether an election of this kind could change it.
+    pub(crate) fn due_elections(
+        &self,
+        topic: &Uuid,
+        election: Election,
+    ) -> impl Iterator<Item = (PartitionId, bool)> + use<'_> {
+        let slots =
+            self.topics.number(topic).map(|it| self.partitions.of_topic(it, PartitionId::MIN));
+        slots
+            .into_iter()
+            .flatten()
+            .map(move |(id, slot)| (id, self.partitions.row(slot).needs(election)))
     }
 
     /// The numbers of unclean and preferred elections.

@@ -1,12 +1,17 @@
 //! The rules for log directories (KIP-858). A replica in a failed directory leaves the ISR as if its
-//! broker were fenced, and cannot be elected.
+//! broker were fenced, and cannot be elected. If its broker then names another directory, it has
+//! created the replica again, without the messages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::kraft::metadata::decide::step::Step;
 use crate::kraft::metadata::decide::{Decider, Decision};
-use crate::kraft::metadata::state::{KafkaMode, Row, Slot};
-use crate::kraft::metadata::{BrokerId, Incarnation, Rejection, ReplicaDirectory, Uuid};
+use crate::kraft::metadata::limits::LOG_DIRS_MAX;
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::{Entry, KafkaMode, Row, Slot};
+use crate::kraft::metadata::{
+    BrokerId, Incarnation, Rejection, RejectionCode, ReplicaDirectory, Uuid, level,
+};
 
 impl Decider<'_> {
     pub(in crate::kraft::metadata::decide) fn fail_directories(
@@ -22,6 +27,31 @@ impl Decider<'_> {
         }
         next.epoch = next.epoch.next();
         Ok(self.change_broker(before, next).0)
+    }
+
+    /// Below the level that has cordons, this changes nothing.
+    pub(in crate::kraft::metadata::decide) fn cordon(
+        &self,
+        broker: Incarnation,
+        directories: &[Uuid],
+    ) -> Result<Decision, Rejection> {
+        let before = self.session(broker)?;
+        let sorted: Vec<_> = BTreeSet::from_iter(directories).into_iter().copied().collect();
+        let is_known = self.kafka()?.cordoned_directories(broker.broker_id) == Some(&sorted);
+        if is_known || !self.state.has_level(level::CORDONS) {
+            return Ok(Decision::unchanged(before.clone()));
+        }
+        if sorted.len() > LOG_DIRS_MAX {
+            let message = format!("a broker cordons at most {LOG_DIRS_MAX} directories");
+            return Err(Rejection::new(RejectionCode::InvalidRegistration, message));
+        }
+        let mut next = before.fields.clone();
+        next.epoch = next.epoch.next();
+        let (mut decision, _) = self.change_broker(before, next);
+        if let Some(Step::Replay(Entry::Broker(_, cordoned))) = decision.steps.front_mut() {
+            *cordoned = Some(sorted.into());
+        }
+        Ok(decision)
     }
 
     pub(in crate::kraft::metadata::decide) fn assign_directories(
@@ -61,9 +91,15 @@ impl Decider<'_> {
         &self,
         slot: Slot,
         broker: BrokerId,
+        was_online: bool,
     ) -> Row {
         let row = self.state.partitions.row(slot);
+        let is_emptied = self.state.rules.has(Rule::LostDirectories)
+            && !was_online
+            && self.state.is_online(row, broker)
+            && row.lists().all.len() > 1;
         (self.partition_without_offline(slot, broker))
+            .or_else(|| is_emptied.then(|| self.partition_distrusting(slot, broker, true))?)
             .or_else(|| self.partition_with_leader(slot))
             .unwrap_or_else(|| {
                 row.changed(self.now, row.leader_epoch(), &row.lists().to_replicas())

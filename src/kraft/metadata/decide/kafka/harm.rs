@@ -6,10 +6,11 @@
 
 use crate::kraft::metadata::config::{Proposed, check_readable, config_definition, plain_value};
 use crate::kraft::metadata::decide::Decider;
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
     BrokerRef, BrokerStatus, ConfigRecord, ConfigResource, CreatePartition, LeaderChoice,
-    METADATA_VERSION, Op, PartitionId, Rejection, RejectionCode, TopicRecord, UpdateBroker,
+    METADATA_VERSION, Op, PartitionId, Rejection, RejectionCode, TopicRecord, UpdateBroker, level,
 };
 
 /// The name under which brokers fetch the metadata.
@@ -37,7 +38,9 @@ impl State {
         &self,
     ) -> impl Iterator<Item = Option<String>> + Send + use<> {
         let level = self.feature_level(METADATA_VERSION);
-        let level = (level < METADATA_LEVEL_MIN).then(|| {
+        let min =
+            if self.rules.has(Rule::KafkaLevels) { level::OLDEST } else { METADATA_LEVEL_MIN };
+        let level = (level < min).then(|| {
             format!(
                 "{METADATA_VERSION} is at level {level}; run `yakt features set {METADATA_VERSION} \
                  {METADATA_LEVEL_MIN}`"
@@ -109,10 +112,10 @@ impl Decider<'_> {
     /// Refuses a change that did not come through Kafka's protocol, if it would do harm.
     pub(in crate::kraft::metadata::decide) fn check_harmless(
         &self,
-        op: Op<'_>,
+        op: &Op<'_>,
     ) -> Result<(), Rejection> {
         let harm = match op {
-            Op::RegisterBroker(_) | Op::AlterPartition(_) => Some(ONLY_BROKERS),
+            Op::RegisterBroker(..) | Op::AlterPartition(_) => Some(ONLY_BROKERS),
             Op::UnregisterBroker(change) => self.harm_of_closing(&change.broker),
             Op::UpdateBroker(UpdateBroker { broker, status, .. }) => match status {
                 Some(BrokerStatus::Closed) => self.harm_of_closing(broker),

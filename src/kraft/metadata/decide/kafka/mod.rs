@@ -10,11 +10,12 @@ use std::sync::Arc;
 
 use super::step::Step;
 use super::{Decider, Decision};
+use crate::kraft::metadata::feature::{ELR_VERSION, levels_at};
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{Entry, KafkaMode, State, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, FEATURES, FeatureLevelRecord, KafkaClusterId, KafkaController, Rejection,
-    RejectionCode, Stamped, Timestamp,
+    BrokerId, FEATURES, FeatureLevelRecord, Founding, KafkaController, Rejection, RejectionCode,
+    Stamped, Timestamp, level,
 };
 use crate::raft::NodeId;
 
@@ -26,10 +27,10 @@ mod harm;
 pub(in crate::kraft::metadata) fn decide_after_search(
     state: &State,
     now: Timestamp,
-    id: KafkaClusterId,
+    founding: &Founding,
     obstacle: Option<String>,
 ) -> Result<Decision, Rejection> {
-    Decider { state, now }.enable_unless(id, obstacle)
+    Decider { state, now }.enable_unless(founding, obstacle)
 }
 
 fn off(message: impl Into<String>) -> Rejection {
@@ -54,35 +55,38 @@ impl Decider<'_> {
         self.state.kafka().ok_or_else(|| off("Kafka mode is off; run `yakt kafka enable`"))
     }
 
-    pub(super) fn enable(
-        &self,
-        id: KafkaClusterId,
-        only_if_unused: bool,
-    ) -> Result<Decision, Rejection> {
+    pub(super) fn enable(&self, founding: &Founding) -> Result<Decision, Rejection> {
         if self.state.kafka.is_some() {
             return Ok(Decision::default());
         }
-        if only_if_unused && !self.state.is_unused() {
+        if founding.only_if_unused && !self.state.is_unused() {
             return Err(off("the cluster has had brokers or topics; run `yakt kafka enable`"));
         }
-        self.enable_unless(id, self.state.kafka_obstacles().next())
+        self.enable_unless(founding, self.state.kafka_obstacles().next())
     }
 
     fn enable_unless(
         &self,
-        id: KafkaClusterId,
+        founding: &Founding,
         obstacle: Option<String>,
     ) -> Result<Decision, Rejection> {
         if let Some(obstacle) = obstacle {
             return Err(off(format!("Kafka mode cannot be turned on yet: {obstacle}")));
         }
-        let levels = FEATURES.iter().filter_map(|feature| {
-            let feature_level = self.state.feature_level(feature.name);
-            let fields = FeatureLevelRecord { name: feature.name.parse().ok()?, feature_level };
+        let levels: Vec<_> = match founding.level {
+            Some(level) => levels_at(level.clamp(level::OLDEST, level::NEWEST)).into(),
+            None => {
+                FEATURES.iter().map(|it| (it.name, self.state.feature_level(it.name))).collect()
+            }
+        };
+        let configs = levels.contains(&(ELR_VERSION, 1)).then(|| self.one_minimum());
+        let levels = levels.into_iter().filter_map(|(name, feature_level)| {
+            let fields = FeatureLevelRecord { name: name.parse().ok()?, feature_level };
             Some(Stamped { timestamp: self.now, fields })
         });
         let mut decision = Decision::record(kraft_version(self.now));
-        decision.steps.push_front(Step::Enable(id));
+        decision.steps.push_front(Step::Enable(founding.cluster_id.clone()));
+        decision.steps.extend(configs.into_iter().flatten());
         decision.steps.extend(levels.map(|level| Step::Replay(level.into())));
         Ok(decision)
     }
@@ -112,6 +116,22 @@ impl Decider<'_> {
         let mut controllers = Arc::clone(&kafka.controllers);
         Arc::make_mut(&mut controllers).remove(&node);
         Ok(self.set_controllers(kafka, controllers))
+    }
+
+    pub(super) fn unregister_controller(&self, id: BrokerId) -> Result<Decision, Rejection> {
+        let needed = level::UNREGISTERED_CONTROLLERS;
+        if !self.state.has_level(needed) {
+            let message =
+                format!("unregistering a controller needs level {needed} of metadata.version");
+            return Err(Rejection::new(RejectionCode::UnsupportedVersion, message));
+        }
+        let known = self.kafka()?.registered.get(&id).ok_or_else(|| {
+            Rejection::new(
+                RejectionCode::UnknownController,
+                format!("controller {id} is not registered"),
+            )
+        })?;
+        Ok(Decision::record(Entry::Registration(Arc::clone(known), false)))
     }
 
     /// The controllers are a control record for brokers. A plain record follows, because a broker

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use serde::{Deserialize, Serialize};
 
 use self::directories::{Directories, WrittenDirectories};
@@ -12,9 +12,11 @@ use self::security::Security;
 use super::{Entry, PartitionEntry, Row, Slot, State};
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::{
-    BrokerId, ClientConfig, ClientResource, ConfigName, ConfigValue, KafkaClusterId,
-    KafkaController, Record, RecordOffset, SecurityRecord, Timestamp, Uuid,
+    BrokerId, ClientConfig, ClientResource, ConfigName, ConfigValue, DelegationToken,
+    KafkaClusterId, KafkaController, Record, RecordOffset, RegisteredController, SecurityRecord,
+    Timestamp, Uuid,
 };
+use crate::machine::Since;
 
 mod directories;
 
@@ -27,26 +29,46 @@ type ClientConfigs = OrdMap<ClientResource, BTreeMap<ConfigName, ConfigValue>>;
 #[derive(Clone, Debug)]
 pub struct KafkaMode {
     cluster_id: KafkaClusterId,
+    cluster_id_text: Arc<str>,
     first_offset: RecordOffset,
     pub(in crate::kraft::metadata) controllers: Controllers,
     configs: ClientConfigs,
     pub(in crate::kraft::metadata) directories: Directories,
     pub(crate) security: Security,
+    /// The cordoned directories of the live brokers that have reported them, sorted.
+    pub(in crate::kraft::metadata) cordons: OrdMap<BrokerId, Arc<[Uuid]>>,
+    pub(in crate::kraft::metadata) registered: OrdMap<BrokerId, Arc<RegisteredController>>,
+    /// The brokers that have not become active since the last restore or recovery.
+    awaited: OrdSet<BrokerId>,
 }
 
 /// The form of a [`KafkaMode`] in a snapshot.
 #[derive(PartialEq, Serialize, Deserialize)]
 pub(super) struct WrittenKafkaMode {
-    cluster_id: KafkaClusterId,
+    cluster_id: String,
     first_offset: RecordOffset,
     controllers: Vec<KafkaController>,
     configs: Vec<(ClientResource, BTreeMap<ConfigName, ConfigValue>)>,
     directories: WrittenDirectories,
     security: Vec<SecurityRecord>,
+    #[serde(with = "Since::<3>")]
+    cordons: Vec<(BrokerId, Arc<[Uuid]>)>,
+    #[serde(with = "Since::<3>")]
+    registered: Vec<Arc<RegisteredController>>,
+    #[serde(with = "Since::<3>")]
+    tokens: Vec<Arc<DelegationToken>>,
+    #[serde(with = "Since::<3>")]
+    awaited: Vec<BrokerId>,
 }
 
 impl KafkaMode {
     /// The id by which the brokers know the cluster.
+    pub fn cluster_id_text(&self) -> &str {
+        &self.cluster_id_text
+    }
+
+    /// The same id in its usual form. If [the text](Self::cluster_id_text) has another form, this is
+    /// only a hash of it.
     pub const fn cluster_id(&self) -> KafkaClusterId {
         self.cluster_id
     }
@@ -60,6 +82,21 @@ impl KafkaMode {
     /// The nodes that have a listener for brokers, by node id.
     pub fn controllers(&self) -> impl Iterator<Item = &KafkaController> {
         self.controllers.values()
+    }
+
+    /// The directories of a broker that take no new replicas. `None` until the broker reports them.
+    pub fn cordoned_directories(&self, broker: BrokerId) -> Option<&[Uuid]> {
+        self.cordons.get(&broker).map(|it| &**it)
+    }
+
+    /// Kafka's own controllers that have registered, by id.
+    pub fn registered_controllers(&self) -> impl Iterator<Item = &RegisteredController> {
+        self.registered.values().map(|it| &**it)
+    }
+
+    /// The delegation tokens, by id. Expired ones stay until the next sweep.
+    pub fn delegation_tokens(&self) -> impl Iterator<Item = &DelegationToken> {
+        self.security.tokens.values().map(|it| &**it)
     }
 
     /// The configs of groups and client metrics, sorted by resource and name.
@@ -103,25 +140,34 @@ impl KafkaMode {
 
     pub(super) fn written(&self) -> WrittenKafkaMode {
         WrittenKafkaMode {
-            cluster_id: self.cluster_id,
+            cluster_id: self.cluster_id_text.to_string(),
             first_offset: self.first_offset,
             controllers: self.controllers().cloned().collect(),
             configs: self.configs.clone().into_iter().collect(),
             directories: self.directories.written(),
             security: self.security_records().collect(),
+            cordons: self.cordons.clone().into_iter().collect(),
+            registered: self.registered.values().cloned().collect(),
+            tokens: self.security.tokens.values().cloned().collect(),
+            awaited: self.awaited.iter().copied().collect(),
         }
     }
 
     pub(super) fn restore(written: WrittenKafkaMode) -> Self {
         let mut security = Security::default();
         written.security.into_iter().for_each(|record| security.replay(record));
+        written.tokens.into_iter().for_each(|token| security.replay_token(token, true));
         Self {
             security,
-            cluster_id: written.cluster_id,
+            cluster_id: KafkaClusterId::standing_for(&written.cluster_id),
+            cluster_id_text: written.cluster_id.into(),
             first_offset: written.first_offset,
             controllers: Arc::new(written.controllers.into_iter().map(|c| (c.node, c)).collect()),
             configs: written.configs.into_iter().collect(),
             directories: Directories::restore(written.directories),
+            cordons: written.cordons.into_iter().collect(),
+            registered: written.registered.into_iter().map(|it| (it.id, it)).collect(),
+            awaited: written.awaited.into_iter().collect(),
         }
     }
 }
@@ -134,17 +180,21 @@ impl State {
 
     /// Turns Kafka mode on. The offsets skip ahead, so that they differ from those of every earlier
     /// cluster with the same id. Its brokers would otherwise delete the topics that this one lacks.
-    pub(in crate::kraft::metadata) fn enable_kafka(&mut self, now: Timestamp, id: KafkaClusterId) {
+    pub(in crate::kraft::metadata) fn enable_kafka(&mut self, now: Timestamp, id: &str) {
         self.skip_offsets(now);
         let mut directories = Directories::default();
         directories.adopt(&self.brokers);
         self.kafka = Some(KafkaMode {
-            cluster_id: id,
+            cluster_id: KafkaClusterId::standing_for(id),
+            cluster_id_text: id.into(),
             first_offset: self.next_offset,
             controllers: Controllers::default(),
             configs: ClientConfigs::default(),
             directories,
             security: Security::default(),
+            cordons: OrdMap::new(),
+            registered: OrdMap::new(),
+            awaited: OrdSet::new(),
         });
     }
 
@@ -153,15 +203,24 @@ impl State {
     pub(super) fn replay_for_kafka(&mut self, entry: &mut Entry) {
         let Some(kafka) = &mut self.kafka else { return };
         match entry {
-            Entry::Plain(Record::RegisterBroker(broker)) => {
-                kafka.directories.note_broker(&broker.fields)
+            Entry::Broker(broker, cordoned) => {
+                let (broker, id) = (&broker.fields, broker.fields.broker_id);
+                kafka.directories.note_broker(broker);
+                kafka.cordons.remove(&id);
+                kafka.cordons.extend(cordoned.clone().map(|cordoned| (id, cordoned)));
+                if broker.is_active() && broker.broker_epoch >= kafka.first_offset {
+                    kafka.awaited.remove(&id);
+                }
             }
             Entry::Plain(Record::RemoveTopic(topic)) => {
                 if let Some(number) = self.topics.number(&topic.fields.uuid) {
                     kafka.directories.remove_topic(number);
                 }
             }
-            Entry::Plain(_) => {}
+            Entry::Plain(_) | Entry::Idle => {}
+            Entry::Token(token, exists) => kafka.security.replay_token(Arc::clone(token), *exists),
+            Entry::Registration(it, true) => _ = kafka.registered.insert(it.id, Arc::clone(it)),
+            Entry::Registration(it, false) => _ = kafka.registered.remove(&it.id),
             Entry::Partition(PartitionEntry { row, moved, .. }) => {
                 let slot = self.partitions.slot(row.topic(), row.partition_id());
                 let before = slot.map_or(&[][..], |slot| self.partitions.row(slot).lists().all);
@@ -193,6 +252,22 @@ impl State {
         let Some(kafka) = &self.kafka else { return true };
         let directory = kafka.directories.of(row, broker);
         directories::is_unknown(directory) || self.brokers.owner_of_dir(&directory) == Some(broker)
+    }
+
+    /// Whether the log directory of a replica is known. Never true outside Kafka mode.
+    pub(in crate::kraft::metadata) fn knows_directory(&self, row: &Row, broker: BrokerId) -> bool {
+        self.kafka()
+            .is_some_and(|kafka| !directories::is_unknown(kafka.directories.of(row, broker)))
+    }
+
+    /// Whether all log directories of a broker are cordoned. It then gets no new replicas.
+    pub fn is_cordoned(&self, broker: BrokerId) -> bool {
+        let Some(cordoned) = self.kafka().and_then(|kafka| kafka.cordoned_directories(broker))
+        else {
+            return false;
+        };
+        let all = self.brokers.latest(broker).map_or(&[][..], |it| &it.fields.log_dirs);
+        !all.is_empty() && all.iter().all(|directory| cordoned.contains(directory))
     }
 
     /// Whether a replica may lead, provided that it is in sync.

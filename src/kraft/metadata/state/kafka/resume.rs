@@ -3,9 +3,16 @@
 //! Brokers have written producer ids and leader epochs into their logs, also those of commands that
 //! are now lost. A second use of such a number would mix up different messages. So the counters skip
 //! ahead, by more than the time since the last known command could have used.
+//!
+//! The restored ISRs may be out of date. So each returning broker leaves its ISRs, unless it is the
+//! last member, and the operator starts the most current brokers last. Until that member is active
+//! again, it is *awaited*, and no other replica takes its place.
 
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{State, kraft_version};
-use crate::kraft::metadata::{ProducerId, ProducerIdBlockRecord, Stamped, Timestamp, Uuid};
+use crate::kraft::metadata::{
+    BrokerId, ProducerId, ProducerIdBlockRecord, Stamped, Timestamp, Uuid,
+};
 
 /// The epochs of a partition skip this many, and one more for each lost second.
 const EPOCHS_SKIPPED_MIN: u64 = 1_000;
@@ -14,10 +21,20 @@ const EPOCHS_SKIPPED_MIN: u64 = 1_000;
 const EPOCHS_SKIPPED_MAX: u32 = 1 << 26;
 
 impl State {
+    /// Whether a live broker has not become active since the last restore or recovery.
+    pub(crate) fn is_awaited(&self, broker: BrokerId) -> bool {
+        self.kafka().is_some_and(|kafka| kafka.awaited.contains(&broker))
+            && self.brokers.latest(broker).is_some_and(|it| !it.fields.is_closed())
+    }
+
     /// Skips ahead in the counters that brokers have seen. The offsets were skipped already.
     pub(in crate::kraft::metadata) fn resume_kafka(&mut self, now: Timestamp) {
         let Some(kafka) = &mut self.kafka else { return };
         kafka.first_offset = self.next_offset;
+        if self.rules.has(Rule::AwaitedBrokers) {
+            let live = self.brokers.by_id().iter().filter(|(_, it)| !it.fields.is_closed());
+            kafka.awaited = live.map(|(id, _)| *id).collect();
+        }
         let seconds = now.micros().saturating_sub(self.last_change.micros()) / 1_000_000;
         let skipped = u32::try_from(EPOCHS_SKIPPED_MIN + seconds).unwrap_or(u32::MAX);
         self.replay(&kraft_version(now).into());
@@ -35,7 +52,12 @@ impl State {
         }
         for slot in self.partitions.all_slots() {
             if let Some(row) = self.partitions.get(slot) {
-                self.replay_row(row.with_epochs_raised(now, skipped.min(EPOCHS_SKIPPED_MAX)));
+                let mut row = row.with_epochs_raised(now, skipped.min(EPOCHS_SKIPPED_MAX));
+                // The partition may have taken messages since.
+                if row.lists().has_eligible() && !row.lists().isr.is_empty() {
+                    row.set_eligible(Vec::new(), None);
+                }
+                self.replay_row(row);
             }
         }
     }

@@ -1,12 +1,14 @@
-//! The ACLs, SCRAM credentials, client quotas and secret configs that brokers need.
+//! The ACLs, SCRAM credentials, client quotas, secret configs and delegation tokens that brokers need.
+
+use std::sync::Arc;
 
 use imbl::OrdMap;
 use serde::Serialize;
 
 use crate::access::Secret;
 use crate::kraft::metadata::{
-    Acl, BrokerId, ConfigName, ConfigValue, QuotaEntity, ScramKeys, ScramMechanism, SecurityRecord,
-    Uuid,
+    Acl, BrokerId, ConfigName, ConfigValue, DelegationToken, QuotaEntity, ScramKeys,
+    ScramMechanism, SecurityRecord, Uuid,
 };
 
 #[derive(Clone, Debug, Default)]
@@ -16,6 +18,7 @@ pub(crate) struct Security {
     pub(crate) scram: OrdMap<(String, ScramMechanism), ScramKeys>,
     pub(crate) quotas: OrdMap<(QuotaEntity, String), u64>,
     pub(crate) passwords: OrdMap<(Option<BrokerId>, ConfigName), Secret<ConfigValue>>,
+    pub(crate) tokens: OrdMap<String, Arc<DelegationToken>>,
     /// A rough estimate of the memory of all objects.
     pub(crate) bytes: usize,
 }
@@ -34,7 +37,7 @@ where
 
 impl Security {
     pub(super) fn replay(&mut self, record: SecurityRecord) {
-        let Self { acls, scram, quotas, passwords, bytes } = self;
+        let Self { acls, scram, quotas, passwords, bytes, .. } = self;
         match record {
             SecurityRecord::Acl(acl, id, exists) => {
                 let (named, name) = (acls.entry(acl.resource_type).or_default(), acl.name.clone());
@@ -48,6 +51,10 @@ impl Security {
             SecurityRecord::Quota(entity, name, bits) => put(quotas, bytes, (entity, name), bits),
             SecurityRecord::Password(of, name, value) => put(passwords, bytes, (of, name), value),
         }
+    }
+
+    pub(super) fn replay_token(&mut self, token: Arc<DelegationToken>, exists: bool) {
+        put(&mut self.tokens, &mut self.bytes, token.id.clone(), exists.then_some(token));
     }
 
     /// All rules with their ids, sorted by resource.

@@ -16,7 +16,8 @@ pub(crate) struct ElectionCounts {
 impl ElectionCounts {
     /// Counts the election, if any, that changed a partition from `before` to `after`.
     pub(super) fn count(&mut self, before: &Lists<'_>, after: &Lists<'_>) {
-        let is_unclean = after.recovering && after.isr.iter().any(|id| !before.isr.contains(id));
+        let is_unclean = after.recovering
+            && after.isr.iter().any(|id| !before.isr.contains(id) && !before.elr.contains(id));
         let is_preferred = before.leader != after.leader
             && after.leader.as_ref() == after.all.first()
             && before.leader.is_some_and(|former| after.isr.contains(&former));

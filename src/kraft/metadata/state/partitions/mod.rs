@@ -52,6 +52,9 @@ impl Slot {
     }
 }
 
+/// The eligible leader replicas and the last known leader of each partition that has any.
+pub(super) type WrittenEligible = Vec<(Slot, Vec<BrokerId>, Option<BrokerId>)>;
+
 /// All partitions.
 #[derive(Clone, Debug, Default)]
 pub(in crate::kraft::metadata) struct Partitions {
@@ -79,10 +82,15 @@ impl Partitions {
     /// When two partitions of a topic have the same number.
     pub(super) fn restore(
         now: Timestamp,
-        rows: Vector<Option<Row>>,
+        mut rows: Vector<Option<Row>>,
         origins: Origins,
         elections: ElectionCounts,
+        eligible: WrittenEligible,
     ) -> Result<Self, String> {
+        for (slot, elr, last_leader) in eligible {
+            let row = rows.get_mut(slot.index()).and_then(Option::as_mut);
+            row.ok_or("an unknown partition has eligible leaders")?.set_eligible(elr, last_leader);
+        }
         let mut partitions = Self { rows, origins, elections, index: Index::default() };
         let free = partitions.rows.iter().enumerate().filter(|(_, row)| row.is_none());
         partitions.index.free = bulk_load::set(free.map(|(index, _)| Slot::new(index)));
@@ -265,6 +273,16 @@ impl Partitions {
             (self.row(*slot).lists().all.first() == Some(id)).then_some(*slot)
         };
         self.index.roles.leaderless().iter().filter_map(is_first)
+    }
+
+    /// The partitions with eligible leader replicas or a last known leader.
+    pub(in crate::kraft::metadata) fn with_eligible(&self) -> impl Iterator<Item = Slot> {
+        self.index.roles.eligible.iter().copied()
+    }
+
+    pub(super) fn written_eligible(&self) -> WrittenEligible {
+        let all = self.with_eligible().map(|slot| (slot, self.row(slot).lists()));
+        all.map(|(slot, lists)| (slot, lists.elr.to_vec(), lists.last_leader)).collect()
     }
 
     /// The partitions with a reassignment in progress.

@@ -21,6 +21,8 @@ pub(super) struct Roles {
     leaderless: OrdSet<(BrokerId, Slot)>,
     /// Partitions with a reassignment in progress.
     reassigned: OrdSet<Slot>,
+    /// Partitions with eligible leader replicas or a last known leader.
+    pub(super) eligible: OrdSet<Slot>,
     pub(super) troubles: PartitionTroubles,
 }
 
@@ -53,7 +55,7 @@ impl Role {
 impl Roles {
     pub(super) fn of<'a>(rows: impl Iterator<Item = (Slot, &'a Row)>) -> Self {
         let mut in_sync = BTreeMap::<BrokerId, (Vec<Slot>, u32)>::new();
-        let (mut leaderless, mut reassigned) = (Vec::new(), Vec::new());
+        let (mut leaderless, mut reassigned, mut eligible) = (Vec::new(), Vec::new(), Vec::new());
         let mut troubles = PartitionTroubles::default();
         for (slot, row) in rows {
             let lists = row.lists();
@@ -69,6 +71,7 @@ impl Roles {
             if lists.is_reassigned() {
                 reassigned.push(slot);
             }
+            eligible.extend(lists.has_eligible().then_some(slot));
         }
         let in_sync = in_sync
             .into_iter()
@@ -77,6 +80,7 @@ impl Roles {
             in_sync: in_sync.collect(),
             leaderless: bulk_load::set(leaderless.into_iter()),
             reassigned: bulk_load::set(reassigned.into_iter()),
+            eligible: bulk_load::set(eligible.into_iter()),
             troubles,
         }
     }
@@ -95,6 +99,11 @@ impl Roles {
             self.reassigned.insert(slot);
         } else if before.is_reassigned() {
             self.reassigned.remove(&slot);
+        }
+        if after.has_eligible() {
+            self.eligible.insert(slot);
+        } else if before.has_eligible() {
+            self.eligible.remove(&slot);
         }
     }
 

@@ -29,8 +29,8 @@ const USUAL_REPLICAS_MAX: usize = 5;
 
 #[derive(Clone, Debug)]
 enum PackedReplicas {
-    /// At most [`USUAL_REPLICAS_MAX`] replicas, an ISR in the same order, no reassignment and no
-    /// recovery.
+    /// At most [`USUAL_REPLICAS_MAX`] replicas, an ISR in the same order, no reassignment, no
+    /// recovery and no eligible leaders.
     Usual {
         /// The number of `ids` in use.
         replicas: u8,
@@ -55,6 +55,10 @@ pub(crate) struct Replicas {
     /// The replicas that a reassignment adds.
     pub(crate) adding: Vec<BrokerId>,
     pub(crate) leader: Option<BrokerId>,
+    /// The eligible leader replicas, by id. They have left the ISR, but have every committed message.
+    pub(crate) elr: Vec<BrokerId>,
+    /// The last leader, while there is none.
+    pub(crate) last_leader: Option<BrokerId>,
     /// See [`PartitionRecord::recovering`].
     pub(crate) recovering: bool,
 }
@@ -65,6 +69,8 @@ pub(crate) struct Lists<'a> {
     pub(crate) isr: Isr<'a>,
     pub(crate) removing: &'a [BrokerId],
     pub(crate) adding: &'a [BrokerId],
+    pub(crate) elr: &'a [BrokerId],
+    pub(crate) last_leader: Option<BrokerId>,
     pub(crate) leader: Option<BrokerId>,
     pub(crate) recovering: bool,
 }
@@ -113,6 +119,8 @@ impl Lists<'_> {
         isr: Isr::Listed(&[]),
         removing: &[],
         adding: &[],
+        elr: &[],
+        last_leader: None,
         leader: None,
         recovering: false,
     };
@@ -122,10 +130,16 @@ impl Lists<'_> {
         !self.removing.is_empty() || !self.adding.is_empty()
     }
 
+    pub(crate) const fn has_eligible(&self) -> bool {
+        !self.elr.is_empty() || self.last_leader.is_some()
+    }
+
     /// Whether these are the lists of `replicas`.
     pub(crate) fn are(&self, replicas: &Replicas) -> bool {
-        let Replicas { all, isr, removing, adding, leader, recovering } = replicas;
-        (self.leader, self.recovering) == (*leader, *recovering)
+        let Replicas { all, isr, removing, adding, leader, elr, last_leader, recovering } =
+            replicas;
+        (self.leader, self.last_leader, self.recovering) == (*leader, *last_leader, *recovering)
+            && self.elr == elr
             && self.all == all
             && *self.isr == **isr
             && self.removing == removing
@@ -138,6 +152,8 @@ impl Lists<'_> {
             isr: self.isr.to_vec(),
             removing: self.removing.to_vec(),
             adding: self.adding.to_vec(),
+            elr: self.elr.to_vec(),
+            last_leader: self.last_leader,
             leader: self.leader,
             recovering: self.recovering,
         }
@@ -146,9 +162,9 @@ impl Lists<'_> {
 
 impl Replicas {
     fn lists(&self) -> Lists<'_> {
-        let Self { all, isr, removing, adding, leader, recovering } = self;
-        let (leader, recovering) = (*leader, *recovering);
-        Lists { all, isr: Isr::Listed(isr), removing, adding, leader, recovering }
+        let Self { all, isr, removing, adding, elr, .. } = self;
+        let Self { leader, last_leader, recovering, .. } = *self;
+        Lists { all, isr: Isr::Listed(isr), removing, adding, elr, last_leader, leader, recovering }
     }
 }
 
@@ -162,7 +178,15 @@ impl Row {
     ) -> Self {
         let PartitionRecord { replicas: all, isr, removing, adding, .. } = &record.fields;
         let recovering = record.fields.recovering;
-        let lists = Lists { all, isr: Isr::Listed(isr), removing, adding, leader, recovering };
+        let lists = Lists {
+            all,
+            isr: Isr::Listed(isr),
+            removing,
+            adding,
+            leader,
+            recovering,
+            ..Lists::NONE
+        };
         Self {
             topic,
             partition_id: record.fields.partition_id,
@@ -220,6 +244,12 @@ impl Row {
         let partition_epoch = self.partition_epoch.next();
         let packed = PackedReplicas::new(&replicas.lists());
         Self { stamp, partition_epoch, leader_epoch, packed, ..*self }
+    }
+
+    /// Replaces the eligible leader replicas and the last known leader, and keeps the epochs.
+    pub(crate) fn set_eligible(&mut self, elr: Vec<BrokerId>, last_leader: Option<BrokerId>) {
+        let replicas = Replicas { elr, last_leader, ..self.lists().to_replicas() };
+        self.packed = PackedReplicas::new(&replicas.lists());
     }
 
     /// This partition at `stamp`, with both epochs `by` higher.
@@ -285,7 +315,7 @@ impl PackedReplicas {
     /// [`PackedReplicas::Usual`], if the partition fits into it.
     fn usual(lists: &Lists<'_>) -> Option<Self> {
         let Lists { all: replicas, isr, leader, recovering, .. } = lists;
-        if lists.is_reassigned() || *recovering {
+        if lists.is_reassigned() || lists.has_eligible() || *recovering {
             return None;
         }
         let mut ids = [BrokerId::MIN; USUAL_REPLICAS_MAX];
@@ -335,7 +365,15 @@ mod tests {
             (Just(all), isr, few.clone(), few, any::<bool>(), any::<bool>(), leader).prop_map(
                 |(all, isr, removing, adding, recovering, led, leader)| {
                     let leader = (led && !isr.is_empty()).then(|| *leader.get(&isr));
-                    Replicas { all, isr, removing, adding, leader, recovering }
+                    Replicas {
+                        all,
+                        isr,
+                        removing,
+                        adding,
+                        leader,
+                        recovering,
+                        ..Replicas::default()
+                    }
                 },
             )
         })
@@ -349,7 +387,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_row_returns_the_replicas_of_its_record(replicas in replicas()) {
-            let Replicas { all, isr, removing, adding, leader, recovering } = replicas.clone();
+            let Replicas { all, isr, removing, adding, leader, recovering, .. } = replicas.clone();
             let fields = PartitionRecord {
                 partition_id: PartitionId::MAX,
                 topic: Uuid::nil(),

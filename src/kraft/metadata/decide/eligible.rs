@@ -1,0 +1,88 @@
+//! Eligible leader replicas, the *ELR* (KIP-966).
+//!
+//! A leader commits no message while its ISR is below the minimum. So a replica that leaves such an
+//! ISR keeps every committed message, unless it stops uncleanly. This holds only while the
+//! controller and all brokers use the same minimum.
+
+use super::step::{RowChange, Step};
+use super::{Decider, Decision};
+use crate::kraft::metadata::state::{Entry, Replicas, Row, Slot};
+use crate::kraft::metadata::{ConfigRecord, ConfigResource, PartitionId, Record, Stamped};
+
+const MINIMUM: &str = "min.insync.replicas";
+
+impl Decider<'_> {
+    /// The size of the ISR from which a partition commits messages.
+    fn minimum(&self, row: &Row) -> usize {
+        let (state, topic) = (self.state, row.topic());
+        let own = ConfigResource::Topic(state.topics[topic].fields.name.clone());
+        let owners = [own, ConfigResource::Broker(None)];
+        let set = owners.iter().find_map(|owner| state.configs.value(owner, MINIMUM)?.parse().ok());
+        let first = state.partitions.slot(topic, PartitionId::MIN);
+        first.map_or(row, |slot| state.partitions.row(slot)).lists().all.len().min(set.unwrap_or(1))
+    }
+
+    /// Sets the ELR and the last known leader of `next`, before the election. An awaited broker
+    /// does not enter the ELR, because it may have left the ISR in a lost change.
+    pub(super) fn note_eligible(&self, row: &Row, next: &mut Replicas) {
+        let Replicas { all, isr, elr, last_leader, .. } = next;
+        if self.state.keeps_elr() {
+            let before = row.lists();
+            *last_leader = last_leader.or(before.leader);
+            if isr.len() >= self.minimum(row) {
+                elr.clear();
+            } else {
+                elr.extend(before.isr.iter().filter(|id| !self.state.is_awaited(**id)));
+                elr.sort_unstable();
+            }
+        }
+        elr.retain(|id| all.contains(id) && !isr.contains(id));
+        last_leader.take_if(|id| !all.contains(id));
+    }
+
+    /// The steps after which all brokers have one minimum, which the controller knows.
+    pub(super) fn one_minimum(&self) -> Vec<Step> {
+        let has = |owner: &ConfigResource| self.state.configs.value(owner, MINIMUM).is_some();
+        let default = Some(ConfigResource::Broker(None)).filter(|all| !has(all));
+        let single = self.state.brokers.by_id().keys().map(|id| ConfigResource::Broker(Some(*id)));
+        let changes = default
+            .map(|all| (all, "1".parse().ok()))
+            .into_iter()
+            .chain(single.filter(has).map(|one| (one, None)));
+        let steps = changes.filter_map(|(resource, value)| {
+            let fields = ConfigRecord { resource, name: MINIMUM.parse().ok()?, value };
+            Some(Step::Replay(Stamped { timestamp: self.now, fields }.into()))
+        });
+        steps.collect()
+    }
+
+    /// `decision`, and then the end of the ELRs whose minimum it writes: Kafka's `ClearElrRecord`.
+    pub(super) fn forgetting_eligible(&self, mut decision: Decision) -> Decision {
+        let owner = decision.steps.iter().find_map(|step| match step {
+            Step::Replay(Entry::Plain(Record::Config(it)))
+                if it.fields.name.as_str() == MINIMUM =>
+            {
+                Some(&it.fields.resource)
+            }
+            _ => None,
+        });
+        let topic = match owner {
+            None => return decision,
+            Some(ConfigResource::Broker(_)) => None,
+            Some(ConfigResource::Topic(name)) => self.state.topics.by_name().get(name).copied(),
+        };
+        let partitions = &self.state.partitions;
+        let is_concerned = |slot: &Slot| topic.is_none_or(|it| it == partitions.row(*slot).topic());
+        let slots = partitions.with_eligible().filter(is_concerned);
+        decision.steps.push_back(Step::rows(RowChange::ForgetEligible, slots));
+        decision
+    }
+
+    pub(super) fn partition_without_eligible(&self, slot: Slot) -> Option<Row> {
+        let row = self.state.partitions.row(slot);
+        self.next_row(
+            row,
+            &Replicas { elr: Vec::new(), last_leader: None, ..row.lists().to_replicas() },
+        )
+    }
+}
