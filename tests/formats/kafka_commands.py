@@ -111,7 +111,7 @@ def write_settings(n):
         (TOPIC, f"placed-{n}", "cleanup.policy", 3, "delete"),
         (BROKER, "", "log.retention.ms", 0, f"{n}000"),
         (BROKER, str(n + 1), "plugin.setting", 0, "größer"),
-        (BROKER, str(n + 1), "listener.name.outer.ssl.key.password", 0, "example"),
+        (BROKER, str(n + 1), "plugin.key.password", 0, "example"),
         (BROKER, "", f"plugin{n}.password", 0, "example"),
         (BROKER, "", f"plugin{n}.password", 1, NULL),
         (GROUP, f"group-{n}", "consumer.session.timeout.ms", 0, "50000"),

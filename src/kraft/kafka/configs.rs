@@ -244,8 +244,12 @@ impl<E: Env> Front<E> {
                     check_metrics_request(&changes)
                         .map_err(|it| Fault::new(code::INVALID_REQUEST, it))?;
                 }
-                self.write(KafkaChange::AlterConfigs { resource, changes, is_whole }, validate_only)
-                    .await
+                let change = if call.is_forwarded && self.lead()?.state.guards_configs() {
+                    KafkaChange::ForwardConfigs { resource, changes, is_whole }
+                } else {
+                    KafkaChange::AlterConfigs { resource, changes, is_whole }
+                };
+                self.write(change, validate_only).await
             };
             let (error, message) = verdict(&altered.await.map_err(Fault::by_name));
             ResourceResult { error, message, kind: edited.kind, name: edited.name }

@@ -22,8 +22,8 @@ use crate::http::sharing::step_aside;
 use crate::kraft::api::{self, CreateTopicRequest, Replicas};
 use crate::kraft::metadata::limits::PARTITIONS_CREATED_MAX;
 use crate::kraft::metadata::{
-    Change, ConfigResource, ConfigSource, DeleteTopic, KafkaChange, PartitionId, Record,
-    ResourceType, State, Uuid, config_definitions,
+    Change, ConfigDefinition, ConfigResource, ConfigSource, DeleteTopic, KafkaChange, PartitionId,
+    Record, ResourceType, State, Uuid,
 };
 use crate::kraft::service::WriteOptions;
 use crate::quote::quoted;
@@ -119,10 +119,15 @@ fn lay_out(state: &State, topic: &NewTopic, request: &mut CreateTopicRequest) ->
 /// The configs that will be in force for the topic of `request`.
 fn configs_in_force(state: &State, request: &CreateTopicRequest) -> Vec<CreatedConfig> {
     let resource = ConfigResource::Topic(request.name.clone());
-    let configs = config_definitions(ResourceType::Topic).iter().map(|definition| {
+    let in_force = |definition: &ConfigDefinition| {
         let own = request.configs.as_ref().and_then(|configs| configs.get(definition.name));
         let own = own.map(|value| (Some(value.as_str()), ConfigSource::Topic));
-        let (value, source) = own.unwrap_or_else(|| state.value_in_force(&resource, definition));
+        own.unwrap_or_else(|| state.value_in_force(&resource, definition))
+    };
+    let listed =
+        state.listed_configs(ResourceType::Topic, |it| in_force(it).1 != ConfigSource::BuiltIn);
+    let configs = listed.into_iter().map(|definition| {
+        let (value, source) = in_force(definition);
         CreatedConfig {
             name: definition.name.to_owned(),
             value: value.map(str::to_owned),

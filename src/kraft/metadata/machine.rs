@@ -168,8 +168,13 @@ impl Machine for State {
         Ok(Box::new(parts.take::<KafkaChange>()?))
     }
 
-    fn upgrade_to(&mut self, _now: Timestamp, version: u32) {
+    fn upgrade_to(&mut self, now: Timestamp, version: u32) {
         self.rules = Rules(version);
+        if self.guards_configs()
+            && let Some(kafka) = &mut self.kafka
+        {
+            kafka.guarded_since.get_or_insert(now);
+        }
     }
 
     fn resume_after_loss(&mut self, now: Timestamp) {

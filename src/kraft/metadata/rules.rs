@@ -37,6 +37,8 @@ pub(super) enum Rule {
     KafkaLevels,
     /// Kafka mode refuses the configs by which brokers would lose messages, or exit.
     SafeConfigs,
+    /// A refusal to add partitions names only its own cause.
+    PlainCounts,
     /// A replica whose directory is gone is not in sync, even as the last member of its ISR.
     LostDirectories,
     /// After a restore or a recovery, partitions wait for the last members of their ISRs.
@@ -61,6 +63,7 @@ impl Rule {
             | Self::HelpfulRefusals => 2,
             Self::KafkaLevels
             | Self::SafeConfigs
+            | Self::PlainCounts
             | Self::LostDirectories
             | Self::AwaitedBrokers
             | Self::NearestBlock => 3,

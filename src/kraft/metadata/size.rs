@@ -135,7 +135,7 @@ impl State {
             Op::AlterConfigs(AlterConfigs { resource, changes }) => {
                 self.configs_growth(&KafkaResource::Cluster(resource.clone()), changes, false)
             }
-            Op::AlterAnyConfigs { resource, changes, is_whole } => {
+            Op::AlterAnyConfigs { resource, changes, is_whole, .. } => {
                 self.configs_growth(resource, changes, is_whole)
             }
             Op::AlterAcls { acls, exist } => {

@@ -51,6 +51,7 @@ pub(crate) enum Op<'a> {
         resource: &'a KafkaResource,
         changes: &'a [ConfigChange],
         is_whole: bool,
+        is_forwarded: bool,
     },
     UpdateFeature(&'a UpdateFeature),
     UpdateFeatures(&'a [UpdateFeature]),
@@ -129,7 +130,8 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             }
             KafkaChange::AlterConfigs { resource, changes, is_whole }
             | KafkaChange::ForwardConfigs { resource, changes, is_whole } => {
-                Op::AlterAnyConfigs { resource, changes, is_whole: *is_whole }
+                let is_forwarded = matches!(change, KafkaChange::ForwardConfigs { .. });
+                Op::AlterAnyConfigs { resource, changes, is_whole: *is_whole, is_forwarded }
             }
             KafkaChange::UpdateFeatures(updates) => Op::UpdateFeatures(updates),
             KafkaChange::ReassignEqually(change) => Op::ReassignEqually(change),

@@ -4,9 +4,13 @@
 //! The rules judge the values in force after a command. Version 1 stored contradictions, so a rule
 //! that was already broken refuses only a command that sets one of the rule's own configs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{config_definition, items};
+use super::controller::TIERED;
+use super::guard::only_through_broker;
+use super::items;
+use super::releases::CORDONED;
+use super::tables::kafka_definition;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{ConfigResource, ConfigValue, ResourceType};
 
@@ -61,6 +65,15 @@ const fn uncopied(names: [&'static str; 2]) -> Combination {
     }
 }
 
+const fn copy_lag(switches: &'static [&'static str], names: [&'static str; 2]) -> Combination {
+    Combination {
+        switches,
+        names,
+        holds: |lag, retention| number(retention) < 0 || number(lag) <= number(retention),
+        demand: "the lag of copies must not exceed the retention",
+    }
+}
+
 const OF_TOPICS: &[Combination] = &[
     lags(["min.compaction.lag.ms", "max.compaction.lag.ms"]),
     retention(&[REMOTE], ["local.retention.ms", "retention.ms"]),
@@ -73,6 +86,10 @@ const OF_TOPICS: &[Combination] = &[
         holds: |_, policy| items(policy).all(|item| item == "delete"),
         demand: "a topic with remote storage cannot be compacted",
     },
+    copy_lag(&[REMOTE], ["remote.copy.lag.ms", "local.retention.ms"]),
+    copy_lag(&[REMOTE], ["remote.copy.lag.ms", "retention.ms"]),
+    copy_lag(&[REMOTE], ["remote.copy.lag.bytes", "local.retention.bytes"]),
+    copy_lag(&[REMOTE], ["remote.copy.lag.bytes", "retention.bytes"]),
 ];
 
 const OF_BROKERS: &[Combination] = &[
@@ -91,6 +108,10 @@ const OF_BROKERS: &[Combination] = &[
         holds: |limit, overrides| number(limit) != 0 || items(overrides).next().is_some(),
         demand: "a limit of 0 needs at least one override",
     },
+    copy_lag(&[], ["log.remote.copy.lag.ms", "log.local.retention.ms"]),
+    copy_lag(&[], ["log.remote.copy.lag.ms", "log.retention.ms"]),
+    copy_lag(&[], ["log.remote.copy.lag.bytes", "log.local.retention.bytes"]),
+    copy_lag(&[], ["log.remote.copy.lag.bytes", "log.retention.bytes"]),
 ];
 
 impl Combination {
@@ -146,6 +167,65 @@ impl<'a> Proposed<'a> {
         }
     }
 
+    /// The further rules of Kafka mode: see `guard`.
+    pub(in crate::kraft::metadata) fn check_safe(&self, is_forwarded: bool) -> Result<(), String> {
+        if !self.state.guards_configs() {
+            return Ok(());
+        }
+        self.check_tiered()?;
+        if is_forwarded {
+            return Ok(());
+        }
+        if let Some(Some(after)) = self.changes.get(CORDONED) {
+            let before = self.state.configs.value(self.resource, CORDONED).unwrap_or_default();
+            let before: BTreeSet<_> = items(before).collect();
+            if !items(after.as_str()).all(|directory| before.contains(directory)) {
+                return Err(only_through_broker(CORDONED));
+            }
+        }
+        // A total retention that is not stored is in the broker's file.
+        for [local, total] in [
+            ["log.local.retention.ms", "log.retention.ms"],
+            ["log.local.retention.bytes", "log.retention.bytes"],
+        ] {
+            let owners = [self.resource, &ConfigResource::Broker(None)];
+            if let Some(changed) =
+                [local, total].into_iter().find(|it| self.changes.contains_key(it))
+                && self.value(self.resource, local) != "-2"
+                && owners.iter().all(|owner| self.stored(owner, total).is_none())
+            {
+                return Err(format!("{}, or set {total} as well", only_through_broker(changed)));
+            }
+        }
+        Ok(())
+    }
+
+    /// A broker without tiered storage ignores all configs of a topic that asks for it.
+    fn check_tiered(&self) -> Result<(), String> {
+        let state = self.state;
+        if self.changes.contains_key(REMOTE)
+            && self.value(self.resource, REMOTE) == "true"
+            && !state.is_tiered()
+        {
+            return Err(format!(
+                "{REMOTE}=true needs tiered storage; if every broker has it, run `yakt configs set \
+                 brokers {TIERED}=true`"
+            ));
+        }
+        let ends = self.changes.contains_key(TIERED)
+            && state.is_tiered()
+            && !state.is_tiered_with(self.stored(&ConfigResource::Broker(None), TIERED));
+        let compared = state.configs.all().take(if ends { COMPARED_CONFIGS_MAX } else { 0 });
+        let mut users = compared
+            .map(|it| &it.fields)
+            .filter(|it| it.name.as_str() == REMOTE)
+            .map(|it| &it.resource);
+        match users.find(|it| self.stored(it, REMOTE) == Some("true")) {
+            Some(user) => Err(format!("{TIERED} must stay true while {user} has {REMOTE}=true")),
+            None => Ok(()),
+        }
+    }
+
     /// The rules for resources of this type that read a changed config.
     fn affected(&self, of: ResourceType) -> impl Iterator<Item = &'static Combination> {
         let is_own = of == self.resource.resource_type();
@@ -157,7 +237,9 @@ impl<'a> Proposed<'a> {
             ResourceType::Topic => OF_TOPICS,
             ResourceType::Broker => OF_BROKERS,
         };
-        rules.iter().filter(move |rule| rule.inputs().any(is_changed))
+        let known =
+            rules.iter().filter(move |rule| self.state.definition(of, rule.names[0]).is_some());
+        known.filter(move |rule| rule.inputs().any(is_changed))
     }
 
     fn check_brokers(&self) -> Result<(), String> {
@@ -209,26 +291,26 @@ impl<'a> Proposed<'a> {
         Ok(())
     }
 
-    /// The value in force after the command.
-    fn value(&self, resource: &ConfigResource, name: &str) -> &str {
-        let stored = |resource: &ConfigResource, name: &str| match self
-            .changes
-            .get(name)
-            .filter(|_| resource == self.resource)
-        {
+    /// The resource's own value after the command.
+    fn stored(&self, resource: &ConfigResource, name: &str) -> Option<&str> {
+        match self.changes.get(name).filter(|_| resource == self.resource) {
             Some(changed) => changed.as_ref().map(ConfigValue::as_str),
             None => self.state.configs.value(resource, name),
-        };
+        }
+    }
+
+    /// The value in force after the command.
+    fn value(&self, resource: &ConfigResource, name: &str) -> &str {
         let inherited = || {
-            let definition = config_definition(resource.resource_type(), name)?;
+            let definition = self.state.definition(resource.resource_type(), name)?;
             let name = definition.broker_name.unwrap_or(name);
-            stored(&ConfigResource::Broker(None), name).or(definition.default)
+            self.stored(&ConfigResource::Broker(None), name).or(definition.default)
         };
-        stored(resource, name).or_else(inherited).unwrap_or_default()
+        self.stored(resource, name).or_else(inherited).unwrap_or_default()
     }
 }
 
 /// The name of the cluster default of a topic's config.
 fn default_name(of: ResourceType, name: &str) -> Option<&'static str> {
-    config_definition(of, name)?.broker_name
+    kafka_definition(of, name)?.broker_name
 }

@@ -4,7 +4,7 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::scope::Scope;
-use super::{ConfigDefinition, ConfigType, config_definition, config_definitions};
+use super::{ConfigDefinition, ConfigType, config_definition};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{ConfigResource, ResourceType, TopicName};
@@ -66,7 +66,9 @@ impl State {
     ) -> Option<impl Iterator<Item = ConfigDescription<'a>>> {
         let exists = match resource {
             ConfigResource::Topic(name) => self.topics.named(name.as_str()).is_some(),
-            ConfigResource::Broker(Some(id)) => self.brokers.latest(*id).is_some(),
+            ConfigResource::Broker(Some(id)) => {
+                self.brokers.latest(*id).is_some() || self.is_controller(*id)
+            }
             ConfigResource::Broker(None) => true,
         };
         let describe = |definition: &ConfigDefinition| {
@@ -84,7 +86,9 @@ impl State {
                 documentation,
             }
         };
-        let definitions = config_definitions(resource.resource_type()).iter();
+        let is_set =
+            |it: &ConfigDefinition| self.value_in_force(resource, it).1 != ConfigSource::BuiltIn;
+        let definitions = self.listed_configs(resource.resource_type(), is_set).into_iter();
         exists.then(|| definitions.map(describe))
     }
 

@@ -1,13 +1,15 @@
 //! The configs that only Kafka mode has: those of groups and client metrics, and the broker configs
 //! outside the table.
 //!
-//! The names and bounds are those of Kafka 4.3. Kafka's controller also compares a group's timeouts
-//! with its own file. YAKt has no such file, and leaves these limits to the brokers.
+//! The names and bounds are those of Kafka 4.3, and from version 3 those of 4.4. Kafka's controller
+//! also compares a group's values with limits in its file. Here, these are cluster defaults.
 
-use std::collections::BTreeMap;
+use std::cmp::Ordering;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::items;
 use crate::kraft::metadata::limits::CONFIG_VALUE_CHARS_MAX;
+use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
     ClientResource, ConfigChange, ConfigName, ConfigOperation, ConfigValue,
 };
@@ -30,6 +32,9 @@ const GROUP_NUMBERS: &[(&str, i32)] = &[
     ("streams.num.standby.replicas", 0),
     ("streams.session.timeout.ms", 1),
 ];
+
+/// The only config of a group that is a list.
+const RACK_TAGS: &str = "streams.rack.aware.assignment.tags";
 
 /// Kafka's default heartbeat interval and session timeout of every kind of group.
 const GROUP_DEFAULTS_MS: [i32; 2] = [5_000, 45_000];
@@ -75,8 +80,13 @@ pub(in crate::kraft::metadata) fn check_readable(
 }
 
 /// Whether a config of `resource` is a list.
-pub(in crate::kraft::metadata) fn is_list(resource: &ClientResource, name: &str) -> bool {
+pub(in crate::kraft::metadata) fn is_list(
+    state: &State,
+    resource: &ClientResource,
+    name: &str,
+) -> bool {
     matches!((resource, name), (ClientResource::Metrics(_), "metrics" | "match"))
+        || (name == RACK_TAGS && state.guards_configs())
 }
 
 /// Checks the rules of a subscription that Kafka reports as a fault of the request.
@@ -97,12 +107,14 @@ pub(crate) fn check_metrics_request(changes: &[ConfigChange]) -> Result<(), Stri
 
 /// Checks all configs of `resource`.
 pub(in crate::kraft::metadata) fn check_client_configs(
+    state: &State,
     resource: &ClientResource,
     configs: &BTreeMap<ConfigName, ConfigValue>,
 ) -> Result<(), String> {
     for (name, value) in configs {
         check_readable(name, Some(value))?;
         let check = match resource {
+            ClientResource::Group(_) if state.guards_configs() => of_group_4_4,
             ClientResource::Group(_) => of_group,
             ClientResource::Metrics(_) => of_subscription,
         };
@@ -147,6 +159,63 @@ fn of_group(name: &str, value: &str) -> Option<(bool, String)> {
             (value.parse().is_ok_and(|value: i32| value >= *min), allowed)
         }
     })
+}
+
+/// Like [`of_group`], with the configs that Kafka 4.4 added.
+fn of_group_4_4(name: &str, value: &str) -> Option<(bool, String)> {
+    let (is_legal, allowed) = match name {
+        "errors.deadletterqueue.copy.record.enable" => {
+            (matches!(&*value.to_ascii_lowercase(), "true" | "false"), "true or false")
+        }
+        "errors.deadletterqueue.topic.name" => {
+            (!value.starts_with("__"), "a name that does not begin with __")
+        }
+        "streams.acceptable.recovery.lag" => {
+            (value.parse().is_ok_and(|it: i64| it >= 0), "an integer from 0")
+        }
+        "streams.assignor.name" => (!value.is_empty(), "the name of an assignor"),
+        "streams.num.warmup.replicas" => {
+            (value.parse().is_ok_and(|it: i32| it >= 0), "an integer from 0")
+        }
+        "streams.task.offset.interval.ms" => {
+            (value.parse().is_ok_and(|it: i32| it >= 1), "an integer from 1")
+        }
+        RACK_TAGS => (
+            value.is_empty()
+                || items(value).collect::<BTreeSet<_>>().len() == value.split(',').count(),
+            "a list without empty or repeated items",
+        ),
+        _ => return of_group(name, value),
+    };
+    Some((is_legal, allowed.to_owned()))
+}
+
+/// Compares a new value of a group with its limits. Those of `share.session.timeout.ms`, for
+/// example, are `group.share.min.session.timeout.ms` and `group.share.max.session.timeout.ms`.
+pub(in crate::kraft::metadata) fn check_group_limits(
+    state: &State,
+    name: &ConfigName,
+    value: Option<&ConfigValue>,
+) -> Result<(), String> {
+    let number = value
+        .and_then(|it| it.as_str().trim().parse::<u64>().ok())
+        .filter(|_| state.guards_configs());
+    let Some((number, (kind, rest))) = number.zip(name.as_str().split_once('.')) else {
+        return Ok(());
+    };
+    for (side, beyond, allowed) in
+        [("min", Ordering::Less, "at least"), ("max", Ordering::Greater, "at most")]
+    {
+        let setting = format!("group.{kind}.{side}.{}", rest.trim_start_matches("num."));
+        if let Some(limit) = state.controller_number(&setting).filter(|it| number.cmp(it) == beyond)
+        {
+            return Err(format!(
+                "the value of config {name} must be {allowed} {limit}, not {number}; `yakt configs \
+                 set brokers {setting}=N` changes that limit"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Like [`of_group`]. A regular expression in `match` is not checked, because it is Java's.

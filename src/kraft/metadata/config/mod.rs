@@ -7,6 +7,14 @@
 //! Kafka's brokers trust their controller, and a bad value stops them at their next start. So from
 //! version 2, a change passes three checks: `scope`, `values` and `combinations`.
 //!
+//! From version 3, Kafka mode has more:
+//!
+//! | file | content |
+//! |---|---|
+//! | `releases`, `controller`, `tables` | further definitions, and the choice among the tables |
+//! | `guard`, `safe_values` | the changes and the values that would harm a broker |
+//! | `stored` | the harmful values that are stored already |
+//!
 //! Commands are validated against the tables, and every node must reach the same decision. So
 //! changing a table needs a new [version](crate::machine::Machine::VERSION).
 
@@ -14,6 +22,7 @@ mod broker;
 mod combinations;
 mod controller;
 mod definition;
+mod guard;
 mod in_force;
 mod kafka;
 mod releases;
@@ -25,12 +34,15 @@ mod topic;
 mod values;
 
 pub(super) use self::combinations::Proposed;
+pub(super) use self::controller::is_hidden_setting;
 pub(super) use self::definition::edit_list;
 use self::definition::items;
 pub use self::definition::{ConfigDefinition, ConfigType};
 pub use self::in_force::{ConfigDescription, ConfigSource};
 pub(crate) use self::kafka::check_metrics_request;
-pub(super) use self::kafka::{check_client_configs, check_readable, is_list, is_secret};
+pub(super) use self::kafka::{
+    check_client_configs, check_group_limits, check_readable, is_list, is_secret,
+};
 pub(super) use self::scope::{check_scope, is_in_file};
 pub(super) use self::values::plain_value;
 use super::ResourceType;

@@ -8,12 +8,11 @@ use super::broker::config as broker;
 use super::definition::{INT_MAX, int, long};
 use super::topic::config as topic;
 
-/// The last `metadata.version` of Kafka 3.9, and that of 4.0.
-pub(super) const LEVEL_3_9: u16 = 21;
+/// The last `metadata.version` of Kafka 4.0.
 pub(super) const LEVEL_4_0: u16 = 25;
 
-/// The first `metadata.version` of Kafka 4.3.
-pub(super) const LEVEL_4_3: u16 = 30;
+/// The first `metadata.version` of Kafka 4.4.
+pub(super) const LEVEL_4_4: u16 = 31;
 
 pub(super) const CORDONED: &str = "cordoned.log.dirs";
 

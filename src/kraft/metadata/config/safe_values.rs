@@ -5,7 +5,7 @@
 use std::net::IpAddr;
 
 use super::definition::{INT_MAX, int};
-use super::releases::{CORDONED, LEVEL_3_9, LEVEL_4_0};
+use super::releases::{CORDONED, LEVEL_4_0};
 use super::{ConfigDefinition, edit_list, items, plain_value};
 use crate::kraft::metadata::METADATA_VERSION;
 use crate::kraft::metadata::state::State;
@@ -47,7 +47,7 @@ impl State {
     fn takes_small_segments(&self) -> bool {
         let live = self.brokers.by_id().values().map(|it| &it.fields).filter(|it| !it.is_closed());
         let mut levels = live.filter_map(|broker| broker.features.get(METADATA_VERSION));
-        self.feature_level(METADATA_VERSION) <= LEVEL_3_9 && levels.all(|it| it.max() <= LEVEL_4_0)
+        self.is_at_3_9() && levels.all(|it| it.max() <= LEVEL_4_0)
     }
 }
 

@@ -5,19 +5,33 @@
 
 use super::combinations::{REMOTE, REMOTE_DELETE};
 use super::controller::{TIERED, unenforced};
-use super::releases::{CORDONED, LEVEL_4_3};
+use super::releases::CORDONED;
 use super::scope::Scope;
-use super::tables::{counts_threads, kafka_definition, without_listener};
+use super::tables::{distant_default, kafka_definition, without_listener};
 use super::{is_in_file, items};
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
-    ConfigRecord, ConfigResource, METADATA_VERSION, ResourceType, Stamped,
+    ConfigRecord, ConfigResource, METADATA_VERSION, ResourceType, Stamped, level,
 };
+use crate::quote::quoted;
 
 impl State {
     /// Each harmful value, with its remedy. The texts contain no secret. Costs O(configs).
     pub(crate) fn harmful_configs(&self) -> impl Iterator<Item = String> {
         self.configs.all().filter_map(|config| self.harm_of_config(config))
+    }
+
+    /// The problem of the ACLs for ranges of hosts, if there is one. The role `read` may not list
+    /// ACLs, so the text names no user and no resource. Costs O(ACLs).
+    pub(crate) fn ignored_acls(&self) -> Option<String> {
+        let kafka = self.kafka().filter(|_| !self.has_level(level::ACL_RANGES))?;
+        let (rule, _) = kafka.security.acls().find(|(rule, _)| rule.host.contains('/'))?;
+        Some(format!(
+            "ACLs for a range of hosts, such as {}, are not enforced everywhere below \
+             {METADATA_VERSION} {}; raise that level, or name single addresses with kafka-acls.sh",
+            quoted(&rule.host),
+            level::ACL_RANGES
+        ))
     }
 
     fn harm_of_config(&self, config: &Stamped<ConfigRecord>) -> Option<String> {
@@ -39,7 +53,9 @@ impl State {
             ConfigResource::Broker(id) => {
                 let harm = (self.ignored(resource, name, value))
                     .or_else(|| self.illegal(ResourceType::Broker, without_listener(name), value))
-                    .or_else(|| distant_threads(name, value));
+                    .or_else(|| {
+                        distant_threads(name, value).filter(|_| !self.was_guarded(config.timestamp))
+                    });
                 (harm?, id.map_or_else(|| "brokers".to_owned(), |id| format!("broker:{id}")))
             }
         };
@@ -56,7 +72,7 @@ impl State {
     fn ignored(&self, resource: &ConfigResource, name: &str, value: &str) -> Option<String> {
         let reason = match (name, Scope::of(resource, name)) {
             ("log.retention.hours" | "log.retention.minutes", _) => "use log.retention.ms",
-            (CORDONED, _) if self.feature_level(METADATA_VERSION) < LEVEL_4_3 => {
+            (CORDONED, _) if !self.has_level(level::CORDONS) => {
                 items(value).next().map(|_| "it needs the metadata.version of Kafka 4.3")?
             }
             (_, Scope::Cluster) => Scope::Cluster.obstacle(resource)?,
@@ -66,16 +82,10 @@ impl State {
     }
 }
 
-/// A broker changes a number of threads at most by the factor 2. Its file is unknown here, so this
-/// compares with Kafka's default.
 fn distant_threads(name: &str, value: &str) -> Option<String> {
-    let definition = kafka_definition(ResourceType::Broker, without_listener(name))?;
-    let default: u64 = definition.default.filter(|_| counts_threads(name))?.parse().ok()?;
-    let count: u64 = value.trim().parse().ok()?;
-    (!(default / 2..=default * 2).contains(&count)).then(|| {
-        format!(
-            "is {count}, so a broker with the usual {default} refuses all its dynamic configs, \
-             including the retention (if the value fits, set it again through a broker)"
-        )
-    })
+    let (default, count) = (distant_default(name, value)?, value.trim());
+    Some(format!(
+        "is {count}, so a broker with the usual {default} refuses all its dynamic configs, \
+         including the retention (if the value fits, set it again through a broker)"
+    ))
 }

@@ -2,14 +2,13 @@
 
 use super::{Decider, Decision};
 use crate::kraft::metadata::config::{
-    ConfigDefinition, ConfigType, Proposed, check_readable, check_scope, config_definition,
-    edit_list, plain_value,
+    ConfigDefinition, ConfigType, Proposed, check_readable, check_scope, edit_list, plain_value,
 };
 use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
-    AlterConfigs, ConfigChange, ConfigOperation, ConfigRecord, ConfigResource, ConfigValue, Record,
-    Rejection, RejectionCode, Stamped,
+    AlterConfigs, ConfigChange, ConfigName, ConfigOperation, ConfigRecord, ConfigResource,
+    ConfigValue, Record, Rejection, RejectionCode, Stamped,
 };
 
 pub(super) fn invalid_config(message: String) -> Rejection {
@@ -25,9 +24,7 @@ impl Decider<'_> {
             let message = format!("there is no topic {name}");
             return Err(Rejection::new(RejectionCode::UnknownTopic, message));
         }
-        if let ConfigResource::Broker(Some(id)) = resource {
-            self.live_broker(&(*id).into())?;
-        }
+        self.check_owner(resource, changes)?;
         let records = self.changed_configs(resource, changes)?;
         let Some((answer, _)) = records.first() else {
             return Err(invalid_config("the command must change at least one config".to_owned()));
@@ -35,6 +32,23 @@ impl Decider<'_> {
         let answer = answer.clone();
         let changed = records.into_iter().filter_map(|(_, record)| record);
         Ok(Decision::records(changed).answering(answer))
+    }
+
+    /// Checks the id of a broker. The configs of an unregistered broker can still be deleted,
+    /// because they apply again to the next broker with its id.
+    pub(super) fn check_owner(
+        &self,
+        resource: &ConfigResource,
+        changes: &[ConfigChange],
+    ) -> Result<(), Rejection> {
+        let ConfigResource::Broker(Some(id)) = *resource else { return Ok(()) };
+        let tidies = self.state.guards_configs()
+            && changes.iter().all(|it| it.operation == ConfigOperation::Delete)
+            && changes.iter().any(|it| self.state.has_config(resource, it.name.as_str()));
+        if tidies || self.state.is_controller(id) {
+            return Ok(());
+        }
+        self.live_broker(&id.into()).map(drop)
     }
 
     /// Returns a pair for each config: its resulting record, and the record to write. The latter is
@@ -50,12 +64,21 @@ impl Decider<'_> {
         }
         let mut records = Vec::with_capacity(changes.len());
         let mut proposed = Proposed::new(self.state, resource);
-        for (n, ConfigChange { name, operation }) in changes.iter().enumerate() {
+        for (n, change @ ConfigChange { name, operation }) in changes.iter().enumerate() {
             if changes[..n].iter().any(|other| other.name == *name) {
                 return Err(invalid_config(format!("config {name} is listed twice")));
             }
-            let definition = config_definition(resource.resource_type(), name.as_str());
-            let Some(definition) = definition else {
+            self.state.check_safe(resource, change, false).map_err(invalid_config)?;
+            let Some(definition) = self.state.definition(resource.resource_type(), name.as_str())
+            else {
+                // Kafka's protocol stores any name.
+                let is_stored = self.state.configs.value(resource, name.as_str()).is_some();
+                if self.state.guards_configs() && is_stored && *operation == ConfigOperation::Delete
+                {
+                    let record = self.reset(resource, name);
+                    records.push((record.clone(), Some(record)));
+                    continue;
+                }
                 return Err(invalid_config(format!("there is no config {name} for {resource}")));
             };
             let is_secret = definition.value_type == ConfigType::Password;
@@ -87,7 +110,14 @@ impl Decider<'_> {
         if self.state.rules.has(Rule::KafkaConfigs) {
             proposed.check().map_err(invalid_config)?;
         }
+        proposed.check_safe(false).map_err(invalid_config)?;
         Ok(records)
+    }
+
+    /// The record that returns a config to its default.
+    pub(super) fn reset(&self, resource: &ConfigResource, name: &ConfigName) -> Record {
+        let fields = ConfigRecord { resource: resource.clone(), name: name.clone(), value: None };
+        Stamped { timestamp: self.now, fields }.into()
     }
 
     /// The value of a config after a change.
@@ -124,8 +154,12 @@ impl Decider<'_> {
         let illegal =
             |allowed| invalid_config(format!("the value of config {name} must be {allowed}"));
         if is_like_kafka {
-            let plain = plain_value(definition, value.as_str()).map_err(illegal)?;
-            return config_value(name, &plain).map(Some);
+            let plain = if self.state.guards_configs() {
+                self.state.safe_value(definition, value.as_str())
+            } else {
+                plain_value(definition, value.as_str())
+            };
+            return config_value(name, &plain.map_err(illegal)?).map(Some);
         }
         definition.value_type.check(value.as_str()).map_err(illegal)?;
         Ok(Some(value))

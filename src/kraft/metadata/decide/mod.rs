@@ -161,8 +161,8 @@ impl Decider<'_> {
             Op::AssignDirectories(broker, all) => {
                 self.assign_directories(self.kafka()?, broker, all)
             }
-            Op::AlterAnyConfigs { resource, changes, is_whole } => self
-                .alter_any_configs(self.kafka()?, resource, changes, is_whole)
+            Op::AlterAnyConfigs { resource, changes, is_whole, is_forwarded } => self
+                .alter_any_configs(self.kafka()?, resource, changes, is_whole, is_forwarded)
                 .map(|it| self.forgetting_eligible(it)),
             Op::AlterAcls { acls, exist } => self.alter_acls(acls, exist),
             Op::AlterScram(user, changes) => self.alter_scram(user, changes),

@@ -9,7 +9,7 @@ use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::Slot;
 use crate::kraft::metadata::{
     BrokerRef, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigValue,
-    CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, RegisterBrokerRecord,
+    CreatePartitions, CreateTopic, DeleteTopic, Layout, PartitionId, Record, RegisterBrokerRecord,
     Rejection, RejectionCode, RemoveTopicRecord, Stamped, TopicRecord,
 };
 
@@ -153,6 +153,14 @@ impl Decider<'_> {
         let present: Vec<_> = self.state.partitions.of_topic(number, PartitionId::MIN).collect();
         let next = present.last().map_or(PartitionId::MIN, |(last, _)| next_id(*last));
         let more = (*count as usize).saturating_sub(present.len());
+        let is_plain = self.state.rules.has(Rule::PlainCounts);
+        if more == 0 && is_plain {
+            let message = format!(
+                "the new partition count must exceed the present {}, but is {count}",
+                present.len()
+            );
+            return Err(Rejection::new(RejectionCode::InvalidPartitionCount, message));
+        }
         if more == 0 || next.get() as usize + more > PartitionId::MAX.get() as usize {
             let message = format!(
                 "the partition count {count} must exceed {}, and all ids must be below {}",
@@ -169,10 +177,12 @@ impl Decider<'_> {
         let replicas = replicas.filter(|count| *count > 0);
         let placement = match assignments {
             Some(assignments) if assignments.len() != more => {
-                let message = format!(
-                    "{more} new partitions need {more} assignments, not {}",
-                    assignments.len()
-                );
+                let given = assignments.len();
+                let message = if is_plain {
+                    format!("each new partition needs one assignment: expected {more}, got {given}")
+                } else {
+                    format!("{more} new partitions need {more} assignments, not {given}")
+                };
                 return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
             }
             Some(assignments) => self.assigned(assignments, replicas)?,
@@ -204,7 +214,13 @@ impl Decider<'_> {
             name: self.state.topics[number].fields.name.clone(),
             partitions: RemoveTopicRecord::ranges(partitions.map(|(id, _)| id)),
         };
-        let mut decision = Decision::record(Stamped { timestamp: self.now, fields });
+        // A broker that reads a topic's creation and removal together keeps its configs, and gives
+        // them to the next topic of that name.
+        let resource = ConfigResource::Topic(fields.name.clone());
+        let configs = self.state.configs.of(&resource).filter(|_| self.state.guards_configs());
+        let removal = Record::from(Stamped { timestamp: self.now, fields });
+        let records = configs.map(|(name, _)| self.reset(&resource, name)).chain([removal.clone()]);
+        let mut decision = Decision::records(records).answering(removal);
         decision.steps.push_front(Step::Clear(number));
         Ok(decision)
     }

@@ -5,14 +5,10 @@
 //! It also feeds the metric `yakt_kafka_problems`.
 
 use crate::kraft::api::KafkaProblem;
-use crate::kraft::metadata::{BrokerId, METADATA_VERSION, State};
-use crate::quote::quoted;
+use crate::kraft::metadata::{BrokerId, State};
 
 /// Largest number of reported problems of one kind.
 const REPORTED_MAX: usize = 20;
-
-/// The first `metadata.version` at which the host of an ACL may be a range.
-const RANGES_LEVEL: u16 = 32;
 
 /// The size of about 30,000 ACLs, which a search passes in a few milliseconds.
 const BRIEF_SECURITY_BYTES: usize = 10 << 20;
@@ -26,7 +22,7 @@ type Search = fn(&State) -> Found<'_>;
 const KINDS: &[(&str, Search)] = &[
     ("awaited_broker", awaited),
     ("harmful_config", |state| Box::new(state.harmful_configs())),
-    ("ignored_acl", ignored_acls),
+    ("ignored_acl", |state| Box::new(state.ignored_acls().into_iter())),
 ];
 
 fn found(state: &State, search: Search) -> impl Iterator<Item = String> {
@@ -70,19 +66,4 @@ fn awaited(state: &State) -> Found<'_> {
              describes, or run `yakt brokers remove {id}` if it is gone for good"
         )
     }))
-}
-
-fn ignored_acls(state: &State) -> Found<'_> {
-    let kafka = state.kafka().filter(|_| state.feature_level(METADATA_VERSION) < RANGES_LEVEL);
-    let mut rules = kafka.into_iter().flat_map(|kafka| kafka.security.acls());
-    // The role `read` may not list ACLs, so the text names no user and no resource.
-    let found = rules.find(|(rule, _)| rule.host.contains('/')).map(|(rule, _)| {
-        format!(
-            "ACLs for a range of hosts, such as {}, are not enforced everywhere below \
-             {METADATA_VERSION} {RANGES_LEVEL}; raise that level, or name single addresses with \
-             kafka-acls.sh",
-            quoted(&rule.host)
-        )
-    });
-    Box::new(found.into_iter())
 }

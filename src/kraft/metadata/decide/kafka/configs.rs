@@ -1,16 +1,16 @@
 //! Changes of configs through Kafka's protocol.
 //!
-//! A topic's configs follow the usual rules. A broker checks a change of broker configs before it
-//! forwards the change, so any name is accepted here. Each value is written even if it is unchanged,
-//! because that makes a broker read its key stores again. Secret values are kept apart from the other
-//! configs, so that only brokers get them.
+//! A topic's configs follow the usual rules. A broker's configs may have any name, but some changes
+//! are accepted only if a broker has checked and forwarded them. Each value is written even if it is
+//! unchanged, because that makes a broker read its key stores again. Secret values are kept apart from
+//! the other configs, so that only brokers get them.
 
 use std::sync::Arc;
 
 use crate::access::Secret;
 use crate::kraft::metadata::config::{
-    Proposed, check_client_configs, check_readable, config_definition, edit_list, is_in_file,
-    is_list, is_secret,
+    Proposed, check_client_configs, check_group_limits, check_readable, edit_list,
+    is_hidden_setting, is_in_file, is_list, is_secret,
 };
 use crate::kraft::metadata::decide::configs::invalid_config;
 use crate::kraft::metadata::decide::{Decider, Decision};
@@ -39,6 +39,7 @@ impl Decider<'_> {
         resource: &KafkaResource,
         changes: &[ConfigChange],
         is_whole: bool,
+        is_forwarded: bool,
     ) -> Result<Decision, Rejection> {
         if changes.len() > CONFIG_CHANGES_MAX {
             let message = format!("one request changes at most {CONFIG_CHANGES_MAX} configs");
@@ -56,17 +57,30 @@ impl Decider<'_> {
             change.operation != ConfigOperation::Delete || set.contains(&change.name)
         };
         let others = set.iter().filter(|name| is_whole && changes.iter().all(|c| c.name != **name));
+        // A client reads the defaults from a broker, and so cannot repeat the hidden ones.
+        let keeps_hidden = self.state.guards_configs()
+            && *resource == KafkaResource::Cluster(ConfigResource::Broker(None));
+        let others = others.filter(|name| !(keeps_hidden && is_hidden_setting(name.as_str())));
         let reset = |name: &ConfigName| ConfigChange {
             name: name.clone(),
             operation: ConfigOperation::Delete,
         };
-        let changes = changes.iter().filter(has_effect).cloned().chain(others.map(reset)).collect();
+        let asked: Vec<_> = changes.iter().cloned().chain(others.map(reset)).collect();
+        let changes = asked.iter().filter(has_effect).cloned().collect();
         match resource {
             KafkaResource::Cluster(resource @ ConfigResource::Topic(_)) => {
                 self.alter_topic(&AlterConfigs { resource: resource.clone(), changes })
             }
-            KafkaResource::Cluster(resource) => self.alter_brokers(resource, changes),
-            KafkaResource::Client(resource) => Self::alter_clients(kafka, resource, changes),
+            KafkaResource::Cluster(resource) => {
+                self.check_owner(resource, &asked)?;
+                for change in &asked {
+                    self.state
+                        .check_safe(resource, change, is_forwarded)
+                        .map_err(invalid_config)?;
+                }
+                self.alter_brokers(resource, changes, is_forwarded)
+            }
+            KafkaResource::Client(resource) => self.alter_clients(kafka, resource, changes),
         }
     }
 
@@ -84,14 +98,12 @@ impl Decider<'_> {
         &self,
         resource: &ConfigResource,
         changes: Vec<ConfigChange>,
+        is_forwarded: bool,
     ) -> Result<Decision, Rejection> {
-        if let ConfigResource::Broker(Some(id)) = resource {
-            self.live_broker(&(*id).into())?;
-        }
         let (mut decision, mut proposed) =
             (Decision::default(), Proposed::new(self.state, resource));
         for ConfigChange { name, operation } in changes {
-            let definition = config_definition(ResourceType::Broker, name.as_str());
+            let definition = self.state.definition(ResourceType::Broker, name.as_str());
             let value = match (definition.filter(|it| !is_in_file(it.name)), operation) {
                 (_, operation) if is_secret(name.as_str()) => {
                     let record = password(resource, name, operation)?;
@@ -111,11 +123,15 @@ impl Decider<'_> {
             let fields = ConfigRecord { resource: resource.clone(), name, value };
             decision.write(Stamped { timestamp: self.now, fields });
         }
-        proposed.check().map_err(invalid_config)?;
+        proposed
+            .check()
+            .and_then(|()| proposed.check_safe(is_forwarded))
+            .map_err(invalid_config)?;
         Ok(decision)
     }
 
     fn alter_clients(
+        &self,
         kafka: &KafkaMode,
         resource: &ClientResource,
         changes: Vec<ConfigChange>,
@@ -126,17 +142,20 @@ impl Decider<'_> {
             let value = match operation {
                 ConfigOperation::Set(value) => Some(value),
                 ConfigOperation::Delete => None,
-                _ if !is_list(resource, name.as_str()) => return Err(not_a_list(&name)),
+                _ if !is_list(self.state, resource, name.as_str()) => {
+                    return Err(not_a_list(&name));
+                }
                 ConfigOperation::Append(more) => Some(edited(before.as_ref(), &more, true)?),
                 ConfigOperation::Subtract(less) => Some(edited(before.as_ref(), &less, false)?),
             };
             configs.extend(value.clone().map(|value| (name.clone(), value)));
             if value != before {
+                check_group_limits(self.state, &name, value.as_ref()).map_err(invalid_config)?;
                 let config = ClientConfig { resource: resource.clone(), name, value };
                 decision.write(Entry::ClientConfig(Arc::new(config)));
             }
         }
-        check_client_configs(resource, &configs).map_err(invalid_config)?;
+        check_client_configs(self.state, resource, &configs).map_err(invalid_config)?;
         Ok(decision)
     }
 }

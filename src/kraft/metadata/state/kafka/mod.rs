@@ -11,6 +11,7 @@ use self::directories::{Directories, WrittenDirectories};
 use self::security::Security;
 use super::{Entry, PartitionEntry, Row, Slot, State};
 use crate::kraft::metadata::record::Controllers;
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, ClientConfig, ClientResource, ConfigName, ConfigValue, DelegationToken,
     KafkaClusterId, KafkaController, Record, RecordOffset, RegisteredController, SecurityRecord,
@@ -35,6 +36,8 @@ pub struct KafkaMode {
     configs: ClientConfigs,
     pub(in crate::kraft::metadata) directories: Directories,
     pub(crate) security: Security,
+    /// The time from which configs were checked by [`Rule::SafeConfigs`].
+    pub(in crate::kraft::metadata) guarded_since: Option<Timestamp>,
     /// The cordoned directories of the live brokers that have reported them, sorted.
     pub(in crate::kraft::metadata) cordons: OrdMap<BrokerId, Arc<[Uuid]>>,
     pub(in crate::kraft::metadata) registered: OrdMap<BrokerId, Arc<RegisteredController>>,
@@ -51,6 +54,8 @@ pub(super) struct WrittenKafkaMode {
     configs: Vec<(ClientResource, BTreeMap<ConfigName, ConfigValue>)>,
     directories: WrittenDirectories,
     security: Vec<SecurityRecord>,
+    #[serde(with = "Since::<3>")]
+    guarded_since: Option<Timestamp>,
     #[serde(with = "Since::<3>")]
     cordons: Vec<(BrokerId, Arc<[Uuid]>)>,
     #[serde(with = "Since::<3>")]
@@ -142,6 +147,7 @@ impl KafkaMode {
         WrittenKafkaMode {
             cluster_id: self.cluster_id_text.to_string(),
             first_offset: self.first_offset,
+            guarded_since: self.guarded_since,
             controllers: self.controllers().cloned().collect(),
             configs: self.configs.clone().into_iter().collect(),
             directories: self.directories.written(),
@@ -162,6 +168,7 @@ impl KafkaMode {
             cluster_id: KafkaClusterId::standing_for(&written.cluster_id),
             cluster_id_text: written.cluster_id.into(),
             first_offset: written.first_offset,
+            guarded_since: written.guarded_since,
             controllers: Arc::new(written.controllers.into_iter().map(|c| (c.node, c)).collect()),
             configs: written.configs.into_iter().collect(),
             directories: Directories::restore(written.directories),
@@ -188,6 +195,7 @@ impl State {
             cluster_id: KafkaClusterId::standing_for(id),
             cluster_id_text: id.into(),
             first_offset: self.next_offset,
+            guarded_since: self.rules.has(Rule::SafeConfigs).then_some(now),
             controllers: Controllers::default(),
             configs: ClientConfigs::default(),
             directories,
