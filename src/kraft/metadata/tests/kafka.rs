@@ -8,13 +8,13 @@ use crate::kraft::metadata::{
 use crate::machine::{Extension, Progress, Snapshot};
 
 /// Directory `number` of a broker.
-fn directory(broker: u32, number: u64) -> Uuid {
+pub(super) fn directory(broker: u32, number: u64) -> Uuid {
     Uuid::from_u64_pair(broker.into(), number)
 }
 
 impl Cluster {
     /// Kafka mode with the active brokers 1 and 2. Each has two directories.
-    fn for_kafka() -> Self {
+    pub(super) fn for_kafka() -> Self {
         let mut cluster = Self::default();
         let cluster_id = KafkaClusterId::of(Uuid::from_u128(7));
         cluster.extend(&KafkaChange::Enable { cluster_id, only_if_unused: true }).unwrap();
@@ -26,7 +26,7 @@ impl Cluster {
     }
 
     /// Applies a command of Kafka mode, and checks that the state survives a snapshot.
-    fn extend(&mut self, change: &KafkaChange) -> Result<Record, RejectionCode> {
+    pub(super) fn extend(&mut self, change: &KafkaChange) -> Result<Record, RejectionCode> {
         self.clock += 1;
         let now = Timestamp::from_micros(self.clock);
         let Progress::Done(outcome) = change.begin(&mut self.state, now) else {
@@ -39,7 +39,11 @@ impl Cluster {
         outcome.map_err(|rejection| rejection.code)
     }
 
-    fn register_for_kafka(&mut self, broker: u32, uuid: u128) -> Result<Record, RejectionCode> {
+    pub(super) fn register_for_kafka(
+        &mut self,
+        broker: u32,
+        uuid: u128,
+    ) -> Result<Record, RejectionCode> {
         let any = FeatureRange::new(0, 29).unwrap();
         let session = Session {
             timeout: 9_000_u32.try_into().unwrap(),
@@ -57,14 +61,14 @@ impl Cluster {
         self.extend(&KafkaChange::Trusted(Change::RegisterBroker(change)))
     }
 
-    fn create_assigned(&mut self, name: &str, lists: Vec<Vec<BrokerRef>>) {
+    pub(super) fn create_assigned(&mut self, name: &str, lists: Vec<Vec<BrokerRef>>) {
         let empty = CreateTopic::empty(topic(name), name.parse().unwrap());
         let layout = Some(Layout::Assignments(lists));
         self.run(Change::CreateTopic(CreateTopic { layout, ..empty })).unwrap();
     }
 
     /// Moves the replica of broker 1 of a partition of `t` to its directory `number`.
-    fn assign(&mut self, partition: u32, number: u64) {
+    pub(super) fn assign(&mut self, partition: u32, number: u64) {
         let replica = ReplicaDirectory {
             topic: topic("t"),
             partition_id: nth(partition),
@@ -76,7 +80,7 @@ impl Cluster {
     }
 
     /// The ISR of a partition of `t`, and whether it has a leader.
-    fn led(&self, partition: u32) -> (Vec<u32>, bool) {
+    pub(super) fn led(&self, partition: u32) -> (Vec<u32>, bool) {
         let partition = self.state.partition(&topic("t"), nth(partition)).unwrap().fields;
         (numbers(&partition.isr), partition.leader.is_some())
     }
@@ -105,7 +109,7 @@ fn replicas_in_a_failed_directory_leave_the_isr_and_are_not_elected() {
     cluster.run(Change::UnfenceBroker(cluster.session(1))).unwrap();
     assert_eq!([0, 1, 2].map(|it| cluster.led(it).1), [true, false, false]);
     cluster.assign(2, 0);
-    assert_eq!(cluster.led(2), (vec![1], true));
+    assert_eq!(cluster.led(2), (vec![], false));
     let unassigned = Uuid::from_u128(1);
     let directories = cluster.state.replica_directories(&topic("t"), nth(1));
     assert_eq!(directories, Some(vec![directory(1, 1), unassigned]));

@@ -15,6 +15,8 @@ mod brokers;
 mod configs;
 mod kafka;
 mod large;
+mod levels;
+mod losses;
 mod partitions;
 mod placement;
 mod released;

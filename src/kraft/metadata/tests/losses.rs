@@ -1,0 +1,207 @@
+//! The elections that decide whether messages survive: after unclean stops, lost disks and restores.
+
+use super::kafka::directory;
+use super::*;
+use crate::kraft::metadata::{
+    AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, KafkaChange, UnregisterBroker,
+};
+
+/// The levels of `metadata.version` of a new cluster without and with eligible leader replicas.
+const LEVELS: [u16; 2] = [25, 33];
+
+#[derive(Clone, Copy, PartialEq)]
+enum Start {
+    Clean,
+    Unclean,
+    NewDisk,
+}
+
+impl Cluster {
+    /// Three active brokers, and the topic `t` with the minimum ISR 2.
+    pub(super) fn founded(level: u16, replicas: &[u32]) -> Self {
+        let mut cluster = Self::default();
+        cluster
+            .extend(&KafkaChange::Found {
+                cluster_id: "c".into(),
+                level: Some(level),
+                only_if_unused: true,
+            })
+            .unwrap();
+        (1..=3).for_each(|broker| cluster.start(broker, Start::Unclean));
+        cluster.topic("t", &[replicas]);
+        cluster.set_config("min.insync.replicas", "2");
+        cluster
+    }
+
+    fn set_config(&mut self, name: &str, value: &str) {
+        let operation = ConfigOperation::Set(value.parse().unwrap());
+        let changes = vec![ConfigChange { name: name.parse().unwrap(), operation }];
+        let resource = ConfigResource::Topic("t".parse().unwrap());
+        self.run(Change::AlterConfigs(AlterConfigs { resource, changes })).unwrap();
+    }
+
+    fn stop(&mut self, brokers: &[u32]) {
+        for broker in brokers {
+            self.run(Change::FenceBroker(self.session(*broker))).unwrap();
+        }
+    }
+
+    fn enrol(&mut self, broker: u32, start: Start) {
+        let any = FeatureRange::new(0, 33).unwrap();
+        let features = self.state.known_features().iter().map(|it| (it.name.parse().unwrap(), any));
+        let replaces = self.state.broker(&id(broker).into()).map(|last| last.fields.broker_epoch);
+        let session = Session {
+            timeout: 9_000_u32.try_into().unwrap(),
+            listeners: vec![],
+            log_dirs: vec![directory(broker, (start == Start::NewDisk).into())],
+            features: features.collect(),
+            replaces,
+        };
+        let broker = RegisterBroker {
+            session: Some(session),
+            ..registration(broker, (self.clock + 1).into())
+        };
+        let previous_epoch = replaces.filter(|_| start == Start::Clean);
+        match self.state.kafka() {
+            Some(_) => self.extend(&KafkaChange::Register { broker, previous_epoch }).unwrap(),
+            None => self.run(Change::RegisterBroker(broker)).unwrap(),
+        };
+    }
+
+    fn start(&mut self, broker: u32, start: Start) {
+        self.enrol(broker, start);
+        self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
+    }
+
+    fn leader(&self) -> Option<u32> {
+        self.seen("t").1
+    }
+
+    /// The ISR, the ELR and the last known leader of `t`.
+    fn claims(&self) -> String {
+        let eligible = self.state.eligible_leaders(&topic("t"), nth(0)).unwrap();
+        format!(
+            "{:?} {:?} {:?}",
+            self.seen("t").0,
+            numbers(&eligible.replicas),
+            numbers(eligible.last_known.as_slice())
+        )
+    }
+
+    fn restore(&mut self) {
+        self.clock += 1_000_000;
+        self.state.resume_after_loss(Timestamp::from_micros(self.clock));
+    }
+}
+
+#[test]
+fn a_replica_that_left_below_the_minimum_leads_after_a_clean_restart() {
+    let mut cluster = Cluster::founded(33, &[1, 2, 3]);
+    for (broker, claims) in [(3, "[1, 2] [] []"), (2, "[1] [2] []"), (1, "[] [1, 2] [1]")] {
+        cluster.stop(&[broker]);
+        assert_eq!(cluster.claims(), claims);
+    }
+    cluster.start(3, Start::Clean);
+    cluster.start(1, Start::Unclean);
+    assert_eq!(cluster.claims(), "[] [2] [1]");
+    let mut unlucky = cluster.clone();
+    cluster.start(2, Start::Clean);
+    assert_eq!((cluster.leader(), cluster.first("t").recovering), (Some(2), false));
+    assert_eq!(cluster.claims(), "[2] [] []");
+    unlucky.enrol(2, Start::Unclean);
+    assert_eq!((unlucky.leader(), unlucky.first("t").recovering), (Some(1), true));
+    assert_eq!([cluster, unlucky].map(|it| it.state.election_counts().unclean), [0, 1]);
+}
+
+#[test]
+fn the_elr_outlasts_isr_changes_below_the_minimum_but_no_other_minimum() {
+    let mut cluster = Cluster::founded(33, &[1, 2, 3]);
+    cluster.set_config("min.insync.replicas", "9");
+    for (isr, claims) in [
+        (&[1][..], "[1] [2, 3] []"),
+        (&[1, 2, 3], "[1, 2, 3] [] []"),
+        (&[1, 3], "[1, 3] [2] []"),
+        (&[1], "[1] [2, 3] []"),
+    ] {
+        let change = Change::AlterPartition(cluster.alteration("t", isr));
+        cluster.extend(&KafkaChange::Trusted(change)).unwrap();
+        assert_eq!(cluster.claims(), claims);
+    }
+    cluster.set_config("retention.ms", "1");
+    assert_eq!(cluster.claims(), "[1] [2, 3] []");
+    cluster.set_config("min.insync.replicas", "1");
+    assert_eq!(cluster.claims(), "[1] [] []");
+}
+
+#[test]
+fn a_replica_on_a_new_disk_does_not_lead_while_others_exist() {
+    for level in LEVELS {
+        let mut cluster = Cluster::founded(level, &[1, 2]);
+        cluster.stop(&[2, 1]);
+        cluster.start(2, Start::Unclean);
+        cluster.start(1, Start::NewDisk);
+        assert_eq!(cluster.leader(), None);
+        let mut repaired = cluster.clone();
+        cluster.assign(0, 1);
+        assert_eq!(cluster.claims(), "[] [] []");
+        assert!(cluster.elect("t", Election::Preferred).is_err());
+        cluster.elect("t", Election::Unclean).unwrap();
+        assert_eq!(cluster.leader(), Some(2));
+
+        // The old disk returns before the broker has created the replica again.
+        repaired.stop(&[1]);
+        repaired.start(1, Start::Unclean);
+        assert_eq!(repaired.leader(), Some(1));
+
+        let mut single = Cluster::founded(level, &[1]);
+        single.stop(&[1]);
+        single.start(1, Start::NewDisk);
+        single.assign(0, 1);
+        assert_eq!(single.leader(), Some(1));
+    }
+}
+
+#[test]
+fn a_broker_that_registers_a_new_disk_over_http_leaves_the_isr_from_version_3() {
+    for (version, start, leader) in
+        [(2, Start::NewDisk, Some(1)), (3, Start::Unclean, Some(1)), (3, Start::NewDisk, None)]
+    {
+        let mut cluster = Cluster::default().at_version(version);
+        (1..=2).for_each(|broker| cluster.start(broker, Start::Unclean));
+        cluster.topic("t", &[&[1, 2]]);
+        cluster.stop(&[2, 1]);
+        cluster.start(2, Start::Unclean);
+        cluster.start(1, start);
+        assert_eq!(cluster.leader(), leader);
+    }
+}
+
+#[test]
+fn the_last_member_of_a_restored_isr_leads_although_unclean_elections_are_allowed() {
+    for level in LEVELS {
+        let mut cluster = Cluster::founded(level, &[1, 2, 3]);
+        cluster.set_config("unclean.leader.election.enable", "true");
+        cluster.restore();
+        for broker in [1, 2] {
+            cluster.stop(&[broker]);
+            cluster.start(broker, Start::Clean);
+        }
+        cluster.stop(&[3]);
+        cluster.enrol(3, Start::Unclean);
+        assert_eq!(
+            (cluster.leader(), cluster.state.unclean_candidates().flatten().count()),
+            (None, 0)
+        );
+
+        let mut abandoned = cluster.clone();
+        abandoned
+            .run(Change::UnregisterBroker(UnregisterBroker { broker: id(3).into(), epoch: None }))
+            .unwrap();
+        assert_eq!(abandoned.state.unclean_candidates().flatten().count(), 1);
+
+        cluster.run(Change::UnfenceBroker(cluster.session(3))).unwrap();
+        assert_eq!((cluster.leader(), cluster.state.election_counts().unclean), (Some(3), 0));
+        cluster.stop(&[3]);
+        assert_eq!(cluster.leader(), Some(1));
+    }
+}
