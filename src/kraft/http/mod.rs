@@ -65,6 +65,7 @@ mod synonyms;
 mod topics;
 mod watch;
 mod watch_query;
+mod watch_view;
 mod write;
 
 pub use openapi::openapi;

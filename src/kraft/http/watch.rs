@@ -23,7 +23,6 @@
 //! that reads too slowly to catch up: see [`HOLD_LIMIT`]. While many changes arrive, a watcher gets
 //! them in groups, every [`GROUP_PAUSE`]. So a write does not wake thousands of watchers.
 
-use std::borrow::Borrow;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -39,13 +38,14 @@ use utoipa::ToSchema;
 use super::extract::{PathText, Query};
 use super::schema::READ;
 use super::watch_query::{EventId, WatchQuery};
+use super::watch_view::{Shown, WatchView};
 use crate::access::Need;
 use crate::env::{Env, rt};
 use crate::http::access::Principal;
 use crate::http::description::refusals;
 use crate::http::{Code, Problem, events};
-use crate::kraft::metadata::{Batch, Record, RecordOffset, State as Metadata};
-use crate::kraft::service::{Feed, FeedEnd, News, Selection, Service, history_before};
+use crate::kraft::metadata::{Batch, RecordOffset, State as Metadata};
+use crate::kraft::service::{Feed, FeedEnd, News, Service, history_before};
 use crate::machine::Replicated;
 use crate::probe::buggify;
 
@@ -151,9 +151,10 @@ pub(super) async fn watch<E: Env>(
     let (pieces, taken) = mpsc::channel(1);
     let (end, ended) = oneshot::channel();
     let told = (feed.offset(), rt::now::<E>());
-    let (full_ids, filter) = (query.full_ids == Some(true), query.into_selection());
+    let (full_ids, is_complete) = (query.full_ids == Some(true), query.complete == Some(true));
     let is_admin = caller.role().meets(Need::Admin);
-    let watcher = Watcher { service, is_admin, feed, filter, full_ids, told, held: None, pieces };
+    let view = WatchView { filter: query.into_selection(), is_complete, is_admin };
+    let watcher = Watcher { service, feed, view, full_ids, told, held: None, pieces };
     rt::detach::<E>(async move {
         let cut = match watcher.run().await {
             Err(End::Gone) => return,
@@ -202,9 +203,7 @@ impl End {
 struct Watcher<E: Env> {
     service: Service<E>,
     feed: Feed<E>,
-    filter: Selection,
-    /// Whether the client may see the configs of plug-ins.
-    is_admin: bool,
+    view: WatchView,
     /// Whether ids contain the history.
     full_ids: bool,
     /// The last offset that the client received, and when it was sent.
@@ -264,13 +263,14 @@ impl<E: Env> Watcher<E> {
     async fn send_batch(&mut self, state: &Replicated<Metadata>, batch: Batch) -> Result<(), End> {
         let (next, term) = (batch.next_offset(), state.term_at(batch.stamp));
         // Most batches are small. Checking them here is faster than waiting in the render queue.
-        let wants = |record: &Record| self.filter.wants(state, record);
-        if batch.record_count() <= EXAMINED_MAX && !batch.records().any(wants) {
+        if batch.record_count() <= EXAMINED_MAX
+            && !batch.entries().any(|it| self.view.wants(state, it))
+        {
             return Ok(());
         }
         let offset = batch.offset;
-        let mut records = batch.records();
-        let (mut text, mut may_have_more) = self.wanted(state, &mut records).await?;
+        let mut records = self.view.batch(state, &batch);
+        let (mut text, mut may_have_more) = self.wanted(&mut records).await?;
         if !text.is_empty() {
             let (id, history) = self.place(state, next);
             let (term, history) = (json!(term), json!(history));
@@ -285,7 +285,7 @@ impl<E: Env> Watcher<E> {
                 if !may_have_more {
                     break;
                 }
-                (text, may_have_more) = self.wanted(state, &mut records).await?;
+                (text, may_have_more) = self.wanted(&mut records).await?;
                 if text.is_empty() {
                     break;
                 }
@@ -309,9 +309,9 @@ impl<E: Env> Watcher<E> {
         // before `ready`, the watcher must not continue from its former offset. (Found by
         // simulation: fleet, seed 83000000079.)
         self.send(event("snapshot", Some(EventId(RecordOffset::ZERO, None)), &offset)).await?;
-        let mut objects = self.filter.candidates(state);
+        let mut objects = self.view.objects(state);
         loop {
-            let (text, _) = self.wanted(state, &mut objects).await?;
+            let (text, _) = self.wanted(&mut objects).await?;
             if text.is_empty() {
                 break;
             }
@@ -333,22 +333,17 @@ impl<E: Env> Watcher<E> {
     /// no matching record is left. Also returns whether there may be more records after these.
     async fn wanted(
         &self,
-        state: &Metadata,
-        records: &mut impl Iterator<Item: Borrow<Record>>,
+        records: &mut impl Iterator<Item = Option<Shown>>,
     ) -> Result<(Vec<u8>, bool), End> {
         let mut text = Vec::new();
-        let wants = |record: &Record| self.filter.wants(state, record);
+
         // Simulated batches are small, so only a tiny piece splits them.
         let size = if buggify!("a watcher gets a tiny piece") { 1 } else { PIECE_BYTES };
         loop {
             if self.pieces.is_closed() {
                 return Err(End::Gone);
             }
-            let may_have_more = self
-                .service
-                .queue()
-                .run(|| append(&mut text, size, records, wants, self.is_admin))
-                .await;
+            let may_have_more = self.service.queue().run(|| append(&mut text, size, records)).await;
             if !may_have_more || text.len() >= size {
                 return Ok((text, may_have_more));
             }
@@ -386,22 +381,16 @@ impl<E: Env> Watcher<E> {
 fn append(
     text: &mut Vec<u8>,
     size: usize,
-    records: &mut impl Iterator<Item: Borrow<Record>>,
-    wants: impl Fn(&Record) -> bool,
-    is_admin: bool,
+    records: &mut impl Iterator<Item = Option<Shown>>,
 ) -> bool {
     for _ in 0..EXAMINED_MAX {
         let Some(record) = records.next() else { return false };
-        let record = record.borrow();
-        if !wants(record) {
-            continue;
-        }
+        let Some(record) = record else { continue };
         if !text.is_empty() {
             text.push(b',');
         }
-        let concealed = record.concealed().filter(|_| !is_admin);
         // Writing to memory fails only if a record has no JSON form, and every record has one.
-        drop(serde_json::to_writer(&mut *text, concealed.as_ref().unwrap_or(record)));
+        drop(serde_json::to_writer(&mut *text, &record));
         if text.len() >= size {
             break;
         }

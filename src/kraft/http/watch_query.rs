@@ -47,6 +47,10 @@ pub(super) struct WatchQuery {
     /// the `id`, so it needs this form to notice that the cluster was rebuilt.
     #[param(nullable = false)]
     pub(super) full_ids: Option<bool>,
+    /// In Kafka mode: adds the fields and the kinds of records that only this mode has, such as
+    /// eligible leader replicas and ACLs. Later releases may add more. A filter skips these kinds.
+    #[param(nullable = false)]
+    pub(super) complete: Option<bool>,
 }
 
 fn since<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::kraft::metadata::{
-    Audience, ConfigResource, Fields, PartitionId, PartitionRecord, Record, SnapshotKind, State,
-    Uuid,
+    Audience, ConfigResource, Entry, Fields, PartitionId, PartitionRecord, Record, SnapshotKind,
+    State, Uuid,
 };
 
 /// A filter for records. The default selects all of them.
@@ -22,6 +22,19 @@ impl Selection {
     pub fn wants(&self, state: &State, record: &Record) -> bool {
         self.wants_kind(record.name())
             && self.topic.as_ref().is_none_or(|topic| belongs_to(state, record, topic))
+    }
+
+    /// Like [`wants`](Self::wants), but makes no record. An entry of a later kind counts as `later`.
+    pub(crate) fn wants_entry(&self, state: &State, entry: &Entry, later: &str) -> bool {
+        match entry {
+            Entry::Plain(record) => self.wants(state, record),
+            Entry::Broker(broker, _) => self.wants(state, &broker.clone().into()),
+            Entry::Partition(it) => {
+                self.wants_kind(PartitionRecord::NAME)
+                    && self.topic.is_none_or(|topic| topic == it.topic.fields.uuid)
+            }
+            _ => self.wants_kind(later) && self.topic.is_none(),
+        }
     }
 
     /// The current objects that may be selected. Skips unwanted kinds and the partitions of

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::kraft::metadata::state::{Entry, KafkaMode, State};
 use crate::kraft::metadata::{
     BrokerId, ClientConfig, ConfigName, ConfigResource, ConfigValue, METADATA_VERSION, PartitionId,
-    RecordOffset, Timestamp, Uuid,
+    Record, RecordOffset, Timestamp, Uuid,
 };
 
 /// The replicas outside the ISR that a partition may elect (KIP-966).
@@ -68,20 +68,39 @@ impl State {
             std::iter::once(self.topics[*number].clone().into()).chain(partitions)
         });
         let configs = self.configs().map(|config| config.clone().into());
-        let clients = self.kafka().into_iter().flat_map(KafkaMode::client_configs);
-        let clients = clients.map(|(resource, name, value)| {
+        head.chain(topics)
+            .chain(configs)
+            .chain(self.kafka().into_iter().flat_map(KafkaMode::entries))
+    }
+
+    /// The entry of a current object.
+    pub(crate) fn entry_of(&self, record: &Record) -> Entry {
+        match record {
+            Record::RegisterBroker(broker) => self.broker_entry(broker.clone()),
+            Record::Partition(partition) => {
+                let row = self.row_of(partition);
+                let slot = self.partitions.slot(row.topic(), row.partition_id());
+                self.partition_entry(slot.map_or(row, |slot| self.partitions.row(slot).clone()))
+            }
+            _ => record.clone().into(),
+        }
+    }
+}
+
+impl KafkaMode {
+    pub(crate) fn controllers_entry(&self) -> Entry {
+        Entry::Controllers(Arc::clone(&self.controllers))
+    }
+
+    /// The entries of the objects that only Kafka mode has, without the controllers.
+    pub(crate) fn entries(&self) -> impl Iterator<Item = Entry> {
+        let clients = self.client_configs().map(|(resource, name, value)| {
             let (resource, name, value) = (resource.clone(), name.clone(), Some(value.clone()));
             Entry::ClientConfig(Arc::new(ClientConfig { resource, name, value }))
         });
-        let security = self.kafka().into_iter().flat_map(KafkaMode::security_records);
-        let security = security.map(|record| Entry::Security(record.into()));
-        let later = self.kafka().into_iter().flat_map(|kafka| {
-            let tokens =
-                kafka.security.tokens.values().map(|it| Entry::Token(Arc::clone(it), true));
-            tokens.chain(
-                kafka.registered.values().map(|it| Entry::Registration(Arc::clone(it), true)),
-            )
-        });
-        head.chain(topics).chain(configs).chain(clients).chain(security).chain(later)
+        clients
+            .chain(self.security_records().map(|record| Entry::Security(record.into())))
+            .chain(self.security.tokens.values().map(|it| Entry::Token(Arc::clone(it), true)))
+            .chain(self.registered.values().map(|it| Entry::Registration(Arc::clone(it), true)))
     }
 }
