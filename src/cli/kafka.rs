@@ -1,21 +1,30 @@
 //! The flags for the listener for Kafka's brokers.
 
+use std::path::PathBuf;
+
 use clap::ArgAction;
 use clap::builder::BoolishValueParser;
-use yakt::config::ConfigError;
-use yakt::kraft::kafka::{Authorizer, CONNECTIONS_MAX, ID_OFFSET, KafkaOptions, PrincipalRules};
-use yakt::metadata::{KafkaClusterId, ListenerName, SessionTimeout};
+use yakt::config::{ConfigError, read_secret};
+use yakt::kraft::kafka::{
+    Authorizer, CONNECTIONS_MAX, ID_OFFSET, KafkaOptions, KafkaRelease, PrincipalRules,
+};
+use yakt::metadata::{ListenerName, SessionTimeout};
 use yakt::transport::TlsMode;
+
+/// Largest size of a string in Kafka's protocol.
+const CLUSTER_ID_BYTES_MAX: usize = i16::MAX as usize;
 
 /// The flags that `yakt node` and `yakt up` share. The command must have a flag `kafka`.
 #[derive(Clone, clap::Args)]
 #[command(next_help_heading = "Kafka")]
 #[group(id = "listener")]
 pub(super) struct Flags {
-    /// The cluster id for Kafka's brokers, from `kafka-storage.sh random-uuid` [default: chosen when
-    /// Kafka mode begins]
-    #[arg(long, value_name = "ID", requires = "kafka", allow_hyphen_values = true)]
-    cluster_id: Option<KafkaClusterId>,
+    /// The cluster id for Kafka's brokers: any text [default: chosen when Kafka mode begins]
+    #[arg(long, value_name = "ID", requires = "kafka", allow_hyphen_values = true, value_parser = cluster_id)]
+    cluster_id: Option<String>,
+    /// The release of Kafka, 3.9 to 4.4, whose feature levels a new cluster gets [default: 4.0]
+    #[arg(long, value_name = "RELEASE", requires = "kafka")]
+    kafka_release: Option<KafkaRelease>,
     /// Node N has the Kafka id OFFSET + N, which no broker may have
     #[arg(long, value_name = "OFFSET", requires = "kafka", default_value_t = ID_OFFSET)]
     kafka_id_offset: u32,
@@ -58,6 +67,9 @@ pub(super) struct Security {
         default_value = "DEFAULT"
     )]
     principal_rules: PrincipalRules,
+    /// A file with Kafka's delegation.token.secret.key, which turns delegation tokens on
+    #[arg(long = "kafka-token-secret-file", value_name = "FILE", requires = "kafka")]
+    token_secret_file: Option<PathBuf>,
 }
 
 type SuperUsers = std::collections::BTreeSet<String>;
@@ -82,10 +94,21 @@ impl Security {
         authorizer.super_users = self.super_users.clone().unwrap_or_default();
         authorizer.allows_without_acl = self.allows_without_acl;
         options.authorizer = self.authorizer.then_some(authorizer);
+        options.token_secret = self.token_secret_file.as_deref().map(read_secret).transpose()?;
         options.tls_mode = self.tls_mode;
         options.principal_rules = self.principal_rules.clone();
         Ok(options)
     }
+}
+
+fn cluster_id(text: &str) -> Result<String, String> {
+    let id = text.trim();
+    if id.is_empty() || id.len() > CLUSTER_ID_BYTES_MAX || id.contains(char::is_control) {
+        return Err(format!(
+            "expected 1 to {CLUSTER_ID_BYTES_MAX} bytes without control characters"
+        ));
+    }
+    Ok(id.to_owned())
 }
 
 fn timeout(text: &str) -> Result<SessionTimeout, String> {
@@ -98,7 +121,8 @@ impl Flags {
     /// The settings of a listener that brokers reach at `addr`.
     pub(super) fn options(self, addr: String) -> KafkaOptions {
         let mut options = KafkaOptions::new(addr);
-        options.cluster_id = self.cluster_id;
+        options.cluster_id_text = self.cluster_id;
+        options.release = self.kafka_release;
         options.id_offset = self.kafka_id_offset;
         options.listener_name = self.kafka_listener_name;
         options.session_timeout = self.kafka_session_timeout;
@@ -110,7 +134,8 @@ impl Flags {
     pub(super) fn words(&self) -> Vec<String> {
         let words = |options: KafkaOptions| {
             [
-                options.cluster_id.map(|id| format!("--cluster-id={id}")).unwrap_or_default(),
+                options.release.map(|it| format!("--kafka-release={it}")).unwrap_or_default(),
+                options.cluster_id_text.map(|id| format!("--cluster-id={id}")).unwrap_or_default(),
                 format!("--kafka-id-offset={}", options.id_offset),
                 format!("--kafka-listener-name={}", options.listener_name),
                 format!("--kafka-session-timeout={}", u32::from(options.session_timeout)),

@@ -61,7 +61,7 @@ fn addr(KafkaController { host, port, .. }: &KafkaController) -> String {
 }
 
 fn described(status: &KafkaStatus) -> String {
-    let Some(id) = status.cluster_id else {
+    let Some(id) = &status.cluster_id_text else {
         if status.obstacles.is_empty() {
             return "Kafka mode is off; start every node with --kafka, and run `yakt kafka enable`"
                 .into();
@@ -77,7 +77,9 @@ fn described(status: &KafkaStatus) -> String {
 }
 
 fn properties(status: &KafkaStatus, broker_id: u32) -> Result<String, Failure> {
-    let id = status.cluster_id.ok_or_else(|| described(status))?;
+    let id = status.cluster_id_text.as_ref().ok_or_else(|| described(status))?;
+    let is_word = id.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    let id = if is_word { id.clone() } else { format!("'{}'", id.replace('\'', r"'\''")) };
     let first = status.controllers.first().ok_or("no node runs with --kafka")?;
     if let Some(owner) = status.controllers.iter().find(|it| it.id.get() == broker_id) {
         return Err(

@@ -15,16 +15,37 @@ use crate::kraft::metadata::{KafkaClusterId, KafkaController, ScramMechanism};
     ],
     "obstacles": []
 })))]
-#[serde(rename_all = "camelCase")]
+#[serde(from = "ReadStatus", rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct KafkaStatus {
     /// The id with which the brokers format their storage. `null` while Kafka mode is off.
-    #[schema(required = true)]
+    #[schema(required = true, value_type = Option<KafkaClusterId>)]
+    #[serde(rename = "clusterId")]
+    pub cluster_id_text: Option<String>,
+    /// The same id in its usual form. If the text has another form, this is only a hash of it.
+    #[serde(skip)]
     pub cluster_id: Option<KafkaClusterId>,
     /// The nodes that have a listener for brokers.
     pub controllers: Vec<KafkaController>,
     /// The first 100 reasons why Kafka mode cannot be turned on, each with its repair.
     pub obstacles: Vec<String>,
+}
+
+/// The members of a [`KafkaStatus`] in JSON, which has the id only once.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct ReadStatus {
+    cluster_id: Option<String>,
+    controllers: Vec<KafkaController>,
+    obstacles: Vec<String>,
+}
+
+impl From<ReadStatus> for KafkaStatus {
+    fn from(read: ReadStatus) -> Self {
+        let ReadStatus { cluster_id: cluster_id_text, controllers, obstacles } = read;
+        let cluster_id = cluster_id_text.as_deref().map(KafkaClusterId::standing_for);
+        Self { cluster_id_text, cluster_id, controllers, obstacles }
+    }
 }
 
 /// A user with SCRAM credentials.

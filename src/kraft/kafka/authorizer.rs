@@ -93,7 +93,7 @@ impl<E: Env> Front<E> {
         let (code, kind) = match on.0 {
             acl::TOPIC => (code::TOPIC_AUTHORIZATION_FAILED, "topic"),
             acl::GROUP => (code::GROUP_AUTHORIZATION_FAILED, "group"),
-            acl::USER => (65, "user"),
+            acl::USER => (code::DELEGATION_TOKEN_AUTHORIZATION_FAILED, "user"),
             _ => (code::CLUSTER_AUTHORIZATION_FAILED, "cluster"),
         };
         let name =

@@ -25,11 +25,11 @@ use crate::kraft::metadata::{
 /// Largest number of replicas in one command. A broker sends up to 2,250 in one request.
 const ASSIGNED_MAX: usize = 2_500;
 
-fn invalid(reason: impl std::fmt::Display) -> Fault {
+pub(super) fn invalid(reason: impl std::fmt::Display) -> Fault {
     Fault::new(code::INVALID_REGISTRATION, reason)
 }
 
-fn listener(listener: &BrokerListener) -> Result<Listener, Fault> {
+pub(super) fn listener(listener: &BrokerListener) -> Result<Listener, Fault> {
     let protocol =
         usize::try_from(listener.protocol).ok().and_then(|id| SECURITY_PROTOCOLS.get(id));
     let protocol =
@@ -45,7 +45,7 @@ fn listener(listener: &BrokerListener) -> Result<Listener, Fault> {
     parsed().map_err(invalid)
 }
 
-fn feature(levels: &FeatureLevels) -> Result<(FeatureName, FeatureRange), Fault> {
+pub(super) fn feature(levels: &FeatureLevels) -> Result<(FeatureName, FeatureRange), Fault> {
     let [min, max] = [levels.min, levels.max].map(|level| level.max(0).unsigned_abs());
     Ok((levels.name.parse().map_err(invalid)?, FeatureRange::new(min, max).map_err(invalid)?))
 }

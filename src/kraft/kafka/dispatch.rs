@@ -15,10 +15,11 @@ use crate::env::{Env, rt};
 use crate::http::sharing::aside;
 
 /// The keys of the requests that a broker may forward.
-const FORWARDED: [i16; 16] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67];
+const FORWARDED: [i16; 22] =
+    [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67, 80, 81, 94];
 
 /// The keys of the changes that the audit log has: those of operators.
-const AUDITED: [i16; 13] = [19, 20, 30, 31, 33, 37, 43, 44, 45, 49, 51, 57, 64];
+const AUDITED: [i16; 17] = [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 49, 51, 57, 64, 94];
 
 /// The keys of the changes of ACLs and SCRAM users.
 const OF_RIGHTS: [i16; 3] = [30, 31, 51];
@@ -27,8 +28,8 @@ const OF_RIGHTS: [i16; 3] = [30, 31, 51];
 const OPEN: [i16; 3] = [17, 18, 36];
 
 /// The keys of the requests whose work or answer grows with the state: those that search ACLs,
-/// describe configs, elect leaders, and list moves.
-const SEARCHING: [i16; 5] = [29, 31, 32, 43, 46];
+/// describe configs, search tokens, elect leaders, and list moves.
+const SEARCHING: [i16; 7] = [29, 31, 32, 39, 40, 43, 46];
 
 /// Largest request that the node's thread answers. Its items take some milliseconds at most.
 const BRIEF_FRAME_BYTES: usize = 8 << 10;
@@ -132,7 +133,7 @@ impl<E: Env> Front<E> {
             if key != ApiVersionsRequest::API.key {
                 let (name, served) = (api.name, &api.versions);
                 return Err(format!(
-                    "{name} has version {version}, not {} to {}; brokers need Kafka 4.0 or later",
+                    "{name} has version {version}, not {} to {}; brokers need Kafka 3.9 or later",
                     served.start(),
                     served.end()
                 ));
@@ -171,12 +172,15 @@ impl<E: Env> Front<E> {
         if let Err(fault) = self.read_for(call, acl::CLUSTER_ACTION).await {
             return refusal(fault.code);
         }
-        let (principal, host) = match client(&envelope) {
+        let (principal, host, has_token) = match client(&envelope) {
             Some(client) => client,
-            None if self.options.authorizer.is_none() => (ANONYMOUS.to_owned(), String::new()),
+            None if self.options.authorizer.is_none() => {
+                (ANONYMOUS.to_owned(), String::new(), false)
+            }
             None => return refusal(code::PRINCIPAL_DESERIALIZATION_FAILURE),
         };
-        let call = Call { principal: &principal, host: &host, is_forwarded: true, ..*call };
+        let call =
+            Call { principal: &principal, host: &host, is_forwarded: true, has_token, ..*call };
         if crate::probe::buggify!("the leader may change while an envelope is open") {
             rt::sleep::<E>(crate::raft::config::ELECTION_TIMEOUT_MAX).await;
         }
@@ -189,14 +193,15 @@ impl<E: Env> Front<E> {
     }
 }
 
-/// The principal and the host of the client whose request is in `envelope`.
-fn client(envelope: &EnvelopeRequest) -> Option<(String, String)> {
+/// The principal and the host of the client whose request is in `envelope`, and whether it has
+/// signed in with a token.
+fn client(envelope: &EnvelopeRequest) -> Option<(String, String, bool)> {
     // Kafka's default principal builder writes its version, 0, before the fields.
     let fields = envelope.principal.as_ref()?.strip_prefix(&[0, 0])?;
     let from = &mut Reader::new(fields, Form { version: 0, is_flexible: true });
-    let (Principal { kind, name, .. }, bytes) =
+    let (Principal { kind, name, has_token }, bytes) =
         (Field::read(from).ok()?, &envelope.client_address[..]);
     let four = <[u8; 4]>::try_from(bytes).map(IpAddr::from);
     let address = four.or_else(|_| <[u8; 16]>::try_from(bytes).map(IpAddr::from)).ok()?;
-    Some((format!("{kind}:{name}"), java_host(&address.to_canonical().to_string())))
+    Some((format!("{kind}:{name}"), java_host(&address.to_canonical().to_string()), has_token))
 }

@@ -65,6 +65,7 @@ impl From<ServiceError> for Fault {
             ProposeError::NoLeader | ProposeError::Stopping => code::NOT_CONTROLLER,
             ProposeError::Overloaded | ProposeError::Unknown => code::REQUEST_TIMED_OUT,
             ProposeError::QuotaExceeded { .. } | ProposeError::Invalid(_) => code::POLICY_VIOLATION,
+            ProposeError::TooNew { .. } => code::UNSUPPORTED_VERSION,
             _ => code::UNKNOWN_SERVER_ERROR,
         };
         Self::new(code, error)

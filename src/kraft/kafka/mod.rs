@@ -10,9 +10,10 @@
 //! |---|---|
 //! | `server`, `dispatch` | connections and frames; the choice of a handler |
 //! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
-//! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients` | the other requests |
+//! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients`, `tokens`, `controllers` | the other requests |
 //! | `session`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
-//! | `presence` | turns Kafka mode on, and keeps the list of controllers current |
+//! | `chores` | no-ops, and the removal of expired tokens |
+//! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `mutations`, `observers`, `snapshots` | the state that all connections share |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
 //! | `protocol` | the bytes |
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use super::http;
 use super::metadata::{KafkaClusterId, KafkaController, ListenerName, SessionTimeout};
 use super::service::Service;
+use crate::access::Secret;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::node::RunError;
@@ -31,8 +33,10 @@ use crate::transport::TlsMode;
 mod acls;
 mod authorizer;
 mod brokers;
+mod chores;
 mod clients;
 mod configs;
+mod controllers;
 mod dispatch;
 mod fault;
 mod features;
@@ -53,16 +57,19 @@ pub mod protocol;
 #[allow(dead_code, unreachable_pub, reason = "the simulator also uses a broker's side")]
 mod protocol;
 mod quorum;
+mod release;
 mod render;
 mod rights;
 mod server;
 mod session;
 mod snapshots;
+mod tokens;
 mod topics;
 
 pub use self::authorizer::Authorizer;
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
+pub use self::release::KafkaRelease;
 
 /// Default of [`KafkaOptions::id_offset`].
 pub const ID_OFFSET: u32 = 3_000;
@@ -79,6 +86,13 @@ pub struct KafkaOptions {
     /// The cluster id, for a cluster that turns Kafka mode on. The node stops if its cluster has
     /// another one. By default, the cluster derives it from its permanent id.
     pub cluster_id: Option<KafkaClusterId>,
+    /// Replaces `cluster_id` by any text, as Kafka allows.
+    pub cluster_id_text: Option<String>,
+    /// The release whose feature levels a cluster gets when it turns Kafka mode on. By default, its
+    /// levels stay.
+    pub release: Option<KafkaRelease>,
+    /// Kafka's `delegation.token.secret.key`. All nodes and brokers need the same one.
+    pub token_secret: Option<Secret>,
     /// Node N has the Kafka id `id_offset + N`. No broker may have that id.
     pub id_offset: u32,
     /// The first of the brokers' `controller.listener.names`. Case does not matter.
@@ -103,6 +117,9 @@ impl KafkaOptions {
         Self {
             addr: addr.into(),
             cluster_id: None,
+            cluster_id_text: None,
+            release: None,
+            token_secret: None,
             id_offset: ID_OFFSET,
             listener_name: "CONTROLLER".parse().expect("a legal name"),
             session_timeout: 9_000.try_into().expect("a legal timeout"),
@@ -111,6 +128,10 @@ impl KafkaOptions {
             principal_rules: PrincipalRules::default(),
             authorizer: None,
         }
+    }
+
+    fn chosen_cluster_id(&self) -> Option<String> {
+        self.cluster_id_text.clone().or_else(|| self.cluster_id.map(|id| id.to_string()))
     }
 
     /// Node `node` with these settings, as brokers know it.
@@ -165,10 +186,14 @@ pub async fn run<E: Env>(
     })?;
     node.transport().advertise(&options.addr);
     let service = Service::new(node.clone());
-    service.note_kafka_listener(options.cluster_id);
+    service.note_kafka_listener(
+        options.chosen_cluster_id(),
+        options.release.map(KafkaRelease::metadata_version),
+    );
     let mut running = Box::pin(run_router(node.clone(), http, http::router_of(&service)));
     let front = Arc::new(Front::new(service, options, own));
-    let serving = rt::race::<E, _, _>(front.attend(), server::serve(&front, kafka));
+    let working = rt::race::<E, _, _>(server::serve(&front, kafka), front.do_chores());
+    let serving = rt::race::<E, _, _>(front.attend(), working);
     match rt::race::<E, _, _>(running.as_mut(), serving).await {
         Select2::First(result) => result,
         Select2::Second(Select2::First(reason)) => {
@@ -176,6 +201,8 @@ pub async fn run<E: Env>(
             running.await?;
             Err(RunError::Refused(reason))
         }
-        Select2::Second(Select2::Second(never)) => match never {},
+        Select2::Second(Select2::Second(Select2::First(never) | Select2::Second(never))) => {
+            match never {}
+        }
     }
 }

@@ -25,10 +25,13 @@ impl<E: Env> Front<E> {
             self.snapshots.forget_idle();
             let Some(view) = node.image().filter(|_| node.is_ready()) else { continue };
             let change = match view.state.kafka() {
-                Some(kafka) => match self.options.cluster_id.filter(|id| *id != kafka.cluster_id())
+                Some(kafka) => match self
+                    .options
+                    .chosen_cluster_id()
+                    .filter(|id| id != kafka.cluster_id_text())
                 {
                     Some(id) => {
-                        let actual = kafka.cluster_id();
+                        let actual = kafka.cluster_id_text();
                         return format!(
                             "its Kafka cluster id is {actual}, but --cluster-id is {id}"
                         );
@@ -63,8 +66,7 @@ impl<E: Env> Front<E> {
             self.warn(Trouble::Mode, format_args!("{text}"));
             return None;
         }
-        let cluster_id = self.service.wanted_cluster_id().ok()?;
-        Some(KafkaChange::Enable { cluster_id, only_if_unused: true })
+        self.service.founding(true).ok()
     }
 
     /// The next change that brings the controllers in line with the members.

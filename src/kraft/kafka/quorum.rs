@@ -99,7 +99,7 @@ impl<E: Env> Front<E> {
         });
         Ok(DescribeClusterResponse {
             endpoint_type,
-            cluster_id: kafka.cluster_id().to_string(),
+            cluster_id: kafka.cluster_id_text().to_owned(),
             controller_id: now.current().id,
             nodes: nodes.collect(),
             ..Default::default()

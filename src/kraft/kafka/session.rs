@@ -45,12 +45,22 @@ pub(super) struct Call<'a> {
     pub(super) client_id: &'a str,
     /// Whether the request came from a broker in an envelope.
     pub(super) is_forwarded: bool,
+    /// Whether the client has signed in at its broker with a delegation token.
+    pub(super) has_token: bool,
 }
 
 impl<'a> Call<'a> {
     /// A direct request whose header is not read yet.
     pub(super) const fn new(principal: &'a str, host: &'a str, session: &'a Session) -> Self {
-        Self { version: 0, principal, host, session, client_id: "", is_forwarded: false }
+        Self {
+            version: 0,
+            principal,
+            host,
+            session,
+            client_id: "",
+            is_forwarded: false,
+            has_token: false,
+        }
     }
 }
 

@@ -32,6 +32,7 @@ impl<E: Env> Service<E> {
         step_aside(state.kafka().is_none()).await;
         Ok(KafkaStatus {
             cluster_id: state.kafka().map(KafkaMode::cluster_id),
+            cluster_id_text: state.kafka().map(|it| it.cluster_id_text().to_owned()),
             controllers: state.kafka().iter().flat_map(|it| it.controllers()).cloned().collect(),
             obstacles: state.kafka_obstacles().take(OBSTACLES_MAX).collect(),
         })
@@ -45,26 +46,30 @@ impl<E: Env> Service<E> {
     /// [`RejectionCode::KafkaModeOff`] if this node has no such listener, or if the metadata has
     /// [obstacles](State::kafka_obstacles). See also [`ServiceError`].
     pub async fn enable_kafka(&self, options: WriteOptions) -> Result<Record, ServiceError> {
-        let cluster_id = self.wanted_cluster_id()?;
-        self.write_for_kafka(&KafkaChange::Enable { cluster_id, only_if_unused: false }, options)
-            .await
+        self.write_for_kafka(&self.founding(false)?, options).await
     }
 
-    /// Notes that this node has a Kafka listener, and the cluster id that its operator chose.
-    pub(crate) fn note_kafka_listener(&self, cluster_id: Option<KafkaClusterId>) {
-        *self.0.kafka_listener.lock() = Some(KafkaListener { cluster_id });
+    /// Notes that this node has a Kafka listener. Its operator may have chosen the cluster id, and
+    /// the first `level` of `metadata.version`.
+    pub(crate) fn note_kafka_listener(&self, cluster_id: Option<String>, level: Option<u16>) {
+        *self.0.kafka_listener.lock() = Some(KafkaListener { cluster_id, level });
     }
 
-    /// The cluster id with which this node would turn Kafka mode on.
-    pub(crate) fn wanted_cluster_id(&self) -> Result<KafkaClusterId, ServiceError> {
-        let Some(KafkaListener { cluster_id }) = *self.0.kafka_listener.lock() else {
+    /// The command by which this node would turn Kafka mode on.
+    pub(crate) fn founding(&self, only_if_unused: bool) -> Result<KafkaChange, ServiceError> {
+        let Some(KafkaListener { cluster_id, level }) = self.0.kafka_listener.lock().clone() else {
             let message = "this node has no listener for brokers; start every node with --kafka";
             return Err(Rejection::new(RejectionCode::KafkaModeOff, message).into());
         };
         // A new cluster has no permanent id before its first command, and then takes its own id.
         let status = self.node().status();
         let chosen = status.permanent_id.or(status.cluster_id).map(KafkaClusterId::of);
-        Ok(cluster_id.or(chosen).ok_or(ReadError::Starting)?)
+        let text = cluster_id.or(chosen.map(|id| id.to_string())).ok_or(ReadError::Starting)?;
+        Ok(match (text.parse(), level) {
+            // Version 2 has only this command.
+            (Ok(cluster_id), None) => KafkaChange::Enable { cluster_id, only_if_unused },
+            _ => KafkaChange::Found { cluster_id: text, level, only_if_unused },
+        })
     }
 
     /// Makes `change`, or only checks it.
@@ -159,8 +164,9 @@ fn check_history(state: &State, broker: Incarnation) -> Result<(), Rejection> {
     Err(Rejection::new(RejectionCode::StaleBrokerEpoch, message))
 }
 
-/// The setting of the node's listener for Kafka's brokers that the service needs.
-#[derive(Clone, Copy)]
+/// The settings of the node's listener for Kafka's brokers that the service needs.
+#[derive(Clone)]
 pub(super) struct KafkaListener {
-    cluster_id: Option<KafkaClusterId>,
+    cluster_id: Option<String>,
+    level: Option<u16>,
 }

@@ -18,9 +18,11 @@ pub mod admin;
 pub mod batch;
 pub mod brokers;
 pub mod code;
+pub mod controllers;
 pub mod quorum;
 pub mod records;
 pub mod security;
+pub mod tokens;
 pub mod wire;
 
 use self::wire::{Field, Form, Malformed, Reader, Writer};
@@ -87,6 +89,9 @@ macro_rules! with_apis {
             admin::AlterConfigsRequest => AlterConfigsResponse, 33, 0..=2, 2, replace_configs;
             security::SaslAuthenticateRequest => SaslAuthenticateResponse, 36, 0..=2, 2, sign_in;
             admin::CreatePartitionsRequest => CreatePartitionsResponse, 37, 0..=3, 2, grow_topics;
+            tokens::CreateDelegationTokenRequest => CreateDelegationTokenResponse, 38, 1..=3, 2, create_token;
+            tokens::RenewDelegationTokenRequest => TokenExpiryResponse, 39, 1..=2, 2, renew_token;
+            tokens::ExpireDelegationTokenRequest => TokenExpiryResponse, 40, 1..=2, 2, expire_token;
             admin::ElectLeadersRequest => ElectLeadersResponse, 43, 0..=2, 2, elect_leaders;
             admin::IncrementalAlterConfigsRequest => AlterConfigsResponse, 44, 0..=1, 1, edit_configs;
             admin::AlterPartitionReassignmentsRequest
@@ -103,12 +108,16 @@ macro_rules! with_apis {
             quorum::FetchSnapshotRequest => FetchSnapshotResponse, 59, 0..=1, 0, fetch_snapshot;
             quorum::DescribeClusterRequest => DescribeClusterResponse, 60, 0..=2, 0, describe_cluster;
             brokers::BrokerRegistrationRequest => BrokerRegistrationResponse, 62, 0..=4, 0, register;
-            brokers::BrokerHeartbeatRequest => BrokerHeartbeatResponse, 63, 0..=1, 0, heartbeat;
+            brokers::BrokerHeartbeatRequest => BrokerHeartbeatResponse, 63, 0..=2, 0, heartbeat;
             admin::UnregisterBrokerRequest => UnregisterBrokerResponse, 64, 0..=0, 0, unregister;
             brokers::AllocateProducerIdsRequest
                 => AllocateProducerIdsResponse, 67, 0..=0, 0, allocate_producer_ids;
+            controllers::ControllerRegistrationRequest => ControllerResponse, 70, 0..=0, 0, register_controller;
             brokers::AssignReplicasToDirsRequest
                 => AssignReplicasToDirsResponse, 73, 0..=0, 0, assign_directories;
+            controllers::AddRaftVoterRequest => ControllerResponse, 80, 0..=1, 0, add_voter;
+            controllers::RemoveRaftVoterRequest => ControllerResponse, 81, 0..=0, 0, remove_voter;
+            controllers::UnregisterControllerRequest => ControllerResponse, 94, 0..=0, 0, unregister_controller;
         }
     };
 }

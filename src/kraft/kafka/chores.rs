@@ -1,0 +1,62 @@
+//! The changes that the leader makes as time passes: no-ops, and the removal of expired tokens.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use super::front::Front;
+use super::observers::wall_clock_ms;
+use crate::env::{Env, rt};
+use crate::kraft::metadata::{KafkaChange, KafkaMode};
+
+/// The log gets a no-op after this time without a record. A broker takes a snapshot only when a
+/// record arrives, and reports the age of the last one as its lag.
+const SILENCE_MAX: Duration = Duration::from_secs(5);
+
+/// Pause between two looks at the log.
+const INTERVAL: Duration = Duration::from_millis(250);
+
+/// The setting for the pause between two searches for expired tokens.
+const SWEEP_INTERVAL: &str = "delegation.token.expiry.check.interval.ms";
+
+impl<E: Env> Front<E> {
+    /// Followers keep the times too, so that changes of the leader delay nothing.
+    pub(super) async fn do_chores(&self) -> Infallible {
+        let (mut end, mut grown, mut swept) = (None, rt::now::<E>(), rt::now::<E>());
+        loop {
+            rt::sleep::<E>(INTERVAL).await;
+            let (node, now) = (self.service.node(), rt::now::<E>());
+            let Some(view) = node.image().filter(|view| view.state.has_kafka_levels()) else {
+                continue;
+            };
+            if end.replace(view.state.next_offset()) != Some(view.state.next_offset()) {
+                grown = now;
+            }
+            if node.leading_term().is_none() {
+                continue;
+            }
+            let mut change = (now - grown >= SILENCE_MAX).then_some(KafkaChange::Idle);
+            let pause = view.state.controller_number(SWEEP_INTERVAL).map(Duration::from_millis);
+            if pause.is_some_and(|pause| now - swept >= pause) {
+                let now_ms = wall_clock_ms(node.env());
+                if view
+                    .state
+                    .kafka()
+                    .into_iter()
+                    .flat_map(KafkaMode::delegation_tokens)
+                    .any(|it| it.has_expired(now_ms))
+                {
+                    change = Some(KafkaChange::SweepTokens { now_ms });
+                } else {
+                    swept = now;
+                }
+            }
+            drop(view);
+            // A failed change is still due at the next look.
+            if let Some(change) = change
+                && let Err(fault) = self.write(change, false).await
+            {
+                tracing::debug!(error = fault.message, "a periodic change failed");
+            }
+        }
+    }
+}
