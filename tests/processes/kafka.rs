@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use crate::client::Request;
 use crate::cluster::{Cluster, PATIENCE, wait_for};
 use crate::procedure::{refuses, succeeds};
+use crate::watches::Stream;
 use crate::{scratch_dir, yakt};
 
 const CLUSTER_ID: &str = "-1Sh-9_ISia_zwGINzRvyQ";
@@ -99,7 +100,7 @@ fn a_bad_frame_closes_its_connection_and_the_log_names_the_cause() {
         (&[0x16, 3, 1, 2, 0, 1], "it speaks TLS"),
         (&[0x7f, 0xff, 0xff, 0xff], "exceeds 16777216"),
         (&[0, 0, 0, 8, 0, 3, 0, 1, 0, 0, 0, 7], "takes this controller for a broker"),
-        (&[0, 0, 0, 8, 0, 1, 0, 12, 0, 0, 0, 7], "Kafka 4.0 or later"),
+        (&[0, 0, 0, 8, 0, 1, 0, 12, 0, 0, 0, 7], "Kafka 3.9 or later"),
         (&truncated, "it ends inside a field"),
     ] {
         // A node logs one bad frame in 30 s.
@@ -125,7 +126,11 @@ fn a_client_from_the_future_learns_the_versions_and_connections_are_limited() {
     too_new[7] = 99;
     let answer = exchange(&mut first, &too_new).expect("an answer");
     // The error 35, and a list in the form of version 0.
-    assert_eq!(answer[..10], [0, 0, 0, 7, 0, 35, 0, 0, 0, 29]);
+    assert_eq!(answer[..10], [0, 0, 0, 7, 0, 35, 0, 0, 0, 36]);
+    // Clients guess the release from these keys.
+    for key in [38, 39, 40, 80, 81] {
+        assert!(answer[10..].chunks(6).any(|api| api[1] == key), "{key}");
+    }
     assert_eq!(exchange(&mut connect(), &API_VERSIONS), None);
     drop(first);
     wait_for("the slot is free", || exchange(&mut connect(), &API_VERSIONS));
@@ -227,4 +232,46 @@ fn a_used_cluster_lists_its_obstacles_and_keeps_its_records() {
     ] {
         assert_eq!(post(path, body).expect(409)["code"], "harms_kafka", "{path}");
     }
+}
+
+#[test]
+fn a_cluster_keeps_the_release_and_the_text_that_founded_it() {
+    let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
+    let addr = format!("--addr={}", cluster.node(1).http);
+    for release in ["4.4.0", "3.9"] {
+        start(&mut cluster, &["--cluster-id", "Zoë's cluster", "--kafka-release", release]);
+        assert_eq!(announced(&cluster)["clusterId"], "Zoë's cluster");
+        assert!(succeeds(&cluster, &["kafka", "config", &addr]).contains(r"='Zoë'\''s cluster' "));
+        let all = Request::get("/broker_mgmt/0").ask(cluster.node(1).http).expect(200);
+        let features = all["records"]["FeatureLevelRecord"].as_array().expect("features");
+        let levels: Value =
+            features.iter().map(|it| it["fields"]["featureLevel"].clone()).collect();
+        assert_eq!(levels, json!([1, 1, 1, 33, 2, 1, 2]));
+        cluster.kill(1);
+    }
+}
+
+#[test]
+fn a_complete_watch_shows_users_without_keys_and_then_a_no_op() {
+    let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
+    start(&mut cluster, &[]);
+    announced(&cluster);
+    let http = cluster.node(1).http;
+    let now = || Request::get("/broker_mgmt/0").ask(http).expect(200)["offset"].clone();
+    let mut stream = Stream::open(http, &format!("/watch/0?complete=true&since={}", now()), "");
+    let user = json!({ "name": "alice", "password": "secret", "mechanism": "SCRAM-SHA-256" });
+    assert!(Request::post("/alter_scram_user", &user).ask(http).status < 300);
+    let since = now();
+    let is_user = |batch: &Value| batch["records"][0]["name"] == "ScramRecord";
+    let first = wait_for("the user", || Some(stream.next_batch()).filter(is_user));
+    assert_eq!(
+        first["records"][0]["fields"],
+        json!({ "name": "alice", "mechanism": "SCRAM-SHA-256", "exists": true })
+    );
+
+    let second = stream.next_batch();
+    assert_eq!(second["records"][0]["name"], "NoOpRecord");
+    assert_eq!(second["offset"].as_u64(), first["offset"].as_u64().map(|it| it + 1));
+    let diff = Request::get(&format!("/broker_mgmt/{since}?mode=diff")).ask(http).expect(200);
+    assert_eq!(diff["upserted"], json!({}));
 }

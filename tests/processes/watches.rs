@@ -10,7 +10,7 @@ use crate::cluster::{Cluster, PATIENCE, Process, wait_for};
 use crate::procedure;
 
 /// An open stream of events.
-struct Stream {
+pub(crate) struct Stream {
     head: String,
     lines: std::io::Lines<BufReader<TcpStream>>,
 }
@@ -23,7 +23,7 @@ struct Event {
 
 impl Stream {
     /// Uses HTTP/1.0, so that the body has no chunks.
-    fn open(addr: SocketAddr, path: &str, headers: &str) -> Self {
+    pub(crate) fn open(addr: SocketAddr, path: &str, headers: &str) -> Self {
         let mut socket = TcpStream::connect(addr).expect("the node listens");
         socket.set_read_timeout(Some(PATIENCE)).expect("a timeout");
         write!(socket, "GET {path} HTTP/1.0\r\n{headers}\r\n").expect("the node reads");
@@ -37,7 +37,7 @@ impl Stream {
         lines.take_while(|line| !line.is_empty()).collect()
     }
 
-    fn next_batch(&mut self) -> Value {
+    pub(crate) fn next_batch(&mut self) -> Value {
         wait_for("a batch", || Some(self.next()).filter(|event| event.name != "progress")).data
     }
 
