@@ -106,7 +106,7 @@ struct Current {
 #[serde(from = "Written", into = "Written")]
 pub(super) struct History {
     /// The term of the last entry. This term may have no command yet.
-    term: u64,
+    pub(super) term: u64,
     current: Option<Current>,
     /// Oldest first.
     former: Vector<Former>,

@@ -217,6 +217,12 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
         let _ = now;
     }
 
+    /// Gets the Raft term of the command that is applied next.
+    #[doc(hidden)]
+    fn note_command_term(&mut self, term: u64) {
+        let _ = term;
+    }
+
     /// Reads a snapshot of format 1, or returns the empty state for `None`.
     #[doc(hidden)]
     fn predecessor(

@@ -167,6 +167,7 @@ impl<M: Machine> Replicated<M> {
         let is_first = self.last_stamp == Timestamp::ZERO;
         let stamp = self.advance(proposal.clock);
         self.answered.prune(stamp);
+        self.machine.note_command_term(self.history.term);
         let done = |outcome| Applying::Done(Applied { stamp, outcome });
         let recalled = proposal.key.as_ref().map(|key| self.answered.recall(stamp, key));
         let progress = match (instruction, recalled) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use openraft::metrics::RaftServerMetrics;
@@ -21,6 +21,7 @@ use crate::env::{Env, rt};
 use crate::machine::{Machine, Timestamp, Versions};
 use crate::quiet::Quiet;
 use crate::raft::candidacy::Candidacy;
+use crate::raft::companion::Companion;
 use crate::raft::core_log::CoreLog;
 use crate::raft::guard::Breaches;
 use crate::raft::network::Network;
@@ -66,6 +67,7 @@ pub(super) struct MemberParts<E: Env, M: Machine> {
     pub(super) rivals: Rivals<E>,
     pub(super) shared: TaskState<E>,
     pub(super) service: ServiceSlot<E, M>,
+    pub(super) companion: Option<Weak<dyn Companion<M>>>,
 }
 
 /// State that several tasks of a started node share.

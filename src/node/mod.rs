@@ -32,6 +32,7 @@
 //! | `peers` | reachability and names of the other members |
 //! | `versions/` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
+//! | `companion` | files that a service keeps beside the state |
 //! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
 //! | `timing` | durations that depend on each other |
@@ -49,6 +50,7 @@ use crate::raft::NodeId;
 mod backup;
 mod clock;
 mod coalesce;
+mod companion;
 mod drain;
 mod elections;
 mod error;
@@ -132,6 +134,7 @@ struct NodeParts<E: Env, M: Machine> {
     /// Set once, when the directory is open and the cluster is known.
     member: OnceLock<Member<E, M>>,
     service: ServiceSlot<E, M>,
+    companion: OnceLock<companion::Opener<M>>,
     sources: metrics::Sources<M>,
     /// The state of the layer above, which serves HTTP.
     #[cfg(feature = "http")]
@@ -154,6 +157,7 @@ impl<E: Env, M: Machine> Node<E, M> {
             setup,
             member: OnceLock::new(),
             service: Arc::default(),
+            companion: OnceLock::new(),
             sources: metrics::Sources::default(),
             #[cfg(feature = "http")]
             routes: OnceLock::new(),
@@ -189,8 +193,9 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     async fn start_and_run(&self) -> Result<(), RunError> {
-        let NodeParts { setup, service, .. } = &*self.parts;
-        let Some(started) = setup.unless_stopped(setup.start(service)).await else {
+        let NodeParts { setup, service, companion, .. } = &*self.parts;
+        let Some(started) = setup.unless_stopped(setup.start(service, companion.get())).await
+        else {
             return Ok(());
         };
         let (member, listener) = started?;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::companion::Opener;
 use super::error::RunError;
 use super::member::{Member, MemberParts, TaskState};
 use super::rivalry::Rivals;
@@ -24,6 +25,7 @@ impl<E: Env> Setup<E> {
     pub(super) async fn start<M: Machine>(
         self: &Arc<Self>,
         service: &ServiceSlot<E, M>,
+        companion: Option<&Opener<M>>,
     ) -> Result<(Member<E, M>, E::Listener), RunError> {
         let (env, options) = (self.env.clone(), &self.options);
         let supported = self.supported::<M>();
@@ -42,7 +44,7 @@ impl<E: Env> Setup<E> {
             Some(identity) => (self.listen().await?, identity),
             None => self.claim(&mut store).await?,
         };
-        let member = self.build(store, identity, service).await?;
+        let member = self.build(store, identity, service, companion).await?;
         Ok((member, listener))
     }
 
@@ -67,6 +69,7 @@ impl<E: Env> Setup<E> {
         store: Store<E>,
         identity: Identity,
         service: &ServiceSlot<E, M>,
+        companion: Option<&Opener<M>>,
     ) -> Result<Member<E, M>, RunError> {
         let options = &self.options;
         let observer = || options.observer.clone();
@@ -82,6 +85,9 @@ impl<E: Env> Setup<E> {
             observer(),
             breaches.clone(),
         );
+        let companion = companion.map(|opener| self.open_companion(opener, identity.cluster));
+        let companion = companion.transpose().map_err(OpenError::from)?;
+        let state_machine = state_machine.accompanied(companion.clone());
         let incompatible = state_machine.incompatible();
         let network = Network::new(
             self.names.clone(),
@@ -127,6 +133,7 @@ impl<E: Env> Setup<E> {
             rivals,
             shared: TaskState::default(),
             service: Arc::clone(service),
+            companion: companion.as_ref().map(Arc::downgrade),
         };
         Ok(parts.into())
     }

@@ -9,7 +9,7 @@ use crate::sync::Mutex;
 
 /// A file in memory. Clones share its bytes, so a test can close a file and open it again.
 #[derive(Clone, Debug, Default)]
-pub(super) struct MemoryFile(Arc<Mutex<Vec<u8>>>);
+pub(crate) struct MemoryFile(Arc<Mutex<Vec<u8>>>);
 
 impl From<Vec<u8>> for MemoryFile {
     fn from(bytes: Vec<u8>) -> Self {
@@ -18,7 +18,7 @@ impl From<Vec<u8>> for MemoryFile {
 }
 
 impl MemoryFile {
-    pub(super) fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
+    pub(crate) fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
         self.0.lock()
     }
 }

@@ -23,6 +23,7 @@
 //! | [`network`] | connections between nodes |
 //! | [`wire`] | the bytes of openraft's types |
 //! | [`state_machine`] | applies entries, takes and installs snapshots |
+//! | `companion` | files that a service derives from the applied entries |
 //! | [`guard`] | refuses messages that contradict the data of this node |
 //! | [`candidacy`] | decides whether this node may stand for election |
 //! | [`config`] | settings, timeouts and limits |
@@ -45,6 +46,7 @@ pub mod candidacy;
 pub(crate) mod candidacy;
 mod checksum;
 mod cluster_clock;
+pub(crate) mod companion;
 pub mod config;
 pub(crate) mod core_log;
 mod counter;
@@ -55,7 +57,7 @@ pub mod guard;
 pub(crate) mod guard;
 mod incompatible;
 mod log;
-mod memory_file;
+pub(crate) mod memory_file;
 #[cfg(feature = "inspect")]
 pub mod network;
 #[cfg(not(feature = "inspect"))]

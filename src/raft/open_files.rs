@@ -22,7 +22,7 @@ impl Default for OpenFiles {
 impl OpenFiles {
     /// Wraps `open`, so that every file it opens is tracked here. The returned function also counts
     /// as an open file until it is dropped.
-    pub(super) fn adding<D>(
+    pub(crate) fn adding<D>(
         &self,
         open: impl Fn(&str) -> io::Result<D> + Send + Sync + 'static,
     ) -> impl Fn(&str) -> io::Result<OpenFile<D>> + Send + Sync + 'static {

@@ -63,6 +63,7 @@ mod identity;
 mod input;
 mod kafka;
 mod kafka_client;
+mod kafka_log;
 mod large;
 mod limits;
 mod machines;

@@ -2,7 +2,7 @@
 //!
 //! - **Sessions.** A broker sends heartbeats. The leader keeps their times in its memory, so a
 //!   heartbeat that changes nothing writes nothing. A broker that is silent for longer than its
-//!   timeout is fenced.
+//!   timeout is fenced. A long silence is replicated, so that it counts across terms.
 //! - **Preferred leaders.** Every five minutes, the controller moves each partition's leadership
 //!   back to its first replica, if that replica is in sync.
 //! - **Unclean elections.** Every second, the controller elects leaders for the leaderless
@@ -37,8 +37,10 @@
 //! 3. It proposes the fencing, but only in its own term.
 //!
 //! If the leader's process was paused, the leader extends all sessions by the length of the pause.
+//! The same holds for a time without a majority, in which it refuses heartbeats.
 
 use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -58,6 +60,7 @@ use crate::raft::Term;
 use crate::sync::Mutex;
 
 mod elections;
+mod notes;
 mod sessions;
 
 /// Pause between two searches for expired sessions. Fencing a dead broker is delayed by up to this
@@ -162,8 +165,9 @@ pub async fn expired_session<E: Env>(
     }
 }
 
-/// The time since the last heartbeat of each live broker with a session. A new leader knows nothing
-/// of earlier heartbeats, so it counts from when it first saw the broker. A fenced broker is
+/// The time since the last heartbeat of each live broker with a session. A new leader counts from
+/// when it first saw the broker, and adds the silence that earlier leaders have noted.
+/// A fenced broker is
 /// omitted unless it has sent a heartbeat to this leader.
 ///
 /// # Errors
@@ -190,7 +194,12 @@ async fn ask<E: Env>(
 }
 
 /// The controller of one node. It works while the node leads.
-pub struct Controller<E: Env>(Mutex<Memory<rt::Instant<E>>>);
+pub struct Controller<E: Env> {
+    memory: Mutex<Memory<rt::Instant<E>>>,
+    /// Held alone to note silences, and shared to clear one. Otherwise a note could enter the log
+    /// after the command that should clear it.
+    noting: AssertUnwindSafe<tokio::sync::RwLock<()>>,
+}
 
 /// The leader's in-memory state. It is reset when the term changes.
 struct Memory<I> {
@@ -200,7 +209,8 @@ struct Memory<I> {
 
 impl<E: Env> Default for Controller<E> {
     fn default() -> Self {
-        Self(Mutex::new(Memory { term: 0, sessions: Sessions::default() }))
+        let memory = Mutex::new(Memory { term: 0, sessions: Sessions::default() });
+        Self { memory, noting: AssertUnwindSafe::default() }
     }
 }
 
@@ -212,6 +222,7 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
         request: Bytes,
     ) -> ServiceFuture<'a, Bytes> {
         Box::pin(async move {
+            self.inherit_notes(node, term);
             let answer = match decode_versioned(&request) {
                 Ok(Request::Heartbeat(_))
                     if let Some(Err(refusal)) =
@@ -232,6 +243,7 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
 
     fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
+            self.inherit_notes(node, term);
             let fencing = async {
                 loop {
                     rt::sleep::<E>(SEARCH_INTERVAL).await;
@@ -243,7 +255,8 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
                 elections::elect_unclean_leaders(node, term),
             ));
             // After a pause of this process, sessions are extended before the next search.
-            let sessions = rt::race::<E, _, _>(self.extend_over_pauses(term), fencing);
+            let searches = join(fencing, self.keep_notes(node, term));
+            let sessions = rt::race::<E, _, _>(self.extend_over_pauses(node, term), searches);
             join(sessions, elections).await;
         })
     }
@@ -252,7 +265,7 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
 impl<E: Env> Controller<E> {
     /// Calls `work` with the sessions of `term`.
     fn sessions<T>(&self, term: Term, work: impl FnOnce(&mut Sessions<rt::Instant<E>>) -> T) -> T {
-        let mut memory = self.0.lock();
+        let mut memory = self.memory.lock();
         if term < memory.term {
             // A late request of an earlier term must not replace the current sessions.
             return work(&mut Sessions::default());
@@ -265,12 +278,14 @@ impl<E: Env> Controller<E> {
 
     /// Extends all sessions by each pause in which this process did not run. A slow write does not
     /// count as a pause, because the process still answers heartbeats.
-    async fn extend_over_pauses(&self, term: Term) {
+    async fn extend_over_pauses(&self, node: &Node<E, State>, term: Term) {
         loop {
             let begun = rt::now::<E>();
             rt::sleep::<E>(SEARCH_INTERVAL).await;
             let late = (rt::now::<E>() - begun).saturating_sub(SEARCH_INTERVAL);
-            if late > SEARCH_INTERVAL {
+            if node.leading_term().is_none() {
+                self.sessions(term, |sessions| sessions.extend(late + SEARCH_INTERVAL));
+            } else if late > SEARCH_INTERVAL {
                 self.sessions(term, |sessions| sessions.extend(late));
             }
         }
@@ -299,22 +314,14 @@ impl<E: Env> Controller<E> {
     fn silent_brokers(&self, node: &Node<E, State>, term: Term) -> Vec<(Incarnation, Duration)> {
         let Some(image) = node.image() else { return Vec::new() };
         let now = rt::now::<E>();
-        let unfenced = image.state.brokers().filter_map(|broker| {
-            let broker = &broker.fields;
-            let timeout = broker.session_timeout_ms?.get();
-            // After a restore, the order in which brokers return decides which of them stay in sync.
-            let is_awaited =
-                image.state.kafka().is_some_and(|it| broker.broker_epoch < it.first_offset());
-            let may_expire = broker.broker_status != BrokerStatus::Fenced && !is_awaited;
-            may_expire.then(|| (session_of(broker), timeout))
-        });
+        let unfenced = expiring(&image.state);
         self.sessions(term, |sessions| sessions.expired(image.state.next_offset(), unfenced, now))
     }
 
     /// The epoch of broker `id`, if its session is over. Another process may then register with
     /// this id.
     ///
-    /// A new leader gives a full session only to brokers that are not fenced, as in Kafka. A fenced
+    /// A new leader gives a session only to brokers that are not fenced, as in Kafka. A fenced
     /// broker may have shut down cleanly long ago, and need not wait before it registers again.
     fn expired_session(&self, node: &Node<E, State>, term: Term, id: BrokerId) -> Answer {
         let Some(image) = node.image() else { return Answer::Failed };
@@ -378,6 +385,12 @@ impl<E: Env> Controller<E> {
                 return Answer::Heartbeat(answer);
             }
             self.sessions(term, |sessions| sessions.renew(broker, now, heartbeat.metadata_offset));
+            if self.sessions(term, |sessions| sessions.is_noted(broker, now)) {
+                if self.clear_note(node, term, broker).await {
+                    continue;
+                }
+                return Answer::Failed;
+            }
             let may_leave = || self.may_leave(&image.state, term, broker);
             // A fencing that is under way would follow the answer, while the broker counts on a
             // whole session. So the fencing comes first, and the next iteration can undo it.
@@ -428,6 +441,18 @@ impl<E: Env> Controller<E> {
                 && reporting.all(|other| sessions.has_applied(other.fields.broker_id, offset))
         })
     }
+}
+
+/// The brokers that silence would fence, each with its timeout.
+fn expiring(state: &State) -> impl Iterator<Item = (Incarnation, Duration)> {
+    state.brokers().filter_map(|broker| {
+        let broker = &broker.fields;
+        let timeout = broker.session_timeout_ms?.get();
+        // After a restore, the order in which brokers return decides which of them stay in sync.
+        let is_awaited = state.kafka().is_some_and(|it| broker.broker_epoch < it.first_offset());
+        let may_expire = broker.broker_status != BrokerStatus::Fenced && !is_awaited;
+        may_expire.then(|| (session_of(broker), timeout))
+    })
 }
 
 fn live_broker(state: &State, id: BrokerId) -> Option<&RegisterBrokerRecord> {

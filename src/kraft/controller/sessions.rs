@@ -1,25 +1,42 @@
 //! The sessions of brokers, in the leader's memory.
 //!
-//! A session begins when the leader first sees the registration, and each heartbeat renews it. A
-//! new leader has no memory of earlier heartbeats, so it gives every broker that is not fenced a
-//! full session.
+//! A session begins when the leader first sees the registration, and each heartbeat renews it.
+//!
+//! A new leader has no memory of earlier heartbeats. If it gave every broker a full session, frequent
+//! elections would keep a dead broker active for ever. So a leader *notes* a long silence in the
+//! replicated state, and the next leader *inherits* it:
+//!
+//! - A note is cleared before a heartbeat is answered. So an answer always promises a full session.
+//! - Only the time in which some leader listened counts.
+//! - A broker needs time to find a new leader. So it gets half a session in each term, until its
+//!   silence reaches two sessions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::kraft::metadata::{BrokerId, Incarnation, RecordOffset};
 
+/// A note is renewed this many times in a session. Each term gives a broker one such step at least.
+const STEPS: u32 = 8;
+
+/// A new leader notes a broker that it has not heard for this long, so that short terms count too.
+const FIRST_NOTE: Duration = Duration::from_secs(1);
+
 /// The sessions that a leader knows. `I` is a monotonic clock's instant.
 #[derive(Debug)]
 pub(super) struct Sessions<I> {
     by_broker: BTreeMap<BrokerId, Session<I>>,
+    /// The notes at the start of the term.
+    inherited: Option<BTreeMap<BrokerId, (RecordOffset, Duration)>>,
+    /// No note is due before this instant.
+    next_note: Option<I>,
     /// While the metadata ends at this offset, no session expires before this instant.
     next_expiry: Option<(RecordOffset, I)>,
 }
 
 impl<I> Default for Sessions<I> {
     fn default() -> Self {
-        Self { by_broker: BTreeMap::new(), next_expiry: None }
+        Self { by_broker: BTreeMap::new(), inherited: None, next_note: None, next_expiry: None }
     }
 }
 
@@ -29,6 +46,10 @@ struct Session<I> {
     /// The last heartbeat, or the first time that the leader saw the registration. `None` after the
     /// broker was told to stop.
     heard: Option<I>,
+    /// The silence that earlier leaders have noted. Zero after a heartbeat.
+    inherited: Duration,
+    /// The silence that the state has, or may get from a proposed note.
+    noted: Duration,
     /// Whether the broker has sent a heartbeat to this leader.
     has_beaten: bool,
     /// Whether the leader has proposed to fence the broker for its silence, and no heartbeat has
@@ -41,11 +62,77 @@ struct Session<I> {
     leaves_at: Option<RecordOffset>,
 }
 
+impl<I: openraft::Instant> Session<I> {
+    /// The end of the session. `None` after the broker was told to stop.
+    fn expiry(&self, timeout: Duration) -> Option<I> {
+        let grace =
+            (2 * timeout).saturating_sub(self.inherited).clamp(timeout / STEPS, timeout / 2);
+        Some(self.heard? + timeout.saturating_sub(self.inherited).max(grace))
+    }
+
+    /// The time at which the silence is worth a note.
+    fn next_note(&self, timeout: Duration) -> Option<I> {
+        let first = if self.has_beaten { timeout / 2 } else { FIRST_NOTE.min(timeout / 2) };
+        Some(self.heard? + (self.noted.saturating_sub(self.inherited) + timeout / STEPS).max(first))
+    }
+}
+
 impl<I: openraft::Instant> Sessions<I> {
+    /// Takes over the `notes` of earlier leaders. Only the first call has an effect.
+    pub(super) fn inherit(&mut self, notes: impl Iterator<Item = (Incarnation, Duration)>) {
+        let notes = notes.map(|(it, silence)| (it.broker_id, (it.broker_epoch, silence)));
+        self.inherited.get_or_insert_with(|| notes.collect());
+    }
+
+    /// The silences of `brokers` that the caller must note now, at most `max`. The search is skipped
+    /// while none can be due, but not for long, because brokers may be added.
+    pub(super) fn take_notes(
+        &mut self,
+        brokers: impl Iterator<Item = (Incarnation, Duration)>,
+        now: I,
+        max: usize,
+    ) -> Vec<(Incarnation, Duration)> {
+        if self.next_note.is_some_and(|next| now < next) {
+            return Vec::new();
+        }
+        let (mut notes, mut next) = (Vec::new(), now + FIRST_NOTE);
+        for (broker, timeout) in brokers {
+            let session = self.session(broker, now);
+            let Some((due, heard)) = session.next_note(timeout).zip(session.heard) else {
+                continue;
+            };
+            next = next.min(due);
+            if due <= now && notes.len() < max {
+                session.noted = session.inherited + now.saturating_duration_since(heard);
+                notes.push((broker, session.noted));
+            }
+        }
+        self.next_note = Some(next);
+        notes
+    }
+
+    /// Whether the state may have a note of `broker`, now or later.
+    pub(super) fn is_noted(&mut self, broker: Incarnation, now: I) -> bool {
+        !self.session(broker, now).noted.is_zero()
+    }
+
+    /// Records that the note of `broker` is gone from the state.
+    pub(super) fn clear_note(&mut self, broker: Incarnation) {
+        let session = self.by_broker.get_mut(&broker.broker_id);
+        if let Some(session) = session.filter(|it| it.epoch == broker.broker_epoch) {
+            session.noted = Duration::ZERO;
+        }
+    }
+
     fn session(&mut self, broker: Incarnation, now: I) -> &mut Session<I> {
+        let note = self.inherited.as_ref().and_then(|all| all.get(&broker.broker_id));
+        let inherited =
+            note.filter(|it| it.0 == broker.broker_epoch).map_or(Duration::ZERO, |it| it.1);
         let new = Session {
             epoch: broker.broker_epoch,
             heard: Some(now),
+            inherited,
+            noted: inherited,
             has_beaten: false,
             is_lapsed: false,
             applied: None,
@@ -62,6 +149,7 @@ impl<I: openraft::Instant> Sessions<I> {
     pub(super) fn renew(&mut self, broker: Incarnation, now: I, applied: Option<RecordOffset>) {
         let session = self.session(broker, now);
         session.heard = Some(now);
+        session.inherited = Duration::ZERO;
         session.has_beaten = true;
         // Heartbeats may arrive in the wrong order, so the position never decreases. A broker that
         // stops reporting its position counts as caught up, like one that never reported it.
@@ -70,8 +158,7 @@ impl<I: openraft::Instant> Sessions<I> {
 
     /// Whether the broker was silent for `timeout`, or was told to stop.
     pub(super) fn is_over(&mut self, broker: Incarnation, timeout: Duration, now: I) -> bool {
-        let heard = self.session(broker, now).heard;
-        heard.is_none_or(|heard| now.saturating_duration_since(heard) >= timeout)
+        self.session(broker, now).expiry(timeout).is_none_or(|expiry| expiry <= now)
     }
 
     /// Like [`is_over`](Self::is_over), for a caller that then proposes to fence the broker.
@@ -104,13 +191,13 @@ impl<I: openraft::Instant> Sessions<I> {
             if self.is_over(broker, timeout, now) {
                 expired.push((broker, timeout));
             }
-            self.session(broker, now).heard.map_or(now, |heard| heard + timeout)
+            self.session(broker, now).expiry(timeout).unwrap_or(now)
         });
         self.next_expiry = expiries.min().map(|next| (offset, next));
         expired
     }
 
-    /// The time since the last heartbeat, or since this leader first saw the broker. `None` if the
+    /// The time since the last heartbeat, as far as leaders have counted it. `None` if the
     /// session is unknown or was ended, or if the broker is fenced and has sent no heartbeat to
     /// this leader.
     pub(super) fn silence(&self, broker: Incarnation, is_fenced: bool, now: I) -> Option<Duration> {
@@ -119,7 +206,7 @@ impl<I: openraft::Instant> Sessions<I> {
             return None;
         }
         let heard = session.heard.filter(|_| session.epoch == broker.broker_epoch)?;
-        Some(now.saturating_duration_since(heard))
+        Some(session.inherited + now.saturating_duration_since(heard))
     }
 
     /// Ends the session of a broker that was told to stop. A new incarnation may register
@@ -195,6 +282,44 @@ mod tests {
         assert_eq!(search(3, &[slow, fast], 2), (vec![], 2));
         assert_eq!(search(3, &[slow, fast], 3), (vec![fast], 2));
         assert_eq!(search(3, &[slow, fast], 4), (vec![fast], 2), "the fencing may have failed");
+    }
+
+    /// The tenths of a second until a silent broker expires, if each term lasts `term` of them.
+    fn tenths_until_expiry(term: u32) -> Option<u32> {
+        let (begun, dead) = (rt::now::<TokioEnv>(), broker(1, 5));
+        let (mut sessions, mut note) = (Sessions::default(), None);
+        (0..600).find(|tenth| {
+            let now = begun + *tenth * Duration::from_millis(100);
+            if tenth % term == 0 {
+                sessions = Sessions::default();
+            }
+            sessions.inherit(note.into_iter());
+            note = sessions.take_notes([(dead, TIMEOUT)].into_iter(), now, 1).pop().or(note);
+            sessions.is_over(dead, TIMEOUT, now)
+        })
+    }
+
+    #[tokio::test]
+    async fn silence_counts_across_terms_and_never_for_more_than_it_lasted() {
+        assert_eq!([100, 60].map(tenths_until_expiry), [Some(90), Some(105)]);
+        for term in 13..100 {
+            assert!(tenths_until_expiry(term).is_some_and(|it| (90..=360).contains(&it)), "{term}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_heartbeat_or_a_new_incarnation_ends_an_inherited_silence() {
+        let begun = rt::now::<TokioEnv>();
+        let at = |seconds| begun + Duration::from_secs(seconds);
+        let mut sessions = Sessions::default();
+        sessions.inherit([broker(1, 5), broker(2, 6)].into_iter().map(|it| (it, TIMEOUT)));
+        assert!(sessions.is_noted(broker(1, 5), begun) && !sessions.is_noted(broker(2, 7), begun));
+        assert!(!sessions.is_over(broker(1, 5), TIMEOUT, at(4)));
+        sessions.renew(broker(1, 5), at(4), None);
+        assert!(sessions.is_noted(broker(1, 5), at(4)), "the state still has the note");
+        sessions.clear_note(broker(1, 5));
+        assert_eq!(sessions.take_notes([(broker(1, 5), TIMEOUT)].into_iter(), at(8), 1), []);
+        assert!(!sessions.is_over(broker(1, 5), TIMEOUT, at(12)));
     }
 
     #[tokio::test]

@@ -147,12 +147,15 @@ impl<E: Env> Front<E> {
             )
         };
         match answered.await {
-            Ok(answer) => BrokerHeartbeatResponse {
-                is_caught_up: answer.is_caught_up,
-                is_fenced: answer.is_fenced,
-                should_shut_down: answer.should_shut_down,
-                ..Default::default()
-            },
+            Ok(answer) => {
+                self.recall_stray(request.broker_id).await;
+                BrokerHeartbeatResponse {
+                    is_caught_up: answer.is_caught_up,
+                    is_fenced: answer.is_fenced,
+                    should_shut_down: answer.should_shut_down,
+                    ..Default::default()
+                }
+            }
             Err(fault) => {
                 if fault.code == code::STALE_BROKER_EPOCH {
                     let id = request.broker_id;

@@ -1,14 +1,15 @@
 //! `Fetch`: the records of `__cluster_metadata` (KIP-595).
 //!
-//! A batch carries the epoch of the leader that *serves* it. Kafka needs the epoch that wrote a
-//! record only to find where two logs diverge, and applied records never do. Logs of another history
+//! Records come from the state's log in memory, or from the [archive](super::archive). Applied
+//! records never diverge, so the last epoch of a request is not checked. Logs of another history
 //! are recognised by their offsets instead: see [`KafkaMode::first_offset`].
 
 use std::time::Duration;
 
+use super::archive::{Budget, Found};
 use super::front::{Front, Trouble};
 use super::leadership::Leadership;
-use super::number::{int, long, millis, offset};
+use super::number::{checked, int, long, millis, offset};
 use super::protocol::batch::BatchWriter;
 use super::protocol::quorum::{
     BrokerEndpoint, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, FetchedTopic,
@@ -19,7 +20,9 @@ use super::protocol::{METADATA_TOPIC_ID, code};
 use super::render;
 use super::session::Call;
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{KafkaMode, RecordOffset, State};
+use crate::kraft::metadata::{
+    BrokerId, BrokerStatus, KafkaChange, KafkaMode, RecordOffset, State, Timestamp,
+};
 use crate::probe::{buggify, sometimes};
 use crate::quote::quoted;
 use crate::raft::AppliedState;
@@ -36,16 +39,32 @@ const ANSWER_BYTES: usize = 1 << 20;
 /// An answer ends inside a command at this size. Encoding it takes about 10 ms.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
-/// The answer for the partition, and whether it is worth sending before the wait is over.
-type Verdict = (FetchedPartition, bool);
+/// A broker gets no snapshot for this time while a member that may have its records is silent.
+const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
+
+/// The use of an answer for the partition.
+#[derive(Clone, Copy)]
+enum Next {
+    /// It is sent immediately.
+    Send,
+    /// It is sent at the end of the wait, unless there is news by then.
+    Wait,
+    /// It lacks the records from this offset on, which are not in memory.
+    Search(RecordOffset),
+}
+
+impl Next {
+    const fn send_if(is_news: bool) -> Self {
+        if is_news { Self::Send } else { Self::Wait }
+    }
+}
 
 impl<E: Env> Front<E> {
     /// Whether the cluster id of a request is known to be wrong.
     pub(super) fn is_foreign(&self, broker: i32, claimed: Option<&str>) -> bool {
-        let actual =
-            self.service.node().image().and_then(|it| it.state.kafka().map(KafkaMode::cluster_id));
-        let Some((actual, claimed)) = actual.zip(claimed).filter(|(a, b)| a.to_string() != *b)
-        else {
+        let view = self.service.node().image();
+        let actual = view.as_ref().and_then(|it| it.state.kafka().map(KafkaMode::cluster_id_text));
+        let Some((actual, claimed)) = actual.zip(claimed).filter(|(a, b)| a != b) else {
             return false;
         };
         let claimed = quoted(claimed);
@@ -75,18 +94,24 @@ impl<E: Env> Front<E> {
         let [asked @ FetchPartition { index: 0, .. }] = asked else {
             return refused(code::INVALID_REQUEST);
         };
+        let mut found = None;
         loop {
             // The ACLs may change during the wait.
             if let Err(fault) = self.authorize_here(call, acl::CLUSTER_ACTION) {
                 return refused(fault.code);
             }
             let leadership = self.leadership();
-            let (partition, is_news) = match &leadership {
-                Some(leadership) => self.verdict(leadership, &request, asked),
-                None => (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), false),
+            let (partition, next) = match &leadership {
+                Some(leadership) => self.verdict(leadership, &request, asked, found.as_ref()),
+                None => (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait),
             };
+            if let Next::Search(from) = next {
+                drop(leadership);
+                found = Some(self.search(&request, from).await);
+                continue;
+            }
             let left = deadline - rt::now::<E>().min(deadline);
-            if is_news || left.is_zero() {
+            if matches!(next, Next::Send) || left.is_zero() {
                 let leader =
                     leadership.and_then(|it| it.leader).filter(|_| partition.leader.id >= 0);
                 let endpoints = leader.into_iter().map(|leader| BrokerEndpoint {
@@ -124,7 +149,8 @@ impl<E: Env> Front<E> {
         now: &Leadership<E>,
         request: &FetchRequest,
         asked: &FetchPartition,
-    ) -> Verdict {
+        found: Option<&Found>,
+    ) -> (FetchedPartition, Next) {
         let state = &now.view.state;
         let (end, broker) = (state.next_offset(), request.replica.id);
         let mut controllers = state.kafka().into_iter().flat_map(KafkaMode::controllers);
@@ -134,7 +160,7 @@ impl<E: Env> Front<E> {
                 "broker {broker} has the id of node {node}; brokers and controllers need different ids"
             );
             self.warn(Trouble::Registration, text);
-            return (leaderless(code::INVALID_REGISTRATION, asked), false);
+            return (leaderless(code::INVALID_REGISTRATION, asked), Next::Wait);
         }
         let first = state.kafka().map_or(end, KafkaMode::first_offset);
         let from = offset(asked.offset).filter(|from| *from == RecordOffset::ZERO || *from > first);
@@ -147,26 +173,76 @@ impl<E: Env> Front<E> {
                  cluster; stop it, delete its folder __cluster_metadata-0, and start it"
             );
             self.warn(Trouble::Fetch, text);
-            return (leaderless(code::OFFSET_OUT_OF_RANGE, asked), false);
+            return (leaderless(code::OFFSET_OUT_OF_RANGE, asked), Next::Wait);
         };
         let mut answer = FetchedPartition { leader: now.current(), ..FetchedPartition::default() };
         if let Some(error) = now.refusal(asked.leader_epoch) {
             let is_other = now.leader.as_ref().is_some_and(|leader| leader.node != self.own.node);
             let is_news = asked.leader_epoch <= now.epoch && (is_other || now.is_own);
-            return (FetchedPartition { error, ..answer }, is_news);
+            return (FetchedPartition { error, ..answer }, Next::send_if(is_news));
         }
         self.observers.note(self.service.node().env(), broker, asked, long(end));
         (answer.high_watermark, answer.log_start_offset) = (long(end), long(first));
-        let limit = usize::try_from(request.max_bytes).unwrap_or(0).min(ANSWER_BYTES);
-        match batches(state, from, now.epoch, limit) {
-            Some(bytes) => {
+        self.strays.fetched(broker);
+        match (batches(now, from, found, budget(request)), found) {
+            (Some(bytes), _) => {
                 let is_news = !bytes.is_empty() || asked.high_watermark < long(end);
-                (FetchedPartition { records: Some(bytes.into()), ..answer }, is_news)
+                (FetchedPartition { records: Some(bytes.into()), ..answer }, Next::send_if(is_news))
             }
-            None => {
+            (None, None) if from > RecordOffset::ZERO => (answer, Next::Search(from)),
+            (None, None | Some(Found::Nothing)) => {
                 sometimes!("a running Kafka broker gets a snapshot", from > RecordOffset::ZERO);
-                (FetchedPartition { snapshot: self.snapshots.offer(now), ..answer }, true)
+                (FetchedPartition { snapshot: self.snapshots.offer(now), ..answer }, Next::Send)
             }
+            (None, Some(_)) => (answer, Next::Wait),
+        }
+    }
+
+    /// Looks for the records from `from` on. After [`Found::Nothing`], the broker may get a snapshot.
+    async fn search(&self, request: &FetchRequest, from: RecordOffset) -> Found {
+        let broker = request.replica.id;
+        let is_forgotten = self.leadership().is_some_and(|now| now.epoch_at(from.get()).is_none());
+        let found = if is_forgotten {
+            Found::Nothing
+        } else {
+            self.archive.find(from, budget(request)).await
+        };
+        sometimes!("a Kafka broker gets archived records", matches!(found, Found::Frames(_)));
+        match found {
+            Found::Frames(_) => found,
+            Found::Unknown if self.observers.waited(broker) < ARCHIVE_PATIENCE => found,
+            _ if self.note_snapshot(broker, from).await => Found::Nothing,
+            _ => Found::Unknown,
+        }
+    }
+
+    /// Stores that `broker` misses the records from `from` on, if it may lead a partition. Returns
+    /// false if that has failed.
+    async fn note_snapshot(&self, broker: i32, from: RecordOffset) -> bool {
+        let Ok(view) = self.lead() else { return false };
+        let known = checked::<BrokerId>(broker).and_then(|id| view.state.broker(&id.into()));
+        let running = known.map(|it| &it.fields).filter(|it| {
+            !it.is_closed() && (from > it.broker_epoch || it.broker_status != BrokerStatus::Fenced)
+        });
+        let Some(running) = running else { return true };
+        let text = "gets a snapshot in place of records; restart it, unless it is starting";
+        self.warn(Trouble::Snapshot, format_args!("broker {broker} {text}"));
+        !view.state.keeps_leader_notes()
+            || view.state.brokers_to_restart().any(|id| id == running.broker_id)
+            || self.write(KafkaChange::NoteSnapshot(running.uuid), false).await.is_ok()
+    }
+
+    /// Notes an accepted heartbeat, and raises the epoch if `broker` no longer fetches.
+    pub(super) async fn recall_stray(&self, broker: i32) {
+        let now = self.leadership().filter(|now| now.is_own && now.view.state.keeps_leader_notes());
+        let is_stray = now.is_some_and(|now| self.strays.beat(broker, now.epoch, rt::now::<E>()));
+        // A later heartbeat repeats a failed change.
+        if is_stray && self.write(KafkaChange::RaiseEpoch, false).await.is_ok() {
+            let text = format_args!(
+                "broker {broker} sends heartbeats, but fetches no metadata, so the epoch was \
+                 raised; list every node in its controller.quorum.bootstrap.servers"
+            );
+            self.warn(Trouble::Stray, text);
         }
     }
 }
@@ -177,18 +253,49 @@ fn leaderless(error: i16, asked: &FetchPartition) -> FetchedPartition {
     FetchedPartition { error, leader, ..FetchedPartition::default() }
 }
 
-/// The records from `from` on. A broker publishes its metadata after each answer, so an answer ends
-/// between two commands if it can. `None` if the broker needs a snapshot.
-fn batches(state: &State, from: RecordOffset, epoch: i32, limit: usize) -> Option<Vec<u8>> {
-    let (mut writer, mut last) = (BatchWriter::new(long(from), epoch), None);
-    let limit_max =
+/// A broker publishes its metadata after each answer, so an answer ends between two commands if it
+/// can.
+fn budget(request: &FetchRequest) -> Budget {
+    let soft = usize::try_from(request.max_bytes).unwrap_or(0).min(ANSWER_BYTES);
+    let hard =
         if buggify!("a Kafka broker gets one record at a time") { 1 } else { ANSWER_BYTES_MAX };
-    for (stamp, record) in state.kafka_records_from(from)? {
-        let is_boundary = last.replace(stamp).is_some_and(|last| last != stamp);
-        if writer.size() >= if is_boundary { limit.min(limit_max) } else { limit_max } {
+    Budget { soft, hard }
+}
+
+/// The records from `from` on. `None` if they are neither in memory nor `found`.
+fn batches<E: Env>(
+    now: &Leadership<E>,
+    from: RecordOffset,
+    found: Option<&Found>,
+    budget: Budget,
+) -> Option<Vec<u8>> {
+    let state = &now.view.state;
+    if let Some(records) = state.kafka_records_from(from) {
+        return encode(now, from, records, budget, |to, record, time| {
+            to.push(&render::record(state, record), time)
+        });
+    }
+    let Found::Frames(frames) = found? else { return None };
+    let earlier = usize::try_from(from.get().checked_sub(frames.first()?.first)?).ok()?;
+    let records = frames.iter().flat_map(|frame| frame.records.iter().map(|it| (frame.stamp, it)));
+    encode(now, from, records.skip(earlier), budget, BatchWriter::push_encoded)
+}
+
+fn encode<E: Env, R>(
+    now: &Leadership<E>,
+    from: RecordOffset,
+    records: impl Iterator<Item = (Timestamp, R)>,
+    budget: Budget,
+    push: impl Fn(&mut BatchWriter, R, i64),
+) -> Option<Vec<u8>> {
+    let (mut writer, mut last) = (BatchWriter::new(long(from), now.epoch), None);
+    // An archive may be ahead of this view.
+    for (offset, (stamp, record)) in (from.get()..now.view.state.next_offset().get()).zip(records) {
+        if budget.is_spent(writer.size(), last.replace(stamp).is_some_and(|last| last != stamp)) {
             break;
         }
-        writer.push(&render::record(state, record), millis(stamp));
+        writer.enter_epoch(now.epoch_at(offset)?);
+        push(&mut writer, record, millis(stamp));
     }
     Some(writer.finish())
 }

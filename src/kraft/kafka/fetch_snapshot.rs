@@ -46,7 +46,10 @@ impl<E: Env> Front<E> {
                 Err(code::UNKNOWN_TOPIC_OR_PARTITION)
             }
             Some(error) => Err(error),
-            None => self.chunk(asked, request.max_bytes).await,
+            None => {
+                self.strays.fetched(request.replica_id);
+                self.chunk(asked, request.max_bytes).await
+            }
         };
         let chunk = chunk.unwrap_or_else(|error| Chunk { error, ..Chunk::default() });
         let chunk = Chunk {

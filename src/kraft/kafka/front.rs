@@ -8,11 +8,14 @@ use futures_util::StreamExt;
 use tokio::sync::Semaphore;
 
 use super::KafkaOptions;
+use super::archive::Archive;
 use super::fault::Fault;
 use super::leadership::Leadership;
 use super::mutations::Buckets;
 use super::observers::Observers;
 use super::snapshots::Snapshots;
+use super::strays::Strays;
+use super::voters::Voters;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{KafkaChange, KafkaController, Record};
 use crate::kraft::service::{Service, View, WriteOptions};
@@ -37,6 +40,8 @@ pub(super) enum Trouble {
     Fetch,
     Registration,
     Heartbeat,
+    Snapshot,
+    Stray,
 }
 
 /// The listener of one node. Each file of this folder adds the methods for one subject.
@@ -46,6 +51,9 @@ pub(super) struct Front<E: Env> {
     /// This node, as its options describe it.
     pub(super) own: KafkaController,
     pub(super) observers: Observers<E>,
+    pub(super) voters: Voters<E>,
+    pub(super) strays: Strays<rt::Instant<E>>,
+    pub(super) archive: Archive<E>,
     pub(super) snapshots: Snapshots<E>,
     pub(super) buckets: Buckets<E>,
     /// One permit for each password that may be checked at the same time.
@@ -69,6 +77,9 @@ impl<E: Env> Front<E> {
         });
         let hashing = Semaphore::new(1);
         Self {
+            archive: Archive::of(service.node()),
+            voters: Voters::default(),
+            strays: Strays::default(),
             service,
             options,
             own,

@@ -12,8 +12,8 @@ use crate::kraft::service::{Node, View};
 /// The leader that brokers should know.
 pub(super) struct Leadership<E: Env> {
     pub(super) view: View<E>,
-    /// The Raft term. Without a leader, it is the term of the last applied entry. A candidate's term
-    /// may never get a leader, and a broker does not return to an earlier epoch.
+    /// The epoch of the leader's term. Without a leader, that of the last applied entry. A
+    /// candidate's term may never get a leader, and a broker does not return to an earlier epoch.
     pub(super) epoch: i32,
     /// `None` also if the leader's listener is unknown, because that would stop a broker.
     pub(super) leader: Option<KafkaController>,
@@ -28,11 +28,21 @@ impl<E: Env> Leadership<E> {
         let led = node.leading_term();
         let view = node.image()?;
         let known = led.map(|term| (node.id(), term)).or_else(|| node.known_leader());
-        let term = known.map(|(_, term)| term).or(view.last_applied().map(|last| last.term))?;
-        let epoch = i32::try_from(term).ok()?;
+        let (kafka, applied) = (view.state.kafka()?, view.last_applied()?.term);
+        // An earlier term may have raised the epoch again, in an entry that this node lacks. The
+        // epoch that this node computes for a later term could then belong to another leader.
+        let known = known
+            .filter(|(_, term)| *term == applied || (*term > applied && !kafka.epochs.is_raised()));
+        let epoch = kafka.epochs.of_term(known.map_or(applied, |(_, term)| term))?;
         let is_leader = |it: &&KafkaController| known.is_some_and(|(id, _)| id == it.node);
-        let leader = view.state.kafka()?.controllers().find(is_leader).cloned();
+        let leader = kafka.controllers().find(is_leader).cloned();
         Some(Self { epoch, is_own: led.is_some() && leader.is_some(), leader, view })
+    }
+
+    /// The epoch of the record at `offset`. `None` if it is forgotten.
+    pub(super) fn epoch_at(&self, offset: u64) -> Option<i32> {
+        let epochs = &self.view.state.kafka()?.epochs;
+        if epochs.are_kept() { epochs.at(offset) } else { Some(self.epoch) }
     }
 
     pub(super) fn current(&self) -> Leader {

@@ -15,6 +15,8 @@
 //! | `chores` | no-ops, and the removal of expired tokens |
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `mutations`, `observers`, `snapshots` | the state that all connections share |
+//! | `archive` | the records on the disk |
+//! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
 //! | `protocol` | the bytes |
 
@@ -31,6 +33,7 @@ use crate::server::run_router;
 use crate::transport::TlsMode;
 
 mod acls;
+mod archive;
 mod authorizer;
 mod brokers;
 mod chores;
@@ -63,8 +66,10 @@ mod rights;
 mod server;
 mod session;
 mod snapshots;
+mod strays;
 mod tokens;
 mod topics;
+mod voters;
 
 pub use self::authorizer::Authorizer;
 use self::front::Front;

@@ -17,8 +17,17 @@ pub(super) fn wall_clock_ms(env: &impl Env) -> i64 {
     i64::try_from(env.wall_clock().as_millis()).unwrap_or(i64::MAX)
 }
 
-/// The observers by id, each with the time of its last fetch.
-pub(super) struct Observers<E: Env>(Mutex<BTreeMap<i32, (QuorumReplica, rt::Instant<E>)>>);
+struct Observer<I> {
+    replica: QuorumReplica,
+    /// The time of its last fetch, and the end of the log at that time.
+    seen: I,
+    end: i64,
+    /// The first time that no archive had an answer for its present offset.
+    waits_since: Option<I>,
+}
+
+/// The observers by id.
+pub(super) struct Observers<E: Env>(Mutex<BTreeMap<i32, Observer<rt::Instant<E>>>>);
 
 impl<E: Env> Default for Observers<E> {
     fn default() -> Self {
@@ -33,20 +42,34 @@ impl<E: Env> Observers<E> {
             return;
         }
         let (mut observers, fetched_ms) = (self.0.lock(), wall_clock_ms(env));
-        let before = observers.remove(&id).map_or(-1, |(before, _)| before.caught_up_ms);
+        let before = observers.remove(&id);
         if observers.len() == OBSERVERS_MAX {
             observers.pop_last();
         }
-        let caught_up_ms = if asked.offset >= end { fetched_ms } else { before };
+        let caught_up_ms = match &before {
+            _ if asked.offset >= end => fetched_ms,
+            // During writes, an observer only ever reaches an earlier end of the log.
+            Some(before) if asked.offset >= before.end => before.replica.fetched_ms,
+            Some(before) => before.replica.caught_up_ms,
+            None => -1,
+        };
+        let waits_since =
+            before.filter(|it| it.replica.end_offset == asked.offset).and_then(|it| it.waits_since);
         let (directory, end_offset) = (asked.directory, asked.offset);
         let replica = QuorumReplica { id, directory, end_offset, fetched_ms, caught_up_ms };
-        observers.insert(id, (replica, rt::now::<E>()));
+        observers.insert(id, Observer { replica, seen: rt::now::<E>(), end, waits_since });
+    }
+
+    /// The time since the first call for the present offset of `id`. Unlimited for an unknown one.
+    pub(super) fn waited(&self, id: i32) -> Duration {
+        let (mut observers, now) = (self.0.lock(), rt::now::<E>());
+        observers.get_mut(&id).map_or(Duration::MAX, |it| now - *it.waits_since.get_or_insert(now))
     }
 
     /// The observers that have fetched recently.
     pub(super) fn recent(&self) -> Vec<QuorumReplica> {
         let mut observers = self.0.lock();
-        observers.retain(|_, (_, seen)| rt::now::<E>() - *seen < OBSERVER_LIMIT);
-        observers.values().map(|(replica, _)| replica.clone()).collect()
+        observers.retain(|_, it| rt::now::<E>() - it.seen < OBSERVER_LIMIT);
+        observers.values().map(|it| it.replica.clone()).collect()
     }
 }

@@ -16,13 +16,19 @@ const INTERVAL: Duration = Duration::from_millis(250);
 /// The same while the node starts, because brokers wait for its announcement.
 const FIRST_INTERVAL: Duration = Duration::from_millis(20);
 
+/// A leader with a listener announces it within this time, even on a slow disk.
+const ANNOUNCEMENT_LIMIT: Duration = Duration::from_secs(5);
+
 impl<E: Env> Front<E> {
     /// Runs until the cluster refuses this node's settings, and returns the reason.
     pub(super) async fn attend(&self) -> String {
         let (node, mut pause) = (self.service.node(), FIRST_INTERVAL);
+        let mut reachable = rt::now::<E>();
         loop {
             rt::sleep::<E>(pause).await;
             self.snapshots.forget_idle();
+            self.voters.look(node);
+            self.watch_leader(&mut reachable);
             let Some(view) = node.image().filter(|_| node.is_ready()) else { continue };
             let change = match view.state.kafka() {
                 Some(kafka) => match self
@@ -58,6 +64,22 @@ impl<E: Env> Front<E> {
         }
     }
 
+    /// Warns of a leader without a listener. `reachable` is the last time that there was none such.
+    fn watch_leader(&self, reachable: &mut rt::Instant<E>) {
+        let (node, now) = (self.service.node(), rt::now::<E>());
+        let is_unknown = node.is_ready() && self.leadership().is_some_and(|it| it.leader.is_none());
+        match node.known_leader().filter(|_| is_unknown) {
+            None => *reachable = now,
+            Some(_) if now - *reachable < ANNOUNCEMENT_LIMIT => {}
+            Some((leader, _)) => {
+                let text = format_args!(
+                    "brokers cannot reach the leader; start node {leader} with --kafka"
+                );
+                self.warn(Trouble::Leader, text);
+            }
+        }
+    }
+
     /// The change that turns Kafka mode on, if a node may do that by itself.
     fn first_change(&self, state: &State) -> Option<KafkaChange> {
         if !state.is_unused() || state.kafka_obstacles().next().is_some() {
@@ -76,11 +98,6 @@ impl<E: Env> Front<E> {
         }
         let status = self.service.node().status();
         let leader = status.leader?;
-        if kafka.controllers().all(|known| known.node != leader) {
-            let text =
-                format_args!("brokers cannot reach the leader; start node {leader} with --kafka");
-            self.warn(Trouble::Leader, text);
-        }
         let mut nodes = kafka.controllers().map(|known| known.node);
         let left = nodes.find(|node| status.nodes.iter().all(|member| member.id != *node));
         left.filter(|_| leader == status.node).map(KafkaChange::Retire)

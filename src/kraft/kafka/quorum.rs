@@ -1,6 +1,8 @@
 //! The requests that describe the controllers: `ApiVersions`, `DescribeCluster` and
 //! `DescribeQuorum`.
 
+use std::time::Duration;
+
 use super::fault::Fault;
 use super::front::Front;
 use super::leadership::Leadership;
@@ -15,8 +17,11 @@ use super::protocol::security::acl;
 use super::protocol::{APIS, METADATA_TOPIC, code};
 use super::render;
 use super::session::Call;
-use crate::env::Env;
+use crate::env::{Env, rt};
 use crate::kraft::metadata::{KafkaMode, METADATA_VERSION};
+
+/// Longest wait of `DescribeQuorum` for the times of healthy followers, at a new leader.
+const FIRST_LOOK_LIMIT: Duration = Duration::from_millis(100);
 
 /// The `endpoint_type` of brokers, and that of controllers.
 const ENDPOINT_TYPES: [i8; 2] = [1, 2];
@@ -106,7 +111,6 @@ impl<E: Env> Front<E> {
         })
     }
 
-    #[expect(clippy::unused_async, reason = "every handler has this signature")]
     pub(super) async fn describe_quorum(
         &self,
         request: DescribeQuorumRequest,
@@ -119,6 +123,7 @@ impl<E: Env> Front<E> {
                 ..Default::default()
             };
         }
+        rt::timeout::<E, _>(FIRST_LOOK_LIMIT, self.voters.learn(self.service.node())).await;
         let now = self.leadership().filter(|now| now.is_own);
         let describe = |name: &str, index: i32| match &now {
             _ if name != METADATA_TOPIC || index != 0 => {
@@ -142,6 +147,7 @@ impl<E: Env> Front<E> {
             QuorumNode { id: int(controller.id), listeners: vec![render::endpoint(controller)] }
         });
         DescribeQuorumResponse {
+            message: Some(String::new()),
             topics: topics.collect(),
             nodes: nodes.collect(),
             ..Default::default()
@@ -155,22 +161,29 @@ impl<E: Env> Front<E> {
             (long(now.view.state.next_offset()), self.service.node().status().nodes);
         let applied = now.view.last_applied().map_or(0, |last| last.index);
         let (leader_id, leader_epoch) = (now.current().id, now.epoch);
-        let mut quorum =
-            Quorum { leader_id, leader_epoch, high_watermark: end, ..Quorum::default() };
+        let mut quorum = Quorum {
+            leader_id,
+            leader_epoch,
+            high_watermark: end,
+            message: Some(String::new()),
+            ..Quorum::default()
+        };
+        let all = self.voters.look(self.service.node());
+        let (instant, wall) = (rt::now::<E>(), wall_clock_ms(self.service.node().env()));
+        let millis = |at: Option<rt::Instant<E>>| {
+            let age = at.and_then(|at| i64::try_from((instant - at).as_millis()).ok());
+            age.map_or(-1, |age| wall - age)
+        };
         for controller in now.view.state.kafka().into_iter().flat_map(KafkaMode::controllers) {
             let Some(member) = members.iter().find(|it| it.id == controller.node) else { continue };
             let lag = member.matched.map(|matched| long(applied.saturating_sub(matched)));
-            let fetched_ms = if member.unreachable.is_none() {
-                wall_clock_ms(self.service.node().env())
-            } else {
-                -1
-            };
+            let progress = all.get(&member.id);
             let replica = QuorumReplica {
                 id: int(controller.id),
                 directory: render::directory(controller),
                 end_offset: lag.map_or(-1, |lag| end - lag),
-                fetched_ms,
-                caught_up_ms: if lag == Some(0) { fetched_ms } else { -1 },
+                fetched_ms: millis(progress.and_then(|it| it.answered)),
+                caught_up_ms: millis(progress.and_then(|it| it.current)),
             };
             if member.voter { &mut quorum.voters } else { &mut quorum.observers }.push(replica);
         }

@@ -48,7 +48,7 @@ impl<E: Env> Snapshots<E> {
     pub(super) fn offer(&self, now: &Leadership<E>) -> SnapshotId {
         let (mut all, state) = (self.0.lock(), &now.view.state);
         if let Some((last, used)) = all.last_mut()
-            && last.id.epoch == now.epoch
+            && Some(last.id.epoch) == now.epoch_at(last.state.next_offset().get() - 1)
             && state.kafka_records_from(last.state.next_offset()).is_some()
         {
             *used = rt::now::<E>();
@@ -57,7 +57,8 @@ impl<E: Env> Snapshots<E> {
         if all.len() == SNAPSHOTS_MAX {
             all.remove(0);
         }
-        let id = SnapshotId { end_offset: long(state.next_offset()), epoch: now.epoch };
+        let epoch = now.epoch_at(state.next_offset().get() - 1).unwrap_or(now.epoch);
+        let id = SnapshotId { end_offset: long(state.next_offset()), epoch };
         let snapshot =
             Snapshot { id: id.clone(), state: State::clone(state), bytes: OnceCell::new() };
         all.push((Arc::new(snapshot), rt::now::<E>()));

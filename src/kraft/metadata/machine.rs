@@ -119,7 +119,10 @@ impl Extension<State> for KafkaChange {
             | Self::CreateToken(_)
             | Self::AlterToken { .. }
             | Self::SweepTokens { .. }
-            | Self::Idle => 3,
+            | Self::Idle
+            | Self::RaiseEpoch
+            | Self::NoteSnapshot(_)
+            | Self::NoteSilences(_) => 3,
         }
     }
 
@@ -175,10 +178,19 @@ impl Machine for State {
         {
             kafka.guarded_since.get_or_insert(now);
         }
+        // Brokers got the earlier records in this term at the latest.
+        if self.kafka().is_some_and(|kafka| !kafka.epochs.are_kept()) {
+            self.note_epoch(0);
+        }
+    }
+
+    fn note_command_term(&mut self, term: u64) {
+        self.term = term;
     }
 
     fn resume_after_loss(&mut self, now: Timestamp) {
         self.skip_offsets(now);
+        self.forget_silences();
         self.resume_kafka(now);
     }
 

@@ -89,7 +89,7 @@ pub use self::command::{
     Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
     RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
-use self::command::{Founding, Op, Order};
+use self::command::{Founding, Note, Op, Order};
 #[cfg(feature = "inspect")]
 pub use self::command::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
 #[cfg(not(feature = "inspect"))]

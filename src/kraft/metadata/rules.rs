@@ -45,6 +45,10 @@ pub(super) enum Rule {
     AwaitedBrokers,
     /// Chosen producer ids cannot make a block skip the free ids.
     NearestBlock,
+    /// Each offset of Kafka mode keeps the epoch that wrote it.
+    KeptEpochs,
+    /// A leader can raise its epoch, and leave notes about brokers for later leaders.
+    LeaderNotes,
 }
 
 impl Rule {
@@ -66,7 +70,9 @@ impl Rule {
             | Self::PlainCounts
             | Self::LostDirectories
             | Self::AwaitedBrokers
-            | Self::NearestBlock => 3,
+            | Self::NearestBlock
+            | Self::KeptEpochs
+            | Self::LeaderNotes => 3,
         }
     }
 }

@@ -176,6 +176,7 @@ impl State {
             | Op::AlterToken { .. }
             | Op::SweepTokens(_)
             | Op::Idle
+            | Op::Note(_)
             | Op::Enable(_)
             | Op::Announce(_)
             | Op::Retire(_)

@@ -13,7 +13,7 @@ use crate::machine::Machine;
 use crate::machine::command::encode_command;
 use crate::node::error::{ProposeError, ReadError};
 use crate::node::member::Member;
-use crate::node::propose::{AttemptResult, output};
+use crate::node::propose::{AttemptResult, Encoder, output};
 use crate::node::service::LeaderService;
 use crate::node::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::node::{Node, NodeParts, REQUEST_DEADLINE};
@@ -65,11 +65,31 @@ impl<E: Env, M: Machine> Node<E, M> {
         command: &M::Command,
         limit: Duration,
     ) -> Result<M::Output, ProposeError> {
+        self.submit_in(term, &|active| encode_command::<M>(command, active), limit).await
+    }
+
+    /// Like [`propose_in`](Self::propose_in), for an extension.
+    #[cfg(feature = "metadata")]
+    pub(crate) async fn propose_extension_in(
+        &self,
+        term: Term,
+        extension: &(impl crate::machine::Extension<M> + serde::Serialize),
+        limit: Duration,
+    ) -> Result<M::Output, ProposeError> {
+        let encoder = |active| crate::machine::command::encode_extension(extension, active);
+        self.submit_in(term, &encoder, limit).await
+    }
+
+    async fn submit_in(
+        &self,
+        term: Term,
+        encoder: Encoder<'_>,
+        limit: Duration,
+    ) -> Result<M::Output, ProposeError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::NoLeader)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
-        let encoder = |active| encode_command::<M>(command, active);
-        let command = member.encode(&encoder, rt::now::<E>() + limit).await?;
+        let command = member.encode(encoder, rt::now::<E>() + limit).await?;
         if member.leading_term() != Some(term) {
             return Err(ProposeError::NoLeader);
         }
@@ -116,6 +136,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             setup: Arc::clone(&self.setup),
             member: OnceLock::from(self.clone()),
             service: Arc::clone(&self.service),
+            companion: OnceLock::new(),
             // A service proposes and reads. It serves neither metrics nor routes.
             sources: crate::node::metrics::Sources::default(),
             #[cfg(feature = "http")]
@@ -148,6 +169,9 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Answers a request that another node has forwarded to this leader's service.
     pub(in crate::node) async fn answer_for_service(&self, request: Bytes) -> Response<E> {
+        if let Some(answer) = self.answer_for_companion(&request).await {
+            return answer;
+        }
         match self.answer_service(request).await {
             Some(answer) => Response::Service(answer),
             None => Response::NotLeader(self.leader()),

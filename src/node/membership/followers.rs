@@ -7,6 +7,14 @@ use crate::machine::Machine;
 use crate::node::member::Member;
 use crate::raft::NodeId;
 
+#[cfg(feature = "kafka")]
+impl<E: Env, M: Machine> crate::node::Node<E, M> {
+    /// See [`Member::answered`].
+    pub(crate) fn answered(&self, node: NodeId) -> Option<rt::Instant<E>> {
+        self.member()?.answered(node)
+    }
+}
+
 impl<E: Env, M: Machine> Member<E, M> {
     /// The send time of this leader's latest request that `node` has answered.
     pub(super) fn answered(&self, node: NodeId) -> Option<rt::Instant<E>> {

@@ -1,6 +1,7 @@
 //! Takes a snapshot.
 
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use openraft::RaftSnapshotBuilder;
@@ -10,6 +11,7 @@ use super::AppliedState;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::raft::any_machine::NodeSnapshot;
+use crate::raft::companion::Companion;
 use crate::raft::database::{Rows, SnapshotData, SnapshotStore};
 use crate::raft::timings::Timings;
 use crate::raft::types::{Membership, SnapshotMeta, TypeConfig};
@@ -20,6 +22,7 @@ pub struct SnapshotBuilder<E: Env, M> {
     pub(super) current: AppliedState<rt::Instant<E>, M>,
     /// The snapshot in format 1, if commands of that format may follow.
     pub(super) former: Option<Vec<u8>>,
+    pub(super) companion: Option<Arc<dyn Companion<M>>>,
     pub(super) timings: Timings,
 }
 
@@ -39,6 +42,9 @@ impl<E: Env, M: Machine> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<
             Some(bytes) => rows.push_all(&bytes),
         };
         let begun = rt::now::<E>();
+        if let Some(companion) = self.companion.clone() {
+            companion.sync().await?;
+        }
         self.snapshots.save(&meta, encode).await?;
         self.timings.snapshot.record(rt::now::<E>() - begun);
         let saved = self.snapshots.find().await?;

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use super::any_machine::NodeSnapshot;
 use super::breach::{Breach, Breaches};
 use super::cluster_clock::ClusterClock;
+use super::companion::Companion;
 use super::config::SNAPSHOT_LOG_BYTES;
 use super::counter::Counter;
 use super::database::{SnapshotData, SnapshotStore};
@@ -120,6 +121,7 @@ pub struct StateMachine<E: Env, M: Machine> {
     /// The number of bytes in `appended` when the latest snapshot was begun.
     snapshotted_bytes: u64,
     due: watch::Sender<()>,
+    companion: Option<Arc<dyn Companion<M>>>,
     timings: Timings,
 }
 
@@ -162,6 +164,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
             appended,
             snapshotted_bytes: 0,
             due,
+            companion: None,
             timings: Timings::default(),
         };
         (machine, applied_states, snapshot_due)
@@ -170,6 +173,20 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     /// This state machine, with its measurements going to `timings`.
     pub(crate) fn measured(self, timings: Timings) -> Self {
         Self { timings, ..self }
+    }
+
+    /// This state machine, with a companion that sees every applied entry.
+    pub(crate) fn accompanied(self, companion: Option<Arc<dyn Companion<M>>>) -> Self {
+        Self { companion, ..self }
+    }
+
+    async fn inform_companion(&self) -> io::Result<()> {
+        if let Some(companion) = &self.companion
+            && self.current.read(|current| Arc::clone(companion).applied(&current.state))?
+        {
+            Arc::clone(companion).sync().await?;
+        }
+        Ok(())
     }
 
     /// Receives the reason if this program cannot read an entry or a snapshot.
@@ -282,6 +299,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 self.current
                     .read(|current| self.observe(Step::Applied(&entry, &reply, &current.state)));
             }
+            self.inform_companion().await?;
             if let Some(responder) = responder {
                 answers.push((responder, reply));
             }
@@ -307,7 +325,8 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         self.observe(Step::SnapshotBegun(current.applied));
         self.note_snapshot();
         let (snapshots, timings) = (self.snapshots.clone(), self.timings.clone());
-        SnapshotBuilder { snapshots, current, former: self.former.encode(), timings }
+        let companion = self.companion.clone();
+        SnapshotBuilder { snapshots, current, former: self.former.encode(), companion, timings }
     }
 
     async fn install_snapshot(
@@ -326,6 +345,9 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
             return Err(io::Error::other(breach));
         }
         self.timings.snapshot_bytes.store(data.len() as u64, Ordering::Relaxed);
+        if let Some(companion) = self.companion.clone().filter(|_| self.next() > 0) {
+            companion.sync().await?;
+        }
         self.snapshots.save(meta, move |rows| rows.push_all(&data)).await?;
         let (is_starting, clock) = self.current.read(|old| (old.applied.is_none(), old.clock));
         let membership = Arc::new(meta.last_membership.clone());
@@ -338,6 +360,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
             self.snapshotted_bytes = 0;
         }
         self.current.read(|current| self.observe(Step::Installed(meta, &current.state)));
+        self.inform_companion().await?;
         self.publish();
         Ok(())
     }

@@ -6,6 +6,7 @@
 //! 3. A broker completes a controlled shutdown (`check_departure`).
 //! 4. The nodes' clocks jump, their leader dies, and no live broker is fenced (`check_succession`).
 //! 5. A broker dies or is cut off, and its partitions get other leaders in time (`check_death`).
+//!    In half of the runs, no leader of the nodes lasts for a session meanwhile.
 //!    The answers about health and moves then fit the state (`overview`).
 //! 6. In some runs: the broker returns, and leads its partitions again (`check_balance`).
 
@@ -372,7 +373,14 @@ async fn check_death(fleet: &Fleet) -> Checked {
         let none = || format!("broker {id} is silent, and not fenced");
         (!fenced.is_empty()).then_some(fenced).ok_or_else(none)
     };
-    let fenced = fleet.cluster.wait_for(SESSION + FENCING_MAX, is_fenced).await?;
+    let is_counted =
+        fleet.cluster.latest_state().is_some_and(|it| it.active_version().machine >= 3);
+    let is_restless = is_counted && world.draw().is_multiple_of(2);
+    let fenced = if is_restless {
+        under_short_terms(fleet, is_fenced).await?
+    } else {
+        fleet.cluster.wait_for(SESSION + FENCING_MAX, is_fenced).await?
+    };
     let took = rt::now::<SimEnv>() - silent;
     if fenced != [id] {
         let what =
@@ -393,7 +401,28 @@ async fn check_death(fleet: &Fleet) -> Checked {
         }
     }
     fleet.cluster.world().net().heal();
+    if is_restless {
+        fleet.cluster.settle_under_load(fleet.cluster.size()).await?;
+    }
     Ok(())
+}
+
+/// Waits for `look` during three terms. Each leader dies after two thirds of a session.
+async fn under_short_terms<T>(
+    fleet: &Fleet,
+    look: impl Fn() -> Result<T, String>,
+) -> Result<T, Violation> {
+    let term = SESSION * 2 / 3;
+    for _ in 0..2 {
+        if let Ok(found) = fleet.cluster.wait_for(term, &look).await {
+            return Ok(found);
+        }
+        let leader = fleet.cluster.wait_for_leader().await?;
+        fleet.cluster.kill(leader);
+        fleet.cluster.wait_for_leader().await?;
+        fleet.cluster.start(leader);
+    }
+    fleet.cluster.wait_for(term, look).await
 }
 
 #[cfg(test)]

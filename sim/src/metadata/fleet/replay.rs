@@ -5,8 +5,8 @@
 //! would diverge from the cluster.
 
 use yakt::codec::encode_versioned;
-use yakt::machine::{Machine, Snapshot};
-use yakt::metadata::State;
+use yakt::machine::{Extension, Machine, Snapshot};
+use yakt::metadata::{Incarnation, KafkaChange, State};
 
 use crate::metadata::Metadata;
 
@@ -52,7 +52,13 @@ impl ReplayCheck {
     }
 }
 
+/// The snapshot of `state` without the silences that leaders have noted for each other.
 fn bytes(state: &State) -> Vec<u8> {
+    let brokers = state.brokers().map(|it| &it.fields);
+    let cleared = brokers
+        .map(|it| (Incarnation { broker_id: it.broker_id, broker_epoch: it.broker_epoch }, 0));
+    let (mut state, now) = (state.clone(), state.last_change());
+    KafkaChange::NoteSilences(cleared.collect()).begin(&mut state, now);
     encode_versioned(&state.written())
 }
 

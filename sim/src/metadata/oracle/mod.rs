@@ -105,6 +105,8 @@ impl Oracle {
         let change = proposal.0.decode::<State>().map_err(|error| error.to_string())?;
         let command = Command { clock: proposal.0.clock, key: proposal.0.key.clone(), change };
         let output = match applied.output::<State>().map_err(|error| error.to_string())? {
+            // A note of silences must change as little as a tick.
+            Some(Ok(_)) if command.change.is_none() => Ok(None),
             Some(Ok(record)) => Ok(Some(json!(record))),
             Some(Err(rejection)) => Err(rejection.code.as_str()),
             None if applied.outcome == Outcome::KeyReused => Err("idempotency_key_reused"),

@@ -1,5 +1,8 @@
 //! Record batches of version 2, without compression, timestamps of records, and headers.
 
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
 use super::records::LogRecord;
 use super::wire::{Field, Form, Malformed, Reader, Writer};
 
@@ -22,6 +25,22 @@ const CONTROL: i16 = 0x20;
 
 /// A batch takes no further record from this size on. Brokers accept 8 MiB.
 const BATCH_BYTES: usize = 4 << 20;
+
+/// A record in Kafka's bytes, outside of a batch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EncodedRecord {
+    /// The type, if it is a control record.
+    pub(crate) control: Option<i16>,
+    pub(crate) value: Bytes,
+}
+
+impl EncodedRecord {
+    pub(crate) fn of(record: &LogRecord) -> Self {
+        let mut value = Vec::new();
+        record.write_value(&mut value);
+        Self { control: record.control_type(), value: value.into() }
+    }
+}
 
 /// Writes records with consecutive offsets as batches.
 #[derive(Debug)]
@@ -65,7 +84,30 @@ impl BatchWriter {
 
     /// Appends a record. A batch has the timestamp of its last record.
     pub fn push(&mut self, record: &LogRecord, timestamp_ms: i64) {
-        let control = record.control_type();
+        self.push_with(record.control_type(), timestamp_ms, |value| record.write_value(value));
+    }
+
+    /// Like [`push`](Self::push), for a record that was encoded earlier.
+    pub(crate) fn push_encoded(&mut self, record: &EncodedRecord, timestamp_ms: i64) {
+        self.push_with(record.control, timestamp_ms, |value| {
+            value.extend_from_slice(&record.value)
+        });
+    }
+
+    /// Gives the following records this epoch.
+    pub(crate) fn enter_epoch(&mut self, epoch: i32) {
+        if epoch != self.epoch {
+            self.close();
+            self.epoch = epoch;
+        }
+    }
+
+    fn push_with(
+        &mut self,
+        control: Option<i16>,
+        timestamp_ms: i64,
+        write_value: impl FnOnce(&mut Vec<u8>),
+    ) {
         if control.is_some() != self.is_control || self.bytes.len() - self.start.1 >= BATCH_BYTES {
             self.close();
         }
@@ -75,7 +117,7 @@ impl BatchWriter {
         (self.is_control, self.timestamp_ms) = (control.is_some(), timestamp_ms);
         let Self { scratch, value, bytes, .. } = self;
         value.clear();
-        record.write_value(value);
+        write_value(value);
         scratch.clear();
         // No attributes, and the timestamp of the batch.
         scratch.extend([0, 0]);

@@ -72,6 +72,13 @@ pub enum KafkaChange {
     SweepTokens { now_ms: i64 },
     /// Takes one offset, and changes no object. Version 3.
     Idle,
+    /// Gives the leader a new epoch in its present term. Version 3.
+    RaiseEpoch,
+    /// Notes that this running incarnation gets a snapshot in place of records. Version 3.
+    NoteSnapshot(Uuid),
+    /// Notes for how many milliseconds brokers were silent. 0 clears a note. This change also works
+    /// outside Kafka mode. Version 3.
+    NoteSilences(Vec<(Incarnation, u32)>),
 }
 
 /// The milliseconds for which a delegation token is to last.

@@ -17,7 +17,7 @@ mod topic;
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::kafka::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
-pub(crate) use self::op::{Founding, Op, Order};
+pub(crate) use self::op::{Founding, Note, Op, Order};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,
     ReassignPartition,

@@ -75,6 +75,15 @@ pub(crate) enum Op<'a> {
     },
     SweepTokens(i64),
     Idle,
+    Note(Note),
+}
+
+/// A change that only leaders read. It writes no entry.
+#[derive(Debug)]
+pub(crate) enum Note {
+    RaiseEpoch,
+    Snapshot(Uuid),
+    Silences(Vec<(Incarnation, u32)>),
 }
 
 /// The start of Kafka mode.
@@ -153,6 +162,9 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             }
             KafkaChange::SweepTokens { now_ms } => Op::SweepTokens(*now_ms),
             KafkaChange::Idle => Op::Idle,
+            KafkaChange::RaiseEpoch => Op::Note(Note::RaiseEpoch),
+            KafkaChange::NoteSnapshot(uuid) => Op::Note(Note::Snapshot(*uuid)),
+            KafkaChange::NoteSilences(all) => Op::Note(Note::Silences(all.clone())),
         };
         Self { op, is_for_kafka: true }
     }

@@ -16,7 +16,7 @@
 use std::collections::VecDeque;
 
 use super::state::{Entry, State};
-use super::{Op, Order, Rejection, Timestamp};
+use super::{Note, Op, Order, Rejection, Timestamp};
 
 mod brokers;
 mod configs;
@@ -119,7 +119,7 @@ pub(super) fn decide(
 ) -> Result<Decision, Rejection> {
     let decider = Decider { state, now };
     match &order {
-        Order { op: Op::Enable(_), .. } => {}
+        Order { op: Op::Enable(_) | Op::Note(Note::Silences(_)), .. } => {}
         Order { is_for_kafka: true, .. } => _ = decider.kafka()?,
         Order { op, .. } if state.kafka.is_some() => decider.check_harmless(op)?,
         _ => {}
@@ -179,6 +179,7 @@ impl Decider<'_> {
                 self.alter_token(id, caller, now_ms, change)
             }
             Op::SweepTokens(now_ms) => self.sweep_tokens(now_ms),
+            Op::Note(note) => Ok(Decision { answer: None, steps: [Step::Note(note)].into() }),
             Op::Idle => Ok(Decision::record(Entry::Idle)),
         }
     }

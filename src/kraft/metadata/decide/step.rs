@@ -8,7 +8,7 @@ use super::Decider;
 use super::placement::Placement;
 
 use crate::kraft::metadata::state::{Entry, Row, Slot, Slots, State, TopicNumber};
-use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, Uuid};
+use crate::kraft::metadata::{BrokerId, Note, PartitionId, Timestamp, Uuid};
 
 /// Examining this many partitions takes about as long as changing one.
 const EXAMINED_PER_CHANGE: usize = 16;
@@ -20,19 +20,37 @@ pub(super) enum Step {
     Replay(Entry),
     /// Removes a broker from the ISRs of its partitions, because it stops being active. The next
     /// part begins at `from`.
-    Leave { broker: BrokerId, from: Slot },
+    Leave {
+        broker: BrokerId,
+        from: Slot,
+    },
     /// Changes these partitions.
-    Rows { change: RowChange, slots: vec::IntoIter<Slot> },
+    Rows {
+        change: RowChange,
+        slots: vec::IntoIter<Slot>,
+    },
     /// Increments the epochs of the partitions whose leader may have asked to add an earlier
     /// incarnation of `broker` to the ISR. `rest` contains the slots that are not examined yet.
-    Renew { broker: BrokerId, rest: Slots },
+    Renew {
+        broker: BrokerId,
+        rest: Slots,
+    },
     /// Moves replicas of a broker to these directories.
-    Assign { broker: BrokerId, replicas: vec::IntoIter<(Slot, Uuid)> },
+    Assign {
+        broker: BrokerId,
+        replicas: vec::IntoIter<(Slot, Uuid)>,
+    },
     /// Turns Kafka mode on.
     Enable(String),
+    Note(Note),
     /// Creates partitions of a topic, with consecutive numbers from `next`. Each takes `cost` from
     /// the budget.
-    Create { topic: Uuid, next: PartitionId, placement: Peekable<Placement>, cost: usize },
+    Create {
+        topic: Uuid,
+        next: PartitionId,
+        placement: Peekable<Placement>,
+        cost: usize,
+    },
     /// Removes the partitions of a topic incrementally. Otherwise the `RemoveTopic` record that
     /// follows would remove them all in one call, and block the node.
     Clear(TopicNumber),
@@ -118,6 +136,10 @@ impl Step {
                     );
                 }
                 replicas.len() == 0
+            }
+            Self::Note(note) => {
+                state.take_note(note);
+                true
             }
             Self::Enable(cluster_id) => {
                 state.enable_kafka(now, cluster_id);

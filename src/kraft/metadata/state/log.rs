@@ -4,7 +4,8 @@
 //! digests. The entries of one command, a *batch*, have the same stamp.
 //!
 //! Watchers see only the newest whole batches. A watcher that needs older ones continues with a diff
-//! or a snapshot. In Kafka mode, the log also has room for a change of every partition.
+//! or a snapshot. In Kafka mode, the log also has room for a change of every partition. It always
+//! has the whole latest batch then, because the archive of records copies it from here.
 
 use imbl::OrdMap;
 
@@ -77,11 +78,8 @@ impl Log {
         self.watched = if is_too_long { 0 } else { self.watched + 1 };
         self.fetched = partitions.map_or(0, |partitions| {
             let is_short = buggify!("the log for Kafka's brokers is short");
-            (self.fetched + 1).min(if is_short {
-                FEW_ENTRIES
-            } else {
-                RECORDS_KEPT_MAX + partitions
-            })
+            let max = if is_short { FEW_ENTRIES } else { RECORDS_KEPT_MAX + partitions };
+            (self.fetched + 1).min(max.max(len + 1))
         });
         if self.watched + self.fetched == 0 {
             if self.entries.len() > 0 || !self.removed.is_empty() {
@@ -94,7 +92,9 @@ impl Log {
         if self.watched > RECORDS_KEPT_MAX {
             self.hide_batch();
         }
-        while self.entries.len() > self.watched.max(self.fetched) || self.bytes > KEPT_BYTES_MAX {
+        while self.entries.len() > self.watched.max(self.fetched)
+            || (self.bytes > KEPT_BYTES_MAX && self.entries.len() > len + 1)
+        {
             self.forget_first();
         }
     }

@@ -25,6 +25,7 @@
 //! | `recent` | the changes of the last ten minutes, for diffs |
 //! | `entry`, `log` | the content of an offset, and the latest entries |
 //! | `kafka` | the state for Kafka's brokers |
+//! | `notes` | the observations of earlier leaders |
 //! | `chunked` | a list that is cheap to append to |
 //! | `snapshot`, `invariants` | writing, reading and checking the whole state |
 
@@ -38,6 +39,7 @@ mod entry;
 mod invariants;
 mod kafka;
 mod log;
+mod notes;
 mod partitions;
 mod producers;
 mod recent;
@@ -51,6 +53,7 @@ pub(crate) use self::entry::{Entry, PartitionEntry};
 pub use self::kafka::KafkaMode;
 pub(super) use self::log::Entries;
 use self::log::Log;
+use self::notes::Notes;
 pub use self::partitions::PartitionTroubles;
 pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Row, Slot, Slots};
 pub(super) use self::producers::Producers;
@@ -98,6 +101,9 @@ pub struct State {
     pub(super) kafka: Option<KafkaMode>,
     /// Not part of snapshots and digests.
     pub(super) log: Log,
+    notes: Notes,
+    /// The Raft term of the command that is being applied. Not part of snapshots and digests.
+    pub(super) term: u64,
 }
 
 impl Default for State {
@@ -114,6 +120,8 @@ impl Default for State {
             features: Features::default(),
             kafka: None,
             log: Log::default(),
+            notes: Notes::default(),
+            term: 0,
         }
     }
 }
@@ -160,6 +168,7 @@ impl State {
 
     /// Applies the next entry, which the command with the stamp `now` writes.
     pub(super) fn replay_entry(&mut self, now: Timestamp, mut entry: Entry) {
+        self.note_epoch(self.next_offset.get());
         self.advance(now);
         self.replay_for_kafka(&mut entry);
         match &entry {

@@ -18,7 +18,7 @@ use super::partitions::{
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
 use super::topics::{RemovedTopicEntry, TopicEntry, TopicNumber, Topics};
-use super::{Log, State};
+use super::{Log, Notes, State};
 use crate::codec::{DecodeError, Parts};
 use crate::kraft::metadata::rules::Rules;
 use crate::kraft::metadata::{
@@ -54,6 +54,8 @@ struct Written<'a> {
     losses: Vec<(BrokerId, Timestamp)>,
     #[serde(with = "Since::<3>")]
     eligible: WrittenEligible,
+    #[serde(with = "Since::<3>")]
+    notes: Notes,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
 }
@@ -85,6 +87,8 @@ struct ReadHead {
     losses: Vec<(BrokerId, Timestamp)>,
     #[serde(with = "Since::<3>")]
     eligible: WrittenEligible,
+    #[serde(with = "Since::<3>")]
+    notes: Notes,
     /// The number of slots. The content of each slot follows.
     partitions: u64,
 }
@@ -201,6 +205,7 @@ impl Snapshot for State {
             kafka: self.kafka.as_ref().map(KafkaMode::written),
             losses: self.brokers.losses.clone().into_iter().collect(),
             eligible: self.partitions.written_eligible(),
+            notes: self.notes.clone(),
             partitions: &self.partitions,
         }
     }
@@ -235,6 +240,8 @@ impl Snapshot for State {
             features: Features::restore(head.features),
             kafka: head.kafka.map(KafkaMode::restore),
             log: Log::default(),
+            notes: head.notes,
+            term: 0,
         };
         state.check_last_change(now).map_err(DecodeError::corrupt)?;
         state.check_contents().map_err(DecodeError::corrupt)?;

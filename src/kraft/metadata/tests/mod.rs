@@ -17,6 +17,7 @@ mod kafka;
 mod large;
 mod levels;
 mod losses;
+mod notes;
 mod partitions;
 mod placement;
 mod released;

@@ -42,6 +42,9 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         json(r#"{"AlterToken":["id","User:a",1,{"Renew":1}]}"#),
         KafkaChange::SweepTokens { now_ms: 1 },
         KafkaChange::Idle,
+        KafkaChange::RaiseEpoch,
+        KafkaChange::NoteSnapshot(Uuid::nil()),
+        KafkaChange::NoteSilences(vec![(broker, 1)]),
     ];
     (kafka, vec![])
 }

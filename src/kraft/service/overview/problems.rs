@@ -23,6 +23,7 @@ const KINDS: &[(&str, Search)] = &[
     ("awaited_broker", awaited),
     ("harmful_config", |state| Box::new(state.harmful_configs())),
     ("ignored_acl", |state| Box::new(state.ignored_acls().into_iter())),
+    ("outdated_broker", outdated),
 ];
 
 fn found(state: &State, search: Search) -> impl Iterator<Item = String> {
@@ -57,6 +58,15 @@ pub(in crate::kraft::service) fn awaited_brokers(state: &State) -> impl Iterator
     brokers
         .filter(|broker| state.kafka().is_some_and(|it| broker.broker_epoch < it.first_offset()))
         .map(|broker| broker.broker_id)
+}
+
+fn outdated(state: &State) -> Found<'_> {
+    Box::new(state.brokers_to_restart().map(|id| {
+        format!(
+            "broker {id} missed records while it ran, and may take messages for partitions that it \
+             has lost; restart broker {id}"
+        )
+    }))
 }
 
 fn awaited(state: &State) -> Found<'_> {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use self::directories::{Directories, WrittenDirectories};
 
+use self::epochs::Epochs;
 use self::security::Security;
 use super::{Entry, PartitionEntry, Row, Slot, State};
 use crate::kraft::metadata::record::Controllers;
@@ -21,6 +22,7 @@ use crate::machine::Since;
 
 mod directories;
 
+mod epochs;
 mod resume;
 mod security;
 
@@ -43,6 +45,7 @@ pub struct KafkaMode {
     pub(in crate::kraft::metadata) registered: OrdMap<BrokerId, Arc<RegisteredController>>,
     /// The brokers that have not become active since the last restore or recovery.
     awaited: OrdSet<BrokerId>,
+    pub(crate) epochs: Epochs,
 }
 
 /// The form of a [`KafkaMode`] in a snapshot.
@@ -64,6 +67,8 @@ pub(super) struct WrittenKafkaMode {
     tokens: Vec<Arc<DelegationToken>>,
     #[serde(with = "Since::<3>")]
     awaited: Vec<BrokerId>,
+    #[serde(with = "Since::<3>")]
+    epochs: Epochs,
 }
 
 impl KafkaMode {
@@ -155,6 +160,7 @@ impl KafkaMode {
             cordons: self.cordons.clone().into_iter().collect(),
             registered: self.registered.values().cloned().collect(),
             tokens: self.security.tokens.values().cloned().collect(),
+            epochs: self.epochs.clone(),
             awaited: self.awaited.iter().copied().collect(),
         }
     }
@@ -174,6 +180,7 @@ impl KafkaMode {
             directories: Directories::restore(written.directories),
             cordons: written.cordons.into_iter().collect(),
             registered: written.registered.into_iter().map(|it| (it.id, it)).collect(),
+            epochs: written.epochs,
             awaited: written.awaited.into_iter().collect(),
         }
     }
@@ -203,7 +210,15 @@ impl State {
             cordons: OrdMap::new(),
             registered: OrdMap::new(),
             awaited: OrdSet::new(),
+            epochs: Epochs::default(),
         });
+    }
+
+    /// Gives the offsets from `offset` on the epoch of the present command.
+    pub(in crate::kraft::metadata) fn note_epoch(&mut self, offset: u64) {
+        if let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::KeptEpochs)) {
+            kafka.epochs.note(offset, self.term);
+        }
     }
 
     /// Applies the part of `entry` that only Kafka mode stores, before the other part. New replicas
@@ -299,6 +314,7 @@ impl State {
         if let Some(row) = self.partitions.iter().map(|(_, row)| row).find(is_led_offline) {
             return Err(format!("the leader of {row:?} has lost its directory"));
         }
+        kafka.epochs.check(self.next_offset.get())?;
         kafka.directories.check(&self.partitions)
     }
 }

@@ -1,0 +1,73 @@
+//! The observations that a leader leaves for later leaders. They take no offset, and no reader of
+//! records sees them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::State;
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::{BrokerId, BrokerStatus, Incarnation, Note, RecordOffset, Uuid};
+
+/// Each broker id has at most one note of a kind. A note ends with its incarnation.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Notes {
+    /// The broker epoch, and the milliseconds for which leaders have heard no heartbeat in it.
+    silences: Arc<BTreeMap<BrokerId, (RecordOffset, u32)>>,
+    /// The incarnations that got a snapshot while they ran.
+    outdated: Arc<BTreeMap<BrokerId, Uuid>>,
+}
+
+impl State {
+    /// Whether the active version has the commands for notes.
+    pub(crate) const fn keeps_leader_notes(&self) -> bool {
+        self.rules.has(Rule::LeaderNotes)
+    }
+
+    pub(crate) fn noted_silences(&self) -> impl Iterator<Item = (Incarnation, Duration)> {
+        self.notes.silences.iter().map(|(&broker_id, &(broker_epoch, millis))| {
+            (Incarnation { broker_id, broker_epoch }, Duration::from_millis(millis.into()))
+        })
+    }
+
+    /// The Kafka brokers that got a snapshot of the metadata while they ran. Until its restart, such
+    /// a broker may lead a replica that it has lost.
+    pub fn brokers_to_restart(&self) -> impl Iterator<Item = BrokerId> {
+        self.notes.outdated.values().filter_map(|uuid| {
+            let broker = &self.broker(&(*uuid).into())?.fields;
+            (!broker.is_closed()).then_some(broker.broker_id)
+        })
+    }
+
+    pub(in crate::kraft::metadata) fn take_note(&mut self, note: &Note) {
+        match note {
+            Note::RaiseEpoch => self.kafka.iter_mut().for_each(|kafka| kafka.epochs.raise()),
+            Note::Snapshot(uuid) => {
+                let id = self.brokers.id_of_latest(uuid);
+                Arc::make_mut(&mut self.notes.outdated).extend(id.map(|id| (id, *uuid)));
+            }
+            Note::Silences(silences) => {
+                let all = Arc::make_mut(&mut self.notes.silences);
+                all.extend(
+                    silences.iter().map(|(it, millis)| (it.broker_id, (it.broker_epoch, *millis))),
+                );
+                all.retain(|id, (epoch, millis)| {
+                    let broker = self.brokers.latest(*id).map(|it| &it.fields);
+                    *millis > 0
+                        && broker.is_some_and(|it| {
+                            it.broker_epoch == *epoch
+                                && !it.is_closed()
+                                && it.broker_status != BrokerStatus::Fenced
+                        })
+                });
+            }
+        }
+    }
+
+    /// For a restore or a recovery: the lost commands may have cleared any silence.
+    pub(in crate::kraft::metadata) fn forget_silences(&mut self) {
+        self.notes.silences = Arc::default();
+    }
+}

@@ -1,0 +1,46 @@
+//! Tests of the epochs of Kafka mode, and of the notes of leaders.
+
+use std::time::Duration;
+
+use super::*;
+use crate::kraft::metadata::{KafkaChange, KafkaClusterId};
+use crate::machine::command::encode_extension;
+use crate::machine::{Extension, Proposal, Replicated};
+
+/// Applies `change` in `term`, and continues from a snapshot. Returns the last offset.
+fn write(state: &mut Replicated<State>, term: u64, change: &KafkaChange) -> u64 {
+    state.enter_term(term);
+    let command = Some(encode_extension(change, state.active_version().machine).unwrap());
+    state.apply(&Proposal { clock: Timestamp::ZERO, key: None, command }).unwrap();
+    state.check_invariants().unwrap();
+    *state = Replicated::decode(&state.encode()).unwrap();
+    state.next_offset().get() - 1
+}
+
+#[test]
+fn offsets_keep_their_epochs_from_the_activation_on() {
+    let state = &mut Replicated::<State>::at_version(2);
+    let cluster_id = KafkaClusterId::of(Uuid::from_u128(7));
+    let old = write(state, 2, &KafkaChange::Enable { cluster_id, only_if_unused: true });
+    assert!(!state.kafka().unwrap().epochs.are_kept());
+    state.enter_term(4);
+    state.upgrade(Timestamp::ZERO, 3);
+    let new = write(state, 6, &KafkaChange::Idle);
+    assert_eq!(write(state, 6, &KafkaChange::RaiseEpoch), new);
+    let raised = write(state, 6, &KafkaChange::Idle);
+    let epochs = [old, new, raised].map(|offset| state.kafka().unwrap().epochs.at(offset));
+    assert_eq!(epochs, [4, 6, 6 + (1 << 20)].map(Some));
+}
+
+#[test]
+fn a_noted_silence_ends_when_it_is_cleared_or_restored() {
+    let cluster = Cluster::of(2);
+    let ([one, two], mut state) = ([1, 2].map(|it| cluster.session(it)), cluster.state);
+    let (now, end) = (state.last_change(), state.next_offset());
+    KafkaChange::NoteSilences(vec![(one, 5), (two, 7)]).begin(&mut state, now);
+    KafkaChange::NoteSilences(vec![(one, 0)]).begin(&mut state, now);
+    assert_eq!(Vec::from_iter(state.noted_silences()), [(two, Duration::from_millis(7))]);
+    assert_eq!(state.next_offset(), end);
+    state.resume_after_loss(now);
+    assert_eq!(state.noted_silences().count(), 0);
+}
