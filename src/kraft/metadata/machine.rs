@@ -173,6 +173,7 @@ impl Machine for State {
 
     fn upgrade_to(&mut self, now: Timestamp, version: u32) {
         self.rules = Rules(version);
+        self.await_brokers();
         if self.guards_configs()
             && let Some(kafka) = &mut self.kafka
         {

@@ -178,10 +178,14 @@ fn a_broker_that_registers_a_new_disk_over_http_leaves_the_isr_from_version_3() 
 
 #[test]
 fn the_last_member_of_a_restored_isr_leads_although_unclean_elections_are_allowed() {
-    for level in LEVELS {
+    for (level, version) in [(25, 3), (33, 3), (25, 2)] {
         let mut cluster = Cluster::founded(level, &[1, 2, 3]);
         cluster.set_config("unclean.leader.election.enable", "true");
+        cluster = cluster.at_version(version);
         cluster.restore();
+        if version < 3 {
+            cluster = cluster.at_version(3);
+        }
         for broker in [1, 2] {
             cluster.stop(&[broker]);
             cluster.start(broker, Start::Clean);

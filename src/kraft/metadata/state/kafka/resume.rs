@@ -27,14 +27,24 @@ impl State {
             && self.brokers.latest(broker).is_some_and(|it| !it.fields.is_closed())
     }
 
+    /// Awaits the brokers from before the last restore or recovery, which version 2 may have made.
+    pub(in crate::kraft::metadata) fn await_brokers(&mut self) {
+        let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::AwaitedBrokers))
+        else {
+            return;
+        };
+        let (all, first) = (self.brokers.by_id().values().map(|it| &it.fields), kafka.first_offset);
+        kafka.awaited = all
+            .filter(|it| !it.is_closed() && it.broker_epoch < first)
+            .map(|it| it.broker_id)
+            .collect();
+    }
+
     /// Skips ahead in the counters that brokers have seen. The offsets were skipped already.
     pub(in crate::kraft::metadata) fn resume_kafka(&mut self, now: Timestamp) {
         let Some(kafka) = &mut self.kafka else { return };
         kafka.first_offset = self.next_offset;
-        if self.rules.has(Rule::AwaitedBrokers) {
-            let live = self.brokers.by_id().iter().filter(|(_, it)| !it.fields.is_closed());
-            kafka.awaited = live.map(|(id, _)| *id).collect();
-        }
+        self.await_brokers();
         let seconds = now.micros().saturating_sub(self.last_change.micros()) / 1_000_000;
         let skipped = u32::try_from(EPOCHS_SKIPPED_MIN + seconds).unwrap_or(u32::MAX);
         self.replay(&kraft_version(now).into());
