@@ -3,6 +3,7 @@
 
 Prints the release's format and machine version. FOLDER receives the frames between its nodes, and two
 clusters: `http`, and `kafka` in Kafka mode. Each has made every kind of command twice, and is killed.
+A third cluster adds only frames: those of the commands that a leader makes about troubled brokers.
 
 | name | content |
 |---|---|
@@ -129,6 +130,12 @@ def main():
                 version = record(cluster, folder / name)
             finally:
                 cluster.kill()
+    with tempfile.TemporaryDirectory() as scratch:
+        cluster = Cluster(program, Path(scratch), True, "--kafka-release 4.4")
+        try:
+            kafka_commands.write_notes(cluster)
+        finally:
+            cluster.kill()
     save(folder / "frames.txt", tap.text().encode())
     print(version["format"], version["machine"])
 

@@ -7,11 +7,11 @@ import socket
 import struct
 import uuid
 
-from nodes import HOST, KAFKA, port, send
+from nodes import HOST, KAFKA, port, send, wait_for
 
 NULL = b"\0"
 TOPIC, BROKER, METRICS, GROUP = 2, 4, 16, 32
-FEATURES = ["group", "kraft", "metadata", "share", "streams", "transaction"]
+FEATURES = ["eligible.leader.replicas", "group", "kraft", "metadata", "share", "streams", "transaction"]
 
 
 def pack(kinds, *values):
@@ -48,9 +48,25 @@ def change(key, version, body):
     return answer
 
 
-def fetch(offset):
-    partition = (0, send("/cluster")["term"], pack("qiqi", offset, -1, -1, 1 << 20))
-    return call(1, 17, (0, 0, 1 << 20, NULL, 0, -1, [(pack("qq", 0, 1), [partition])], [], ""))
+def leader_epoch():
+    return struct.unpack_from(">i", call(55, 0, ([("__cluster_metadata", [(0,)])],)), 33)[0]
+
+
+def tagged(body, tag, value):
+    return encode(body)[:-1] + pack("bbb", 1, tag, len(encode(value))) + encode(value)
+
+
+def forward(key, version, body):
+    """Returns the answer in the envelope, without its header."""
+    request = pack("hhih", key, version, 0, -1) + NULL + encode(body)
+    parts = (request, pack("h", 0) + encode(("User", "ANONYMOUS", False)), bytes(4))
+    return bytes_at(change(58, 0, tuple(pack("b", len(it) + 1) + it for it in parts)), 0)[5:]
+
+
+def fetch(offset, broker=-1):
+    partition = (0, leader_epoch(), pack("qiqi", offset, -1, -1, 1 << 20))
+    request = (0, 0, 1 << 20, NULL, 0, -1, [(pack("qq", 0, 1), [partition])], [], "")
+    return call(1, 17, tagged(request, 1, (broker, pack("q", -1))))
 
 
 def bytes_at(answer, start):
@@ -69,8 +85,8 @@ def fetch_log():
 
 
 def fetch_snapshot():
-    end, term = pack("q", next_offset()), send("/cluster")["term"]
-    asked = ("__cluster_metadata", [(0, term, (end, term), pack("q", 0))])
+    # The partition's second tagged field is the id of the snapshot.
+    asked = ("__cluster_metadata", [(0, leader_epoch(), fetch(0)[78:91], pack("q", 0))])
     return bytes_at(call(59, 0, (-1, 1 << 20, [asked])), 62)
 
 
@@ -78,25 +94,32 @@ def directory(broker, number):
     return pack("qq", broker, number)
 
 
+LISTENERS = [("PLAINTEXT", "inner", pack("Hh", 9092, 0)), ("OUTER", "outer", pack("Hh", 9093, 3))]
+LEVELS = [(f"{name}.version", pack("hh", 0, 99)) for name in FEATURES]
+
+
+def start_broker(broker):
+    """Returns its id and its epoch."""
+    rest = (f"rack-{broker % 2}", False, [directory(broker, number) for number in range(3)], pack("q", -1))
+    request = (broker, send("/describe_kafka")["clusterId"], uuid.uuid4().bytes, LISTENERS, LEVELS, *rest)
+    session = pack("i", broker) + change(62, 4, request)[6:14]
+    change(63, 1, (session, pack("q", next_offset() - 1), False, False))
+    return session
+
+
 def write_brokers_and_topics(n):
-    cluster_id, sessions = send("/describe_kafka")["clusterId"], []
-    for broker in (n + 1, n + 2, n + 3, n + 4):
-        listeners = [("PLAINTEXT", "inner", pack("Hh", 9092, 0)), ("OUTER", "outer", pack("Hh", 9093, 3))]
-        features = [(f"{name}.version", pack("hh", 0, 99)) for name in FEATURES]
-        rest = (f"rack-{broker % 2}", False, [directory(broker, number) for number in range(3)], pack("q", -1))
-        epoch = change(62, 4, (broker, cluster_id, uuid.uuid4().bytes, listeners, features, *rest))[6:14]
-        sessions.append(pack("i", broker) + epoch)
-        change(63, 1, (sessions[-1], pack("q", next_offset() - 1), False, False))
+    sessions = [start_broker(n + number) for number in range(1, 5)]
     name, assignments = f"placed-{n}", [(index, [n + 1, n + 2]) for index in range(4)]
-    change(19, 7, ([(name, -1, pack("h", -1), assignments, [("retention.ms", "60000")])], 5000, False))
+    configs = [("retention.ms", "60000"), ("min.insync.replicas", "2")]
+    change(19, 7, ([(name, -1, pack("h", -1), assignments, configs)], 5000, False))
     change(19, 7, ([(f"{it}-{n}", 3, pack("h", 2), [], []) for it in ("spread", "deleted")], 5000, False))
     change(20, 5, ([f"deleted-{n}"], 5000))
     change(37, 3, ([(name, 5, NULL)], 5000, False))
     topic = uuid.UUID(send(f"/get_topic_by_name/{name}")["fields"]["topicUUID"]).bytes
     change(56, 2, (sessions[0], [(topic, [(3, 0, [n + 1], NULL, 0)])]))
     change(73, 0, (sessions[0], [(directory(n + 1, index), [(topic, [(index,)])]) for index in range(3)]))
-    offline = encode([directory(n + 1, 1)])
-    change(63, 1, sessions[0] + pack("q??bbb", next_offset() - 1, False, False, 1, 0, len(offline)) + offline)
+    for session, tag, of in ((sessions[0], 0, n + 1), (sessions[1], 1, n + 2)):
+        change(63, 2, tagged((session, pack("q", next_offset() - 1), False, False), tag, [directory(of, 1)]))
     change(45, 1, (5000, False, [(name, [(0, [n + 1, n + 3])])]))
     change(45, 1, (5000, True, [(name, [(2, [n + 1, n + 2, n + 3])])]))
     change(67, 0, (sessions[0],))
@@ -120,8 +143,8 @@ def write_settings(n):
         (METRICS, f"metrics-{n}", "interval.ms", 1, NULL),
     ]:
         change(44, 1, ([(pack("b", kind), owner, [(name, pack("b", operation), value)])], False))
-    change(33, 2, ([(pack("b", TOPIC), f"placed-{n}", [("segment.ms", "70000")])], False))
-    change(57, 1, (5000, [("metadata.version", pack("hb", 25 + n // 10, 1))], False))
+    change(33, 2, ([(pack("b", TOPIC), f"spread-{n}", [("segment.ms", "70000")])], False))
+    forward(44, 1, ([(pack("b", BROKER), "", [("num.io.threads", NULL, str(n))])], False))
 
 
 def write_security(n):
@@ -144,8 +167,39 @@ def write_security(n):
         change(49, 1, ([(entity, [(name, pack("d", n), removes)])], False))
 
 
+def write_controllers_and_tokens(n):
+    for controller in (n + 8, n + 9):
+        change(70, 0, (controller, uuid.uuid4().bytes, False, LISTENERS, LEVELS))
+    change(94, 0, (n + 9,))
+    for key, period in ((39, 3_600_000), (40, -1)):
+        password = forward(38, 2, ([("User", "bob")], pack("q", -1)))[-70:-5]
+        forward(key, 2, (password, pack("q", period)))
+
+
+def write_notes(cluster):
+    """A broker stops fetching, falls silent, and then needs records that no node has. A token expires."""
+    cluster.start(1, 2)
+    session, first, offset = start_broker(1), leader_epoch(), next_offset()
+    beat = (session, pack("q", offset - 1), False, False)
+    wait_for("a new epoch", lambda: call(63, 1, beat) and leader_epoch() > first)
+    change(44, 1, ([(pack("b", BROKER), "", [("delegation.token.expiry.check.interval.ms", NULL, "1")])], False))
+    forward(38, 2, ([], pack("q", 1)))
+    wait_for("a fencing", lambda: send("/get_broker_by_id/1")["fields"]["brokerStatus"] == "FENCED")
+    for node in (1, 2):
+        send("/cluster/snapshot", {}, node=node)
+    cluster.kill()
+    for file in cluster.folder.glob("*/yakt.records.*"):
+        file.unlink()
+    cluster.start(1, 2)
+    send("/cluster/leader", {"node": 1})
+    wait_for("a snapshot", lambda: fetch(offset, 1) and "outdated_broker" in str(send("/describe_health")))
+
+
 def write_every_command(n):
     """Uses the broker ids from n + 1 on."""
+    levels = [("metadata", 33), ("eligible.leader.replicas", 1), ("share", n // 10)]
+    change(57, 1, (5000, [(f"{name}.version", pack("hb", level, 1)) for name, level in levels], False))
+    write_controllers_and_tokens(n)
     write_brokers_and_topics(n)
     write_settings(n)
     write_security(n)

@@ -91,8 +91,10 @@ class Tap:
 
 
 class Cluster:
-    def __init__(self, program, folder, serves_kafka):
+    def __init__(self, program, folder, serves_kafka, kafka_flags="--kafka-session-timeout 3600000"):
         self.program, self.folder, self.serves_kafka, self.running = program, folder, serves_kafka, {}
+        self.kafka_flags = kafka_flags
+        (folder / "token.key").write_text("example")
 
     def run(self, *args):
         return subprocess.run([self.program, *args], cwd=self.folder, check=True, stdout=subprocess.PIPE).stdout
@@ -105,7 +107,7 @@ class Cluster:
             if node > 1:
                 flags += f" -e 1/{address(1, TAP)}"
             if self.serves_kafka:
-                flags += f" --kafka {address(node, KAFKA)} --kafka-session-timeout 3600000"
+                flags += f" --kafka {address(node, KAFKA)} --kafka-token-secret-file token.key {self.kafka_flags}"
                 flags += " --kafka-authorizer --kafka-super-users User:ANONYMOUS"
             self.running[node] = subprocess.Popen([self.program, *flags.split()], cwd=self.folder)
         self.settle()

@@ -5,10 +5,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
+use yakt::kraft::kafka::protocol::batch::Batch;
 use yakt::kraft::kafka::protocol::quorum::{
     FetchPartition, FetchRequest, FetchSnapshotRequest, FetchTopic, FetchedPartition,
     SnapshotPartition, SnapshotTopic,
 };
+use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
 
 use crate::client::Request;
@@ -59,6 +61,15 @@ fn without_epochs(mut bytes: &[u8]) -> Vec<Vec<u8>> {
         bytes = &bytes[end..];
     }
     batches
+}
+
+/// The records that an idle cluster does not change. From version 3, it writes no-ops.
+fn lasting(bytes: &[u8]) -> Vec<LogRecord> {
+    let batches = Batch::read_all(bytes).expect("batches");
+    let mut records: Vec<_> = batches.into_iter().flat_map(|batch| batch.records).collect();
+    while records.pop_if(|last| matches!(last, LogRecord::NoOp(_))).is_some() {}
+    records.retain(|record| !matches!(record, LogRecord::SnapshotHeader(_)));
+    records
 }
 
 fn fetch(addr: SocketAddr, offset: i64) -> FetchedPartition {
@@ -122,7 +133,11 @@ impl Recording {
 
     fn assert_batches(&self, name: &str, bytes: &[u8]) {
         let old = fs::read(self.cluster.directory.path().join(name)).expect(name);
-        assert_eq!(without_epochs(bytes), without_epochs(&old), "{name}");
+        if self.answers["inspected"]["backup"]["version"]["machine"] == 2 {
+            assert_eq!(without_epochs(bytes), without_epochs(&old), "{name}");
+        } else {
+            assert_eq!(lasting(bytes), lasting(&old), "{name}");
+        }
     }
 }
 
