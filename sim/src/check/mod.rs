@@ -26,7 +26,7 @@ use openraft::{EntryPayload, Membership};
 use yakt::machine::Inspect;
 use yakt::node::ClusterStatus;
 use yakt::raft::observe::{Observer, Step};
-use yakt::raft::{LogEntry, NodeId, Peer, Reply, Term};
+use yakt::raft::{EntryId, LogEntry, NodeId, Peer, Reply, Term};
 use yakt::sync::Mutex;
 
 use self::addresses::AddressCheck;
@@ -84,6 +84,8 @@ struct Seen {
     /// The snapshot work of each node.
     busy: BTreeMap<NodeId, Busy>,
     installs: u64,
+    /// The number of exchanges before the last restore. They are judged already.
+    judged: usize,
     violation: Option<Violation>,
 }
 
@@ -112,6 +114,7 @@ impl Watch {
             upgrades: UpgradeCheck::default(),
             busy: BTreeMap::new(),
             installs: 0,
+            judged: 0,
             violation: None,
         };
         Self {
@@ -398,6 +401,35 @@ impl Watch {
     ///
     /// The first contradiction.
     pub fn judge(
+        &self,
+        exchanges: &[Exchange],
+        state: Option<&dyn Inspect>,
+    ) -> Result<usize, Violation> {
+        let first = self.lock().judged;
+        self.judge_history(&exchanges[first..], state).map_err(|violation| {
+            let exchanges = violation.exchanges.iter().map(|number| first + number).collect();
+            Violation { exchanges, ..violation }
+        })
+    }
+
+    /// Judges the `exchanges` with a lost cluster. Then expects that `founder` begins a new one from
+    /// a backup that ends with `last`.
+    pub(crate) fn restored(
+        &self,
+        exchanges: &[Exchange],
+        founder: NodeId,
+        last: EntryId,
+    ) -> Result<(), Violation> {
+        self.judge(exchanges, None)?;
+        let mut seen = self.lock();
+        seen.judged = exchanges.len();
+        seen.raft = RaftCheck::restored(founder, last);
+        (seen.state, seen.facts, seen.removals, seen.upgrades) = Default::default();
+        Ok(())
+    }
+
+    /// Like [`judge`](Self::judge), for the exchanges since the last restore.
+    fn judge_history(
         &self,
         exchanges: &[Exchange],
         state: Option<&dyn Inspect>,

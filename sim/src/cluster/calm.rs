@@ -8,6 +8,15 @@ use super::Cluster;
 use crate::record::hosts::host;
 
 impl Cluster {
+    /// Whether the disk of node `id` has always worked, and has kept all that was synced.
+    pub(crate) fn has_faultless_disk(&self, id: NodeId) -> bool {
+        let inner = self.lock();
+        [&inner.failing, &inner.exhausted].iter().all(|faults| !faults.0.contains_key(&id))
+            && [&inner.rotten, &inner.relapsed, &inner.replaced]
+                .iter()
+                .all(|nodes| !nodes.contains(&id))
+    }
+
     /// For each running node, the number of times that it has been started.
     #[must_use]
     pub fn lives(&self) -> BTreeMap<NodeId, u64> {

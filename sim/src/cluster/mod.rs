@@ -35,6 +35,7 @@ pub(crate) mod lines;
 mod look;
 mod process;
 mod programs;
+pub(crate) mod restore;
 pub mod service;
 
 pub use identity::{Copy, copy_host};
@@ -112,6 +113,7 @@ struct Inner {
     previous: BTreeSet<NodeId>,
     /// The last leader.
     leader: Option<NodeId>,
+    dependents: Option<Arc<dyn restore::Dependents>>,
 }
 
 /// The number of active faults of one kind for each node.

@@ -7,7 +7,7 @@ use futures_util::future::{Either, join, join_all};
 use yakt::env::rt;
 use yakt::raft::NodeId;
 
-use super::later::{LaterFault, LaterPlanned};
+use super::later::{LaterFault, LaterPlanned, Step};
 use super::stage::Stage;
 use super::{Fault, Planned, Target};
 use crate::record::hosts::{client_host, host};
@@ -26,7 +26,7 @@ impl Stage {
     /// lose every failure that depends on a race.
     pub(super) async fn start_faults(
         self,
-        begun: rt::Instant<SimEnv>,
+        mut begun: rt::Instant<SimEnv>,
         released: Vec<Planned>,
         later: Vec<LaterPlanned>,
     ) -> Vec<Playing> {
@@ -34,6 +34,10 @@ impl Stage {
         let later = later.into_iter().map(|it| (it.at, Either::Right(it.fault)));
         let mut faults: Vec<_> = released.chain(later).collect();
         faults.sort_by_key(|(at, _)| *at);
+        let is_restore = |fault: &Either<_, _>| matches!(fault, Either::Right(LaterFault::Restore));
+        let restores = faults.iter().filter(|(_, fault)| is_restore(fault));
+        let mut restores: Vec<_> =
+            restores.rev().map(|(at, _)| Duration::from_millis(*at)).collect();
         let mut playing = Vec::new();
         for (at, fault) in faults {
             let time = begun + Duration::from_millis(at);
@@ -43,7 +47,17 @@ impl Stage {
             if time > rt::now::<SimEnv>() {
                 rt::sleep::<SimEnv>(time - rt::now::<SimEnv>()).await;
             }
-            playing.push((at, spawn(self.clone().act(fault))));
+            if is_restore(&fault) {
+                restores.pop();
+                self.restore_backup(|| {
+                    playing.iter().all(|(_, task): &Playing| task.is_finished())
+                })
+                .await;
+                begun += rt::now::<SimEnv>() - time;
+            } else {
+                let over = restores.last().map_or(self.over, |at| self.over.min(begun + *at));
+                playing.push((at, spawn(Self { over, ..self.clone() }.act(fault))));
+            }
         }
         playing
     }
@@ -171,8 +185,36 @@ impl Stage {
         }
     }
 
+    /// Takes one step after the other, until the faults are over.
+    pub(super) async fn take_steps(self, steps: Vec<Step>) {
+        let id = |node| self.resolve(Target::Node(node));
+        for step in steps {
+            match step {
+                _ if self.is_over() => return,
+                Step::Wait(length) => self.wait(length).await,
+                Step::Nodes(fault) => Box::pin(self.inject(fault)).await,
+                Step::Service(step) => {
+                    self.note("operator", None, || step.to_string());
+                    if let Some(dependents) = self.cluster.dependents() {
+                        dependents.take_step(step).await;
+                    }
+                }
+                Step::Backup => self.back_up().await,
+                Step::Install { node, is_previous, restart, lags } => {
+                    self.install(id(node), is_previous, restart, lags).await;
+                }
+                Step::AskEarly { node, at } => self.ask_early(id(node), id(at)).await,
+                Step::Activate { first, meanwhile } => self.activate(first, meanwhile).await,
+            }
+        }
+    }
+
     async fn inject_later(&self, fault: LaterFault) {
         match fault {
+            LaterFault::Steps(steps) => self.clone().take_steps(steps).await,
+            LaterFault::Restore => {
+                unreachable!("`start_faults` restores, because later faults wait")
+            }
             LaterFault::SlowStorage { first, count, latency, length, kill } => {
                 let nodes =
                     (first..).take(usize::try_from(count.min(self.cluster.size())).unwrap_or(0));

@@ -17,7 +17,8 @@
 //! | `connections`, `cut`, `links`, `names` | faults of the network |
 //! | `identity`, `relapse` | changed addresses, copied or older directories, wrong clocks |
 //! | `operator` | removals, replacements and transfers of leadership over HTTP |
-//! | `stage::upgrade` | the operator of the scenario `upgrade` |
+//! | `stage::upgrade` | the steps of an upgrade |
+//! | `stage::restore` | backups, and the restore of a whole cluster |
 //! | `clients` | clients that write and read at the time of a fault |
 
 use serde::{Deserialize, Serialize};

@@ -52,6 +52,11 @@ impl Operator {
         self.busy.lock().clone()
     }
 
+    /// Whether the operator has no task.
+    pub(super) fn is_idle(&self) -> bool {
+        self.turn.try_lock().is_ok() && !self.cluster.world().is_running(BACKUP_HOST)
+    }
+
     fn note(&self, task: String) {
         self.cluster.watch().recorder().note(None, "operator", || task.clone());
         *self.busy.lock() = task;

@@ -1,7 +1,7 @@
 //! Makes a failing schedule smaller. Delta debugging (Zeller and Hildebrandt, 2002) removes faults
 //! and operations. Then the settings are simplified.
 
-use super::later::FullSchedule;
+use super::later::{FullSchedule, LaterFault, Step};
 use super::{Fault, Schedule, Settings};
 
 /// Runs smaller schedules.
@@ -43,6 +43,9 @@ pub(crate) fn shrink_full(schedule: &FullSchedule, trial: &mut impl FullTrial) -
         shrink_list(&mut best, trial, |it| &mut it.later_faults);
         shrink_list(&mut best, trial, |it| &mut it.released.faults);
         shrink_sequences(&mut best, trial);
+        for place in 0..step_lists(&mut best).len() {
+            shrink_list(&mut best, trial, |it| step_lists(it).swap_remove(place));
+        }
         for client in 0..best.released.clients.len() {
             shrink_list(&mut best, trial, |it| &mut it.released.clients[client]);
         }
@@ -63,7 +66,21 @@ pub fn size(schedule: &Schedule) -> (usize, usize, u64) {
 /// Like [`size`].
 pub(crate) fn size_full(schedule: &FullSchedule) -> (usize, usize, u64) {
     let (faults, operations, duration) = size(&schedule.released);
-    (faults + schedule.later_faults.len(), operations, duration)
+    let later = schedule.later_faults.iter().map(|planned| match &planned.fault {
+        LaterFault::Steps(steps) => steps.len().max(1),
+        _ => 1,
+    });
+    let later: usize = later.chain(schedule.upgrade.as_ref().map(Vec::len)).sum();
+    (faults + later, operations, duration)
+}
+
+/// The steps of each later fault that has some, and those of the upgrade.
+fn step_lists(schedule: &mut FullSchedule) -> Vec<&mut Vec<Step>> {
+    let later = schedule.later_faults.iter_mut().filter_map(|planned| match &mut planned.fault {
+        LaterFault::Steps(steps) => Some(steps),
+        _ => None,
+    });
+    later.chain(&mut schedule.upgrade).collect()
 }
 
 /// Removes the items of `list` that are not needed to reproduce the failure.
@@ -243,5 +260,29 @@ mod tests {
         };
         let schedule = theme.draw(SYSTEM, 1);
         assert_eq!(shrink(&schedule, &mut Never), schedule);
+    }
+
+    /// Fails as long as the schedule's file has all these words.
+    struct Words(&'static [&'static str]);
+
+    impl FullTrial for Words {
+        fn fails(&mut self, schedule: &FullSchedule) -> bool {
+            let file = serde_json::json!([schedule.later_faults, schedule.upgrade]).to_string();
+            self.0.iter().all(|word| file.contains(word))
+        }
+
+        fn goes_on(&self) -> bool {
+            true
+        }
+    }
+
+    #[test]
+    fn backups_restores_and_upgrades_lose_the_steps_that_a_failure_does_not_need() {
+        for (name, words) in [("kafka", &["backup", "restore"][..]), ("upgrade", &["activate"])] {
+            let scenario = crate::play::find(crate::metadata::SYSTEM, name).unwrap();
+            let mut drawn = (0..100).filter_map(|seed| scenario.draw_full(seed));
+            let failing = drawn.find(|it| Words(words).fails(it)).unwrap();
+            assert_eq!(size_full(&shrink_full(&failing, &mut Words(words))).0, words.len());
+        }
     }
 }

@@ -56,6 +56,8 @@ pub struct Scenario {
 pub(super) enum Source {
     Scripted(fn(Run) -> Scripted),
     Drawn(Theme),
+    /// Like `Drawn`. The function adds the steps of the service.
+    Extended(Theme, fn(&mut FullSchedule)),
     /// A function draws the schedule of a seed.
     Custom(fn(u64) -> Schedule),
 }
@@ -72,6 +74,16 @@ impl Scenario {
     #[must_use]
     pub const fn drawn(system: Sut, theme: Theme, about: &'static str) -> Self {
         Self { name: theme.name, about, source: Source::Drawn(theme), system }
+    }
+
+    /// Like [`drawn`](Self::drawn), and `extend` adds later faults to each schedule.
+    pub(crate) const fn extended(
+        system: Sut,
+        theme: Theme,
+        about: &'static str,
+        extend: fn(&mut FullSchedule),
+    ) -> Self {
+        Self { name: theme.name, about, source: Source::Extended(theme, extend), system }
     }
 
     /// A scripted scenario of `system`.
@@ -106,7 +118,7 @@ impl Scenario {
     pub fn draw(self, seed: u64) -> Option<Schedule> {
         match self.source {
             Source::Scripted(_) => None,
-            Source::Drawn(theme) => {
+            Source::Drawn(theme) | Source::Extended(theme, _) => {
                 let theme = Theme { nodes: self.system.nodes(), ..theme };
                 let mut schedule = theme.draw(self.system, seed);
                 if upgrade::is_upgrade(theme.name) {
@@ -125,6 +137,11 @@ impl Scenario {
         let released = self.draw(seed)?;
         Some(match &self.source {
             Source::Drawn(theme) => FullSchedule::draw(theme, released),
+            Source::Extended(theme, extend) => {
+                let mut schedule = FullSchedule::draw(theme, released);
+                extend(&mut schedule);
+                schedule
+            }
             Source::Scripted(_) | Source::Custom(_) => released.into(),
         })
     }

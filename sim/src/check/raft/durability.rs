@@ -6,9 +6,24 @@ use yakt::raft::observe::{Recovered, Stored};
 use yakt::raft::{Ballot, EntryId, NodeId};
 
 use super::log::Log;
-use super::{Checked, Known, RaftCheck, ensure, rank};
+use super::{Checked, Committed, Known, RaftCheck, Voters, ensure, rank};
 
 impl RaftCheck {
+    /// The checker of a cluster that `founder` begins alone, from a backup that ends with `last`.
+    /// The restore has committed two more entries in the next term: the membership, and a mark.
+    pub(in crate::check) fn restored(founder: NodeId, last: EntryId) -> Self {
+        let term = last.leader_id.term;
+        let added = [1, 2].map(|step| EntryId::new_term_index(term + 1, last.index + step));
+        let committed =
+            |entry: EntryId| (entry.index, Committed { entry, in_term: entry.leader_id.term });
+        Self {
+            committed: added.into_iter().chain([last]).map(committed).collect(),
+            voters: [((last.index, term), Voters { entry: last, sets: vec![vec![founder]] })]
+                .into(),
+            ..Self::default()
+        }
+    }
+
     /// The disk of `node` was lost with all its contents.
     pub fn disk_lost(&mut self, node: NodeId) {
         if let Some(known) = self.nodes.remove(&node) {

@@ -13,9 +13,9 @@ use tokio::sync::watch;
 use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::raft::config::RaftOptions;
+use yakt::recovery::Backup;
 use yakt::sync::Mutex;
 
-use self::upgrade::Upgrader;
 use super::later::FullSchedule;
 use super::operator::Operator;
 use super::{Schedule, Settings, Target};
@@ -28,9 +28,9 @@ use crate::record::steps::StepKind;
 use crate::world::World;
 use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
-use crate::world::rng::SeededRng;
 use crate::world::runtime::spawn;
 
+mod restore;
 pub(crate) mod upgrade;
 
 /// Pause between two checks for processes that ended without a command.
@@ -114,7 +114,7 @@ pub(crate) async fn play_full(
     cluster: &Cluster,
     schedule: FullSchedule,
 ) -> Result<(Workload, Attendants), Violation> {
-    let Schedule { settings, faults, clients, scenario, seed } = schedule.released;
+    let Schedule { settings, faults, clients, scenario, .. } = schedule.released;
     let upgrades = upgrade::is_upgrade(&scenario);
     for id in 1..=cluster.size() {
         cluster.install(id, upgrades);
@@ -134,6 +134,7 @@ pub(crate) async fn play_full(
         majority_time: Arc::default(),
         earliest_clock: Arc::new(Mutex::new(Duration::MAX)),
         past_clocks: Arc::default(),
+        backup: Arc::default(),
         over,
     };
     // Record the clocks before `set_clocks` makes them jump, because cluster time may already be
@@ -149,10 +150,7 @@ pub(crate) async fn play_full(
     let workload = Workload::play(service, cluster, clients);
     let starting = stage.clone().start_faults(begun, faults, schedule.later_faults);
     let starting = spawn(starting);
-    let upgrading = upgrades.then(|| {
-        let upgrader = Upgrader { stage: stage.clone(), rng: SeededRng::new(seed) };
-        (0, spawn(upgrader.run()))
-    });
+    let upgrading = schedule.upgrade.map(|steps| (0, spawn(stage.clone().take_steps(steps))));
     stage.sleep_until_over().await?;
     stage.mend();
     let mut playing = starting.await.expect("no host runs this task, so no fault ends it");
@@ -206,6 +204,8 @@ pub(super) struct Stage {
     pub(super) earliest_clock: Arc<Mutex<Duration>>,
     /// The clocks that jumped: the node, the time that its clock showed before, and when it jumped.
     pub(super) past_clocks: Arc<Mutex<Vec<(NodeId, Duration, rt::Instant<SimEnv>)>>>,
+    /// The last backup.
+    pub(super) backup: Arc<Mutex<Option<Backup>>>,
     /// When the faults end.
     pub(super) over: rt::Instant<SimEnv>,
 }

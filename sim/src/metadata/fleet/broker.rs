@@ -20,7 +20,7 @@ use yakt::metadata::{
 use yakt::sync::Mutex;
 
 use super::log::{Entry, Log};
-use super::partition::{ISR_MIN, Leading};
+use super::partition::{Leading, Roles};
 use super::polls::{Partitions, Polled};
 use super::tap;
 use super::wire::{self, Answer, Key, Request};
@@ -30,6 +30,9 @@ use crate::world::env::SimEnv;
 
 /// The session timeout of the brokers, in milliseconds.
 pub(super) const SESSION_MILLIS: u32 = 3_000;
+
+/// The config `min.insync.replicas` of every broker.
+const ISR_MIN: usize = 2;
 
 /// Pause between two rounds of fetches.
 const FETCH_PAUSE: Duration = Duration::from_millis(50);
@@ -134,9 +137,7 @@ struct Memory {
     reached: RecordOffset,
     /// The ids of the registered brokers.
     brokers: BTreeMap<Uuid, u32>,
-    leading: BTreeMap<Key, Leading>,
-    /// The high watermarks that leaders have reported.
-    committed: BTreeMap<Key, usize>,
+    roles: Roles,
     /// The partition and the leader epoch of each fetch that waits for its answer.
     fetching: BTreeSet<(Key, u32)>,
 }
@@ -253,7 +254,7 @@ impl Broker {
 
     fn step_down(&self) {
         self.disk.lock().is_active = false;
-        self.state.lock().leading.clear();
+        self.state.lock().roles.leading.clear();
     }
 
     /// Applies the records of the metadata. Never returns.
@@ -318,7 +319,7 @@ impl Broker {
 
     fn resign_from_deleted(&self) {
         let (mut state, disk) = (self.state.lock(), self.disk.lock());
-        state.leading.retain(|key, _| disk.partitions.contains_key(key));
+        state.roles.leading.retain(|key, _| disk.partitions.contains_key(key));
     }
 
     /// Applies a record. A repeated record may name this broker as leader in an old epoch, so
@@ -333,7 +334,7 @@ impl Broker {
             Record::RemoveTopic(topic) => {
                 let is_other = |key: &Key| key.0 != topic.fields.uuid;
                 disk.partitions.retain(|key, _| is_other(key));
-                state.leading.retain(|key, _| is_other(key));
+                state.roles.leading.retain(|key, _| is_other(key));
             }
             Record::Partition(partition) => {
                 let partition = &partition.fields;
@@ -345,23 +346,10 @@ impl Broker {
                 let leads = partition.leader.is_some() && partition.leader == state.uuid;
                 let empty = Log::default();
                 let log = disk.logs.get(&key).unwrap_or(&empty);
-                match state.leading.get_mut(&key) {
-                    Some(leading)
-                        if leads && leading.record.leader_epoch == partition.leader_epoch =>
-                    {
-                        leading.update(partition.clone(), log);
-                    }
-                    _ if leads => {
-                        let committed = state.committed.get(&key).copied().unwrap_or_default();
-                        let committed = committed.min(log.end());
-                        let leading = Leading::new(self.id, partition.clone(), log, committed);
-                        state.leading.insert(key, leading);
-                    }
-                    Some(leading) => {
-                        state.committed.insert(key, leading.committed);
-                        state.leading.remove(&key);
-                    }
-                    None => {}
+                if leads {
+                    state.roles.lead(self.id, partition.clone(), ISR_MIN, log);
+                } else {
+                    state.roles.resign(key);
                 }
             }
             _ => {}
@@ -373,9 +361,9 @@ impl Broker {
         let incarnation = session.incarnation();
         let changes: Vec<_> = {
             let (mut state, disk) = (self.state.lock(), self.disk.lock());
-            let wanted = state.leading.iter_mut().filter_map(|(key, leading)| {
+            let wanted = state.roles.leading.iter_mut().filter_map(|(key, leading)| {
                 let empty = Log::default();
-                let isr = leading.wanted_isr(disk.logs.get(key).unwrap_or(&empty))?;
+                let isr = leading.wanted_isr(disk.logs.get(key).unwrap_or(&empty), |_| true)?;
                 let member = |(id, uuid): (u32, Option<Uuid>)| match uuid {
                     Some(uuid) => BrokerRef::Uuid(uuid),
                     None => BrokerRef::Id(BrokerId::try_from(id).expect("a small number")),
@@ -429,14 +417,8 @@ impl Broker {
         if !is_current || log.end() != end.offset {
             return;
         }
-        match answer {
-            Some(Answer::Records { entries, committed }) => {
-                log.append(entries);
-                state.committed.insert(key, committed.min(log.end()));
-                disk.note_committed(key, committed);
-            }
-            Some(Answer::Diverges(end)) => log.truncate(end),
-            _ => {}
+        if let Some(committed) = answer.and_then(|answer| state.roles.follow(key, answer, log)) {
+            disk.note_committed(key, committed);
         }
     }
 
@@ -458,16 +440,9 @@ impl Broker {
 
     async fn answer(&self, request: Request) -> Answer {
         let answer = match request {
-            Request::Fetch { key, replica, epoch, end } => self.lead(key, |leading, log| {
-                if leading.record.leader_epoch.get() != epoch {
-                    return Answer::Refused;
-                }
-                let own = log.epoch_end(end.epoch);
-                if own.epoch != end.epoch || own.offset < end.offset {
-                    return Answer::Diverges(own);
-                }
-                leading.fetched(replica, end.offset, log)
-            }),
+            Request::Fetch { key, replica, epoch, end } => {
+                self.lead(key, |leading, log| leading.fetched(replica, epoch, end, log))
+            }
             Request::Consume { key, offset } => {
                 self.lead(key, |leading, log| leading.consume(offset, log))
             }
@@ -484,7 +459,7 @@ impl Broker {
     /// Calls `work` if this broker leads the partition.
     fn lead<T>(&self, key: Key, work: impl FnOnce(&mut Leading, &mut Log) -> T) -> Option<T> {
         let (mut state, mut disk) = (self.state.lock(), self.disk.lock());
-        let leading = state.leading.get_mut(&key).filter(|_| disk.is_active)?;
+        let leading = state.roles.leading.get_mut(&key).filter(|_| disk.is_active)?;
         let done = work(leading, disk.logs.entry(key).or_default());
         disk.note_committed(key, leading.committed);
         Some(done)
@@ -498,11 +473,8 @@ impl Broker {
         };
         let Some(Some((offset, epoch))) = self.lead(key, append) else { return Answer::Refused };
         self.appended.notify_waiters();
-        let is_committed = |leading: &mut Leading, _: &mut Log| {
-            let is_safe = leading.record.isr.len() >= ISR_MIN;
-            let is_mine = leading.record.leader_epoch == epoch && is_safe;
-            is_mine.then_some(leading.committed > offset)
-        };
+        let is_committed =
+            |leading: &mut Leading, _: &mut Log| leading.has_committed(offset, epoch.get());
         while let Some(Some(committed)) = self.lead(key, is_committed) {
             if committed {
                 return Answer::Appended { offset, epoch: epoch.get() };

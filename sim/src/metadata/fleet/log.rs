@@ -4,63 +4,75 @@ use serde::{Deserialize, Serialize};
 
 /// A record, and the leader epoch in which it was appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Entry {
+pub(crate) struct Entry {
     /// The leader epoch.
-    pub(super) epoch: u32,
+    pub(crate) epoch: u32,
     /// The record's payload, a number that identifies it.
-    pub(super) value: u64,
+    pub(crate) value: u64,
 }
 
 /// The records of a partition on one broker. An offset is an index into this list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Log(Vec<Entry>);
+pub(crate) struct Log(Vec<Entry>);
 
 /// The end of a leader epoch in a log. If the log lacks the requested epoch, this is the end of the
 /// latest earlier epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct EpochEnd {
+pub(crate) struct EpochEnd {
     /// The epoch. `None` if the log has no record in or before the requested epoch.
-    pub(super) epoch: Option<u32>,
+    pub(crate) epoch: Option<u32>,
     /// The offset after the epoch's last record.
-    pub(super) offset: usize,
+    pub(crate) offset: usize,
 }
 
 impl Log {
     /// The offset of the next record.
-    pub(super) fn end(&self) -> usize {
+    pub(crate) fn end(&self) -> usize {
         self.0.len()
     }
 
     /// The epoch of the last record.
-    pub(super) fn last_epoch(&self) -> Option<u32> {
+    pub(crate) fn last_epoch(&self) -> Option<u32> {
         self.0.last().map(|entry| entry.epoch)
     }
 
     /// The record at `offset`.
-    pub(super) fn get(&self, offset: usize) -> Option<Entry> {
+    pub(crate) fn get(&self, offset: usize) -> Option<Entry> {
         self.0.get(offset).copied()
     }
 
     /// The records from `offset` to `end`, at most `max`.
-    pub(super) fn read(&self, offset: usize, end: usize, max: usize) -> Vec<Entry> {
+    pub(crate) fn read(&self, offset: usize, end: usize, max: usize) -> Vec<Entry> {
         let end = end.min(self.end()).min(offset.saturating_add(max));
         self.0.get(offset..end).map(<[_]>::to_vec).unwrap_or_default()
     }
 
     /// Appends records.
-    pub(super) fn append(&mut self, entries: impl IntoIterator<Item = Entry>) {
+    pub(crate) fn append(&mut self, entries: impl IntoIterator<Item = Entry>) {
         self.0.extend(entries);
     }
 
+    /// Loses the records from `offset` on.
+    pub(crate) fn cut(&mut self, offset: usize) {
+        self.0.truncate(offset);
+    }
+
+    /// Deletes the payloads below `bound`: they become 0, and keep their offsets and epochs. Returns
+    /// the largest one.
+    pub(crate) fn erase_below(&mut self, bound: u64) -> Option<u64> {
+        let due = self.0.iter_mut().filter(|entry| (1..bound).contains(&entry.value));
+        due.map(|entry| std::mem::take(&mut entry.value)).max()
+    }
+
     /// The end of `epoch`, or of the last epoch before it.
-    pub(super) fn epoch_end(&self, epoch: Option<u32>) -> EpochEnd {
+    pub(crate) fn epoch_end(&self, epoch: Option<u32>) -> EpochEnd {
         let offset = self.0.partition_point(|entry| Some(entry.epoch) <= epoch);
         EpochEnd { epoch: self.0[..offset].last().map(|entry| entry.epoch), offset }
     }
 
     /// Removes the records that diverge from the leader's log (KIP-101). `leader` is the epoch end
     /// that the leader reported.
-    pub(super) fn truncate(&mut self, leader: EpochEnd) {
+    pub(crate) fn truncate(&mut self, leader: EpochEnd) {
         let own = self.epoch_end(leader.epoch);
         self.0.truncate(own.offset.min(leader.offset));
     }

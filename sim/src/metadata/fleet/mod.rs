@@ -2,7 +2,7 @@
 //!
 //! The promise under test: the cluster's decisions about leaders and ISRs never lose a record that
 //! was acknowledged to a producer. The brokers follow Kafka's rules of replication, and use the
-//! library's client.
+//! library's client. The simulated brokers of Kafka share `log` and `partition`.
 //!
 //! | module | content |
 //! |---|---|
@@ -56,17 +56,17 @@ mod end;
 #[cfg(test)]
 mod forged;
 mod judge;
-mod log;
+pub(super) mod log;
 mod manners;
 mod overview;
-mod partition;
+pub(super) mod partition;
 mod plan;
 mod polls;
 mod promise;
 mod replay;
 mod session;
 mod tap;
-mod wire;
+pub(super) mod wire;
 
 /// The duration of a steady load, in milliseconds.
 const STEADY_MILLIS: u64 = 120_000;

@@ -1,4 +1,4 @@
-//! The leader's side of replicating one partition, following Kafka's rules.
+//! A broker's part in replicating partitions, following Kafka's rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,29 +6,77 @@ use std::time::Duration;
 use yakt::env::rt;
 use yakt::metadata::{PartitionRecord, Uuid};
 
-use super::log::{Entry, Log};
-use super::wire::Answer;
+use super::log::{Entry, EpochEnd, Log};
+use super::wire::{Answer, Key};
 use crate::world::env::SimEnv;
 
 /// A follower leaves the ISR if it has not caught up for this time: Kafka's
 /// `replica.lag.time.max.ms`, but shorter.
 const LAG_MAX: Duration = Duration::from_secs(3);
 
-/// The smallest ISR in which a leader accepts records: the config `min.insync.replicas`.
-pub(super) const ISR_MIN: usize = 2;
-
 /// Largest number of records in an answer.
 const RECORDS_MAX: usize = 100;
 
 type Instant = rt::Instant<SimEnv>;
 
+/// The partitions that a process leads and follows.
+#[derive(Debug, Default)]
+pub(crate) struct Roles {
+    pub(crate) leading: BTreeMap<Key, Leading>,
+    /// The high watermarks that leaders have reported.
+    committed: BTreeMap<Key, usize>,
+}
+
+impl Roles {
+    /// Broker `id` leads the partition of `record`. Returns whether a leader epoch begins.
+    pub(crate) fn lead(
+        &mut self,
+        id: u32,
+        record: PartitionRecord,
+        isr_min: usize,
+        log: &Log,
+    ) -> bool {
+        let key = (record.topic, record.partition_id.get());
+        let known = self.leading.get_mut(&key);
+        if let Some(leading) = known.filter(|it| it.record.leader_epoch == record.leader_epoch) {
+            leading.isr_min = isr_min;
+            leading.update(record, log);
+            return false;
+        }
+        let committed = self.committed.get(&key).copied().unwrap_or_default().min(log.end());
+        self.leading.insert(key, Leading::new(id, record, isr_min, log, committed));
+        true
+    }
+
+    /// The broker does not lead the partition.
+    pub(crate) fn resign(&mut self, key: Key) {
+        self.committed.extend(self.leading.remove(&key).map(|leading| (key, leading.committed)));
+    }
+
+    /// Applies the answer to a fetch from the end of `log`. Returns the leader's high watermark.
+    pub(crate) fn follow(&mut self, key: Key, answer: Answer, log: &mut Log) -> Option<usize> {
+        match answer {
+            Answer::Records { entries, committed } => {
+                log.append(entries);
+                self.committed.insert(key, committed.min(log.end()));
+                return Some(committed);
+            }
+            Answer::Diverges(end) => log.truncate(end),
+            _ => {}
+        }
+        None
+    }
+}
+
 /// The state of a leader in one leader epoch.
 #[derive(Debug)]
-pub(super) struct Leading {
+pub(crate) struct Leading {
     /// The partition as the cluster's metadata shows it.
-    pub(super) record: PartitionRecord,
+    pub(crate) record: PartitionRecord,
     /// This broker.
     id: u32,
+    /// The smallest ISR in which records are accepted and committed: `min.insync.replicas`.
+    isr_min: usize,
     /// The end of the log when the epoch began. A follower must reach it before it enters the ISR.
     first: usize,
     begun: Instant,
@@ -37,7 +85,7 @@ pub(super) struct Leading {
     /// changes, because the cluster may already have accepted them.
     adding: BTreeSet<u32>,
     /// The offset after the last committed record.
-    pub(super) committed: usize,
+    pub(crate) committed: usize,
 }
 
 #[derive(Debug)]
@@ -51,10 +99,11 @@ struct Follower {
 impl Leading {
     /// Begins to lead in the epoch of `record`. `committed` is the high watermark that the broker
     /// knows.
-    pub(super) fn new(id: u32, record: PartitionRecord, log: &Log, committed: usize) -> Self {
+    fn new(id: u32, record: PartitionRecord, isr_min: usize, log: &Log, committed: usize) -> Self {
         Self {
             record,
             id,
+            isr_min,
             first: log.end(),
             begun: rt::now::<SimEnv>(),
             followers: BTreeMap::new(),
@@ -64,7 +113,7 @@ impl Leading {
     }
 
     /// Applies a newer partition record from the same leader epoch.
-    pub(super) fn update(&mut self, record: PartitionRecord, log: &Log) {
+    fn update(&mut self, record: PartitionRecord, log: &Log) {
         // After a reconnect, the metadata watch may deliver the current record again.
         if record.partition_epoch != self.record.partition_epoch {
             self.adding.clear();
@@ -73,9 +122,22 @@ impl Leading {
         self.advance(log);
     }
 
-    /// Handles a fetch from a follower whose log ends at `end`. Returns the next records.
-    pub(super) fn fetched(&mut self, replica: (u32, Uuid), end: usize, log: &Log) -> Answer {
-        let (id, registration) = replica;
+    /// Answers a follower that knows the leader epoch `epoch`, and whose log ends at `end`.
+    pub(crate) fn fetched(
+        &mut self,
+        replica: (u32, Uuid),
+        epoch: u32,
+        end: EpochEnd,
+        log: &Log,
+    ) -> Answer {
+        if self.record.leader_epoch.get() != epoch {
+            return Answer::Refused;
+        }
+        let own = log.epoch_end(end.epoch);
+        if own.epoch != end.epoch || own.offset < end.offset {
+            return Answer::Diverges(own);
+        }
+        let ((id, registration), end) = (replica, end.offset);
         let now = rt::now::<SimEnv>();
         let new = || Follower { registration, end: 0, caught_up: now };
         let follower = self.followers.entry(id).or_insert_with(new);
@@ -92,14 +154,14 @@ impl Leading {
     }
 
     /// Returns committed records, starting at `offset`.
-    pub(super) fn consume(&self, offset: usize, log: &Log) -> Answer {
+    pub(crate) fn consume(&self, offset: usize, log: &Log) -> Answer {
         let entries = log.read(offset, self.committed, RECORDS_MAX);
         Answer::Records { entries, committed: self.committed }
     }
 
     /// Appends a record, and returns its offset. `None` if the ISR is too small.
-    pub(super) fn append(&mut self, value: u64, log: &mut Log) -> Option<usize> {
-        if self.record.isr.len() < ISR_MIN {
+    pub(crate) fn append(&mut self, value: u64, log: &mut Log) -> Option<usize> {
+        if self.is_too_small() {
             return None;
         }
         let offset = log.end();
@@ -108,8 +170,23 @@ impl Leading {
         Some(offset)
     }
 
-    /// Moves the high watermark to the end of the shortest log in the ISR.
+    /// Whether the record that was appended at `offset` in `epoch` is committed. `None` if its
+    /// producer gets an error.
+    pub(crate) fn has_committed(&self, offset: usize, epoch: u32) -> Option<bool> {
+        (self.record.leader_epoch.get() == epoch && !self.is_too_small())
+            .then_some(self.committed > offset)
+    }
+
+    fn is_too_small(&self) -> bool {
+        self.record.isr.len() < self.isr_min
+    }
+
+    /// Moves the high watermark to the end of the shortest log in the ISR. It rests while the ISR is
+    /// too small, so the replicas that left last keep all committed records (KIP-966).
     fn advance(&mut self, log: &Log) {
+        if self.is_too_small() {
+            return;
+        }
         let members = self.record.isr.iter().map(|id| id.get()).chain(self.adding.iter().copied());
         let end = |id| match self.followers.get(&id) {
             _ if id == self.id => log.end(),
@@ -122,7 +199,11 @@ impl Leading {
 
     /// The ISR that the leader wants, if it differs from the present one. Each new member has the
     /// UUID of its registration.
-    pub(super) fn wanted_isr(&mut self, log: &Log) -> Option<Vec<(u32, Option<Uuid>)>> {
+    pub(crate) fn wanted_isr(
+        &mut self,
+        log: &Log,
+        may_join: impl Fn(u32) -> bool,
+    ) -> Option<Vec<(u32, Option<Uuid>)>> {
         let now = rt::now::<SimEnv>();
         let is_late = |id: u32| {
             let caught_up = self.followers.get(&id).map_or(self.begun, |it| it.caught_up);
@@ -133,7 +214,7 @@ impl Leading {
             present.iter().filter(|id| !is_late(**id)).map(|id| (*id, None)).collect();
         let replicas = self.record.replicas.iter().map(|id| id.get());
         let required = self.committed.max(self.first).min(log.end());
-        for id in replicas.filter(|id| !present.contains(id)) {
+        for id in replicas.filter(|id| !present.contains(id) && may_join(*id)) {
             let follower = self.followers.get(&id).filter(|follower| follower.end >= required);
             if let Some(follower) = follower.filter(|_| !is_late(id)) {
                 wanted.push((id, Some(follower.registration)));

@@ -17,7 +17,7 @@ use crate::world::env::SimEnv;
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// A partition: its topic and its number.
-pub(super) type Key = (Uuid, u32);
+pub(crate) type Key = (Uuid, u32);
 
 /// A request to the leader of a partition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -51,7 +51,7 @@ pub(super) enum Request {
 
 /// The answer of a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Answer {
+pub(crate) enum Answer {
     /// Records, and the high watermark.
     Records {
         /// The records, starting at the requested offset.

@@ -1,4 +1,4 @@
-//! A broker's process. It stores no messages, but asks its controller what a real one asks.
+//! A broker's process. It asks its controller what a real one asks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,13 +9,16 @@ use yakt::kraft::kafka::protocol::brokers::{
     BrokerHeartbeatRequest, BrokerListener, BrokerRegistrationRequest, BrokerState, Directory,
     DirectoryTopic, IsrChange, IsrTopic,
 };
-use yakt::kraft::kafka::protocol::quorum::{FeatureLevels, PartitionIndex};
+use yakt::kraft::kafka::protocol::quorum::PartitionIndex;
 use yakt::kraft::kafka::protocol::{Request, code};
-use yakt::metadata::Uuid;
 
+use super::disk::{Disk, Process, stated_directory};
 use super::follower::Follower;
+use super::ledger::key;
 use super::link::Link;
-use super::site::{CLUSTER_ID, Site, directory, host};
+use super::messages;
+use super::release::Release;
+use super::site::{CLUSTER_ID, Site, host};
 use crate::world::env::SimEnv;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
@@ -23,8 +26,8 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 /// The errors after which a broker sends a request again.
 const TRANSIENT: [i16; 2] = [code::NOT_CONTROLLER, code::REQUEST_TIMED_OUT];
 
-/// The directory of a replica whose broker has not chosen one.
-const UNASSIGNED: Uuid = Uuid::from_u128(1);
+/// The first level of `metadata.version` with cordoned directories.
+const CORDON_LEVEL: i16 = 30;
 
 /// Starts broker `id`, unless it runs.
 pub(super) fn start(site: &Arc<Site>, id: i32) {
@@ -32,15 +35,15 @@ pub(super) fn start(site: &Arc<Site>, id: i32) {
     if world.is_running(&host(id)) {
         return;
     }
-    {
-        let mut disk = site.disk(id).lock();
-        // The operator has repaired the directory.
-        (disk.has_failed, disk.wants_to_stop, disk.broker_epoch) = (false, false, None);
-    }
+    // The operator has repaired a failed directory.
+    site.disk(id).lock().process = Process::default();
+    site.disk(id).lock().configs.begin_process();
     drop(world.start(&host(id), move |env| async move {
-        let follower = Follower { site: &site, id, link: Link::new(env.clone()) };
-        let broker = Broker { site: &site, id, link: Link::new(env) };
+        let link = || Link::new(env.clone(), Arc::clone(&site));
+        let follower = Follower { site: &site, id, link: link(), installs: None };
+        let broker = Broker { site: &site, id, link: link() };
         rt::race::<SimEnv, _, _>(follower.run(), broker.run()).await;
+        site.disk(id).lock().process = Process::default();
     }));
 }
 
@@ -54,10 +57,14 @@ impl Broker<'_> {
     /// Runs until the controller lets the broker stop, or has unregistered it.
     async fn run(mut self) {
         let broker_epoch = self.register().await;
-        self.site.disk(self.id).lock().broker_epoch = Some(broker_epoch);
+        let (site, id) = (Arc::clone(&self.link.site), self.id);
+        site.disk(id).lock().process.broker_epoch = Some(broker_epoch);
+        site.audit(|ledger| site.disk(id).lock().publish(false, ledger));
+        rt::detach::<SimEnv>(async move { site.replicate(id, broker_epoch).await });
         while self.beat(broker_epoch).await {
             self.assign_directories(broker_epoch).await;
-            self.expand_isrs(broker_epoch).await;
+            self.change_isrs(broker_epoch).await;
+            self.site.audit(|ledger| self.site.disk(id).lock().delete_expired(ledger));
             if rt::random::<SimEnv>().is_multiple_of(16) {
                 let request = AllocateProducerIdsRequest { broker_id: self.id, broker_epoch };
                 if let Some(block) = self.call(&request).await.filter(|it| it.error == code::NONE) {
@@ -71,8 +78,12 @@ impl Broker<'_> {
     }
 
     async fn call<R: Request>(&mut self, request: &R) -> Option<R::Response> {
+        self.call_in(*R::API.versions.end(), request).await
+    }
+
+    async fn call_in<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
         let addr = self.site.disk(self.id).lock().controller()?;
-        self.link.call(&addr, request).await
+        self.link.call_in(version, &addr, request).await
     }
 
     /// Notes a contradiction unless `error` is transient or one of the `expected`.
@@ -83,28 +94,26 @@ impl Broker<'_> {
         });
     }
 
-    /// The number of its directories.
-    const fn directories(&self) -> u64 {
-        if self.id % 2 == 0 { 2 } else { 1 }
-    }
-
     async fn register(&mut self) -> i64 {
-        let features = ["group", "kraft", "metadata", "share", "streams", "transaction"];
-        let levels = |name| FeatureLevels { name: format!("{name}.version"), min: 0, max: 29 };
+        let (mut release, log_dirs, previous_epoch) = {
+            let mut disk = self.site.disk(self.id).lock();
+            (disk.release, disk.directories.clone(), disk.clean_epoch.take().unwrap_or(-1))
+        };
         let listener = BrokerListener {
             name: "MAIN".to_owned(),
             host: host(self.id),
             port: 9092,
             protocol: (self.id == 1).into(),
         };
-        let request = BrokerRegistrationRequest {
+        let mut request = BrokerRegistrationRequest {
             broker_id: self.id,
             cluster_id: CLUSTER_ID.to_owned(),
             incarnation: rt::random_uuid::<SimEnv>(),
             listeners: vec![listener],
-            features: features.map(levels).into(),
+            features: release.features(),
             rack: (self.id > 2).then(|| "far".to_owned()),
-            log_dirs: (0..self.directories()).map(|number| directory(self.id, number)).collect(),
+            log_dirs,
+            previous_epoch,
             ..Default::default()
         };
         loop {
@@ -112,6 +121,14 @@ impl Broker<'_> {
                 Some(answer) if answer.error == code::NONE => return answer.broker_epoch,
                 // An operator may have unregistered this process after a lost answer.
                 Some(answer) if answer.error == code::INVALID_REQUEST => return 0,
+                // The cluster has risen above its release, so the operator upgrades it.
+                Some(answer)
+                    if answer.error == code::UNSUPPORTED_VERSION && release != Release::NEWEST =>
+                {
+                    release = Release::NEWEST;
+                    (self.site.disk(self.id).lock().release, request.features) =
+                        (release, release.features());
+                }
                 Some(answer) => self.expect(
                     "registration",
                     answer.error,
@@ -125,21 +142,26 @@ impl Broker<'_> {
 
     /// Sends a heartbeat. Returns whether the broker goes on.
     async fn beat(&mut self, broker_epoch: i64) -> bool {
+        let version = self.site.disk(self.id).lock().release.heartbeat_version();
         let request = {
             let disk = self.site.disk(self.id).lock();
+            let may_cordon = disk.process.is_serving
+                && disk.image.features.get("metadata.version") >= Some(&CORDON_LEVEL);
             BrokerHeartbeatRequest {
                 broker_id: self.id,
                 broker_epoch,
                 last_offset: disk.end.0 - 1,
                 want_fence: false,
-                want_shut_down: disk.wants_to_stop,
-                offline_dirs: disk.has_failed.then(|| directory(self.id, 1)).into_iter().collect(),
+                want_shut_down: disk.process.wants_to_stop,
+                offline_dirs: disk.process.failed.into_iter().collect(),
+                cordoned_dirs: may_cordon.then(|| disk.process.cordoned.clone()),
             }
         };
-        let Some(answer) = self.call(&request).await else { return true };
+        let Some(answer) = self.call_in(version, &request).await else { return true };
         self.expect("heartbeat", answer.error, &[code::NONE, code::STALE_BROKER_EPOCH]);
         if answer.error != code::NONE {
-            return answer.error != code::STALE_BROKER_EPOCH;
+            return answer.error != code::STALE_BROKER_EPOCH
+                || self.site.disk(self.id).lock().process.is_outdated;
         }
         self.site.judged(|judge| {
             let is_caught_up = request.last_offset >= broker_epoch;
@@ -151,18 +173,23 @@ impl Broker<'_> {
                 judge.dismissed(self.id);
             }
         });
+        if answer.should_shut_down {
+            self.site.disk(self.id).lock().stop_cleanly();
+        }
         !answer.should_shut_down
     }
 
-    /// Names a directory for each replica that has none.
+    /// Reports each replica that is in another directory than the metadata says.
     async fn assign_directories(&mut self, broker_epoch: i64) {
         let directories: Vec<_> = {
             let disk = self.site.disk(self.id).lock();
-            let unassigned = disk.image.partitions.values().filter(|it| {
-                it.replicas.iter().zip(&it.directories).any(|pair| pair == (&self.id, &UNASSIGNED))
+            let misplaced = disk.image.partitions.values().filter_map(|it| {
+                let actual = disk.replicas.get(&key(it))?.directory;
+                (disk.process.is_serving && stated_directory(it, self.id)? != actual)
+                    .then_some((it, actual))
             });
-            let assigned = unassigned.map(|it| Directory {
-                id: directory(self.id, rt::random::<SimEnv>() % self.directories()),
+            let assigned = misplaced.map(|(it, id)| Directory {
+                id,
                 topics: vec![DirectoryTopic {
                     id: it.topic,
                     partitions: vec![PartitionIndex { index: it.index }],
@@ -183,30 +210,32 @@ impl Broker<'_> {
         }
     }
 
-    /// Asks to add the active replicas to the ISRs of the partitions that this broker leads.
-    async fn expand_isrs(&mut self, broker_epoch: i64) {
+    /// Asks to add the followers that have caught up to the ISRs, and to remove the late ones.
+    async fn change_isrs(&mut self, broker_epoch: i64) {
         let topics: Vec<_> = {
-            let image = &self.site.disk(self.id).lock().image;
-            let led = image.partitions.values().filter(|it| it.leader == self.id);
-            let changes = led.filter_map(|it| {
-                let members =
-                    it.replicas.iter().zip(&it.directories).filter_map(|(id, directory)| {
-                        let broker = image.brokers.get(id)?;
-                        let is_online =
-                            *directory == UNASSIGNED || broker.log_dirs.contains(directory);
-                        let is_active =
-                            is_online && !broker.is_fenced && !broker.in_controlled_shutdown;
-                        is_active.then_some(BrokerState { id: *id, epoch: broker.broker_epoch })
-                    });
+            let Disk { image, replicas, process, .. } = &mut *self.site.disk(self.id).lock();
+            let is_active = |id: u32| {
+                image
+                    .brokers
+                    .get(&id.cast_signed())
+                    .is_some_and(|it| !it.is_fenced && !it.in_controlled_shutdown)
+            };
+            let changes = process.roles.leading.iter_mut().filter_map(|(key, leading)| {
+                let replica =
+                    replicas.get(key).filter(|it| Some(it.directory) != process.failed)?;
+                let members = leading.wanted_isr(&replica.log, is_active)?.into_iter();
+                let members = members.map(|(id, registration)| BrokerState {
+                    id: id.cast_signed(),
+                    epoch: registration.map_or(-1, messages::broker_epoch),
+                });
                 let change = IsrChange {
-                    index: it.index,
-                    leader_epoch: it.leader_epoch,
-                    partition_epoch: it.partition_epoch,
+                    index: key.1.cast_signed(),
+                    leader_epoch: leading.record.leader_epoch.get().cast_signed(),
+                    partition_epoch: leading.record.partition_epoch.get().cast_signed(),
                     members: members.collect(),
                     ..Default::default()
                 };
-                (change.members.len() > it.isr.len())
-                    .then(|| IsrTopic { id: it.topic, partitions: vec![change] })
+                Some(IsrTopic { id: key.0, partitions: vec![change] })
             });
             changes.collect()
         };

@@ -13,9 +13,10 @@ use yakt::kraft::kafka::protocol::quorum::{
 use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, code};
 
+use super::disk::Disk;
 use super::image::Image;
 use super::link::Link;
-use super::site::{CLUSTER_ID, Site};
+use super::site::{CLUSTER_ID, Site, listener};
 use crate::world::env::SimEnv;
 
 /// Pause after a failed request.
@@ -29,6 +30,8 @@ pub(super) struct Follower<'a> {
     pub(super) site: &'a Site,
     pub(super) id: i32,
     pub(super) link: Link,
+    /// The number of snapshots that had passed between nodes when this process was last up to date.
+    pub(super) installs: Option<u64>,
 }
 
 impl Follower<'_> {
@@ -71,8 +74,17 @@ impl Follower<'_> {
             topics: vec![FetchTopic { id: METADATA_TOPIC_ID, partitions: vec![asked] }],
             ..Default::default()
         };
-        let Some(response) = self.link.call(addr, &request).await else { return Ok(None) };
+        let (version, installs) =
+            (disk.lock().release.fetch_version(), self.site.cluster.watch().installs());
+        let was_outdated = disk.lock().process.is_outdated;
+        let Some(response) = self.link.call_in(version, addr, &request).await else {
+            return Ok(None);
+        };
         let answer = response.topics.first().and_then(|topic| topic.partitions.first());
+        if was_outdated {
+            let served = answer.filter(|it| it.error == code::NONE);
+            return served.map_or(Ok(None), |it| Err(format!("after a restore, it gets {it:?}")));
+        }
         let answer = answer.filter(|it| it.error == code::NONE || REDIRECTS.contains(&it.error));
         let answer = answer.ok_or_else(|| format!("a fetch from {offset} fails: {response:?}"))?;
         let leader = response.endpoints.iter().find(|it| it.id == answer.leader.id);
@@ -90,19 +102,77 @@ impl Follower<'_> {
             ));
         }
         if answer.snapshot.end_offset >= 0 {
+            self.check_offer(addr);
             return Ok(self.download(addr, &answer.snapshot).await?.and(leader));
         }
-        let mut disk = disk.lock();
+        let disk = &mut *disk.lock();
         let batches = Batch::read_all(answer.records.as_deref().unwrap_or_default());
         let before = disk.end;
-        disk.end = append(&mut disk.image, before, batches.map_err(|it| it.to_string())?)?;
+        disk.end = append(before, batches.map_err(|it| it.to_string())?, |place, record| {
+            // Version 2 does not reset the configs of a removed topic.
+            if self.saw(place)? {
+                disk.configs.replay(&record, &disk.image);
+            }
+            disk.image.replay(record)
+        })?;
         if disk.end.1 > leader_epoch || disk.end.0 > answer.high_watermark {
             return Err(format!("its log ends at {:?}, beyond the leader's", disk.end));
         }
         if disk.end != before {
             self.site.judged(|judge| judge.replayed(disk.end.0, &disk.image, false));
+            self.site.audit(|ledger| disk.publish(false, ledger));
+        }
+        if disk.end.0 == answer.high_watermark {
+            self.installs = Some(installs);
         }
         Ok(leader)
+    }
+
+    /// Checks the epoch of an offset. Returns whether the offset follows the rules of version 3.
+    fn saw(&self, (offset, epoch): (i64, i32)) -> Result<bool, String> {
+        self.site.with_judges(|judges| {
+            let is_promised = judges.ledger.is_promised(offset);
+            if is_promised {
+                judges.epochs.saw(offset, epoch)?;
+            }
+            Ok(is_promised)
+        })
+    }
+
+    /// The node at `addr` has offered a snapshot. A running broker must get records from a node that
+    /// has applied them itself, and has had room for them.
+    fn check_offer(&self, addr: &str) {
+        let (cluster, disk) = (&self.site.cluster, self.site.disk(self.id).lock());
+        let has_records = self.installs == Some(cluster.watch().installs())
+            && (1..=cluster.size())
+                .any(|id| listener(id) == addr && cluster.has_faultless_disk(id))
+            && !yakt::buggify!("always: the archive of records is tiny");
+        self.site.audit(|ledger| {
+            if has_records && disk.process.is_serving && ledger.is_promised(disk.end.0) {
+                return Err(format!(
+                    "the running broker {} gets a snapshot, in which it would miss a move",
+                    self.id
+                ));
+            }
+            Ok(())
+        });
+    }
+
+    /// The broker has replaced its log, which ended at `offset`, by a snapshot.
+    fn publish_snapshot(&self, disk: &mut Disk, offset: i64) {
+        let is_named = self.site.judged(|judge| {
+            let mut named =
+                judge.latest().into_iter().flat_map(|(_, state)| state.brokers_to_restart());
+            named.any(|it| it.get().cast_signed() == self.id)
+        });
+        let known = self.site.look(|image| Some(image.brokers.get(&self.id)?.broker_epoch));
+        let is_running = disk.process.is_serving && known == disk.process.broker_epoch;
+        disk.process.needs_restart |= is_named;
+        disk.configs.load_snapshot();
+        self.site.audit(|ledger| {
+            disk.process.is_overlooked |= is_running && !is_named && ledger.is_promised(offset);
+            disk.publish(true, ledger)
+        });
     }
 
     /// Notes the leader that an answer names. Returns whether the answer is from the latest epoch.
@@ -171,24 +241,26 @@ impl Follower<'_> {
         }
         let mut disk = disk.lock();
         (disk.image, disk.end) = (Image::default(), (id.end_offset, id.epoch));
-        append(&mut disk.image, (0, 0), batches)?;
+        append((0, 0), batches, |_, record| disk.image.replay(record))?;
+        self.saw((id.end_offset - 1, id.epoch))?;
         self.site.judged(|judge| judge.replayed(id.end_offset, &disk.image, true));
+        self.publish_snapshot(&mut disk, offset);
         Ok(Some(()))
     }
 }
 
 /// Replays `batches` after a log that has this `end`, and returns the new end.
 fn append(
-    image: &mut Image,
     mut end: (i64, i32),
     batches: Vec<Batch>,
+    mut replay: impl FnMut((i64, i32), LogRecord) -> Result<(), String>,
 ) -> Result<(i64, i32), String> {
     for batch in batches {
         if batch.offset != end.0 || batch.epoch < end.1 {
             return Err(format!("its log ends at {end:?}, and it gets {batch:?}"));
         }
         for record in batch.records {
-            image.replay(record)?;
+            replay((end.0, batch.epoch), record)?;
             end = (end.0 + 1, batch.epoch);
         }
     }

@@ -8,8 +8,8 @@ use yakt::metadata::State;
 use yakt::node::{ClusterStatus, Node, NodeOptions, RunError};
 use yakt::raft::NodeId;
 
-use super::link::listener;
-use super::site::CLUSTER_ID;
+use super::release::Release;
+use super::site::{CLUSTER_ID, listener};
 use crate::cluster::service::{Applied, Hosted, Metrics, Pinned, Server, ServerMetrics};
 use crate::world::env::SimEnv;
 use crate::world::net::SimListener;
@@ -17,11 +17,14 @@ use crate::world::net::SimListener;
 /// The session timeout of brokers. It is short, so that most faults outlast it.
 const SESSION_MILLIS: u32 = 3_000;
 
-pub(super) struct WithKafka(Hosted<State>);
+pub(super) struct WithKafka(Hosted<State>, Option<Release>);
 
 impl WithKafka {
-    pub(super) fn new(env: SimEnv, options: NodeOptions) -> Self {
-        Self(Hosted { node: Node::new(env, options), routes: Arc::new(crate::metadata::router) })
+    pub(super) fn new(env: SimEnv, options: NodeOptions, release: Option<Release>) -> Self {
+        Self(
+            Hosted { node: Node::new(env, options), routes: Arc::new(crate::metadata::router) },
+            release,
+        )
     }
 }
 
@@ -64,6 +67,7 @@ impl Server for WithKafka {
             let mut options = KafkaOptions::new(&addr);
             options.cluster_id = CLUSTER_ID.parse().ok();
             options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");
+            options.release = self.1.map(|it| it.name.parse().expect("a known release"));
             let mut authorizer = kafka::Authorizer::default();
             authorizer.super_users.insert(format!("User:{}", super::security::OPERATOR));
             options.authorizer = Some(authorizer);

@@ -18,13 +18,13 @@ const TOPIC: i8 = 2;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Image {
-    features: BTreeMap<String, i16>,
+    pub(super) features: BTreeMap<String, i16>,
     /// The address of each controller, by its Kafka id.
     pub(super) voters: BTreeMap<i32, String>,
     pub(super) brokers: BTreeMap<i32, RegisterBrokerRecord>,
     pub(super) topics: BTreeMap<Uuid, String>,
     pub(super) partitions: BTreeMap<(Uuid, i32), PartitionRecord>,
-    configs: BTreeMap<(i8, String, String), String>,
+    pub(super) configs: BTreeMap<(i8, String, String), String>,
     next_producer_id: i64,
     /// The numbers and the texts of each ACL.
     acls: BTreeMap<Uuid, ([i8; 4], [String; 3])>,
@@ -41,7 +41,7 @@ fn ints(ids: &[BrokerId]) -> Vec<i32> {
     ids.iter().copied().map(int).collect()
 }
 
-fn broker(broker: &metadata::RegisterBrokerRecord) -> RegisterBrokerRecord {
+fn broker(state: &State, broker: &metadata::RegisterBrokerRecord) -> RegisterBrokerRecord {
     let listeners = broker.listeners.iter().map(|it| BrokerListener {
         name: it.name.to_string(),
         host: it.host.to_string(),
@@ -64,13 +64,20 @@ fn broker(broker: &metadata::RegisterBrokerRecord) -> RegisterBrokerRecord {
         is_fenced: broker.broker_status == BrokerStatus::Fenced,
         in_controlled_shutdown: broker.in_controlled_shutdown,
         log_dirs: broker.log_dirs.clone(),
+        cordoned_dirs: state
+            .kafka()
+            .and_then(|it| it.cordoned_directories(broker.broker_id))
+            .map(Vec::from),
     }
 }
 
 /// The partition as a broker should have it.
 pub(super) fn partition(state: &State, it: &metadata::PartitionRecord) -> PartitionRecord {
     let leader = it.leader.and_then(|leader| state.broker(&leader.into()));
+    let eligible = state.eligible_leaders(&it.topic, it.partition_id);
     PartitionRecord {
+        elr: eligible.as_ref().map(|it| ints(&it.replicas)).filter(|it| !it.is_empty()),
+        last_known_elr: eligible.and_then(|it| it.last_known).map(|id| vec![int(id)]),
         index: int(it.partition_id),
         topic: it.topic,
         replicas: ints(&it.replicas),
@@ -112,7 +119,7 @@ impl Image {
             voters: voters.map(|it| (int(it.id), format!("{}:{}", it.host, it.port))).collect(),
             brokers: state
                 .brokers()
-                .map(|it| (int(it.fields.broker_id), broker(&it.fields)))
+                .map(|it| (int(it.fields.broker_id), broker(state, &it.fields)))
                 .collect(),
             topics: state.topics().map(|it| (it.fields.uuid, it.fields.name.to_string())).collect(),
             partitions: partitions.map(|it| ((it.topic, it.index), it)).collect(),
@@ -170,7 +177,9 @@ impl Image {
             return Err(format!("{record:?} comes before metadata.version"));
         }
         match record {
-            LogRecord::RegisterBroker(it) => drop(self.brokers.insert(it.broker_id, it)),
+            LogRecord::RegisterBroker(it) | LogRecord::BrokerWithCordons(it) => {
+                self.brokers.insert(it.broker_id, it);
+            }
             LogRecord::UnregisterBroker(it) => {
                 let known = self.brokers.remove(&it.broker_id);
                 known
@@ -188,7 +197,9 @@ impl Image {
                 self.partitions.retain(|(topic, _), _| *topic != it.id);
                 self.configs.retain(|(kind, owner, _), _| (*kind, owner) != (TOPIC, &name));
             }
-            LogRecord::Partition(it) => self.replay_partition(it)?,
+            LogRecord::Partition(it) | LogRecord::PartitionWithoutElr(it) => {
+                self.replay_partition(it)?;
+            }
             LogRecord::Config(it) => match it.value {
                 Some(value) => drop(self.configs.insert((it.kind, it.resource, it.name), value)),
                 None => drop(self.configs.remove(&(it.kind, it.resource, it.name))),
@@ -229,6 +240,10 @@ impl Image {
             }
             LogRecord::RemoveScram(it) => drop(self.users.remove(&(it.name, it.mechanism))),
             LogRecord::NoOp(_)
+            | LogRecord::Token(_)
+            | LogRecord::RemoveToken(_)
+            | LogRecord::RegisterController(_)
+            | LogRecord::UnregisterController(_)
             | LogRecord::SnapshotHeader(_)
             | LogRecord::SnapshotFooter(_)
             | LogRecord::KRaftVersion(_) => {}

@@ -28,6 +28,7 @@ pub(super) struct KafkaJudge {
     leaders: BTreeMap<i32, i32>,
     producer_ids: Vec<Range<i64>>,
     contradiction: Option<String>,
+    image: Option<Image>,
 }
 
 impl KafkaJudge {
@@ -49,6 +50,16 @@ impl KafkaJudge {
     /// The newest state, and its next offset.
     pub(super) fn latest(&self) -> Option<(i64, &State)> {
         self.states.last_key_value().map(|(offset, state)| (*offset, state))
+    }
+
+    /// The newest metadata.
+    pub(super) const fn image(&self) -> Option<&Image> {
+        self.image.as_ref()
+    }
+
+    /// The nodes are about to start from a backup.
+    pub(super) fn restored(&mut self, _index: u64) {
+        (self.states, self.leaders, self.image) = Default::default();
     }
 
     /// A broker has `image` before `offset`. Only a snapshot must end between two commands.
@@ -121,6 +132,7 @@ impl Judge for KafkaJudge {
             self.topics
                 .extend(state.topics().map(|it| (it.fields.name.to_string(), it.fields.uuid)));
             self.states.insert(offset, state.clone());
+            self.image = Some(Image::of(state));
         }
         Ok(())
     }

@@ -1,34 +1,31 @@
 //! A connection in Kafka's protocol.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::{Env, rt};
 use yakt::kraft::kafka::protocol::{Request, decode_response, encode_request};
-use yakt::raft::NodeId;
 
-use crate::record::hosts::host;
+use super::site::Site;
+pub(super) use super::site::listener;
 use crate::world::env::SimEnv;
 
 /// A broker's timeout for a request to a controller.
 const REQUEST_LIMIT: Duration = Duration::from_secs(2);
 
-/// The address of a node's listener for brokers.
-pub(super) fn listener(node: NodeId) -> String {
-    format!("{}:5092", host(node))
-}
-
 /// At most one connection, to the address of the last call.
 pub(super) struct Link {
     env: SimEnv,
+    pub(super) site: Arc<Site>,
     open: Option<(String, <SimEnv as Env>::Stream)>,
     calls: i32,
 }
 
 impl Link {
-    pub(super) const fn new(env: SimEnv) -> Self {
-        Self { env, open: None, calls: 0 }
+    pub(super) const fn new(env: SimEnv, site: Arc<Site>) -> Self {
+        Self { env, site, open: None, calls: 0 }
     }
 
     /// Sends `request` in its newest version. `None` if the outcome is unknown.
@@ -41,14 +38,27 @@ impl Link {
         addr: &str,
         request: &R,
     ) -> Option<R::Response> {
+        self.call_in(*R::API.versions.end(), addr, request).await
+    }
+
+    /// Like [`call`](Self::call), in another version.
+    pub(super) async fn call_in<R: Request>(
+        &mut self,
+        version: i16,
+        addr: &str,
+        request: &R,
+    ) -> Option<R::Response> {
         self.calls += 1;
-        let version = *R::API.versions.end();
         let frame = encode_request(request, version, self.calls);
-        let answer =
-            rt::timeout::<SimEnv, _>(REQUEST_LIMIT, self.exchange(addr, &frame)).await?.ok()?;
+        let answer = self.send(addr, &frame).await?;
         let (id, response) = decode_response::<R>(&answer, version).expect("a well-formed answer");
         assert_eq!(id, self.calls, "answers keep the order of their requests");
         Some(response)
+    }
+
+    /// Sends a frame without its size, and returns that of the answer.
+    pub(super) async fn send(&mut self, addr: &str, frame: &[u8]) -> Option<Vec<u8>> {
+        rt::timeout::<SimEnv, _>(REQUEST_LIMIT, self.exchange(addr, frame)).await?.ok()
     }
 
     /// The connection stays open only after a whole exchange.

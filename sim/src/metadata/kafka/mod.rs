@@ -6,12 +6,17 @@
 //! - The metadata that a broker has replayed equals the nodes' state at that offset.
 //! - The answers to brokers and tools agree with that state.
 //! - A client without an ACL changes nothing.
+//! - An acknowledged message survives, unless the `ledger` knows an excuse.
+//! - A running broker gets records, and all brokers get each offset with the same epoch.
 //! - After the faults, every broker is registered, unfenced and up to date.
 //!
 //! | module | content |
 //! |---|---|
-//! | `tools`, `security` | the requests of operators, and the faults of brokers |
+//! | `tools`, `security` | the requests of operators |
+//! | `plan`, `crew` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `broker`, `follower` | a broker's requests, and its copy of the log |
+//! | `disk`, `messages`, `configs`, `release` | its replicas, their messages, and its settings |
+//! | `ledger`, `epochs` | the promises about messages, and about epochs |
 //! | `hosted`, `site`, `link` | a node, the brokers of one run, and a connection |
 //! | `judge`, `image` | the nodes' states, and the metadata as a broker has it |
 
@@ -19,13 +24,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use yakt::env::rt;
 use yakt::machine::{Inspect, Version};
 use yakt::node::NodeOptions;
 use yakt::raft::{LogEntry, NodeId, Reply};
 
-use self::judge::KafkaJudge;
-use self::site::{BROKERS, Site};
+use self::crew::Crew;
+use self::site::{Judges, Site};
 use super::SYSTEM;
 use crate::check::judge::Judge;
 use crate::cluster::Cluster;
@@ -40,23 +44,29 @@ use crate::record::request::Request;
 use crate::record::{Violation, coverage};
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
+use crate::world::runtime::spawn;
 
 mod broker;
+mod configs;
+mod crew;
+mod disk;
+mod epochs;
 mod follower;
 #[cfg(not(test))]
 mod hosted;
 mod image;
 mod judge;
+mod ledger;
 mod link;
+mod messages;
+mod plan;
+mod release;
 mod security;
 mod site;
 mod tools;
 
 /// The duration of a steady load, in milliseconds.
 const STEADY_MILLIS: u64 = 120_000;
-
-/// Longest time that the brokers may take to return after the nodes have recovered.
-const RETURN_LIMIT: Duration = Duration::from_mins(1);
 
 const THEME: Theme = Theme {
     name: "kafka",
@@ -70,27 +80,50 @@ const THEME: Theme = Theme {
 };
 
 /// Brokers and tools under all faults.
-pub(super) const SCENARIO: Scenario = Scenario::drawn(
-    &KafkaService,
+pub(super) const SCENARIO: Scenario = Scenario::extended(
+    &KafkaService { upgrades: false },
     THEME,
     "brokers and tools speak Kafka's protocol, whatever happens to them and to the nodes",
+    plan::extend,
 );
 
-/// The same, on nodes that begin with release 0.2.0.
-pub(super) const UPGRADE_SCENARIO: Scenario = Scenario::drawn(
-    &KafkaService,
+/// The same, on nodes that begin with machine version 2.
+pub(super) const UPGRADE_SCENARIO: Scenario = Scenario::extended(
+    &KafkaService { upgrades: true },
     Theme { name: "kafka_upgrade", ..THEME },
-    "like kafka, while the nodes change from a program without that protocol to this one",
+    "like kafka, while the nodes change from the previous program, and the levels rise",
+    plan::extend,
 );
 
 /// The metadata service with its listener for brokers.
-struct KafkaService;
+struct KafkaService {
+    upgrades: bool,
+}
+
+/// One client: an operator with its tool, a producer, or one that breaks brokers.
+struct Player {
+    tool: tools::Tool,
+    crew: Arc<Crew>,
+}
+
+impl Session for Player {
+    fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
+        if ["produce", "break"].iter().any(|key| operation.request.contains_key(*key)) {
+            Box::pin(self.crew.act(operation.request()))
+        } else {
+            self.tool.play(operation)
+        }
+    }
+}
 
 impl Service for KafkaService {
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
         cfg_select! {
             test => SYSTEM.node(env, options),
-            _ => Arc::new(hosted::WithKafka::new(env, options)),
+            _ => {
+                let release = release::Release::of_run().filter(|_| !self.upgrades);
+                Arc::new(hosted::WithKafka::new(env, options, release))
+            }
         }
     }
 
@@ -99,12 +132,12 @@ impl Service for KafkaService {
     }
 
     fn previous_node(&self, env: SimEnv, mut options: NodeOptions) -> Arc<dyn Server> {
-        options.newest_version = Some(Version::FIRST);
-        SYSTEM.node(env, options)
+        options.newest_version = Some(Version::new(5, 2));
+        self.node(env, options)
     }
 
     fn judge(&self) -> Box<dyn Judge> {
-        Box::new(KafkaJudge::default())
+        Box::new(Judges::default())
     }
 
     fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
@@ -117,8 +150,10 @@ impl Service for KafkaService {
 
     /// A topic would need an active broker. The key makes the log entry as long as the name.
     fn write(&self, name: &str) -> Request {
-        Request::post("/update_feature", json!({ "name": "group.version", "featureLevel": 1 }))
-            .keyed(name)
+        let configs =
+            json!([{ "name": "log.cleaner.backoff.ms", "operation": "SET", "value": "9" }]);
+        let body = json!({ "resourceType": "BROKER", "resourceName": "", "configs": configs });
+        Request::post("/alter_configs", body).keyed(name)
     }
 
     fn read(&self, _name: &str) -> Request {
@@ -136,43 +171,30 @@ impl Service for KafkaService {
 
 impl Clients for KafkaService {
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        tools::draw(rng, demand)
+        let mut plans = tools::draw(rng, demand);
+        plans.extend(plan::draw_clients(rng, demand));
+        plans
     }
 
     fn draw_steady(&self, rng: &mut SeededRng, _: usize, nodes: NodeId) -> Vec<Vec<Operation>> {
         let duration = STEADY_MILLIS;
-        tools::draw(
-            rng,
-            &Demand { duration, rushes: &[], operations_max: STEADY_OPERATIONS, nodes },
-        )
+        self.draw(rng, &Demand { duration, rushes: &[], operations_max: STEADY_OPERATIONS, nodes })
     }
 
     fn begin(&self, cluster: &Cluster) {
-        let site = Arc::new(Site::new(cluster.clone()));
-        (1..=BROKERS).for_each(|id| broker::start(&site, id));
-        cluster.attach(site);
+        let crew = Arc::new(Crew::new(Arc::new(Site::new(cluster.clone()))));
+        drop(spawn(Arc::clone(&crew).supervise()));
+        cluster.set_dependents(crew.clone());
+        cluster.attach(crew);
     }
 
     fn end<'a>(&'a self, cluster: &'a Cluster) -> Pinned<'a, Result<(), Violation>> {
-        Box::pin(async {
-            let (site, deadline) = (cluster.attached::<Site>(), rt::now::<SimEnv>() + RETURN_LIMIT);
-            // Nodes that have lost acknowledged entries owe their brokers nothing.
-            while !cluster.watch().has_forked() && !cluster.is_unrecoverable() {
-                site.judged(|judge| judge.verdict())?;
-                (1..=BROKERS).for_each(|id| broker::start(&site, id));
-                let Some(lack) = site.lack() else { break };
-                if rt::now::<SimEnv>() > deadline {
-                    return Err(Violation::liveness(format!("kafka: {lack}{}", cluster.beliefs())));
-                }
-                rt::sleep::<SimEnv>(Duration::from_millis(200)).await;
-            }
-            (1..=BROKERS).for_each(|id| cluster.world().kill(&site::host(id)));
-            Ok(())
-        })
+        Box::pin(async { cluster.attached::<Crew>().check_end(self.upgrades).await })
     }
 
     fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
-        Box::new(tools::Tool::new(client, cluster.attached()))
+        let crew = cluster.attached::<Crew>();
+        Box::new(Player { tool: tools::Tool::new(client, Arc::clone(&crew.site)), crew })
     }
 
     /// This scenario need not reach any coverage site. The `swarm` scenario covers node faults.

@@ -1,15 +1,23 @@
-//! The brokers of one run: what they keep across restarts.
+//! The brokers of one run, and its judges.
 
 use rand::RngExt;
-use yakt::metadata::Uuid;
+use yakt::machine::Inspect;
+use yakt::metadata::State;
+use yakt::raft::{LogEntry, NodeId, Reply};
 use yakt::sync::Mutex;
 
+use super::disk::Disk;
+use super::epochs::Epochs;
 use super::image::Image;
 use super::judge::KafkaJudge;
-use super::link::listener;
+use super::ledger::Ledger;
+use crate::check::facts::Facts;
+use crate::check::judge::{Judge, machine};
 use crate::cluster::Cluster;
+use crate::record::exchanges::Exchange;
+use crate::record::{Violation, hosts};
 
-/// The number of brokers. Those with an even id have two log directories.
+/// The number of brokers.
 pub(super) const BROKERS: i32 = 4;
 
 pub(super) const CLUSTER_ID: &str = "c2ltdWxhdGVkLWthZmthIQ";
@@ -19,30 +27,67 @@ pub(super) fn host(id: i32) -> String {
     format!("k{id}")
 }
 
-/// The id of a broker's log directory.
-pub(super) fn directory(broker: i32, number: u64) -> Uuid {
-    Uuid::from_u64_pair(broker.unsigned_abs().into(), number)
+/// The address of a node's listener for brokers.
+pub(super) fn listener(node: NodeId) -> String {
+    format!("{}:5092", hosts::host(node))
 }
 
-/// The files of a broker, and the orders of its operator.
+/// The judge of the nodes' answers, and those of their consequences.
 #[derive(Debug, Default)]
-pub(super) struct Disk {
-    pub(super) image: Image,
-    /// The end of its log, and the epoch of the last record.
-    pub(super) end: (i64, i32),
-    /// The latest epoch that it knows, and the leader of that epoch.
-    pub(super) epoch: (i32, Option<i32>),
-    /// Whether its second directory has failed.
-    pub(super) has_failed: bool,
-    pub(super) wants_to_stop: bool,
-    /// The broker epoch of the running process.
-    pub(super) broker_epoch: Option<i64>,
+pub(super) struct Judges {
+    pub(super) answers: KafkaJudge,
+    pub(super) ledger: Ledger,
+    pub(super) epochs: Epochs,
+    /// The last entry that any node has applied.
+    index: u64,
+    /// The first harm to messages.
+    harm: Option<String>,
 }
 
-impl Disk {
-    /// The address of the active controller. A broker finds it in its own metadata.
-    pub(super) fn controller(&self) -> Option<String> {
-        self.image.voters.get(&self.epoch.1?).cloned()
+impl Judges {
+    pub(super) fn verdict(&self) -> Result<(), Violation> {
+        self.answers.verdict()?;
+        self.harm
+            .as_ref()
+            .map_or(Ok(()), |what| Err(Violation::safety(format!("messages: {what}"))))
+    }
+
+    /// The nodes are about to start from a backup that ends at `index`.
+    pub(super) fn restored(&mut self, index: u64) {
+        self.answers.restored(index);
+        self.ledger.restored();
+        (self.epochs, self.index) = (Epochs::default(), index);
+    }
+}
+
+impl Judge for Judges {
+    fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
+        self.answers.applied(index, state)
+    }
+
+    fn answered(
+        &mut self,
+        nanos: u64,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &dyn Inspect,
+    ) -> Result<(), String> {
+        self.answers.answered(nanos, entry, reply, state)?;
+        if let Some(image) = self.answers.image().filter(|_| entry.log_id.index > self.index) {
+            self.index = entry.log_id.index;
+            let end = machine::<State>(state).next_offset().get().cast_signed();
+            self.ledger.applied(image, end, state.active_version().machine);
+        }
+        Ok(())
+    }
+
+    fn installed(&mut self, index: u64, state: &dyn Inspect) {
+        self.answers.installed(index, state);
+    }
+
+    fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
+        self.verdict()?;
+        self.answers.finish(exchanges, facts)
     }
 }
 
@@ -53,16 +98,36 @@ pub(super) struct Site {
 
 impl Site {
     pub(super) fn new(cluster: Cluster) -> Self {
-        Self { cluster, disks: (0..BROKERS).map(|_| Mutex::default()).collect() }
+        let disks = (1..=BROKERS).map(|id| Mutex::new(Disk::new(id))).collect();
+        Self { cluster, disks }
     }
 
     pub(super) fn disk(&self, id: i32) -> &Mutex<Disk> {
         &self.disks[id.unsigned_abs() as usize - 1]
     }
 
-    /// Calls `work` with the judge of the run.
-    pub(super) fn judged<T>(&self, work: impl FnOnce(&mut KafkaJudge) -> T) -> T {
+    pub(super) fn with_judges<T>(&self, work: impl FnOnce(&mut Judges) -> T) -> T {
         self.cluster.watch().with_judge(work)
+    }
+
+    /// Calls `work` with the judge of the nodes' answers.
+    pub(super) fn judged<T>(&self, work: impl FnOnce(&mut KafkaJudge) -> T) -> T {
+        self.with_judges(|judges| work(&mut judges.answers))
+    }
+
+    /// Calls `work` with the ledger. An error fails the run at its end, unless the nodes have lost
+    /// acknowledged entries by then.
+    pub(super) fn audit(&self, work: impl FnOnce(&mut Ledger) -> Result<(), String>) {
+        self.with_judges(|judges| {
+            if let Err(what) = work(&mut judges.ledger) {
+                judges.harm.get_or_insert(what);
+            }
+        });
+    }
+
+    /// Calls `see` with the newest metadata.
+    pub(super) fn look<T>(&self, see: impl FnOnce(&Image) -> Option<T>) -> Option<T> {
+        self.judged(|judge| see(judge.image()?))
     }
 
     /// The listener of a random node.
@@ -70,24 +135,24 @@ impl Site {
         listener(self.cluster.world().fork_rng().random_range(1..=self.cluster.size()))
     }
 
-    /// The first reason why the brokers are not at rest.
-    pub(super) fn lack(&self) -> Option<String> {
-        let latest =
-            self.judged(|judge| judge.latest().map(|(end, state)| (end, Image::of(state))));
-        let Some((end, image)) = latest else { return Some("Kafka mode is off".to_owned()) };
-        if image.voters.len() as u64 != self.cluster.size() {
-            return Some(format!("the controllers are {:?}", image.voters));
+    /// Checks that the process of broker `id` is unfenced, and has read the records before `end`.
+    pub(super) fn is_active(&self, id: i32, end: i64) -> Result<(), String> {
+        let (known, disk) =
+            (self.look(|image| image.brokers.get(&id).cloned()), self.disk(id).lock());
+        let is_active = known
+            .as_ref()
+            .is_some_and(|it| !it.is_fenced && Some(it.broker_epoch) == disk.process.broker_epoch);
+        if is_active && disk.end.0 >= end {
+            return Ok(());
         }
-        (1..=BROKERS).find_map(|id| {
-            let (disk, known) = (self.disk(id).lock(), image.brokers.get(&id));
-            let is_active =
-                known.is_some_and(|it| !it.is_fenced && Some(it.broker_epoch) == disk.broker_epoch);
-            (!is_active || disk.end.0 != end).then(|| {
-                format!(
-                    "broker {id} is at {:?} of {end}, in {:?}, and is known as {known:?}",
-                    disk.end, disk.epoch
-                )
-            })
-        })
+        Err(format!(
+            "broker {id} is at {:?} of {end}, in {:?}, and is known as {known:?}",
+            disk.end, disk.epoch
+        ))
+    }
+
+    /// The next offset of the metadata.
+    pub(super) fn end(&self) -> i64 {
+        self.judged(|judge| judge.latest().map_or(0, |(end, _)| end))
     }
 }

@@ -1,12 +1,10 @@
-//! Operators, who send Kafka's admin requests in envelopes, and who break brokers.
+//! Operators, who send Kafka's admin requests in envelopes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use yakt::env::rt;
 use yakt::kraft::kafka::protocol::admin::{
     AlterPartitionReassignmentsRequest, ConfigEdit, CreatePartitionsRequest, CreateTopicsRequest,
     DeleteTopicsRequest, EditedResource, ElectLeadersRequest, FeatureUpdate, Growth,
@@ -18,24 +16,19 @@ use yakt::kraft::kafka::protocol::wire::Field;
 use yakt::kraft::kafka::protocol::{Request, code, decode_response, encode_request, resource};
 use yakt::raft::NodeId;
 
-use super::broker;
 use super::link::{Link, listener};
 use super::security::{self, GUEST, OPERATOR};
-use super::site::{BROKERS, Disk, Site, host};
+use super::site::{BROKERS, Site};
 use crate::cluster::service::Pinned;
 use crate::load::client::Client;
 use crate::load::operation::{LEADER, Operation};
 use crate::load::{Demand, Session};
 use crate::record::hosts;
 use crate::record::request::Request as HttpRequest;
-use crate::world::env::SimEnv;
-use crate::world::rng::{SeededRng, spread};
+use crate::world::rng::SeededRng;
 
 /// The number of topics that an operator keeps at the same time.
 const TOPICS: u32 = 3;
-
-/// Longest time that a fault of a broker lasts, in milliseconds.
-const FAULT_MILLIS_MAX: u64 = 8_000;
 
 /// An operation. Numbers stand for names: topic 7 is `kafka-7`. No name is created twice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,28 +76,9 @@ enum Action {
     Http {
         number: u32,
     },
-    Break {
-        broker: i32,
-        fault: Fault,
-        millis: u64,
-    },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Fault {
-    Kill,
-    /// The broker dies, and returns without its copy of the metadata.
-    Wipe,
-    /// A controlled shutdown.
-    Stop,
-    Pause,
-    /// The broker is cut off from the nodes.
-    Cut,
-    FailDirectory,
-}
-
-/// The plans of two operators, and of one client that breaks brokers.
+/// The plans of two operators.
 pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
     let count = demand.operations_max as u64;
     let mut operator = |first: u32| {
@@ -117,16 +91,7 @@ pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operatio
         });
         plan.collect()
     };
-    let mut plans = vec![operator(1_000), operator(100_000)];
-    let faults = (0..demand.duration / 3_000).map(|_| {
-        let all =
-            [Fault::Kill, Fault::Wipe, Fault::Stop, Fault::Pause, Fault::Cut, Fault::FailDirectory];
-        let (broker, fault) = (rng.random_range(1..=BROKERS), all[rng.random_range(0..all.len())]);
-        let action = Action::Break { broker, fault, millis: spread(rng, 10, FAULT_MILLIS_MAX) };
-        Operation::new(rng.random_range(0..3_000_000), LEADER, &action)
-    });
-    plans.push(faults.collect());
-    plans
+    vec![operator(1_000), operator(100_000)]
 }
 
 /// `newest` is the number of the operator's last topic.
@@ -189,7 +154,7 @@ impl Session for Tool {
 
 impl Tool {
     pub(super) fn new(client: Client, site: Arc<Site>) -> Self {
-        Self { site, link: Link::new(client.env().clone()), client }
+        Self { link: Link::new(client.env().clone(), Arc::clone(&site)), site, client }
     }
 
     async fn forward<R: Request>(
@@ -294,9 +259,6 @@ impl Tool {
                     judge.demand(is_right, || format!("a guest gets the errors {errors:?}"));
                 });
             }
-            Action::Break { broker, fault, millis } => {
-                self.disturb(broker, fault, Duration::from_millis(millis)).await;
-            }
         }
         Ok(())
     }
@@ -343,30 +305,5 @@ impl Tool {
         let expected = if path == "/enable_kafka" { 200 } else { 409 };
         let is_right = answer.status == expected || answer.status.is_server_error();
         self.site.judged(|judge| judge.demand(is_right, || format!("{path} gets {answer:?}")));
-    }
-
-    async fn disturb(&self, id: i32, fault: Fault, lasting: Duration) {
-        let (cluster, own) = (&self.site.cluster, host(id));
-        let (world, disk) = (cluster.world(), self.site.disk(id));
-        let nodes = || (1..=cluster.size()).map(hosts::host);
-        match fault {
-            Fault::Kill => world.kill(&own),
-            Fault::Wipe => {
-                world.kill(&own);
-                *disk.lock() = Disk::default();
-            }
-            Fault::Stop => disk.lock().wants_to_stop = true,
-            Fault::Pause => world.pause(&own),
-            Fault::Cut => nodes().for_each(|node| world.net().block(&node, &own)),
-            Fault::FailDirectory => disk.lock().has_failed = true,
-        }
-        rt::sleep::<SimEnv>(lasting).await;
-        match fault {
-            Fault::Pause => world.resume(&own),
-            Fault::Cut => nodes().for_each(|node| world.net().unblock(&node, &own)),
-            _ => {}
-        }
-        // This also restarts the brokers that have stopped by themselves.
-        (1..=BROKERS).for_each(|id| broker::start(&self.site, id));
     }
 }

@@ -1,0 +1,87 @@
+//! Backups, and the restore of a cluster that has lost all its disks.
+//!
+//! A restore loses acknowledged writes. So it takes place only for a service with
+//! [`Dependents`](crate::cluster::restore::Dependents), whose judge can follow that.
+
+use std::path::Path;
+use std::time::Duration;
+
+use yakt::client::Client;
+use yakt::env::rt;
+use yakt::raft::EntryId;
+use yakt::recovery::Backup;
+
+use super::{MEND_LIMIT, Stage};
+use crate::cluster::restore::{Dependents, FOUNDER};
+use crate::record::Violation;
+use crate::record::hosts::{host, http};
+use crate::world::env::SimEnv;
+
+/// Longest time for a backup.
+const BACKUP_LIMIT: Duration = Duration::from_secs(3);
+
+/// The time without nodes. Every request of a broker ends within it.
+const OUTAGE: Duration = Duration::from_secs(3);
+
+impl Stage {
+    /// Downloads a backup. The previous one remains if the cluster does not answer.
+    pub(in crate::faults) async fn back_up(&self) {
+        let nodes = (1..=self.cluster.size()).map(http);
+        let download = move |env| async move {
+            let client = Client::new(env, nodes);
+            rt::timeout::<SimEnv, _>(BACKUP_LIMIT, client.backup(|_, _| {})).await?.ok()
+        };
+        let downloaded = self.world().start(&format!("backups{}", self.next_client()), download);
+        match downloaded.await.ok().flatten().map(Backup::read) {
+            Some(Ok(backup)) => *self.backup.lock() = Some(backup),
+            Some(Err(error)) => {
+                self.cluster.watch().report(Violation::safety(format!("backups: {error}")))
+            }
+            None => {}
+        }
+    }
+
+    /// Waits until the earlier faults `have_ended`. Then destroys all nodes, and restores the last
+    /// backup.
+    pub(in crate::faults) async fn restore_backup(&self, have_ended: impl Fn() -> bool) {
+        let cluster = &self.cluster;
+        self.mend();
+        let is_calm = || have_ended() && self.operator.is_idle() && !cluster.holds_any();
+        let calm = cluster.wait_for(MEND_LIMIT, || is_calm().then_some(()).ok_or_else(String::new));
+        // The end of the run reports a fault that does not end.
+        if calm.await.is_err() || cluster.watch().has_forked() {
+            return;
+        }
+        let backup = self.backup.lock().take();
+        yakt::sometimes!("a cluster is restored from a backup", backup.is_some());
+        if let Some((backup, dependents)) = backup.zip(cluster.dependents())
+            && let Err(violation) = self.follow_manual(backup, dependents.as_ref()).await
+        {
+            cluster.watch().report(violation);
+        }
+    }
+
+    async fn follow_manual(
+        &self,
+        backup: Backup,
+        dependents: &dyn Dependents,
+    ) -> Result<(), Violation> {
+        let (cluster, last) = (&self.cluster, backup.summary().last);
+        cluster.lose_all();
+        dependents.lose_nodes();
+        rt::sleep::<SimEnv>(OUTAGE).await;
+        self.note("operator", Some(FOUNDER), || format!("restores entry {}", last.index));
+        let restore =
+            move |env| async move { backup.restore(&env, Path::new("/data"), FOUNDER).await };
+        let restored = self.world().start(&host(FOUNDER), restore).await;
+        if !matches!(restored, Ok(Ok(()))) {
+            return Err(Violation::safety(format!("backups: a restore ends with {restored:?}")));
+        }
+        let entry = EntryId::new_term_index(last.term, last.index);
+        cluster.watch().restored(&cluster.exchanges().all(), FOUNDER, entry)?;
+        dependents.restored(last.index);
+        (1..=cluster.size()).for_each(|id| cluster.release(id));
+        cluster.settle_under_load(cluster.size()).await?;
+        dependents.bring_back().await
+    }
+}

@@ -1,0 +1,127 @@
+//! The crew's requests. They go straight to the controller, so no broker has checked them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use yakt::env::rt;
+use yakt::kraft::kafka::protocol::admin::{
+    AlterPartitionReassignmentsRequest, Assignment, ConfigEdit, CreateTopicsRequest,
+    DeleteTopicsRequest, EditedResource, ElectLeadersRequest, FeatureUpdate,
+    IncrementalAlterConfigsRequest, Move, MovedTopic, NamedValue, NewTopic, TopicPartitions,
+    TopicRef, UpdateFeaturesRequest,
+};
+use yakt::kraft::kafka::protocol::wire::Field;
+use yakt::kraft::kafka::protocol::{Request, code, resource};
+
+use super::super::link::Link;
+use super::super::release::Release;
+use super::super::site::{BROKERS, listener};
+use super::Crew;
+use crate::world::env::SimEnv;
+
+/// Longest time that a step waits for a controller, or for brokers.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// Pause after a request. Healthy brokers read its records meanwhile.
+const PAUSE: Duration = Duration::from_millis(100);
+
+impl Crew {
+    /// Sends `request` to the leader. `None` if none has answered.
+    async fn ask<R>(&self, request: R) -> Option<R::Response>
+    where
+        R: Request<Response: Send> + Send + Sync + 'static,
+    {
+        let (site, number) = (Arc::clone(&self.site), self.clients.fetch_add(1, Ordering::Relaxed));
+        let deadline = rt::now::<SimEnv>() + PATIENCE;
+        let asked =
+            self.site.cluster.world().start(&format!("admin{number}"), move |env| async move {
+                let (mut link, mut answer) = (Link::new(env, Arc::clone(&site)), None);
+                while answer.is_none() && rt::now::<SimEnv>() < deadline {
+                    let addr = listener(site.cluster.leader().unwrap_or(1));
+                    answer = link
+                        .call(&addr, &request)
+                        .await
+                        .filter(|it| !it.has_error(code::NOT_CONTROLLER));
+                    rt::sleep::<SimEnv>(PAUSE).await;
+                }
+                answer
+            });
+        asked.await.ok().flatten()
+    }
+
+    /// Waits a while for the `brokers`. They may have a fault that lasts longer.
+    async fn await_brokers(&self, brokers: &[i32]) {
+        let are_active = || brokers.iter().try_for_each(|id| self.site.is_active(*id, 0));
+        drop(self.site.cluster.wait_for(PATIENCE, are_active).await);
+    }
+
+    pub(super) async fn create(
+        &self,
+        name: String,
+        replicas: Vec<Vec<i32>>,
+        configs: BTreeMap<String, String>,
+    ) {
+        self.await_brokers(&replicas.concat()).await;
+        let assignments = (0..).zip(replicas).map(|(index, brokers)| Assignment { index, brokers });
+        let configs =
+            configs.into_iter().map(|(name, value)| NamedValue { name, value: Some(value) });
+        let topic = NewTopic {
+            name,
+            partitions: -1,
+            replication_factor: -1,
+            assignments: assignments.collect(),
+            configs: configs.collect(),
+        };
+        self.ask(CreateTopicsRequest { topics: vec![topic], ..Default::default() }).await;
+    }
+
+    pub(super) async fn delete(&self, name: String) {
+        let topics = vec![TopicRef { name: Some(name), ..Default::default() }];
+        self.ask(DeleteTopicsRequest { topics, ..Default::default() }).await;
+    }
+
+    pub(super) async fn reassign(&self, name: String, index: i32, replicas: Option<Vec<i32>>) {
+        let topics = vec![MovedTopic { name, partitions: vec![Move { index, replicas }] }];
+        self.ask(AlterPartitionReassignmentsRequest { topics, ..Default::default() }).await;
+    }
+
+    pub(super) async fn configure(&self, topic: Option<String>, name: String, value: String) {
+        let kind = if topic.is_some() { resource::TOPIC } else { resource::BROKER };
+        let configs = vec![ConfigEdit { name, operation: 0, value: Some(value) }];
+        let resources = vec![EditedResource { kind, name: topic.unwrap_or_default(), configs }];
+        self.ask(IncrementalAlterConfigsRequest { resources, validate_only: false }).await;
+    }
+
+    pub(super) async fn elect_unclean(&self, name: String, index: i32) {
+        let topics = Some(vec![TopicPartitions { name, partitions: vec![index] }]);
+        self.ask(ElectLeadersRequest { election_type: 1, topics, ..Default::default() }).await;
+    }
+
+    /// Gives one broker after the other the newest release.
+    pub(super) async fn upgrade_brokers(&self) {
+        for id in 1..=BROKERS {
+            let old = std::mem::replace(&mut self.site.disk(id).lock().release, Release::NEWEST);
+            if old != Release::NEWEST {
+                self.site.disk(id).lock().process.wants_to_stop = true;
+                rt::sleep::<SimEnv>(PATIENCE / 2).await;
+                self.await_brokers(&[id]).await;
+            }
+        }
+    }
+
+    pub(super) async fn raise_levels(&self) -> Result<(), String> {
+        self.upgrade_brokers().await;
+        let levels = Release::NEWEST.features().into_iter();
+        let updates =
+            levels.map(|it| FeatureUpdate { name: it.name, level: it.max, ..Default::default() });
+        match self
+            .ask(UpdateFeaturesRequest { updates: updates.collect(), ..Default::default() })
+            .await
+        {
+            Some(answer) if answer.error == code::NONE => Ok(()),
+            answer => Err(format!("the levels of the newest release get {answer:?}")),
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! The checks at the end of a run. No client is active, and the nodes have recovered.
+//!
+//! 1. Every broker is registered, unfenced and up to date.
+//! 2. After an upgrade, the cluster rises to the levels of the newest release.
+//! 3. Every partition with messages gets all replicas in sync, and acknowledges another message.
+//! 4. Every replica has all messages that must survive.
+
+use std::time::Duration;
+
+use yakt::env::rt;
+use yakt::kraft::kafka::protocol::records::PartitionRecord;
+
+use super::super::ledger::{DATA, key};
+use super::super::site::BROKERS;
+use super::{Crew, RETURN_LIMIT};
+use crate::record::Violation;
+use crate::world::env::SimEnv;
+
+impl Crew {
+    pub(in super::super) async fn check_end(&self, upgrades: bool) -> Result<(), Violation> {
+        let (cluster, deadline) = (&self.site.cluster, rt::now::<SimEnv>() + RETURN_LIMIT);
+        (1..=BROKERS).for_each(|id| self.mend(id, u32::MAX));
+        // Nodes that have lost acknowledged entries owe their brokers nothing.
+        while !cluster.is_unrecoverable() {
+            let recovered = self.recover(upgrades).await;
+            self.site.with_judges(|judges| judges.verdict())?;
+            let Err(lack) = recovered else { break };
+            if rt::now::<SimEnv>() > deadline {
+                return Err(Violation::liveness(format!("kafka: {lack}{}", cluster.beliefs())));
+            }
+            rt::sleep::<SimEnv>(Duration::from_millis(200)).await;
+        }
+        self.reserve(true);
+        (1..=BROKERS).for_each(|id| self.kill(id));
+        Ok(())
+    }
+
+    /// Does the next repair. The error is the first thing that is still missing.
+    async fn recover(&self, upgrades: bool) -> Result<(), String> {
+        let site = &self.site;
+        self.check_brokers()?;
+        if upgrades {
+            self.raise_levels().await?;
+        }
+        let partitions = site.look(|image| {
+            let named =
+                image.partitions.values().map(|it| (image.topics[&it.topic].clone(), it.clone()));
+            Some(named.filter(|(name, _)| name.starts_with(DATA)).collect::<Vec<_>>())
+        });
+        let partitions = partitions.unwrap_or_default();
+        // With all brokers back, a partition may lack a leader only if it has no candidate.
+        let is_orphan =
+            |it: &PartitionRecord| it.isr.iter().chain(it.elr.iter().flatten()).next().is_none();
+        for (name, it) in partitions.iter().filter(|(_, it)| is_orphan(it)) {
+            self.elect_unclean(name.clone(), it.index).await;
+        }
+        let is_behind = |it: &PartitionRecord| it.leader < 0 || it.isr.len() < it.replicas.len();
+        if let Some(it) = partitions.iter().find(|(_, it)| is_behind(it)) {
+            return Err(format!("a partition does not recover: {it:?}"));
+        }
+        let checks = partitions.iter().map(|(_, it)| self.check_messages(it));
+        futures_util::future::try_join_all(checks).await.map(drop)
+    }
+
+    fn check_brokers(&self) -> Result<(), String> {
+        let site = &self.site;
+        let voters = site.look(|image| Some(image.voters.clone())).ok_or("Kafka mode is off")?;
+        if voters.len() as u64 != site.cluster.size() {
+            return Err(format!("the controllers are {voters:?}"));
+        }
+        (1..=BROKERS).try_for_each(|id| {
+            site.is_active(id, site.end())?;
+            let process = &mut site.disk(id).lock().process;
+            process.wants_to_stop |= process.failed.is_some() || !process.missed.is_empty();
+            if process.wants_to_stop { Err(format!("broker {id} does not stop")) } else { Ok(()) }
+        })
+    }
+
+    async fn check_messages(&self, partition: &PartitionRecord) -> Result<(), String> {
+        let (site, key) = (&self.site, key(partition));
+        let now = || site.look(|image| image.partitions.get(&(key.0, partition.index)).cloned());
+        if !site.produce(key).await || now().as_ref() != Some(partition) {
+            return Err(format!("a partition takes no message: {partition:?}"));
+        }
+        for id in &partition.replicas {
+            let log = site
+                .disk(*id)
+                .lock()
+                .replicas
+                .get(&key)
+                .map(|it| it.log.clone())
+                .unwrap_or_default();
+            site.audit(|ledger| {
+                ledger
+                    .check(key, &log)
+                    .map_err(|lack| format!("broker {id} is in sync, but {lack}"))
+            });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,75 @@
+//! The manual's procedure for brokers after a restore.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use yakt::env::rt;
+
+use super::super::broker;
+use super::super::site::BROKERS;
+use super::{Crew, RETURN_LIMIT};
+use crate::record::Violation;
+use crate::world::env::SimEnv;
+
+/// The time in which the running brokers call the restored nodes, which must refuse them.
+const OVERLAP: Duration = Duration::from_secs(1);
+
+impl Crew {
+    /// Kills all brokers, and takes their metadata away. Then starts one after the other, those that
+    /// are behind first.
+    pub(super) async fn follow_manual(&self) -> Result<(), Violation> {
+        let site = &self.site;
+        rt::sleep::<SimEnv>(OVERLAP).await;
+        let mut order: Vec<_> = (1..=BROKERS).collect();
+        for id in &order {
+            self.kill(*id);
+            site.disk(*id).lock().lose_metadata();
+        }
+        site.with_judges(|judges| {
+            judges.ledger.await_heirs(|key, id, directory| {
+                let disk = site.disk(id).lock();
+                disk.replicas
+                    .get(&key)
+                    .filter(|it| it.directory == directory)
+                    .map(|it| it.log.clone())
+            });
+        });
+        order.sort_by_cached_key(|id| Reverse(self.partitions_behind(*id)));
+        for id in &order {
+            self.start_and_wait(*id, 0).await?;
+        }
+        let end = site.end();
+        for id in order {
+            self.start_and_wait(id, end).await?;
+        }
+        site.with_judges(|judges| judges.ledger.dismiss_heirs());
+        self.reserve(false);
+        Ok(())
+    }
+
+    /// Keeps broker `id` running until it is active, and has read the records before `end`.
+    async fn start_and_wait(&self, id: i32, end: i64) -> Result<(), Violation> {
+        let is_back = || {
+            broker::start(&self.site, id);
+            self.site.is_active(id, end)
+        };
+        let returned = self.site.cluster.wait_for(RETURN_LIMIT, is_back).await;
+        self.site.with_judges(|judges| judges.verdict()).and(returned)
+    }
+
+    /// The number of partitions of which another broker has a newer log than broker `id`.
+    fn partitions_behind(&self, id: i32) -> usize {
+        let end = |id, key| {
+            self.site
+                .disk(id)
+                .lock()
+                .replicas
+                .get(&key)
+                .map(|it| (it.log.last_epoch(), it.log.end()))
+        };
+        let keys: Vec<_> = self.site.disk(id).lock().replicas.keys().copied().collect();
+        keys.into_iter()
+            .filter(|key| (1..=BROKERS).any(|other| end(other, *key) > end(id, *key)))
+            .count()
+    }
+}

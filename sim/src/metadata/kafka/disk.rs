@@ -1,0 +1,241 @@
+//! The files and the memory of one broker, and the effect of new metadata on its messages.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use yakt::env::rt;
+use yakt::kraft::kafka::protocol::records::PartitionRecord;
+use yakt::metadata::{self, Uuid};
+
+use super::configs::{Configs, Settings};
+use super::image::Image;
+use super::ledger::{Ledger, Loss, key};
+use super::release::Release;
+use crate::check::nanos;
+use crate::metadata::fleet::log::Log;
+use crate::metadata::fleet::partition::Roles;
+use crate::metadata::fleet::wire::Key;
+use crate::world::env::SimEnv;
+
+/// The directory of a replica whose broker has not chosen one.
+const UNASSIGNED: Uuid = Uuid::from_u128(1);
+
+#[derive(Debug)]
+pub(super) struct Disk {
+    pub(super) id: i32,
+    pub(super) release: Release,
+    pub(super) image: Image,
+    /// The end of its log of the metadata, and the epoch of the last record.
+    pub(super) end: (i64, i32),
+    /// The latest epoch that it knows, and the leader of that epoch.
+    pub(super) epoch: (i32, Option<i32>),
+    pub(super) configs: Configs,
+    /// Brokers with an even id have two.
+    pub(super) directories: Vec<Uuid>,
+    pub(super) replicas: BTreeMap<Key, Replica>,
+    /// The broker epoch that a clean stop has left in every directory.
+    pub(super) clean_epoch: Option<i64>,
+    /// The number of faults that the operator has not mended.
+    pub(super) faults: u32,
+    /// Whether it is cut off from the nodes.
+    pub(super) is_cut: bool,
+    pub(super) process: Process,
+}
+
+/// A message is the virtual time of its arrival.
+#[derive(Debug)]
+pub(super) struct Replica {
+    pub(super) log: Log,
+    pub(super) directory: Uuid,
+    /// The end of the log at the last clean stop. Kafka leaves the rest to the kernel.
+    pub(super) synced: usize,
+}
+
+#[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
+pub(super) struct Process {
+    pub(super) broker_epoch: Option<i64>,
+    /// Whether it has read its own registration. From then on, it acts on the metadata.
+    pub(super) is_serving: bool,
+    pub(super) roles: Roles,
+    /// The partitions that it still leads, because it has missed their move in a snapshot.
+    pub(super) missed: BTreeSet<Key>,
+    /// Whether it has loaded a snapshot, and the cluster has not asked for its restart.
+    pub(super) is_overlooked: bool,
+    pub(super) needs_restart: bool,
+    pub(super) failed: Option<Uuid>,
+    pub(super) cordoned: Vec<Uuid>,
+    pub(super) wants_to_stop: bool,
+    pub(super) is_paused: bool,
+    /// Whether it is cut off from the other brokers.
+    pub(super) is_alone: bool,
+    /// Whether its metadata is from before a restore.
+    pub(super) is_outdated: bool,
+}
+
+/// A random number below `bound`.
+pub(super) fn below(bound: usize) -> usize {
+    usize::try_from(rt::random::<SimEnv>() % bound as u64).expect("it is below a usize")
+}
+
+/// The part of `record` that a leader of the fleet reads.
+fn released(record: &PartitionRecord) -> metadata::PartitionRecord {
+    fn number<T: TryFrom<u32, Error: std::fmt::Debug>>(number: i32) -> T {
+        number.cast_unsigned().try_into().expect("ids and epochs are not negative")
+    }
+    metadata::PartitionRecord {
+        partition_id: number(record.index),
+        topic: record.topic,
+        replicas: record.replicas.iter().copied().map(number).collect(),
+        isr: record.isr.iter().copied().map(number).collect(),
+        removing: Vec::new(),
+        adding: Vec::new(),
+        leader: None,
+        partition_epoch: number(record.partition_epoch),
+        leader_epoch: number(record.leader_epoch),
+        recovering: record.recovery_state != 0,
+    }
+}
+
+/// The directory that the metadata names for the replica on broker `id`.
+pub(super) fn stated_directory(record: &PartitionRecord, id: i32) -> Option<Uuid> {
+    record.directories.get(record.replicas.iter().position(|it| *it == id)?).copied()
+}
+
+impl Disk {
+    pub(super) fn new(id: i32) -> Self {
+        let directory = |number| Uuid::from_u64_pair(id.unsigned_abs().into(), number);
+        Self {
+            id,
+            release: Release::of_brokers(),
+            image: Image::default(),
+            end: (0, 0),
+            epoch: (0, None),
+            configs: Configs::default(),
+            directories: (0..=u64::from(id % 2 == 0)).map(directory).collect(),
+            replicas: BTreeMap::new(),
+            clean_epoch: None,
+            faults: 0,
+            is_cut: false,
+            process: Process::default(),
+        }
+    }
+
+    /// The address of the active controller. A broker finds it in its own metadata.
+    pub(super) fn controller(&self) -> Option<String> {
+        self.image.voters.get(&self.epoch.1?).cloned()
+    }
+
+    /// Whether its metadata shows the registration of this process.
+    pub(super) fn is_registered(&self) -> bool {
+        self.image
+            .brokers
+            .get(&self.id)
+            .is_some_and(|it| Some(it.broker_epoch) == self.process.broker_epoch)
+    }
+
+    /// Creates, leads and deletes replicas as the metadata says.
+    pub(super) fn publish(&mut self, is_snapshot: bool, ledger: &mut Ledger) -> Result<(), String> {
+        self.process.is_serving |= self.is_registered();
+        let Self { id, image, configs, directories, replicas, process, .. } = self;
+        if !process.is_serving {
+            return Ok(());
+        }
+        configs.accept(&image.configs);
+        replicas.retain(|key, _| {
+            let record = image.partitions.get(&(key.0, key.1.cast_signed()));
+            let is_own = record.is_some_and(|it| it.replicas.contains(id));
+            // A snapshot does not say which replicas a partition had before.
+            let is_unaware = process.missed.remove(key)
+                || (is_snapshot && process.roles.leading.contains_key(key));
+            if is_unaware && !is_own && record.is_some() {
+                return process.missed.insert(*key);
+            }
+            if !is_own {
+                process.roles.resign(*key);
+            }
+            is_own
+        });
+        let working: Vec<_> =
+            directories.iter().filter(|it| Some(**it) != process.failed).collect();
+        for record in image.partitions.values() {
+            let (key, Some(stated)) = (key(record), stated_directory(record, *id)) else {
+                continue;
+            };
+            let is_working = working.contains(&&stated);
+            // Unless a directory has failed, a broker creates a missing replica again, empty.
+            if is_working || stated == UNASSIGNED || process.failed.is_none() {
+                replicas.entry(key).or_insert_with(|| {
+                    let directory =
+                        if is_working { stated } else { *working[below(working.len())] };
+                    Replica { log: Log::default(), directory, synced: 0 }
+                });
+            }
+            let led = replicas
+                .get(&key)
+                .filter(|it| record.leader == *id && working.contains(&&it.directory));
+            let Some(Replica { log, .. }) = led else {
+                process.roles.resign(key);
+                continue;
+            };
+            let settings = Settings::of(&configs.accepted, *id, &image.topics[&key.0]);
+            let isr_min = settings.isr_min.min(record.replicas.len());
+            if process.roles.lead(id.cast_unsigned(), released(record), isr_min, log) {
+                ledger.leads(key, *id, record.leader_epoch.cast_unsigned(), log)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Deletes the messages whose retention has passed, by the configs that the process has.
+    pub(super) fn delete_expired(&mut self, ledger: &mut Ledger) -> Result<(), String> {
+        for (key, replica) in self.replicas.iter_mut().filter(|(_, it)| it.log.end() > 0) {
+            let Some(topic) = self.image.topics.get(&key.0).filter(|_| self.process.is_serving)
+            else {
+                continue;
+            };
+            let oldest_kept = |values| {
+                let retention = Settings::of(values, self.id, topic).retention;
+                u64::try_from(Duration::from_nanos(nanos()).saturating_sub(retention).as_nanos())
+                    .unwrap_or_default()
+            };
+            if let Some(newest) = replica.log.erase_below(oldest_kept(&self.configs.accepted)) {
+                ledger.deleted(*key, newest, oldest_kept(&self.image.configs))?;
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn stop_cleanly(&mut self) {
+        self.replicas.values_mut().for_each(|it| it.synced = it.log.end());
+        self.clean_epoch = self.process.broker_epoch.filter(|_| self.process.failed.is_none());
+    }
+
+    /// Removes the folder `__cluster_metadata-0`.
+    pub(super) fn lose_metadata(&mut self) {
+        (self.image, self.end, self.epoch, self.configs) = Default::default();
+    }
+
+    pub(super) fn lose_unsynced(&mut self, ledger: &mut Ledger) {
+        for (key, it) in self.replicas.iter_mut().filter(|(_, it)| it.synced < it.log.end()) {
+            it.log.cut(it.synced + below(it.log.end() - it.synced));
+            ledger.damaged(*key, self.id, Loss::Unsynced, &self.directories);
+        }
+    }
+
+    /// Replaces the last `count` directories by empty ones. The first one has the metadata.
+    pub(super) fn lose_directories(&mut self, count: usize, ledger: &mut Ledger) {
+        for directory in self.directories.iter_mut().rev().take(count) {
+            *directory = Uuid::from_u128(directory.as_u128() + 2);
+        }
+        for (key, _) in
+            self.replicas.extract_if(.., |_, it| !self.directories.contains(&it.directory))
+        {
+            ledger.damaged(key, self.id, Loss::Directory, &self.directories);
+        }
+        self.clean_epoch = None;
+        if count >= self.directories.len() {
+            self.lose_metadata();
+        }
+    }
+}

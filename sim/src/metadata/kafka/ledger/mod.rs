@@ -1,0 +1,281 @@
+//! The acknowledged messages, and the reasons for which they may be lost.
+//!
+//! A broker that begins to lead must have every acknowledged message. So must every replica at the
+//! end of a run. Only these events excuse a loss:
+//!
+//! - The retention that the metadata states has passed.
+//! - An unclean election that the topic allows, or that an operator causes.
+//! - The last known leader returns, and neither the ISR nor the ELR has an intact member.
+//! - Without eligible leader replicas: the last member of the ISR has lost unsynced messages.
+//! - The only replica has lost its directory. Before version 3: the last member of the ISR has.
+//! - A restore. But the member of the restored ISR that returns last must keep its messages.
+//!
+//! After such an event, the messages that the next leader has must still survive.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use yakt::kraft::kafka::protocol::records::{PartitionRecord, RegisterBrokerRecord};
+use yakt::metadata::Uuid;
+
+use super::configs::allows_unclean;
+use super::image::Image;
+use crate::metadata::fleet::log::{Entry, Log};
+use crate::metadata::fleet::wire::Key;
+
+#[cfg(test)]
+mod tests;
+
+/// The names of the topics with messages begin with this text.
+pub(super) const DATA: &str = "data-";
+
+const ELR: &str = "eligible.leader.replicas.version";
+
+pub(super) fn key(partition: &PartitionRecord) -> Key {
+    (partition.topic, partition.index.cast_unsigned())
+}
+
+/// The data that a replica has lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Loss {
+    Unsynced,
+    Directory,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    accounts: BTreeMap<Key, Account>,
+    brokers: BTreeMap<i32, RegisterBrokerRecord>,
+    /// The next offset of the metadata.
+    end: i64,
+    /// The first offset of machine version 3.
+    activation: Option<i64>,
+    has_elr: bool,
+    /// Whether the next state is that of a backup.
+    is_restored: bool,
+}
+
+/// The promises about one partition.
+#[derive(Debug, Default)]
+struct Account {
+    name: String,
+    record: PartitionRecord,
+    /// The leader of each leader epoch that had one.
+    leaders: BTreeMap<u32, i32>,
+    /// The latest epoch in which a broker has begun to lead.
+    begun: u32,
+    acknowledged: Vec<(usize, Entry)>,
+    /// The retention of the messages before this time has passed.
+    expired: u64,
+    /// The leader epochs that began with an excuse, and the log of the next leader.
+    excuses: BTreeMap<u32, Option<Log>>,
+    /// The replicas that have lost data, until they are in sync again.
+    damaged: BTreeMap<i32, Damage>,
+    /// The members of a restored ISR that have not returned, or the last one. Each has its log,
+    /// unless its directory has changed since the backup.
+    heirs: BTreeMap<i32, Log>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Damage {
+    loss: Loss,
+    /// The next offset of the metadata at that time. Later processes have no lower broker epoch.
+    offset: i64,
+    /// Whether the rules let the replica lead, as the last member of its ISR.
+    may_lead: bool,
+}
+
+/// The circumstances of a change of a partition.
+struct Occasion<'a> {
+    /// The brokers whose registration the command has replaced or removed.
+    replaced: &'a BTreeSet<i32>,
+    /// Whether the command has changed no broker.
+    is_by_operator: bool,
+    allows_unclean: bool,
+}
+
+impl Ledger {
+    /// Whether the record at `offset` follows the rules of machine version 3.
+    pub(super) fn is_promised(&self, offset: i64) -> bool {
+        self.activation.is_some_and(|first| first <= offset)
+    }
+
+    /// A command has led to `image`, which ends before the offset `end`.
+    pub(super) fn applied(&mut self, image: &Image, end: i64, version: u32) {
+        self.activation = (version >= 3).then(|| self.activation.unwrap_or(end));
+        if std::mem::replace(&mut self.end, end) == end && !self.is_restored {
+            return;
+        }
+        self.has_elr = image.features.contains_key(ELR);
+        let before = std::mem::replace(&mut self.brokers, image.brokers.clone());
+        let epoch = |id: &i32| image.brokers.get(id).map(|it| it.broker_epoch);
+        let replaced = before.iter().filter(|(id, it)| epoch(id) != Some(it.broker_epoch));
+        let replaced = &replaced.map(|(id, _)| *id).collect();
+        let is_by_operator = before == image.brokers;
+        self.accounts.retain(|key, _| image.partitions.contains_key(&(key.0, key.1.cast_signed())));
+        for record in image.partitions.values() {
+            let name = image.topics.get(&record.topic).filter(|name| name.starts_with(DATA));
+            let Some(name) = name else { continue };
+            let new = || Account {
+                name: format!("{name}-{}", record.index),
+                record: record.clone(),
+                ..Account::default()
+            };
+            let account = self.accounts.entry(key(record)).or_insert_with(new);
+            if self.is_restored {
+                let last = account.leaders.last_key_value().map_or(0, |(epoch, _)| *epoch);
+                account.excuses.insert(last + 1, None);
+                account.record = record.clone();
+                account.damaged.clear();
+                continue;
+            }
+            account.tolerate(record, self.has_elr, self.activation.is_some());
+            let allows_unclean = allows_unclean(&image.configs, name);
+            account.change(record, &Occasion { replaced, is_by_operator, allows_unclean });
+            let is_back = |id: &i32, it: &Damage| {
+                record.isr.len() > 1 && record.isr.contains(id) && epoch(id) >= Some(it.offset)
+            };
+            account.damaged.retain(|id, it| !is_back(id, it));
+            if account.heirs.keys().any(|id| epoch(id).is_none()) {
+                account.heirs.clear();
+            }
+        }
+        self.is_restored = false;
+    }
+
+    /// The nodes are about to start from a backup.
+    pub(super) fn restored(&mut self) {
+        self.is_restored = true;
+    }
+
+    /// All brokers are down after a restore. `log` finds a replica in a directory of a broker.
+    pub(super) fn await_heirs(&mut self, log: impl Fn(Key, i32, Uuid) -> Option<Log>) {
+        for (key, account) in self.accounts.iter_mut().filter(|_| self.activation.is_some()) {
+            let PartitionRecord { replicas, directories, isr, .. } = &account.record;
+            let members = replicas.iter().zip(directories).filter(|(id, _)| isr.contains(id));
+            let heirs = members
+                .map(|(id, directory)| (*id, log(*key, *id, *directory).unwrap_or_default()));
+            account.heirs = heirs.collect();
+        }
+    }
+
+    /// The brokers have returned after a restore, and may fail again.
+    pub(super) fn dismiss_heirs(&mut self) {
+        self.accounts.values_mut().for_each(|account| account.heirs.clear());
+    }
+
+    /// The replica on `broker` has lost data. The broker still has the directories `intact`.
+    pub(super) fn damaged(&mut self, key: Key, broker: i32, loss: Loss, intact: &[Uuid]) {
+        let Some(account) = self.accounts.get_mut(&key) else { return };
+        let record = account.record.clone();
+        // The controller cannot know of the loss if the broker has reported another directory.
+        let mut places = record.replicas.iter().zip(&record.directories);
+        let may_lead =
+            loss == Loss::Directory && places.any(|(id, it)| *id == broker && intact.contains(it));
+        let new = Damage { loss, offset: self.end, may_lead };
+        let known = account.damaged.entry(broker).or_insert(new);
+        *known = if known.loss < loss { new } else { Damage { offset: self.end, ..*known } };
+        account.tolerate(&record, self.has_elr, self.activation.is_some());
+    }
+
+    /// A producer with `acks=all` was told that `entry` is at `offset`.
+    pub(super) fn acknowledged(&mut self, key: Key, offset: usize, entry: Entry) {
+        if let Some(account) = self.accounts.get_mut(&key) {
+            account.acknowledged.push((offset, entry));
+        }
+    }
+
+    /// A broker has deleted the messages up to the time `newest`. Its metadata allows that for the
+    /// messages before the time `allowed`.
+    pub(super) fn deleted(&mut self, key: Key, newest: u64, allowed: u64) -> Result<(), String> {
+        let Some(account) = self.accounts.get_mut(&key) else { return Ok(()) };
+        account.expired = account.expired.max(allowed);
+        if newest < allowed {
+            return Ok(());
+        }
+        Err(format!(
+            "a broker deletes messages of {} before their retention has passed",
+            account.name
+        ))
+    }
+
+    /// `broker` begins to lead in `epoch`, with this `log`.
+    pub(super) fn leads(
+        &mut self,
+        key: Key,
+        broker: i32,
+        epoch: u32,
+        log: &Log,
+    ) -> Result<(), String> {
+        // A broker may read an old record late, or one from the middle of a command.
+        let is_current = |it: &&mut Account| it.begun <= epoch && it.leaders.contains_key(&epoch);
+        let Some(account) = self.accounts.get_mut(&key).filter(is_current) else { return Ok(()) };
+        let heir = std::mem::take(&mut account.heirs).into_values().next();
+        for (_, kept) in account.excuses.range_mut(..=epoch) {
+            kept.get_or_insert_with(|| heir.as_ref().unwrap_or(log).clone());
+        }
+        account.begun = epoch;
+        account.damaged.remove(&broker);
+        let when = if heir.is_some() { " after a restore" } else { "" };
+        self.check(key, log).map_err(|lack| format!("broker {broker} leads{when}, but {lack}"))
+    }
+
+    /// Checks that `log` has every message that must survive.
+    pub(super) fn check(&self, key: Key, log: &Log) -> Result<(), String> {
+        let Some(account) = self.accounts.get(&key) else { return Ok(()) };
+        let is_lost = |(offset, entry): &&(usize, Entry)| {
+            let has = |log: &Log| log.get(*offset) == Some(*entry);
+            let mut kept =
+                account.excuses.range(entry.epoch + 1..).filter_map(|(_, log)| log.as_ref());
+            !has(log) && entry.value >= account.expired && kept.all(has)
+        };
+        account.acknowledged.iter().find(is_lost).map_or(Ok(()), |(offset, entry)| {
+            let Account { name, record, .. } = account;
+            Err(format!(
+                "it lacks the acknowledged message {offset} of {name}, from epoch {}: {record:?}",
+                entry.epoch
+            ))
+        })
+    }
+}
+
+impl Account {
+    /// Notes the damaged replicas that the present rules would elect.
+    fn tolerate(&mut self, record: &PartitionRecord, has_elr: bool, knows_losses: bool) {
+        for (id, damage) in &mut self.damaged {
+            // A broker that was fenced before the feature began stays the last member of its ISR.
+            let stays = record.leader < 0 && record.isr == [*id];
+            damage.may_lead |= match damage.loss {
+                Loss::Unsynced => !has_elr || stays,
+                Loss::Directory => !knows_losses || record.replicas == [*id],
+            };
+        }
+    }
+
+    fn change(&mut self, record: &PartitionRecord, occasion: &Occasion<'_>) {
+        let before = std::mem::replace(&mut self.record, record.clone());
+        let (leader, epoch) = (record.leader, record.leader_epoch.cast_unsigned());
+        let is_elected = leader >= 0 && before.leader_epoch != record.leader_epoch;
+        let complete = || before.isr.iter().chain(before.elr.iter().flatten());
+        let is_stranger = |id: &i32| complete().chain(&before.adding).all(|it| it != id);
+        let is_unclean = (is_elected && record.recovery_state != 0)
+            || (!record.isr.is_empty() && record.isr.iter().all(is_stranger));
+        let damage = self.damaged.get(&leader);
+        let is_last_resort = self.leaders.values().next_back() == Some(&leader)
+            && damage.is_none_or(|it| it.loss == Loss::Unsynced)
+            && complete().all(|id| occasion.replaced.contains(id) || self.damaged.contains_key(id));
+        let is_allowed = occasion.is_by_operator || occasion.allows_unclean || is_last_resort;
+        let is_last_member =
+            is_elected && record.isr == [leader] && damage.is_some_and(|it| it.may_lead);
+        if (is_unclean && is_allowed) || is_last_member {
+            self.excuses.entry(epoch).or_default();
+        }
+        if leader >= 0 {
+            self.leaders.insert(epoch, leader);
+        }
+        if (is_unclean && occasion.is_by_operator) || before.replicas != record.replicas {
+            self.heirs.clear();
+        } else if self.heirs.len() > 1 {
+            self.heirs.retain(|id, _| !occasion.replaced.contains(id));
+        }
+    }
+}

@@ -1,0 +1,136 @@
+use yakt::kraft::kafka::protocol::resource::BROKER;
+
+use super::super::configs::UNCLEAN;
+use super::*;
+
+const KEY: Key = (Uuid::from_u128(9), 0);
+const MESSAGE: Entry = Entry { epoch: 0, value: 100 };
+
+/// A partition on the brokers 1 to 3. The ISR is 1 and 2, and 1 has acknowledged [`MESSAGE`].
+struct History {
+    ledger: Ledger,
+    image: Image,
+    version: u32,
+}
+
+fn full() -> Log {
+    let mut log = Log::default();
+    log.append([MESSAGE]);
+    log
+}
+
+impl History {
+    fn new(version: u32, has_elr: bool, allows_unclean: bool) -> Self {
+        let mut image = Image::default();
+        image.features.extend(has_elr.then(|| (ELR.to_owned(), 1)));
+        image
+            .configs
+            .insert((BROKER, String::new(), UNCLEAN.to_owned()), allows_unclean.to_string());
+        image.topics.insert(KEY.0, format!("{DATA}1"));
+        image.brokers.extend((1..=3).map(|id| (id, RegisterBrokerRecord::default())));
+        let (replicas, directories) = (vec![1, 2, 3], vec![Uuid::max(); 3]);
+        let record = PartitionRecord {
+            topic: KEY.0,
+            replicas,
+            directories,
+            isr: vec![1, 2],
+            leader: 1,
+            ..Default::default()
+        };
+        image.partitions.insert((KEY.0, 0), record);
+        let mut ledger = Ledger::default();
+        ledger.applied(&image, 1, version);
+        ledger.acknowledged(KEY, 0, MESSAGE);
+        Self { ledger, image, version }
+    }
+
+    /// `broker` registers again, and a leader epoch begins with this ISR and ELR.
+    fn returns(&mut self, broker: i32, isr: &[i32], elr: &[i32]) {
+        let end = self.ledger.end + 1;
+        self.image.brokers.get_mut(&broker).unwrap().broker_epoch = end;
+        let record = self.image.partitions.get_mut(&(KEY.0, 0)).unwrap();
+        (record.isr, record.elr) = (isr.to_vec(), Some(elr.to_vec()));
+        record.leader = isr.first().copied().unwrap_or(-1);
+        record.leader_epoch += 1;
+        self.ledger.applied(&self.image, end, self.version);
+    }
+
+    fn may_lead_with(&mut self, log: &Log) -> bool {
+        let record = &self.image.partitions[&(KEY.0, 0)];
+        self.ledger.leads(KEY, record.leader, record.leader_epoch.cast_unsigned(), log).is_ok()
+    }
+}
+
+#[test]
+fn a_damaged_replica_leads_only_under_the_rules_that_cannot_prevent_it() {
+    for (version, has_elr, loss, is_excused) in [
+        (2, false, Loss::Directory, true),
+        (3, false, Loss::Directory, false),
+        (3, true, Loss::Directory, false),
+        (3, false, Loss::Unsynced, true),
+        (3, true, Loss::Unsynced, false),
+    ] {
+        let mut history = History::new(version, has_elr, false);
+        history.ledger.damaged(KEY, 1, loss, &[]);
+        history.returns(1, &[1], &[]);
+        assert_eq!(
+            history.may_lead_with(&Log::default()),
+            is_excused,
+            "{version} {has_elr} {loss:?}"
+        );
+    }
+}
+
+#[test]
+fn the_last_known_leader_needs_its_directory_and_an_empty_elr() {
+    for (loss, elr, is_excused) in [
+        (Loss::Unsynced, &[][..], true),
+        (Loss::Unsynced, &[2], false),
+        (Loss::Directory, &[], false),
+    ] {
+        let mut history = History::new(3, true, false);
+        history.ledger.damaged(KEY, 1, loss, &[]);
+        history.returns(1, &[], elr);
+        history.returns(1, &[1], &[]);
+        assert_eq!(history.may_lead_with(&Log::default()), is_excused, "{loss:?} {elr:?}");
+    }
+}
+
+#[test]
+fn an_unclean_election_must_be_allowed() {
+    for is_allowed in [false, true] {
+        let mut history = History::new(3, false, is_allowed);
+        history.returns(3, &[3], &[]);
+        assert_eq!(history.may_lead_with(&Log::default()), is_allowed);
+    }
+}
+
+#[test]
+fn a_message_that_has_survived_an_unclean_election_must_stay() {
+    let mut history = History::new(3, false, true);
+    history.returns(3, &[3], &[]);
+    assert!(history.may_lead_with(&full()));
+    assert!(history.ledger.check(KEY, &Log::default()).is_err());
+}
+
+#[test]
+fn a_restore_keeps_the_messages_of_the_member_that_returns_last() {
+    for ([first, last], is_excused) in [([2, 1], false), ([1, 2], true)] {
+        let mut history = History::new(3, false, true);
+        history.ledger.restored();
+        history.ledger.applied(&history.image, 1, 3);
+        history.ledger.await_heirs(|_, broker, _| (broker == 1).then(full));
+        history.returns(first, &[last], &[]);
+        history.returns(last, &[3], &[]);
+        assert_eq!(history.may_lead_with(&Log::default()), is_excused);
+    }
+}
+
+#[test]
+fn only_the_stated_retention_deletes() {
+    let mut ledger = History::new(3, false, false).ledger;
+    assert!(ledger.deleted(KEY, MESSAGE.value, MESSAGE.value).is_err());
+    assert!(ledger.check(KEY, &Log::default()).is_err());
+    assert_eq!(ledger.deleted(KEY, MESSAGE.value, MESSAGE.value + 1), Ok(()));
+    assert_eq!(ledger.check(KEY, &Log::default()), Ok(()));
+}
