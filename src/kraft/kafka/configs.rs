@@ -19,6 +19,7 @@ use crate::env::{Env, Pauses};
 use crate::kraft::metadata::{
     ClientResource, ConfigChange, ConfigName, ConfigOperation, ConfigResource, ConfigSource,
     KafkaChange, KafkaResource, ResourceName, ResourceType, State, check_metrics_request,
+    config_definition, config_definitions,
 };
 use crate::node::Consistency;
 use crate::quote::quoted;
@@ -93,7 +94,7 @@ fn changes(edits: &[ConfigEdit]) -> Result<Vec<ConfigChange>, Fault> {
 }
 
 /// Every config of a topic. For other resources, only the values that are set: the others are in the
-/// brokers' files.
+/// brokers' files. A controller adds the defaults that it knows for topics.
 fn described(state: &State, query: &ConfigQuery) -> Result<Vec<DescribedConfig>, Fault> {
     let set = |name: &dyn ToString, value: &dyn ToString, source| DescribedConfig {
         name: name.to_string(),
@@ -138,7 +139,18 @@ fn described(state: &State, query: &ConfigQuery) -> Result<Vec<DescribedConfig>,
                     set(name, value, source)
                 }
             });
-            others.chain(secret.map(hidden)).collect()
+            let is_controller = of.is_some_and(|id| state.is_controller(id));
+            let names = config_definitions(ResourceType::Topic)
+                .iter()
+                .filter(|_| is_controller)
+                .filter_map(|it| it.broker_name);
+            let defaults = names.filter_map(|name| {
+                let (value, source) =
+                    state.value_in_force(&brokers, config_definition(ResourceType::Broker, name)?);
+                let is_own = state.configs_of(&brokers).any(|(own, _)| own.as_str() == name);
+                value.filter(|_| !is_own).map(|value| set(&name, &value, source_id(source)))
+            });
+            others.chain(secret.map(hidden)).chain(defaults).collect()
         }
         KafkaResource::Client(client) => {
             let source = CLIENT_SOURCES[usize::from(query.kind == resource::GROUP)];

@@ -183,7 +183,11 @@ impl<'a> Proposed<'a> {
                 return Err(only_through_broker(CORDONED));
             }
         }
-        // A total retention that is not stored is in the broker's file.
+        // A total retention that is not stored is in the broker's file. A new cluster has no broker
+        // to ask, and no message to lose.
+        if self.state.brokers.by_id().is_empty() {
+            return Ok(());
+        }
         for [local, total] in [
             ["log.local.retention.ms", "log.retention.ms"],
             ["log.local.retention.bytes", "log.retention.bytes"],

@@ -11,8 +11,8 @@ use super::topic::config as topic;
 /// The last `metadata.version` of Kafka 4.0.
 pub(super) const LEVEL_4_0: u16 = 25;
 
-/// The first `metadata.version` of Kafka 4.4.
-pub(super) const LEVEL_4_4: u16 = 31;
+/// The first `metadata.version` that no broker before Kafka 4.4 supports.
+pub(super) const LEVEL_4_4: u16 = 32;
 
 pub(super) const CORDONED: &str = "cordoned.log.dirs";
 

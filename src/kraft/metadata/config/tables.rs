@@ -56,7 +56,7 @@ impl State {
     }
 
     /// Whether `id` may have configs as a controller.
-    pub(in crate::kraft::metadata) fn is_controller(&self, id: BrokerId) -> bool {
+    pub(crate) fn is_controller(&self, id: BrokerId) -> bool {
         // One of Kafka's controllers may also be a broker.
         let is_broker = self.brokers.latest(id).is_some_and(|it| !it.fields.is_closed());
         self.kafka().filter(|_| self.guards_configs() && !is_broker).is_some_and(|kafka| {
