@@ -64,6 +64,8 @@ mod input;
 mod kafka;
 mod kafka_client;
 mod kafka_log;
+mod kafka_settings;
+mod kafka_views;
 mod large;
 mod limits;
 mod machines;

@@ -1,10 +1,11 @@
 //! `yakt brokers`.
 
 use clap::Subcommand;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use yakt::client::Client;
 use yakt::env::TokioEnv;
-use yakt::metadata::{BrokerId, BrokerRef, RegisterBrokerRecord, Stamped};
+use yakt::metadata::{BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped, Uuid};
 
 use super::partitions::Listing;
 use super::{Args, Common, Failure, counted, moves, print};
@@ -33,19 +34,60 @@ pub(crate) enum Command {
     },
 }
 
+/// A broker with the fields that its released record lacks.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Listed {
+    Plain(Stamped<RegisterBrokerRecord>),
+    Cordoned {
+        #[serde(skip)]
+        record: Stamped<RegisterBrokerRecord>,
+        #[serde(skip)]
+        directories: Vec<Uuid>,
+        #[serde(flatten)]
+        envelope: Value,
+    },
+}
+
+impl Listed {
+    fn read(envelope: Value) -> Result<Self, Failure> {
+        let record = Stamped::deserialize(&envelope)?;
+        Ok(match Option::deserialize(&envelope["fields"]["cordonedLogDirs"])? {
+            Some(directories) => Self::Cordoned { record, directories, envelope },
+            None => Self::Plain(record),
+        })
+    }
+
+    fn parts(&self) -> (&RegisterBrokerRecord, &[Uuid]) {
+        match self {
+            Self::Plain(record) => (&record.fields, &[]),
+            Self::Cordoned { record, directories, .. } => (&record.fields, directories),
+        }
+    }
+}
+
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
     let client = common.client().await?;
     match command {
         Command::List => {
-            let brokers = client.brokers().await?;
+            let mut page: Value = client.get("/get_brokers").await?;
+            let all: Vec<Value> =
+                serde_json::from_value(page["records"]["RegisterBrokerRecord"].take())?;
+            let brokers: Vec<_> = all.into_iter().map(Listed::read).collect::<Result<_, _>>()?;
             let columns = ["id", "status", "address", "rack", "broker epoch", "session"];
             common.print_list(columns, &brokers, |broker| {
-                let broker = &broker.fields;
+                let (broker, cordoned) = broker.parts();
+                let is_cordoned =
+                    !cordoned.is_empty() && broker.log_dirs.iter().all(|it| cordoned.contains(it));
                 let session =
                     broker.session_timeout_ms.map(|timeout| format!("{:?}", timeout.get()));
                 [
                     broker.broker_id.to_string(),
-                    broker.broker_status.to_string(),
+                    format!(
+                        "{}{}",
+                        broker.broker_status,
+                        if is_cordoned { ",cordoned" } else { "" }
+                    ),
                     format!("{}:{}", broker.broker_host, broker.broker_port),
                     broker.rack_id.to_string(),
                     broker.broker_epoch.to_string(),
@@ -96,8 +138,14 @@ async fn stored(client: &Client<TokioEnv>, id: BrokerId) -> Result<Listing, Fail
 }
 
 async fn warn_of_replicas(client: &Client<TokioEnv>, id: BrokerId) -> Result<(), Failure> {
-    let rows = stored(client, id).await?.rows;
-    let last = rows.iter().filter(|(_, it)| it.fields.isr == [id]).count();
+    let listing = stored(client, id).await?;
+    let rows = &listing.rows;
+    let is_last = |it: &PartitionRecord| {
+        it.isr == [id]
+            || (it.isr.is_empty()
+                && (listing.complete(it).contains(&id) || listing.complete(it).is_empty()))
+    };
+    let last = rows.iter().filter(|(_, it)| is_last(&it.fields)).count();
     if !rows.is_empty() {
         print::notice(format_args!(
             "broker {id} still has {}. {} without it. `yakt brokers drain {id}` moves them first.\n",
@@ -117,7 +165,9 @@ async fn describe(
     client: &Client<TokioEnv>,
     record: Stamped<RegisterBrokerRecord>,
 ) -> Result<(), Failure> {
-    let broker = &record.fields;
+    let record =
+        Listed::read(client.get(&format!("/get_broker_by_id/{}", record.fields.uuid)).await?)?;
+    let (broker, cordoned) = record.parts();
     let listing = stored(client, broker.broker_id).await?;
     if common.json {
         return common
@@ -155,7 +205,10 @@ async fn describe(
             ),
         ),
     ];
-    for (name, value) in facts {
+    let cordons = format!("{} of {} log directories", cordoned.len(), broker.log_dirs.len());
+    for (name, value) in
+        facts.into_iter().chain((!cordoned.is_empty()).then_some(("cordoned", cordons)))
+    {
         print::result(format_args!("{:11}{}", format!("{name}:"), print::line(&value)))?;
     }
     listing.print(common)

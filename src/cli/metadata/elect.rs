@@ -62,9 +62,16 @@ fn candidate(listing: &Listing, it: &PartitionRecord, unclean: bool) -> Result<B
             ids(&it.replicas)
         )),
         (Some(id), Some(first)) if id == *first && it.isr.contains(first) => Ok(id),
+        _ if listing.complete(it).is_empty() => Err(format!(
+            "no replica is known to have all records; {}accept a loss with --unclean",
+            listing
+                .last_leader(it)
+                .map(|id| format!("start its last leader {id}, or "))
+                .unwrap_or_default()
+        )),
         _ if it.leader.is_none() => Err(format!(
             "no in-sync replica is active; start broker {}, or accept a loss with --unclean",
-            ids(&it.isr)
+            ids(&listing.complete(it))
         )),
         (Some(id), Some(first)) => Err(format!(
             "its first replica {first} is not {}",
@@ -130,6 +137,9 @@ pub(super) async fn run(
             Ok(format!("broker {} leads", ids(after.leader(it).as_slice())))
         }
         Some(it) => match candidate(&after, it, args.unclean)? {
+            _ if common.dry_run && args.unclean && after.unclean_choices(it).len() > 1 => {
+                Ok(format!("one of {} would lead", ids(&after.unclean_choices(it))))
+            }
             id if common.dry_run => Ok(format!("broker {id} would lead")),
             id => Err(format!("broker {id} was not elected; its log directory may be offline")),
         },

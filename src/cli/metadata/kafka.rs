@@ -4,9 +4,10 @@ use std::path::Path;
 
 use clap::Subcommand;
 use yakt::api::KafkaStatus;
-use yakt::metadata::{BrokerId, KafkaController};
+use yakt::metadata::{BrokerId, KafkaController, Timestamp};
 
 use super::{Args, Failure, print, table, users};
+use crate::cli::recovery::date;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -23,6 +24,8 @@ pub(crate) enum Command {
     /// List, set and delete the users that sign in with SASL
     #[command(subcommand)]
     Users(users::Command),
+    /// List the delegation tokens, without their passwords
+    Tokens,
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
@@ -30,6 +33,21 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     let mut status = client.kafka_status().await?;
     match command {
         Command::Users(command) => users::run(&common, &client, command).await,
+        Command::Tokens => {
+            let time = |ms: i64| {
+                date(Timestamp::from_micros(ms.max(0).unsigned_abs().saturating_mul(1_000)))
+            };
+            let columns = ["id", "owner", "renewers", "expires", "renewable until"];
+            common.print_list(columns, &client.delegation_tokens().await?, |it| {
+                [
+                    it.id.clone(),
+                    it.owner.clone(),
+                    it.renewers.join(";"),
+                    time(it.expires_ms),
+                    time(it.expires_max_ms),
+                ]
+            })
+        }
         Command::Status => common.print_answer(&status, described(&status)),
         Command::Enable if !status.obstacles.is_empty() => Err(described(&status).into()),
         Command::Enable => {
@@ -73,6 +91,15 @@ fn described(status: &KafkaStatus) -> String {
     };
     let rows = (status.controllers.iter())
         .map(|it| [it.node.to_string(), it.id.to_string(), it.listener_name.to_string(), addr(it)]);
+    // Kafka's own controllers are no nodes.
+    let rows = rows.chain(status.registered_controllers.iter().map(|it| {
+        let first = it
+            .listeners
+            .first()
+            .map(|it| (it.name.to_string(), format!("{}:{}", it.host, it.port)));
+        let (name, addr) = first.unwrap_or_default();
+        ["observer".to_owned(), it.id.to_string(), name, addr]
+    }));
     format!("cluster id {id}\n{}", table::table(["node", "kafka id", "listener", "address"], rows))
 }
 

@@ -71,12 +71,13 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::List { prefix, troubled } => list(&common, &client, &prefix, troubled).await,
         Command::Describe { topic } => {
             let TopicDescription { partitions, .. } = find(&client, &topic).await?;
+            let rows = partitions.into_iter().map(|it| (topic.clone(), it)).collect();
+            let listing = Listing::of(&client, rows).await?;
             if common.json {
-                return common.print_answer(&partitions, "");
+                let records = listing.rows.iter().map(|(_, it)| listing.record(it));
+                return common.print_answer(&records.collect::<Result<Vec<_>, _>>()?, "");
             }
-            Listing::of(&client, partitions.into_iter().map(|it| (topic.clone(), it)).collect())
-                .await?
-                .print_of_one_topic()
+            listing.print_of_one_topic()
         }
         Command::Create {
             topic,

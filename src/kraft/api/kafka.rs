@@ -4,7 +4,9 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::access::Secret;
-use crate::kraft::metadata::{KafkaClusterId, KafkaController, ScramMechanism};
+use crate::kraft::metadata::{
+    KafkaClusterId, KafkaController, RegisteredController, ScramMechanism,
+};
 
 /// Whether and how the cluster serves Kafka's brokers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -29,6 +31,9 @@ pub struct KafkaStatus {
     pub controllers: Vec<KafkaController>,
     /// The first 100 reasons why Kafka mode cannot be turned on, each with its repair.
     pub obstacles: Vec<String>,
+    /// Kafka's own controllers that have registered as observers. Absent if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub registered_controllers: Vec<RegisteredController>,
 }
 
 /// The members of a [`KafkaStatus`] in JSON, which has the id only once.
@@ -38,13 +43,20 @@ struct ReadStatus {
     cluster_id: Option<String>,
     controllers: Vec<KafkaController>,
     obstacles: Vec<String>,
+    #[serde(default)]
+    registered_controllers: Vec<RegisteredController>,
 }
 
 impl From<ReadStatus> for KafkaStatus {
     fn from(read: ReadStatus) -> Self {
-        let ReadStatus { cluster_id: cluster_id_text, controllers, obstacles } = read;
+        let ReadStatus {
+            cluster_id: cluster_id_text,
+            controllers,
+            obstacles,
+            registered_controllers,
+        } = read;
         let cluster_id = cluster_id_text.as_deref().map(KafkaClusterId::standing_for);
-        Self { cluster_id_text, cluster_id, controllers, obstacles }
+        Self { cluster_id_text, cluster_id, controllers, obstacles, registered_controllers }
     }
 }
 

@@ -15,9 +15,10 @@ use crate::kraft::api::{
     UpdateFeatureRequest,
 };
 use crate::kraft::metadata::{
-    BrokerRef, ConfigRecord, ConfigResource, FeatureLevelRecord, PartitionId, PartitionRecord,
-    ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord, RegistrationChangeBrokerRecord,
-    RemoveTopicRecord, ResourceName, ResourceType, Stamped, TopicName, TopicRecord, Uuid,
+    BrokerRef, ConfigRecord, ConfigResource, DelegationToken, FeatureLevelRecord, PartitionId,
+    PartitionRecord, ProducerIdBlockRecord, ProducerIdsRecord, RegisterBrokerRecord,
+    RegistrationChangeBrokerRecord, RemoveTopicRecord, ResourceName, ResourceType, Stamped,
+    TopicName, TopicRecord, Uuid,
 };
 use crate::node::ClusterStatus;
 use crate::raft::NodeId;
@@ -291,6 +292,15 @@ impl<E: Env> Client<E> {
     /// See [`ClientError`].
     pub async fn scram_users(&self) -> Result<Vec<ScramUser>, ClientError> {
         self.get("/get_scram_users").await
+    }
+
+    /// Kafka's delegation tokens, without their passwords.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn delegation_tokens(&self) -> Result<Vec<DelegationToken>, ClientError> {
+        self.get("/get_delegation_tokens").await
     }
 
     /// Sets or deletes the password of a SCRAM user.

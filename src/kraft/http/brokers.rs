@@ -6,6 +6,7 @@ use axum::response::Response;
 
 use super::answer::answer;
 use super::extract::{BrokerPath, Consistency, Query};
+use super::later_fields::completed;
 use super::owner::check_owner;
 use super::pages::Pages;
 use super::placeholder::ServerField;
@@ -183,7 +184,10 @@ pub(super) async fn active<E: Env>(
     let image = query.read_with_time(&service).await?;
     let brokers: Vec<_> = image.state.active_brokers().cloned().collect();
     let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
-    Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
+    Pages::of_list(offset, name, brokers.into_iter())?
+        .completed_from(&image.state)
+        .respond(service.queue())
+        .await
 }
 
 /// List all brokers except unregistered ones
@@ -205,7 +209,10 @@ pub(super) async fn list<E: Env>(
     let image = query.read_with_time(&service).await?;
     let brokers: Vec<_> = image.state.brokers().cloned().collect();
     let (offset, name) = (image.state.last_stamp(), RegisterBrokerRecord::NAME);
-    Pages::of_list(offset, name, brokers.into_iter())?.respond(service.queue()).await
+    Pages::of_list(offset, name, brokers.into_iter())?
+        .completed_from(&image.state)
+        .respond(service.queue())
+        .await
 }
 
 /// Read a broker, even an unregistered one
@@ -228,5 +235,8 @@ pub(super) async fn by_id<E: Env>(
         let detail = format!("there is no broker {broker}");
         Problem::new(RejectionCode::UnknownBroker.into(), detail)
     })?;
-    answer(StatusCode::OK, &record)
+    match completed(&image.state, &record.clone().into()) {
+        Some(whole) => answer(StatusCode::OK, &whole),
+        None => answer(StatusCode::OK, &record),
+    }
 }

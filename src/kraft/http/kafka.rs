@@ -10,10 +10,11 @@ use super::schema::{FeatureEnvelope, READ, WRITE, rejections};
 use super::write::{Bare, WriteParams, changed};
 use crate::env::Env;
 use crate::http::description::refusals;
+use crate::http::sharing::step_aside;
 use crate::http::validation::WITHOUT_BODY;
 use crate::http::{Code, Problem};
 use crate::kraft::api::KafkaStatus;
-use crate::kraft::metadata::RejectionCode;
+use crate::kraft::metadata::{DelegationToken, KafkaMode, RejectionCode};
 use crate::kraft::service::Service;
 
 refusals! {
@@ -60,4 +61,30 @@ pub(super) async fn enable<E: Env>(
     Bare(options): Bare,
 ) -> Result<Response, Problem> {
     changed(&service.enable_kafka(options).await?)
+}
+
+/// List Kafka's delegation tokens
+///
+/// The answer has no passwords. An expired token stays until the next removal, by default for up to
+/// an hour.
+#[utoipa::path(
+    get,
+    path = "/get_delegation_tokens",
+    operation_id = "getDelegationTokens",
+    tag = "kafka",
+    params(Consistency),
+    responses(
+        (status = 200, description = "The tokens, by id.", body = Vec<DelegationToken>),
+        DescribeRefusals,
+    )
+)]
+pub(super) async fn tokens<E: Env>(
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<Consistency>,
+) -> Result<Json<Vec<DelegationToken>>, Problem> {
+    let view = query.read(&service).await?;
+    step_aside(true).await;
+    Ok(Json(
+        view.state.kafka().into_iter().flat_map(KafkaMode::delegation_tokens).cloned().collect(),
+    ))
 }

@@ -15,7 +15,7 @@
 //! | `partition_list` | `/get_partitions` |
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
-//! | `kafka` | `/describe_kafka` `/enable_kafka` |
+//! | `kafka` | `/describe_kafka` `/enable_kafka` `/get_delegation_tokens` |
 //! | `scram` | `/get_scram_users` `/alter_scram_user` |
 //! | `producers` | `/register_producer` `/allocate_producer_ids` `/get_producers` |
 //! | `mgmt` | `/broker_mgmt/{offset}` `/client_mgmt/{offset}` |
@@ -45,6 +45,7 @@ mod console;
 mod extract;
 mod features;
 mod kafka;
+mod later_fields;
 mod metrics;
 mod mgmt;
 mod openapi;
@@ -143,6 +144,7 @@ fn routes<E: Env>(
         ("/get_features", get(features::list::<E>)),
         ("/describe_kafka", get(kafka::describe::<E>)),
         ("/enable_kafka", post(kafka::enable::<E>)),
+        ("/get_delegation_tokens", get(kafka::tokens::<E>)),
         ("/get_scram_users", get(scram::list::<E>)),
         ("/alter_scram_user", post(scram::alter::<E>)),
         ("/register_producer", post(producers::register::<E>)),

@@ -11,7 +11,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, kafka, metrics, mgmt, overview,
+    broker_work, brokers, configs, console, features, kafka, later_fields, metrics, mgmt, overview,
     partition_list, partitions, problems, producers, roles, scram, sessions, topics, watch,
 };
 use crate::http::description::{self, refusals};
@@ -71,6 +71,7 @@ refusals! {
         features::list,
         kafka::describe,
         kafka::enable,
+        kafka::tokens,
         scram::list,
         scram::alter,
         producers::register,
@@ -119,6 +120,7 @@ static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
             answers.insert("200".to_owned(), checked.into());
         }
     }
+    later_fields::describe(&mut document);
     description::add_roles(&mut document, roles::all());
     description::text(&document, &problems::codes(), &KEYS)
 });

@@ -13,8 +13,9 @@ use futures_util::{StreamExt, stream};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::later_fields::completed;
 use crate::http::Problem;
-use crate::kraft::metadata::{Deleted, Deletions, Diff, Image, Record, Records, Timestamp};
+use crate::kraft::metadata::{Deleted, Deletions, Diff, Image, Record, Records, State, Timestamp};
 use crate::kraft::service::WorkQueue;
 use crate::machine::Position;
 
@@ -39,6 +40,8 @@ pub(super) struct Pages {
     has_gaps: bool,
     /// Whether the reader may see the configs of plug-ins.
     is_for_admin: bool,
+    /// The state that has the later fields of the records.
+    source: Option<Box<State>>,
 }
 
 type Lists = Vec<(&'static str, List)>;
@@ -151,6 +154,7 @@ impl Pages {
             over: false,
             has_gaps: false,
             is_for_admin: false,
+            source: None,
         })
     }
 
@@ -162,6 +166,11 @@ impl Pages {
     /// These pages, for a reader with or without the role `admin`.
     pub(super) fn for_admin(self, is_for_admin: bool) -> Self {
         Self { is_for_admin, ..self }
+    }
+
+    /// These pages, with the later fields that their records have in `state`.
+    pub(super) fn completed_from(self, state: &State) -> Self {
+        Self { source: state.kafka().map(|_| Box::new(state.clone())), ..self }
     }
 
     /// The answer to a request. Each page waits in `queue` for its turn.
@@ -193,6 +202,12 @@ impl Pages {
             }
             self.preceded = !matches!(next, Next::List(..) | Next::Member(..));
             match next {
+                Next::Item(Item::Record(record))
+                    if let Some(whole) =
+                        self.source.as_ref().and_then(|it| completed(it, &record)) =>
+                {
+                    serde_json::to_writer(&mut *page, &whole)?;
+                }
                 Next::Item(Item::Record(record)) if !self.is_for_admin => {
                     serde_json::to_writer(&mut *page, &record.concealed().unwrap_or(record))?;
                 }

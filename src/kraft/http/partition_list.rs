@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use super::extract::{Consistency, PageLimit, Query};
 use super::pages::Pages;
-use super::problems::of_read;
 use super::schema::{PartitionPage, READ};
 use crate::env::Env;
 use crate::http::Problem;
@@ -74,12 +73,15 @@ pub(super) async fn list<E: Env>(
     let mut query = PartitionQuery::default();
     (query.prefix, query.health, query.after) =
         (asked.prefix.unwrap_or_default(), asked.health, asked.after);
-    let page =
-        service.list_partitions(&query, limit, consistency.level()).await.map_err(of_read)?;
+    let view = consistency.read_with_time(&service).await?;
+    let page = service.partitions_in(&view, &query, limit).await;
     let next = page.next.map_or(Value::Null, |(name, id)| format!("{name}/{id}").into());
     let lists: Vec<(_, Records)> = vec![
         (TopicRecord::NAME, Box::new(page.topics.into_iter())),
         (PartitionRecord::NAME, Box::new(page.partitions.into_iter())),
     ];
-    Pages::of_lists(page.time, next, lists)?.respond(service.queue()).await
+    Pages::of_lists(page.time, next, lists)?
+        .completed_from(&view.state)
+        .respond(service.queue())
+        .await
 }

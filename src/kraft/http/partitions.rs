@@ -217,5 +217,8 @@ pub(super) async fn reassignments<E: Env>(
 ) -> Result<Response, Problem> {
     let image = query.read_with_time(&service).await?;
     let (offset, partitions) = (image.state.last_stamp(), image.state.reassigned_partitions());
-    Pages::of_list(offset, PartitionRecord::NAME, partitions)?.respond(service.queue()).await
+    Pages::of_list(offset, PartitionRecord::NAME, partitions)?
+        .completed_from(&image.state)
+        .respond(service.queue())
+        .await
 }

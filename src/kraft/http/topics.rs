@@ -200,7 +200,10 @@ pub(super) async fn describe<E: Env>(
         (TopicRecord::NAME, Box::new(topic.map(Record::from))),
         (PartitionRecord::NAME, Box::new(partitions.map(Record::from))),
     ];
-    Pages::of_lists(image.state.last_stamp(), next, lists)?.respond(service.queue()).await
+    Pages::of_lists(image.state.last_stamp(), next, lists)?
+        .completed_from(&image.state)
+        .respond(service.queue())
+        .await
 }
 
 /// Add partitions to a topic

@@ -34,6 +34,12 @@ impl<E: Env> Service<E> {
             cluster_id: state.kafka().map(KafkaMode::cluster_id),
             cluster_id_text: state.kafka().map(|it| it.cluster_id_text().to_owned()),
             controllers: state.kafka().iter().flat_map(|it| it.controllers()).cloned().collect(),
+            registered_controllers: state
+                .kafka()
+                .into_iter()
+                .flat_map(KafkaMode::registered_controllers)
+                .cloned()
+                .collect(),
             obstacles: state.kafka_obstacles().take(OBSTACLES_MAX).collect(),
         })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Service, ServiceError, WriteOptions};
+use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::http::sharing::step_aside;
 use crate::kraft::api::{
@@ -151,7 +151,17 @@ impl<E: Env> Service<E> {
         limit: usize,
         consistency: Consistency,
     ) -> Result<PartitionPage, ReadError> {
-        let state = &self.read_with_time(consistency).await?.state;
+        Ok(self.partitions_in(&self.read_with_time(consistency).await?, query, limit).await)
+    }
+
+    /// Like [`list_partitions`](Self::list_partitions), in a `view` that the caller has read.
+    pub(crate) async fn partitions_in(
+        &self,
+        view: &View<E>,
+        query: &PartitionQuery,
+        limit: usize,
+    ) -> PartitionPage {
+        let state = &view.state;
         let is_large = state.may_have_long_gaps();
         step_aside(is_large).await;
         let after = query.after.as_ref().map(|(topic, id)| (topic.as_str(), *id));
@@ -177,6 +187,6 @@ impl<E: Env> Service<E> {
         }
         let next = last.filter(|_| listed.peek().is_some()).map(|(name, id)| (name.to_owned(), id));
         let topics = topics.into_values().map(Record::from).collect();
-        Ok(PartitionPage { time: state.last_stamp(), topics, partitions, next })
+        PartitionPage { time: state.last_stamp(), topics, partitions, next }
     }
 }

@@ -15,12 +15,12 @@ const somePort = () => Number(process.env.YAKT_TEST_PORT ?? 20_000) + Math.floor
 
 export class Cluster {
   /** Starts `nodes` nodes, and waits until all are ready. Another program may use one of the ports. */
-  static async start(nodes = 5, attempts = 3) {
+  static async start(nodes = 5, flags = [], attempts = 3) {
     try {
-      return await Cluster.startAt(somePort(), nodes);
+      return await Cluster.startAt(somePort(), nodes, flags);
     } catch (error) {
       if (attempts === 1) throw error;
-      return Cluster.start(nodes, attempts - 1);
+      return Cluster.start(nodes, flags, attempts - 1);
     }
   }
 
@@ -45,7 +45,7 @@ export class Cluster {
     return Cluster.startGuarded(token, attempts - 1);
   }
 
-  static async startAt(port, nodes) {
+  static async startAt(port, nodes, flags = []) {
     const cluster = new Cluster();
     cluster.port = port;
     cluster.data = mkdtempSync(join(tmpdir(), "yakt-console-"));
@@ -57,7 +57,7 @@ export class Cluster {
       line.command = new Promise((resolve) => { line.resolve = resolve; });
       return [i + 1, line];
     }));
-    cluster.process = spawn(binary, ["up", "--nodes", String(nodes), "--port", String(port), "--data", cluster.data]);
+    cluster.process = spawn(binary, ["up", "--nodes", String(nodes), "--port", String(port), "--data", cluster.data, ...flags]);
     const lines = [];
     await new Promise((resolve, reject) => {
       createInterface(cluster.process.stdout).on("line", (line) => {

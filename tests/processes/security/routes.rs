@@ -1,14 +1,21 @@
 //! Every route with every role. A unit test keeps the list of the API equal to that of the router.
 
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+
 use hyper::body::Bytes;
 use serde_json::{Value, json};
 use yakt::access::Secret;
 use yakt::client::{Connection, Credentials};
 use yakt::env::TokioEnv;
+use yakt::kraft::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
+use yakt::kraft::kafka::protocol::resource;
 
 use super::{admin, block_on, single, tls, words};
 use crate::cluster::Cluster;
-use crate::procedure::succeeds;
+use crate::kafka_client::{call, listener};
+use crate::kafka_settings::setting;
+use crate::procedure::{succeeds, yakt};
 
 const ROLES: [&str; 4] = ["read", "write", "broker:7", "admin"];
 
@@ -134,4 +141,42 @@ fn every_route_admits_exactly_its_roles() {
     }
     let of_brokers = json!({ "resourceType": "BROKER", "resourceName": "", "configs": [{ "name": "num.partitions", "operation": "SET", "value": "2" }] });
     assert_eq!(ask(&cluster, writer, "POST", "/alter_configs", &of_brokers).0, 403);
+}
+
+#[test]
+fn only_an_admin_sees_the_configs_of_plug_ins() {
+    let cluster = single(&["--kafka-tls-mode=allow"]);
+    let kafka = listener(cluster.node(1));
+    let health: Value = serde_json::from_str(&admin(&cluster, "health --json")).unwrap();
+    let before = &health["metadata"]["offset"];
+    for (name, value) in [("plugin.access.key", "hunter2"), ("log.roll.ms", "424242")] {
+        assert_eq!(call(kafka, &setting("", name, value)).resources[0].error, 0);
+    }
+    let resources = vec![ConfigQuery { kind: resource::BROKER, ..Default::default() }];
+    let described =
+        format!("{:?}", call(kafka, &DescribeConfigsRequest { resources, ..Default::default() }));
+    assert!(described.contains("424242") && !described.contains("hunter2"), "{described}");
+    for (number, role) in ROLES.into_iter().enumerate() {
+        let token = admin(&cluster, &format!("tokens create t{number} --role {role}"));
+        let line = format!("watch --tls-ca=ca.pem --token={token} --addr={}", cluster.node(1).http);
+        let mut watch = yakt(&cluster, &words(&line)).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(watch.stdout.take().unwrap()).lines().map(Result::unwrap);
+        let watched = lines.find(|line| line.contains("plugin.access.key")).unwrap();
+        watch.kill().unwrap();
+        watch.wait().unwrap();
+        let reader =
+            Credentials::new(&TokioEnv, Some(Secret::new(token)), Some(tls(&cluster, None)))
+                .unwrap();
+        let get = |path: &str| ask(&cluster, &reader, "GET", path, &Value::Null).1.to_string();
+        let diff = get(&format!("/broker_mgmt/{before}?mode=diff"));
+        assert!(diff.contains("upserted") && diff.contains("424242"), "{diff}");
+        for text in [watched, diff, get("/broker_mgmt/0")] {
+            assert_eq!(
+                [text.contains("hunter2"), !text.contains("[hidden]")],
+                [role == "admin"; 2],
+                "{text}"
+            );
+        }
+        assert!(!get("/describe_configs?resourceType=BROKER").contains("hunter2"));
+    }
 }

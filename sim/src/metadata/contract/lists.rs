@@ -57,6 +57,7 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
 pub(super) const ELSEWHERE: &[&str] = &[
     "GET /describe_kafka",
     "POST /enable_kafka",
+    "GET /get_delegation_tokens",
     "GET /get_scram_users",
     "POST /alter_scram_user",
     "GET /cluster/caller",

@@ -1,12 +1,16 @@
 //! Partitions with the names of their topics, and their tables.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
+use yakt::api::PartitionName;
 use yakt::client::Client;
 use yakt::env::TokioEnv;
 use yakt::metadata::{
     BrokerId, PartitionHealth, PartitionRecord, RegisterBrokerRecord, Stamped, TopicName,
 };
 
+use super::eligible::{self, Eligible};
 use crate::cli::metadata::topics::find;
 use crate::cli::metadata::{Common, ids};
 use crate::cli::{Failure, print, table};
@@ -69,11 +73,22 @@ type Row = (TopicName, Stamped<PartitionRecord>);
 pub(crate) struct Listing {
     pub(crate) rows: Vec<Row>,
     brokers: Vec<Stamped<RegisterBrokerRecord>>,
+    /// `None` outside Kafka mode, and if all replicas are in sync.
+    eligible: Option<BTreeMap<PartitionName, Eligible>>,
 }
 
 impl Listing {
     pub(crate) async fn of(client: &Client<TokioEnv>, rows: Vec<Row>) -> Result<Self, Failure> {
-        Ok(Self { rows, brokers: client.brokers().await? })
+        let mut short =
+            rows.iter().filter(|(_, it)| it.fields.isr.len() < it.fields.replicas.len());
+        let eligible = match short.next() {
+            None => None,
+            Some((first, _)) if short.all(|(name, _)| name == first) => {
+                eligible::read(client, first.as_str()).await?
+            }
+            Some(_) => eligible::read(client, "").await?,
+        };
+        Ok(Self { rows, brokers: client.brokers().await?, eligible })
     }
 
     pub(crate) async fn read(
@@ -120,16 +135,50 @@ impl Listing {
             .map(|it| it.fields.broker_id)
     }
 
+    fn eligible(&self, it: &PartitionRecord) -> Option<&Eligible> {
+        self.eligible
+            .as_ref()?
+            .get(&PartitionName { topic: it.topic, partition_id: it.partition_id })
+    }
+
+    /// The replicas that have every committed record.
+    pub(crate) fn complete(&self, it: &PartitionRecord) -> Vec<BrokerId> {
+        let eligible = self.eligible(it).into_iter().flat_map(|it| &it.replicas);
+        it.isr.iter().chain(eligible).copied().collect()
+    }
+
+    /// The broker that leads by itself when it returns, if no replica is complete.
+    pub(crate) fn last_leader(&self, it: &PartitionRecord) -> Option<BrokerId> {
+        self.eligible(it)?.last_known_leader
+    }
+
+    /// The replicas among which an unclean election chooses. Kafka mode also considers their disks.
+    pub(crate) fn unclean_choices(&self, it: &PartitionRecord) -> Vec<BrokerId> {
+        let active = it.replicas.iter().copied().filter(|id| self.is_active(*id));
+        active.take(if self.eligible.is_some() { usize::MAX } else { 1 }).collect()
+    }
+
     /// Whether `id` may lead.
     pub(crate) fn is_active(&self, id: BrokerId) -> bool {
         let broker = self.brokers.iter().find(|it| it.fields.broker_id == id);
         broker.is_some_and(|it| it.fields.is_active())
     }
 
+    /// The record of a partition, with its eligible leaders.
+    pub(crate) fn record(&self, partition: &Stamped<PartitionRecord>) -> Result<Value, Failure> {
+        let mut record = serde_json::to_value(partition)?;
+        if let Value::Object(later) = serde_json::to_value(self.eligible(&partition.fields))?
+            && let Some(fields) = record["fields"].as_object_mut()
+        {
+            fields.extend(later);
+        }
+        Ok(record)
+    }
+
     /// The records, each with the name of its topic as `topic`.
     pub(crate) fn json(&self) -> Result<Vec<Value>, Failure> {
         let named = |(name, partition): &Row| {
-            let mut record = serde_json::to_value(partition)?;
+            let mut record = self.record(partition)?;
             record["topic"] = name.as_str().into();
             Ok(record)
         };
@@ -152,18 +201,36 @@ impl Listing {
         ]
     }
 
+    /// Adds two columns if a partition has eligible leaders.
+    fn print_table(
+        &self,
+        columns: [&str; 7],
+        cells: impl Fn(&Row) -> [String; 7],
+    ) -> Result<(), Failure> {
+        fn joined<T: Clone>(first: &[T; 7], last: &[T; 2]) -> [T; 9] {
+            std::array::from_fn(|n| first.get(n).unwrap_or_else(|| &last[n - first.len()]).clone())
+        }
+        if self.rows.iter().all(|(_, it)| self.eligible(&it.fields).is_none()) {
+            return print::result(table::table(columns, self.rows.iter().map(cells)));
+        }
+        let rows = self.rows.iter().map(|row| {
+            let it = self.eligible(&row.1.fields).cloned().unwrap_or_default();
+            joined(&cells(row), &[ids(&it.replicas), ids(it.last_known_leader.as_slice())])
+        });
+        print::result(table::table(joined(&columns, &["ELR", "last leader"]), rows))
+    }
+
     pub(crate) fn print_of_one_topic(&self) -> Result<(), Failure> {
         let columns = ["partition", "leader", "replicas", "ISR", "leader epoch", "moves", "health"];
-        print::result(table::table(columns, self.rows.iter().map(|(_, it)| self.cells(&it.fields))))
+        self.print_table(columns, |(_, it)| self.cells(&it.fields))
     }
 
     pub(crate) fn print(&self, common: &Common) -> Result<(), Failure> {
         if common.json {
             return common.print_answer(&self.json()?, "");
         }
-        common.print_list(
+        self.print_table(
             ["topic", "partition", "leader", "replicas", "ISR", "moves", "health"],
-            &self.rows,
             |(name, it)| {
                 let [id, leader, replicas, isr, _, moves, health] = self.cells(&it.fields);
                 [name.to_string(), id, leader, replicas, isr, moves, health]

@@ -12,6 +12,7 @@ pub(super) use self::listing::{Condition, Listing, Troubled};
 use super::topics::find;
 use super::{Args, Common, Failure, elect, ids};
 
+mod eligible;
 mod listing;
 
 #[derive(Subcommand)]

@@ -38,7 +38,10 @@ pub struct KafkaController {
 }
 
 /// One of Kafka's own controllers, which observes this cluster (KIP-919).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({
+    "id": 100, "incarnation": "3f2b1c9e-9d1f-4a53-8a0b-5c1d7b9f2e10", "listeners": [], "features": {}
+})))]
 #[non_exhaustive]
 pub struct RegisteredController {
     /// Its `node.id`.

@@ -4,7 +4,12 @@ use serde::{Deserialize, Serialize};
 
 /// A token with which a client signs in at brokers as its owner. Its password is derived from its
 /// id and a secret key, and is not stored. Times are Unix milliseconds.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
+#[schema(examples(json!({
+    "id": "q1Sh-9_ISia_zwGINzRvyQ", "owner": "User:alice", "requester": "User:alice", "renewers": [],
+    "issuedMs": 1_766_016_000_000_i64, "expiresMs": 1_766_102_400_000_i64,
+    "expiresMaxMs": 1_766_620_800_000_i64
+})))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct DelegationToken {

@@ -78,9 +78,11 @@ fn plan(state: &State, offset: Timestamp, drain: &BTreeSet<BrokerId>) -> MovePla
     let drained = drain.iter().filter_map(|id| state.broker(&(*id).into()));
     let known: BTreeMap<_, _> =
         state.brokers().chain(drained).map(|it| (it.fields.broker_id, &it.fields)).collect();
+    let cordoned: BTreeSet<_> = known.keys().copied().filter(|id| state.is_cordoned(*id)).collect();
     let racks: BTreeMap<_, _> = known.values().map(|it| &it.rack_id).zip(0..).collect();
     let brokers = known.iter().map(|(id, it)| {
-        (*id, Broker { rack: racks[&it.rack_id], is_target: it.is_active() && !drain.contains(id) })
+        let is_open = it.is_active() && !state.is_awaited(*id) && !cordoned.contains(id);
+        (*id, Broker { rack: racks[&it.rack_id], is_target: is_open && !drain.contains(id) })
     });
     let (mut names, mut partitions, mut stored) = (Vec::new(), Vec::new(), BTreeMap::new());
     for record in state.partitions() {
@@ -91,10 +93,13 @@ fn plan(state: &State, offset: Timestamp, drain: &BTreeSet<BrokerId>) -> MovePla
         }
         replicas.retain(|id| !removing.contains(id));
         let is_moving = !removing.is_empty() || !adding.is_empty();
-        // A move cannot name an unregistered broker.
+        // A move cannot name an unregistered or a cordoned broker.
         let is_unknown = replicas.iter().any(|id| !known.contains_key(id));
         let obstacle = match leader {
             None => Some("it has no leader from which a broker could copy it"),
+            Some(_) if replicas.iter().any(|id| cordoned.contains(id) && !drain.contains(id)) => {
+                Some("another replica is on a cordoned broker; drain both together")
+            }
             Some(_) => {
                 is_unknown.then_some("another replica is unregistered; choose the brokers yourself")
             }
@@ -113,7 +118,7 @@ fn plan(state: &State, offset: Timestamp, drain: &BTreeSet<BrokerId>) -> MovePla
     for (place, (topic_uuid, partition_id, obstacle, is_moving)) in names.into_iter().enumerate() {
         let Some(topic) = state.topic(&topic_uuid).map(|it| &it.fields.name) else { continue };
         let target = layout.replicas(place);
-        match layout.origin(place) {
+        match layout.origin(place).filter(|_| !target.iter().any(|id| cordoned.contains(id))) {
             Some(_) if moves.len() == PLANNED_MAX => more = true,
             Some(origin) => moves.push(PlannedMove {
                 topic: topic.clone(),
@@ -129,8 +134,13 @@ fn plan(state: &State, offset: Timestamp, drain: &BTreeSet<BrokerId>) -> MovePla
         if stays && stuck.len() == PLANNED_MAX {
             more = true;
         } else if stays {
-            let reason =
-                obstacle.unwrap_or("every other active broker has a replica of it").to_owned();
+            let reason = obstacle
+                .unwrap_or(if cordoned.is_subset(drain) {
+                    "every other active broker has a replica of it"
+                } else {
+                    "every other active broker has a replica of it, or is cordoned"
+                })
+                .to_owned();
             stuck.push(StuckPartition { topic: topic.clone(), partition_id, reason });
         }
     }

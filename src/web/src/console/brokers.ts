@@ -42,6 +42,10 @@ export function statusReason(broker: Broker, work?: BrokerWork): string {
 export const isActive = (broker?: Broker) =>
   broker !== undefined && (broker.brokerStatus === "ALIVE" || broker.brokerStatus === "UNFENCED") && !broker.inControlledShutdown;
 
+/** Whether all log directories of a broker are cordoned. It then gets no new replicas. */
+export const isCordoned = ({ logDirs = [], cordonedLogDirs }: Broker): boolean =>
+  cordonedLogDirs !== undefined && logDirs.every((directory) => cordonedLogDirs.includes(directory));
+
 /** The ids of closed brokers, which are in no list. */
 const former = signal<ReadonlyMap<string, number | null>>(new Map());
 

@@ -16,6 +16,11 @@ export interface NamedPartition extends Partition {
 
 export const brokerOf = (id: number) => brokers.value.find((broker) => broker.brokerId === id);
 export const runningReplicas = (partition: Partition): number[] => partition.replicas.filter((id) => isActive(brokerOf(id)));
+/** The replicas that have every committed record. */
+export const completeReplicas = ({ ISR, eligibleLeaderReplicas = [] }: Partition): number[] => [...ISR, ...eligibleLeaderReplicas];
+/** The outlook of a partition without complete replicas. */
+export const lastHope = ({ lastKnownLeader }: Partition): string =>
+  `No replica is known to have all records.${lastKnownLeader === undefined ? "" : ` Broker ${lastKnownLeader} led last, and leads again when it returns.`}`;
 export const isMoving = (partition: Partition): boolean => partition.addingReplicas.length + partition.removingReplicas.length > 0;
 /** As in Kafka, the replicas that a move adds do not count. */
 export const isUnderReplicated = ({ leader, ISR, replicas, addingReplicas }: Partition): boolean =>

@@ -80,8 +80,26 @@ export interface ClusterHealth {
   underReplicated: number;
   unbalanced: number;
   moving: number;
-  awaitedBrokers?: number[];
   problems?: { kind: string; message: string }[];
+}
+
+export interface Feature {
+  name: string;
+  featureLevel: number;
+  max: number;
+}
+
+export interface KafkaStatus {
+  clusterId: string | null;
+  controllers: { node: number; id: number; host: string; port: string }[];
+  registeredControllers?: { id: number; listeners: { host: string; port: string }[] }[];
+}
+
+export interface DelegationToken {
+  id: string;
+  owner: string;
+  renewers: string[];
+  expiresMs: number;
 }
 
 export interface PlannedMove {

@@ -24,8 +24,12 @@ export function key({ name, fields }: Envelope): string {
   }
 }
 
-/** Whether a record only repeats the broker's own record, which the same change has before it. */
-export const isRepetition = ({ name }: Envelope) => name === "RegistrationChangeBrokerRecord";
+/**
+ * Whether a record says nothing new. One kind repeats the broker's own record from the same change. The level of
+ * `kraft.version` stands in for no-ops, and for the records that only Kafka's brokers read.
+ */
+export const isRepetition = ({ name, fields }: Envelope) =>
+  name === "RegistrationChangeBrokerRecord" || (name === "FeatureLevelRecord" && fields.name === "kraft.version");
 
 const brokersText = (ids: number[]) => `${ids.length === 1 ? "broker" : "brokers"} ${list(ids)}`;
 
@@ -34,7 +38,7 @@ function partition(now: Partition, names: Names, before?: Partition): string {
   const leader = (uuid: string) => (uuid ? `broker ${names.broker(uuid)}` : "no leader");
   if (!before) {
     if (now.partitionEpoch === 0) return `${name} was created on ${brokersText(now.replicas)}. Its leader is ${leader(now.leader)}.`;
-    return `${name} changed. It has ${now.leader ? `the leader ${leader(now.leader)}` : "no leader"} and the in-sync replicas ${list(now.ISR)}.`;
+    return `${name} changed. It has ${now.leader ? `the leader ${leader(now.leader)}` : "no leader"} and ${now.ISR.length ? `the in-sync replicas ${list(now.ISR)}` : "no in-sync replica"}.`;
   }
   const changes = [];
   if (now.leader !== before.leader) {
@@ -85,7 +89,8 @@ export function describe(record: Envelope, names: Names, before?: Envelope): str
 
 /** Describes one change in a line: its cause, and the number of its effects. `texts` describe its `records`. */
 export function describeChange(records: readonly Envelope[], texts: readonly string[], names: Names): string {
-  if (records.length === 1) return texts[0]!;
+  // In Kafka mode, the resets of a topic's configs come before its removal.
+  if (records.length === 1 || records.at(-1)?.name === "RemoveTopicRecord") return texts.at(-1)!;
   const partitions = records.filter(({ name }) => name === "PartitionRecord").map(({ fields }) => fields as unknown as Partition);
   const causes = texts.filter((_, i) => records[i]!.name !== "PartitionRecord");
   const topics = [...new Set(partitions.map(({ topicUUID }) => topicUUID))];

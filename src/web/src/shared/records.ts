@@ -10,6 +10,8 @@ export interface Broker {
   epoch: number;
   sessionTimeoutMs: number | null;
   inControlledShutdown: boolean;
+  logDirs?: string[];
+  cordonedLogDirs?: string[];
 }
 
 export interface Topic {
@@ -28,6 +30,8 @@ export interface Partition {
   partitionEpoch: number;
   leaderEpoch: number;
   recovering: boolean;
+  eligibleLeaderReplicas?: number[];
+  lastKnownLeader?: number;
 }
 
 export interface Producer {

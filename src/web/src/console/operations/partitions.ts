@@ -3,17 +3,16 @@
 import { list, plural } from "../../shared/format";
 import { plain } from "../../shared/text";
 import type { Change } from "../api";
-import { brokers, isActive } from "../brokers";
+import { brokers, isActive, isCordoned } from "../brokers";
 import { reassignment } from "../mover";
 import { propose } from "../operation";
-import { runningReplicas, type NamedPartition } from "../partitions";
+import { completeReplicas, lastHope, runningReplicas, type NamedPartition } from "../partitions";
 
 /** The largest number of partitions in one request for elections. */
 export const ELECTIONS_MAX = 500;
 
 const name = ({ topic, partitionId }: NamedPartition): string => `${plain(topic)} / ${partitionId}`;
-const brokersText = (ids: number[]): string => `${ids.length === 1 ? "broker" : "brokers"} ${list(ids)}`;
-const activeIds = (): number[] => brokers.value.filter(isActive).map((broker) => broker.brokerId);
+const activeIds = (): number[] => brokers.value.filter((broker) => isActive(broker) && !isCordoned(broker)).map((broker) => broker.brokerId);
 
 const election = (electionType: "PREFERRED" | "UNCLEAN", partitions: NamedPartition[]): Change => ({
   method: "POST", path: "/elect_leaders",
@@ -35,12 +34,14 @@ export function electPreferred(partitions: NamedPartition[]): void {
 /** Offers the next step for a partition without a leader. */
 export function repair(partition: NamedPartition): void {
   const running = runningReplicas(partition);
-  const safe = `The safe repair is to bring back ${brokersText(partition.ISR)}, which has all records. The partition then gets a leader by itself.`;
+  const complete = completeReplicas(partition);
+  const safe = !complete.length ? lastHope(partition)
+    : `The safe repair is to bring back broker ${complete.join(" or ")}, which has all records. The partition then gets a leader by itself.`;
   if (running.length) {
     return propose({
       title: `Hold an unclean election for ${name(partition)}?`,
       warning: "Records may be lost for good, even acknowledged ones.",
-      effects: [`Broker ${running[0]} becomes the leader, although it is not in sync. Every record that it lacks is lost.`, safe],
+      effects: [`Broker ${running.join(" or ")} becomes the leader, although it is not in sync. Every record that it lacks is lost.`, safe],
       verb: "Elect and accept the loss",
       danger: true,
       needs: "write",

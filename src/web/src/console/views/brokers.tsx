@@ -6,7 +6,7 @@ import type { Broker } from "../../shared/records";
 import { plain } from "../../shared/text";
 import { Badge, Choice, SearchBox, type Tone } from "../../shared/ui";
 import type { Change } from "../api";
-import { addressOf, loadBrokersAtWork, statusReason } from "../brokers";
+import { addressOf, isCordoned, loadBrokersAtWork, statusReason } from "../brokers";
 import { brokerPage } from "../links";
 import { fence, unfence, unregister } from "../operations/brokers";
 import { matches } from "../topics";
@@ -14,8 +14,12 @@ import { Curl, Failure, Heading, usePolled } from "../ui";
 
 const tones: Record<string, Tone> = { ALIVE: "good", UNFENCED: "good", FENCED: "bad" };
 
-export const BrokerStatus = ({ broker }: { broker: Broker }) =>
-  <Badge tone={tones[broker.brokerStatus]}>{broker.inControlledShutdown ? "shutting down" : broker.brokerStatus.toLowerCase()}</Badge>;
+export const BrokerStatus = ({ broker }: { broker: Broker }) => (
+  <>
+    <Badge tone={tones[broker.brokerStatus]}>{broker.inControlledShutdown ? "shutting down" : broker.brokerStatus.toLowerCase()}</Badge>
+    {broker.cordonedLogDirs && <> <Badge tone="accent">{isCordoned(broker) ? "cordoned" : "partly cordoned"}</Badge></>}
+  </>
+);
 
 /** Registers a first broker. */
 const EXAMPLE: Change = { method: "POST", path: "/register_broker", body: { brokerId: 1, brokerHost: "10.0.0.1", brokerPort: 9092 } };

@@ -12,6 +12,7 @@ import { propose } from "../operation";
 import type { Member } from "../types";
 import { Curl } from "../ui";
 import { Health } from "./health";
+import { Kafka } from "./kafka";
 import { Timeline, type View } from "./timeline";
 
 /** Renders a component again every `interval` milliseconds. */
@@ -199,6 +200,7 @@ export function Cluster() {
         <Curl path="/cluster" />
       </section>
       <Seen zoom={zoom} />
+      <Kafka />
     </>
   );
 }

@@ -10,7 +10,8 @@ import { brokerPage, PartitionName } from "../links";
 import { LongList } from "../list";
 import { cancelMove, electPreferred, ELECTIONS_MAX, move, repair } from "../operations/partitions";
 import {
-  findPartitions, firstPartitions, isMoving, isUnbalanced, isUnderReplicated, runningReplicas, type Cursor, type NamedPartition, type Search,
+  completeReplicas, findPartitions, firstPartitions, isMoving, isUnbalanced, isUnderReplicated, lastHope, runningReplicas,
+  type Cursor, type NamedPartition, type Search,
 } from "../partitions";
 import { Failure } from "../ui";
 
@@ -19,7 +20,8 @@ export const PARTITION_HEAD = ["State", "Topic / partition", "Leader", "Replicas
 function condition(partition: Partition): [Tone, string, string] {
   if (!partition.leader) {
     return ["bad", "offline", !runningReplicas(partition).length ? "None of its brokers is running."
-      : `Broker ${partition.ISR.join(", ")} has all data, and is not running. The others may lack records.`];
+      : !completeReplicas(partition).length ? lastHope(partition)
+      : `Broker ${completeReplicas(partition).join(", ")} has all data, and is not running. The others may lack records.`];
   }
   if (isUnderReplicated(partition)) return ["warn", "under-replicated", "Some replicas are not in sync."];
   if (isMoving(partition)) return ["accent", "moving", "The partition moves to other brokers."];
@@ -30,7 +32,9 @@ function Replica({ id, partition }: { id: number; partition: Partition }): JSX.E
   const isInSync = partition.ISR.includes(id);
   const [sign, change] = partition.addingReplicas.includes(id) ? ["+", ", and is being added"]
     : partition.removingReplicas.includes(id) ? ["−", ", and is being removed"] : ["", ""];
-  return <a href={brokerPage(id)} class={isInSync ? "" : "behind"} title={`Broker ${id} is ${isInSync ? "" : "not "}in sync${change}`}>{sign}{id}</a>;
+  const [mark, claim] = partition.eligibleLeaderReplicas?.includes(id) ? ["*", ", but eligible to lead"] : ["", ""];
+  const past = partition.lastKnownLeader === id ? ". It led last" : "";
+  return <a href={brokerPage(id)} class={isInSync ? "" : "behind"} title={`Broker ${id} is ${isInSync ? "" : "not "}in sync${claim}${change}${past}`}>{sign}{id}{mark}</a>;
 }
 
 export function partitionCells(row: NamedPartition): ComponentChildren[] {
@@ -53,7 +57,7 @@ export function partitionCells(row: NamedPartition): ComponentChildren[] {
 }
 
 export const ReplicaLegend = (): JSX.Element => (
-  <span class="replicas key soft"><span class="behind">id</span> not in sync <span>+id</span> joins <span>−id</span> leaves</span>
+  <span class="replicas key soft"><span class="behind">id</span> not in sync <span class="behind">id*</span> eligible <span>+id</span> joins <span>−id</span> leaves</span>
 );
 
 export function PartitionList({ search, empty }: { search: Search; empty: ComponentChildren }): JSX.Element {

@@ -1,0 +1,58 @@
+// Kafka mode: its controllers, features and delegation tokens.
+
+import type { JSX } from "preact";
+import { count, date } from "../../shared/format";
+import { plain } from "../../shared/text";
+import { get } from "../api";
+import { caller, lacking } from "../session";
+import type { DelegationToken, Feature, KafkaStatus } from "../types";
+import { Curl, usePolled } from "../ui";
+
+/** Rows that a table shows. */
+const ROWS_MAX = 100;
+
+/** The latest time that a `Date` can have. */
+const DATE_MAX_MS = 8.64e15;
+
+function Table({ label, head, rows }: { label: string; head: string[]; rows: (string | number)[][] }): JSX.Element {
+  return (
+    <div class="scroll" tabIndex={0} role="region" aria-label={label}>
+      <table>
+        <thead><tr>{head.map((title) => <th>{title}</th>)}</tr></thead>
+        <tbody>{rows.slice(0, ROWS_MAX).map((row) => <tr>{row.map((cell) => <td>{plain(String(cell)) || "–"}</td>)}</tr>)}</tbody>
+      </table>
+      {rows.length > ROWS_MAX && <p class="soft">The first {ROWS_MAX} of {count(rows.length)}.</p>}
+    </div>
+  );
+}
+
+const address = ({ host, port }: { host: string; port: string }): string => `${host}:${port}`;
+
+export function Kafka(): JSX.Element | null {
+  const isAdmin = caller.value !== null && lacking("admin") === null;
+  const { value } = usePolled(`kafka ${isAdmin}`, 10_000, async (stop) => {
+    const { features } = await get<{ features: Feature[] }>("/get_features?consistency=stale", stop);
+    // Outside Kafka mode, the status is a search through all topics.
+    if (!features.some(({ name }) => name === "kraft.version")) return null;
+    const status = await get<KafkaStatus>("/describe_kafka?consistency=stale", stop);
+    return { features, status, tokens: isAdmin ? await get<DelegationToken[]>("/get_delegation_tokens?consistency=stale", stop) : [] };
+  });
+  if (!value) return null;
+  const { features, tokens, status: { clusterId, controllers, registeredControllers = [] } } = value;
+  return (
+    <section class="kafka">
+      <h2>Kafka</h2>
+      <p>Brokers know this cluster as <code>{plain(clusterId ?? "")}</code>.</p>
+      <Table label="Controllers" head={["Controller", "Runs as", "Address"]} rows={[
+        ...controllers.map((it) => [it.id, `Node ${it.node}`, address(it)]),
+        ...registeredControllers.map((it) => [it.id, "Kafka's own, observing", it.listeners.map(address).join(", ")]),
+      ]} />
+      <Table label="Features" head={["Feature", "Level", "Highest level"]} rows={features.map((it) => [it.name, it.featureLevel, it.max])} />
+      {tokens.length > 0 && (
+        <Table label="Delegation tokens" head={["Delegation token", "Owner", "Renewers", "Expires"]}
+          rows={tokens.map((it) => [it.id, it.owner, it.renewers.join("; "), date(Math.min(it.expiresMs, DATE_MAX_MS))])} />
+      )}
+      <Curl path="/describe_kafka" />
+    </section>
+  );
+}

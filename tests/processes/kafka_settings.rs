@@ -1,0 +1,263 @@
+//! The configs and quotas of Kafka mode take effect, and `yakt health` names its problems.
+
+use std::net::{SocketAddr, TcpStream};
+
+use serde_json::Value;
+use yakt::kraft::kafka::protocol::{
+    self, admin, brokers, code, decode_response, encode_request, quorum, resource, security,
+};
+use yakt::metadata::Uuid;
+
+use crate::client::Request;
+use crate::cluster::{Cluster, wait_for};
+use crate::kafka_client::{call, listener};
+use crate::procedure::{refuses, succeeds};
+use crate::recorded::Recording;
+use crate::{scratch_dir, yakt};
+
+/// One node in Kafka mode. The test plays its brokers.
+pub(crate) struct Site(Cluster);
+
+impl Site {
+    pub(crate) fn new(flags: &[&str]) -> Self {
+        let mut site = Self(Cluster::plan(yakt(), scratch_dir(), 1));
+        site.start(flags);
+        site
+    }
+
+    fn start(&mut self, flags: &[&str]) {
+        let raft = self.0.node(1).raft.to_string();
+        let mut command = crate::procedure::yakt(&self.0, &["node", "-i", "1", "-a", &raft]);
+        command.arg(format!("--kafka={}", self.addr())).arg("--kafka-session-timeout=300000");
+        command.args(flags);
+        self.0.run(1, command);
+        self.0.wait_until_ready(1);
+        wait_for("a controller", || self.get("/describe_kafka")["controllers"].get(0).map(drop));
+    }
+
+    pub(crate) fn addr(&self) -> SocketAddr {
+        listener(self.0.node(1))
+    }
+
+    pub(crate) fn get(&self, path: &str) -> Value {
+        Request::get(path).ask(self.0.node(1).http).expect(200)
+    }
+
+    pub(crate) fn succeeds(&self, line: &str) -> String {
+        let line = format!("{line} --addr={}", self.0.node(1).http);
+        succeeds(&self.0, &line.split(' ').collect::<Vec<_>>())
+    }
+
+    pub(crate) fn refuses(&self, line: &str, expected: &str) {
+        let line = format!("{line} --addr={}", self.0.node(1).http);
+        refuses(&self.0, &line.split(' ').collect::<Vec<_>>(), expected);
+    }
+
+    /// Registers and unfences a broker. Returns its heartbeat.
+    pub(crate) fn join(&self, broker_id: i32, run: u64) -> brokers::BrokerHeartbeatRequest {
+        let (name, host) = ("PLAINTEXT".to_owned(), "localhost".to_owned());
+        let number = u64::from(broker_id.unsigned_abs());
+        let registration = brokers::BrokerRegistrationRequest {
+            broker_id,
+            cluster_id: self.get("/describe_kafka")["clusterId"].as_str().expect("an id").into(),
+            incarnation: Uuid::from_u64_pair(number, run),
+            listeners: vec![brokers::BrokerListener { name, host, port: 9092, protocol: 0 }],
+            features: call(self.addr(), &quorum::ApiVersionsRequest::default()).supported,
+            log_dirs: vec![Uuid::from_u64_pair(number, 0)],
+            ..Default::default()
+        };
+        let broker_epoch = call(self.addr(), &registration).broker_epoch;
+        let beat = brokers::BrokerHeartbeatRequest {
+            broker_id,
+            broker_epoch,
+            last_offset: broker_epoch,
+            ..Default::default()
+        };
+        assert!(!call(self.addr(), &beat).is_fenced);
+        beat
+    }
+
+    pub(crate) fn fence(&self, beat: &brokers::BrokerHeartbeatRequest) {
+        let beat = brokers::BrokerHeartbeatRequest { want_fence: true, ..beat.clone() };
+        assert!(call(self.addr(), &beat).is_fenced);
+    }
+
+    /// Creates a topic with one partition, and returns its id.
+    pub(crate) fn create(&self, name: &str, brokers: &[i32]) -> Uuid {
+        let mut request = creation(name, -1);
+        request.topics[0].assignments =
+            vec![admin::Assignment { index: 0, brokers: brokers.to_vec() }];
+        let created = call(self.addr(), &request).topics.remove(0);
+        assert_eq!(created.error, code::NONE, "{created:?}");
+        created.id
+    }
+}
+
+fn creation(name: &str, partitions: i32) -> admin::CreateTopicsRequest {
+    let topic = admin::NewTopic {
+        name: name.into(),
+        partitions,
+        replication_factor: -1,
+        ..Default::default()
+    };
+    admin::CreateTopicsRequest { topics: vec![topic], ..Default::default() }
+}
+
+/// Sends the request of `user` as a broker does.
+pub(crate) fn forward<R: protocol::Request>(
+    addr: SocketAddr,
+    user: &str,
+    request: &R,
+    version: i16,
+) -> R::Response {
+    let length = u8::try_from(user.len() + 1).expect("a short name");
+    let envelope = quorum::EnvelopeRequest {
+        request: encode_request(request, version, 0).into(),
+        principal: Some(
+            [&b"\0\0\x05User"[..], &[length], user.as_bytes(), b"\0\0"].concat().into(),
+        ),
+        client_address: vec![127, 0, 0, 1].into(),
+    };
+    let frame = call(addr, &envelope).response.expect("an answer");
+    decode_response::<R>(&frame, version).expect("a response").1
+}
+
+/// Sets a config of a broker, or of all brokers.
+pub(crate) fn setting(
+    broker: &str,
+    name: &str,
+    value: &str,
+) -> admin::IncrementalAlterConfigsRequest {
+    let configs =
+        vec![admin::ConfigEdit { name: name.into(), operation: 0, value: Some(value.into()) }];
+    let resources =
+        vec![admin::EditedResource { kind: resource::BROKER, name: broker.into(), configs }];
+    admin::IncrementalAlterConfigsRequest { resources, validate_only: false }
+}
+
+#[test]
+fn a_restored_cluster_is_not_healthy_until_its_brokers_return() {
+    let mut site = Site::new(&[]);
+    (1..=2).for_each(|id| drop(site.join(id, 1)));
+    assert!(site.succeeds("health").contains("2 of 2 active"));
+    site.succeeds("backup monday");
+    site.0.kill(1);
+    succeeds(&site.0, &["restore", "monday", "--data=restored"]);
+    site.start(&["--data=restored"]);
+    let has_metric = |count: u32| {
+        let text = Request::get("/metrics").ask(site.0.node(1).http).text();
+        text.contains(&format!("yakt_kafka_problems{{kind=\"awaited_broker\"}} {count}\n"))
+    };
+    site.refuses("health", "0 of 2 active");
+    assert!(has_metric(2));
+    site.join(1, 2);
+    site.refuses("health", "broker 2 has not returned");
+    site.succeeds("brokers remove 2");
+    site.succeeds("health");
+    assert!(has_metric(0));
+}
+
+#[test]
+fn harmful_values_of_the_last_release_stay_and_are_named() {
+    let mut recording = Recording::unpack("5/0.3.0/kafka");
+    recording.start([yakt(); 3], &[]);
+    let leader = recording.lead(1);
+    let site = Site(recording.cluster);
+    assert_eq!(site.get("/describe_health").get("problems"), None);
+    site.succeeds("configs set brokers num.io.threads=32");
+    site.succeeds("configs set brokers max.connections.per.ip.overrides=gone.invalid:5");
+    site.succeeds("upgrade");
+    site.refuses("health", "config num.io.threads of all brokers is 32");
+    site.refuses("health", "yakt configs reset brokers max.connections.per.ip.overrides");
+    site.succeeds("configs reset brokers max.connections.per.ip.overrides");
+    let confirmed = forward(leader, "admin", &setting("", "num.io.threads", "32"), 1);
+    assert_eq!(confirmed.resources[0].error, code::NONE);
+    assert_eq!(site.get("/describe_health").get("problems"), None);
+}
+
+#[test]
+fn only_a_broker_passes_on_a_number_of_threads() {
+    let site = Site::new(&[]);
+    site.succeeds("configs set brokers log.retention.ms=-1");
+    site.refuses("configs set brokers num.io.threads=32", "--bootstrap-server");
+    let request = setting("", "num.io.threads", "32");
+    assert_eq!(call(site.addr(), &request).resources[0].error, code::INVALID_CONFIG);
+    assert_eq!(forward(site.addr(), "admin", &request, 1).resources[0].error, code::NONE);
+    assert!(site.succeeds("configs describe brokers").contains("num.io.threads"));
+}
+
+#[test]
+fn a_controller_obeys_the_connection_limit_of_its_id() {
+    let site = Site::new(&[]);
+    site.succeeds("configs set broker:3001 max.connections=2");
+    let keys = Some(vec!["max.connections".into(), "log.segment.bytes".into()]);
+    let resources = vec![admin::ConfigQuery { kind: resource::BROKER, name: "3001".into(), keys }];
+    let described =
+        call(site.addr(), &admin::DescribeConfigsRequest { resources, ..Default::default() });
+    let values: Vec<_> =
+        described.resources[0].configs.iter().map(|it| it.value.as_deref()).collect();
+    assert_eq!(values, [Some("2"), Some("1073741824")]);
+    let _held = [(); 3].map(|()| TcpStream::connect(site.addr()).expect("a connection"));
+    wait_for("a refusal", || {
+        site.0.node(1).log().contains("all 2 Kafka connections").then_some(())
+    });
+}
+
+#[test]
+fn each_user_has_its_own_budget_of_partitions() {
+    const THROTTLED: i16 = code::THROTTLING_QUOTA_EXCEEDED;
+    let site = Site::new(&[]);
+    site.join(1, 1);
+    // With the default, one partition takes 1,000 s, and a full bucket has 2.5 of them.
+    site.succeeds("configs set brokers controller.quota.window.num=2500");
+    for (name, rate) in [(None, 0.001), (Some("rich".to_owned()), 100.0_f64)] {
+        let entity = vec![security::EntityPart { kind: "user".into(), name }];
+        let (name, value_bits) = ("controller_mutation_rate".into(), rate.to_bits().cast_signed());
+        let changes = vec![security::QuotaChange { name, value_bits, removes: false }];
+        let entries = vec![security::QuotaEntry { entity, changes }];
+        call(site.addr(), &security::AlterClientQuotasRequest { entries, validate_only: false });
+    }
+    let create = |user, name, version| {
+        let answer = forward(site.addr(), user, &creation(name, 2), version);
+        (answer.topics[0].error, answer.throttle_ms / 1_000_000)
+    };
+    let exists = (code::TOPIC_ALREADY_EXISTS, 0);
+    assert_eq!(
+        ["a", "a", "b", "c"].map(|it| create("al", it, 6)),
+        [(0, 0), exists, (0, 0), (THROTTLED, 1)]
+    );
+    assert_eq!(create("al", "c", 5), (0, 3), "an old client is only delayed");
+    assert_eq!(["d", "e", "f"].map(|it| create("rich", it, 6)), [(0, 0); 3]);
+
+    let grow = |count| {
+        let topics = vec![admin::Growth { name: "a".into(), count, assignments: None }];
+        let request = admin::CreatePartitionsRequest { topics, ..Default::default() };
+        forward(site.addr(), "bo", &request, 3).topics.remove(0)
+    };
+    assert_eq!([4, 5, 6].map(|count| grow(count).error), [0, 0, THROTTLED]);
+    assert_eq!(grow(-22).message.as_deref(), Some("the partition count -22 is negative"));
+    let delete = |name: &str| {
+        let topics = vec![admin::TopicRef { name: Some(name.into()), id: Uuid::nil() }];
+        call(site.addr(), &admin::DeleteTopicsRequest { topics, ..Default::default() }).topics[0]
+            .error
+    };
+    assert_eq!(["a", "b"].map(delete), [0, THROTTLED]);
+    site.get("/get_topic_by_name/b");
+}
+
+#[test]
+fn leaderships_return_only_as_the_settings_say() {
+    let site = Site::new(&[]);
+    (1..=2).for_each(|id| drop(site.join(id, 1)));
+    site.succeeds("configs set brokers auto.leader.rebalance.enable=false");
+    site.succeeds("configs set brokers leader.imbalance.check.interval.seconds=1");
+    let topic = site.create("t", &[1, 2]);
+    let reorder = serde_json::json!({ "topicUUID": topic, "partitionId": 0, "replicas": [2, 1] });
+    Request::post("/reassign_partition", &reorder).ask(site.0.node(1).http).expect(200);
+    // The poll ends early if anything changes within three intervals.
+    let offset = site.get("/client_mgmt/0")["offset"].take();
+    site.get(&format!("/client_mgmt/{offset}?mode=diff&wait=3"));
+    assert_eq!(site.get("/describe_health")["unbalanced"], 1);
+    site.succeeds("configs reset brokers auto.leader.rebalance.enable");
+    wait_for("an election", || (site.get("/describe_health")["unbalanced"] == 0).then_some(()));
+}
