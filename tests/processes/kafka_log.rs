@@ -5,6 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use serde_json::json;
+use yakt::kraft::kafka::protocol::admin::{
+    ConfigEdit, CreateTopicsRequest, EditedResource, IncrementalAlterConfigsRequest, NewTopic,
+};
 use yakt::kraft::kafka::protocol::batch::Batch;
 use yakt::kraft::kafka::protocol::brokers::{
     BrokerHeartbeatRequest, BrokerListener, BrokerRegistrationRequest,
@@ -14,7 +17,7 @@ use yakt::kraft::kafka::protocol::quorum::{
     FetchedPartition, PartitionIndex, QuorumTopic, ReplicaState,
 };
 use yakt::kraft::kafka::protocol::records::LogRecord;
-use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
+use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, resource};
 use yakt::metadata::Uuid;
 use yakt::raft::config::LOG_ENTRIES_KEPT;
 
@@ -65,7 +68,7 @@ impl Quorum {
             Request::get("/describe_kafka").ask(*http).expect(200);
         }
         for (id, http) in up {
-            Request::post("/cluster/snapshot", &json!({})).ask(http).expect(204);
+            assert_eq!(Request::post("/cluster/snapshot", &json!({})).ask(http).status, 204);
             self.cluster.kill(id);
         }
     }
@@ -165,16 +168,28 @@ fn every_leader_serves_the_same_records_and_epochs_after_snapshots_and_kills() {
     }
     // Node 3 will install a Raft snapshot, so it never sees these records.
     quorum.cluster.kill(3);
-    let http = quorum.http();
-    std::thread::scope(|threads| {
-        for thread in 0..21 {
-            threads.spawn(move || {
-                (0..LOG_ENTRIES_KEPT / 20).for_each(|n| create(http, &format!("t-{thread}-{n}"), 1))
-            });
-        }
-    });
+    for round in 0..=LOG_ENTRIES_KEPT / 50 {
+        let topic = |n| NewTopic {
+            name: format!("t-{round}-{n}"),
+            partitions: 1,
+            replication_factor: 1,
+            ..Default::default()
+        };
+        let request = CreateTopicsRequest {
+            topics: (0..50).map(topic).collect(),
+            timeout_ms: 30_000,
+            validate_only: false,
+        };
+        assert!(call(quorum.kafka(), &request).topics.iter().all(|topic| topic.error == 0));
+    }
     let before = quorum.log(from);
     assert!(before.is_sorted_by_key(|it| it.0) && before.chunk_by(|a, b| a.0 == b.0).count() >= 4);
+    assert_eq!(Request::post("/cluster/snapshot", &json!({})).ask(quorum.http()).status, 204);
+    wait_for("the leader purges its log", || {
+        let metrics = Request::get("/metrics").ask(quorum.http()).text();
+        (!metrics.contains("yakt_raft_purged_index 0")).then_some(())
+    });
+    quorum.start_missing();
     quorum.snapshot_and_kill();
     quorum.start_missing();
     for id in [3, 2, 1] {
@@ -188,6 +203,44 @@ fn every_leader_serves_the_same_records_and_epochs_after_snapshots_and_kills() {
             log[usize::try_from(snapshot.end_offset - from - 1).expect("a place")].0
         );
     }
+    let archived = |id| -> u64 {
+        let file = |number| quorum.cluster.node(id).data.join(format!("yakt.records.{number}"));
+        (0..5).map(|number| file(number).metadata().expect("a file").len()).sum()
+    };
+    assert!(archived(3) + 50 * LOG_ENTRIES_KEPT < archived(1), "node 3 had no gap");
+}
+
+#[test]
+fn the_latest_100_mib_survive_a_restart_outside_of_backups() {
+    // Each round writes a little more than 1 MiB.
+    const ROUNDS: usize = 130;
+    let mut quorum = Quorum::new(1, LONG_SESSION);
+    let kafka = quorum.kafka();
+    let edit = |number| ConfigEdit {
+        name: format!("plugin.text{number}"),
+        operation: 0,
+        value: Some("x".repeat(29_128)),
+    };
+    let resources = vec![EditedResource {
+        kind: resource::BROKER,
+        name: String::new(),
+        configs: (0..4).map(edit).collect(),
+    }];
+    let request = IncrementalAlterConfigsRequest { resources, validate_only: false };
+    let round = |_| {
+        let start = quorum.fetch(1, 0).high_watermark;
+        (0..9).for_each(|_| assert_eq!(call(kafka, &request).resources[0].error, 0));
+        start
+    };
+    let starts: Vec<_> = (0..ROUNDS).map(round).collect();
+    quorum.snapshot_and_kill();
+    quorum.start_missing();
+    for start in &starts[ROUNDS - 100..] {
+        assert!(quorum.fetch(1, *start).records.is_some_and(|bytes| bytes.len() >= 1 << 20));
+    }
+    assert!(quorum.fetch(1, starts[0]).snapshot.end_offset > 0);
+    let backup = Request::get("/cluster/backup").ask(quorum.http());
+    assert!(backup.status == 200 && backup.body.len() < 1 << 20);
 }
 
 #[test]

@@ -65,6 +65,9 @@ const PEER_BUDGET: Budget = Budget { soft: 256 << 10, hard: FRAME_BYTES_MAX / 2 
 /// Longest wait for the other members. A broker's request times out after 2 s.
 const PEER_LIMIT: Duration = Duration::from_millis(1_200);
 
+/// Longest wait for this node's files. Fetches at a hung disk must not use up the connections.
+const DISK_LIMIT: Duration = Duration::from_secs(10);
+
 /// The records of one command, before they are written.
 enum Waiting {
     Encoded(Vec<Frame>),
@@ -225,11 +228,12 @@ impl<E: Env> Archive<E> {
     /// Looks for the records from `from` on.
     pub(super) async fn find(&self, from: RecordOffset, budget: Budget) -> Found {
         let Some(store) = self.own.get().and_then(Weak::upgrade) else { return Found::Unknown };
-        let mut found = match store.with_files(move |ring| ring.read(from.get(), budget)).await {
-            Ok(frames) if frames.is_empty() => Found::Nothing,
-            Ok(frames) => return Found::Frames(frames),
-            // The error stops the node at its next entry.
-            Err(_) => Found::Unknown,
+        let reading = store.with_files(move |ring| ring.read(from.get(), budget));
+        let mut found = match rt::timeout::<E, _>(DISK_LIMIT, reading).await {
+            Some(Ok(frames)) if frames.is_empty() => Found::Nothing,
+            Some(Ok(frames)) => return Found::Frames(frames),
+            // An error stops the node at its next entry.
+            Some(Err(_)) | None => Found::Unknown,
         };
         let calls = self.node.ask_companions(&encode_versioned(&from.get()), PEER_LIMIT);
         let mut answers = FuturesUnordered::from_iter(calls);
