@@ -42,7 +42,7 @@ pub(super) struct Work {
     leads: usize,
     /// The number of partitions whose ISR contains the broker, including those that it leads.
     in_sync: usize,
-    /// Milliseconds since its last heartbeat. A new leader of the cluster counts from its election.
+    /// Milliseconds since its last heartbeat. A new leader of the cluster may count fewer.
     /// `null` if the broker has no session, or if it is fenced and has sent no heartbeat to this
     /// leader.
     #[schema(required = true)]
