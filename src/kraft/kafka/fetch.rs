@@ -170,7 +170,7 @@ impl<E: Env> Front<E> {
             // A snapshot would make this broker delete the topics that only its own history has.
             let text = format_args!(
                 "broker {broker} has metadata from before a restore or a recovery, or from another \
-                 cluster; stop it, delete its folder __cluster_metadata-0, and start it"
+                 cluster; keep its folder __cluster_metadata-0, and follow docs/kafka/restore.md"
             );
             self.warn(Trouble::Fetch, text);
             return (leaderless(code::OFFSET_OUT_OF_RANGE, asked), Next::Wait);

@@ -72,8 +72,8 @@ fn outdated(state: &State) -> Found<'_> {
 fn awaited(state: &State) -> Found<'_> {
     Box::new(awaited_brokers(state).map(|id| {
         format!(
-            "broker {id} has not returned since the restore or recovery; start it as docs/kafka.md \
-             describes, or run `yakt brokers remove {id}` if it is gone for good"
+            "broker {id} has not returned since the restore or recovery; start it as \
+             docs/kafka/restore.md describes, or run `yakt brokers remove {id}` if it is gone for good"
         )
     }))
 }
