@@ -6,15 +6,18 @@ import java.nio.ByteBuffer;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.HashMap;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
+import java.util.TreeMap;
 import java.util.TreeSet;
 import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.message.EnvelopeRequestData;
+import org.apache.kafka.common.message.EnvelopeResponseData;
 import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.FetchSnapshotRequestData;
 import org.apache.kafka.common.message.FetchSnapshotResponseData;
-import org.apache.kafka.common.metadata.RemoveTopicRecord;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
@@ -23,6 +26,8 @@ import org.apache.kafka.common.record.internal.UnalignedMemoryRecords;
 import org.apache.kafka.common.requests.RequestHeader;
 import org.apache.kafka.common.requests.RequestUtils;
 import org.apache.kafka.common.requests.ResponseHeader;
+import org.apache.kafka.common.security.auth.KafkaPrincipal;
+import org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder;
 import org.apache.kafka.image.MetadataDelta;
 import org.apache.kafka.image.MetadataImage;
 import org.apache.kafka.image.MetadataProvenance;
@@ -37,23 +42,25 @@ class Controller {
   long offset;
   int epoch;
   int lastEpoch;
-  boolean publishesBeforeRemovals;
+
+  /** The result of `metadata`, until the next record arrives. */
+  private TreeSet<String> lines;
 
   Controller(int port) throws IOException {
     socket = new Socket("127.0.0.1", port);
     socket.setTcpNoDelay(true);
   }
 
-  ApiMessage call(ApiMessage request, int number) throws IOException {
+  ApiMessage call(ApiMessage request, int version) throws IOException {
+    return call(request, version, false);
+  }
+
+  ApiMessage call(ApiMessage request, int number, boolean isForwarded) throws IOException {
     var key = ApiKeys.forId(request.apiKey());
     short version = (short) number;
     var header = new RequestHeader(key, version, "oracle", 7);
     var bytes = RequestUtils.serialize(header.data(), header.headerVersion(), request, version);
-    var out = new DataOutputStream(socket.getOutputStream());
-    out.write(
-        ByteBuffer.allocate(4 + bytes.remaining()).putInt(bytes.remaining()).put(bytes).array());
-    var in = new DataInputStream(socket.getInputStream());
-    var frame = ByteBuffer.wrap(in.readNBytes(in.readInt()));
+    var frame = isForwarded ? forward(bytes) : exchange(bytes);
     int id = ResponseHeader.parse(frame, key.responseHeaderVersion(version)).correlationId();
     var response = key.messageType.newResponse();
     response.read(new ByteBufferAccessor(frame), version);
@@ -61,6 +68,25 @@ class Controller {
       throw new AssertionError("a wrong frame for " + response);
     }
     return response;
+  }
+
+  ByteBuffer exchange(ByteBuffer bytes) throws IOException {
+    var out = new DataOutputStream(socket.getOutputStream());
+    out.write(
+        ByteBuffer.allocate(4 + bytes.remaining()).putInt(bytes.remaining()).put(bytes).array());
+    var in = new DataInputStream(socket.getInputStream());
+    return ByteBuffer.wrap(in.readNBytes(in.readInt()));
+  }
+
+  ByteBuffer forward(ByteBuffer bytes) throws IOException {
+    var principal =
+        new DefaultKafkaPrincipalBuilder(null, null).serialize(KafkaPrincipal.ANONYMOUS);
+    var envelope =
+        new EnvelopeRequestData()
+            .setRequestData(bytes)
+            .setRequestPrincipal(principal)
+            .setClientHostAddress(socket.getLocalAddress().getAddress());
+    return ((EnvelopeResponseData) call(envelope, 0)).responseData();
   }
 
   /** Fetches and replays all committed records. */
@@ -120,6 +146,10 @@ class Controller {
   }
 
   void replay(MemoryRecords records) {
+    if (records.sizeInBytes() == 0) {
+      return;
+    }
+    lines = null;
     var delta = new MetadataDelta.Builder().setImage(image).build();
     for (var batch : records.batches()) {
       batch.ensureValid();
@@ -130,10 +160,6 @@ class Controller {
         if (!batch.isControlBatch()) {
           var value = new ByteBufferAccessor(record.value());
           var message = MetadataRecordSerde.INSTANCE.read(value, record.valueSize()).message();
-          if (publishesBeforeRemovals && message instanceof RemoveTopicRecord) {
-            image = delta.apply(new MetadataProvenance(offset, lastEpoch, 0, true));
-            delta = new MetadataDelta.Builder().setImage(image).build();
-          }
           // Kafka's controller writes its first records in a transaction.
           if (!message.getClass().getSimpleName().endsWith("TransactionRecord")) {
             delta.replay(message);
@@ -147,7 +173,10 @@ class Controller {
 
   /** The metadata, without the values that each controller chooses freely. */
   TreeSet<String> metadata() {
-    var lines = new TreeSet<String>();
+    if (lines != null) {
+      return lines;
+    }
+    lines = new TreeSet<>();
     Map<String, Short> features = new HashMap<>(image.features().finalizedVersions());
     features.put("metadata.version", image.features().metadataVersionOrThrow().featureLevel());
     features.forEach((name, level) -> lines.add("feature " + name + " " + level));
@@ -167,6 +196,9 @@ class Controller {
                             it.rack(),
                             it.listeners(),
                             it.directories(),
+                            it.cordonedDirectories() == null
+                                ? "null"
+                                : new TreeSet<>(it.cordonedDirectories()),
                             it.supportedFeatures())));
     image
         .topics()
@@ -186,6 +218,9 @@ class Controller {
                                     + Arrays.toString(it.replicas)
                                     + " isr "
                                     + sorted(it.isr)
+                                    + " elr "
+                                    + sorted(it.elr)
+                                    + sorted(it.lastKnownElr)
                                     + " adding "
                                     + sorted(it.addingReplicas)
                                     + " removing "
@@ -210,6 +245,24 @@ class Controller {
                     .forEach(
                         (name, value) ->
                             lines.add("config " + resource + " " + name + "=" + value)));
+    image.acls().acls().values().forEach(acl -> lines.add("acl " + acl));
+    lines.add("number of acls " + image.acls().acls().size());
+    for (var entry : image.clientQuotas().entities().entrySet()) {
+      var entity = new TreeMap<>(entry.getKey().entries());
+      lines.add("quota " + entity + new TreeMap<>(entry.getValue().quotas()));
+    }
+    for (var mechanism : image.scram().mechanisms().entrySet()) {
+      mechanism
+          .getValue()
+          .forEach(
+              (user, it) -> {
+                var keys =
+                    List.of(it.salt(), it.storedKey(), it.serverKey()).stream()
+                        .map(HexFormat.of()::formatHex)
+                        .toList();
+                lines.add("user " + List.of(user, mechanism.getKey(), it.iterations(), keys));
+              });
+    }
     return lines;
   }
 

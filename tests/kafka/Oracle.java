@@ -4,8 +4,13 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.Optional;
 import java.util.Random;
+import java.util.TreeMap;
 import java.util.TreeSet;
+import java.util.regex.Pattern;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.message.DeleteTopicsRequestData;
 import org.apache.kafka.common.protocol.ApiMessage;
 
 /**
@@ -17,26 +22,33 @@ public class Oracle {
   /** Fields whose values each controller chooses freely. */
   static final List<String> FREE = List.of("errorMessage", "topicId", "brokerEpoch", "configs");
 
+  static final Pattern PARTITION = Pattern.compile("partition (\\S+)-(\\d+) .*");
+
   public static void main(String[] args) throws Exception {
     var both =
         List.of(
             new Controller(Integer.parseInt(args[0])), new Controller(Integer.parseInt(args[1])));
     var seeds = new Random(Long.parseLong(args[3]));
     var reached = new TreeSet<String>();
+    var differences = new Differences();
+    var excused = new TreeMap<String, Integer>();
     for (var controller : both) {
       controller.follow();
     }
+    // This broker reads all further records at the end, and publishes no metadata between them.
+    var late = new Controller(Integer.parseInt(args[1]));
+    late.follow();
     for (int step = 0; step < Integer.parseInt(args[4]); step++) {
       long seed = seeds.nextLong();
       var answers = new ArrayList<JsonNode>();
       // A failed test shows the end of the output, so the difference comes last.
       var story = new StringBuilder(String.join("\n", both.get(0).metadata()) + "\nstep " + step);
       for (var controller : both) {
-        var request = new Requests(seed, controller.image, args[2]).draw();
-        var answer = controller.call(request.body(), request.version());
+        var request = new SecurityRequests(seed, controller.image, args[2]).draw();
+        var answer = controller.call(request.body(), request.version(), request.isForwarded());
         controller.follow();
         answers.add(comparable(json(answer, request.version())));
-        story.append("\nv" + request.version() + " " + request.body() + "\n  -> " + answer);
+        story.append("\n" + request + "\n  -> " + answer);
         answers
             .get(0)
             .findValues("errorCode")
@@ -45,32 +57,52 @@ public class Oracle {
       if (!answers.get(0).equals(answers.get(1))) {
         throw new AssertionError(story + "\nthe answers differ");
       }
-      compare(both.get(0), both.get(1), story.toString());
+      differences.advance(both.get(0).image);
+      var topics = new TreeSet<String>();
+      var lines = unequal(both.get(0), both.get(1));
+      for (var line : lines) {
+        var found = PARTITION.matcher(line);
+        var partition =
+            found.find()
+                ? new TopicPartition(found.group(1), Integer.parseInt(found.group(2)))
+                : null;
+        var reason =
+            Optional.ofNullable(partition)
+                .flatMap(differences::reason)
+                .orElseThrow(() -> new AssertionError(story + "\n" + String.join("\n", lines)));
+        if (topics.add(partition.topic())) {
+          excused.merge(reason, 1, Integer::sum);
+        }
+      }
+      // After an intended difference, both continue without that topic.
+      for (var controller : topics.isEmpty() ? List.<Controller>of() : both) {
+        controller.call(
+            new DeleteTopicsRequestData().setTimeoutMs(60_000).setTopicNames(List.copyOf(topics)),
+            5);
+        controller.follow();
+      }
     }
-    compare(both.get(0), newBroker(args[1], true), "a new broker that publishes before removals");
-    // Kafka's broker keeps the configs of a topic that is created and removed between two images,
-    // under either controller. Then it must keep the same ones.
-    var late = newBroker(args[1], false);
-    if (!late.metadata().equals(both.get(0).metadata())) {
-      compare(newBroker(args[0], false), late, "a new broker");
+    for (var broker : List.of(late, new Controller(Integer.parseInt(args[1])))) {
+      broker.follow();
+      if (!unequal(both.get(0), broker).isEmpty()) {
+        throw new AssertionError("a late broker differs: " + unequal(both.get(0), broker));
+      }
     }
-    System.out.println("equal; " + reached.size() + " pairs of request and error code: " + reached);
+    System.out.println(
+        "equal, except "
+            + excused
+            + "; "
+            + reached.size()
+            + " pairs of request and error code: "
+            + reached);
   }
 
-  static Controller newBroker(String port, boolean publishesBeforeRemovals) throws Exception {
-    var controller = new Controller(Integer.parseInt(port));
-    controller.publishesBeforeRemovals = publishesBeforeRemovals;
-    controller.follow();
-    return controller;
-  }
-
-  static void compare(Controller kafka, Controller yakt, String story) {
+  static List<String> unequal(Controller kafka, Controller yakt) {
     TreeSet<String> theirs = kafka.metadata(), ours = yakt.metadata();
-    theirs.removeAll(yakt.metadata());
-    ours.removeAll(kafka.metadata());
-    if (!theirs.isEmpty() || !ours.isEmpty()) {
-      throw new AssertionError(story + "\nKafka has " + theirs + "\nYAKt has " + ours);
-    }
+    var lines = new ArrayList<String>();
+    theirs.stream().filter(it -> !ours.contains(it)).forEach(it -> lines.add("Kafka has " + it));
+    ours.stream().filter(it -> !theirs.contains(it)).forEach(it -> lines.add("YAKt has  " + it));
+    return lines;
   }
 
   static JsonNode json(ApiMessage message, int version) throws Exception {

@@ -15,10 +15,17 @@ import org.apache.kafka.metadata.PartitionRegistration;
 
 /**
  * Draws one request from a seed, with the topic ids and broker epochs of one controller. It avoids
- * the differences that docs/kafka.md lists.
+ * the differences that docs/kafka/differences.md lists.
  */
 class Requests {
-  record Request(ApiMessage body, int version) {}
+  record Request(ApiMessage body, int version, boolean isForwarded) {
+    Request(ApiMessage body, int version) {
+      this(body, version, false);
+    }
+  }
+
+  static final List<String> FEATURES =
+      List.of("metadata", "group", "transaction", "share", "streams", "eligible.leader.replicas");
 
   final Random random;
   final MetadataImage image;
@@ -100,7 +107,8 @@ class Requests {
                               .toList()),
               0);
       case 3, 4 -> replaceConfigs();
-      default -> updateFeatures();
+        // YAKt allows every downgrade before the first broker.
+      default -> image.cluster().brokers().isEmpty() ? register() : updateFeatures();
     };
   }
 
@@ -166,6 +174,10 @@ class Requests {
             .setClusterId(oneIn(20) ? "other" : clusterId)
             .setRack(any(null, "rack"));
     var known = image.cluster().broker(id);
+    // A repeated registration keeps the cordons in YAKt.
+    if (known != null && known.cordonedDirectories() != null) {
+      return heartbeat();
+    }
     var fresh = new Uuid(random.nextLong(), random.nextLong());
     // A new process may replace a live one only after a timeout, which this test never awaits.
     request.setIncarnationId(known == null ? fresh : known.incarnationId());
@@ -185,8 +197,8 @@ class Requests {
                 .setHost("host")
                 .setPort(9000 + random.nextInt(2))
                 .setSecurityProtocol((short) random.nextInt(4)));
-    int newest = any(24, 29, 29, 29, 29, 29, 29, 29, 29, 29);
-    for (String name : List.of("metadata", "group", "transaction", "share", "streams", "kraft")) {
+    int newest = oneIn(12) ? any(24, 29) : 33;
+    for (String name : Stream.concat(FEATURES.stream(), Stream.of("kraft")).toList()) {
       boolean isMain = name.equals("metadata");
       request
           .features()
@@ -210,7 +222,11 @@ class Requests {
       return new Request(
           request.setOfflineLogDirs(List.of(new Uuid(id + 10, 1))).setWantFence(isFenced(id)), 1);
     }
-    return new Request(request.setWantFence(oneIn(5)), version(0, 1));
+    int version = version(0, 2);
+    if (version == 2 && !oneIn(4)) {
+      request.setCordonedLogDirs(oneIn(3) ? some(() -> directory(id)) : List.of());
+    }
+    return new Request(request.setWantFence(oneIn(4)), version);
   }
 
   boolean isFenced(int id) {
@@ -227,7 +243,11 @@ class Requests {
             "cleanup.policy=delete",
             "cleanup.policy=other",
             "min.insync.replicas=2",
+            "min.insync.replicas=3",
             "min.insync.replicas=0",
+            "remote.storage.enable=true",
+            "max.decompressed.message.bytes=1000",
+            "remote.copy.lag.ms=-2",
             "compression.type=zstd",
             "segment.bytes=5",
             "max.compaction.lag.ms=10",
@@ -448,18 +468,26 @@ class Requests {
 
   record Resource(byte type, String name, Supplier<String[]> config) {}
 
-  Resource resource() {
+  Resource brokers(boolean isForwarded) {
+    var name = any("", "", "1", "2", "9", "x");
+    boolean exists =
+        name.isEmpty()
+            || !name.equals("x") && image.cluster().containsBroker(Integer.parseInt(name));
+    return new Resource((byte) 4, name, () -> brokerConfig(exists, isForwarded));
+  }
+
+  String[] brokerConfig(boolean exists, boolean isForwarded) {
+    if (isForwarded && oneIn(3)) {
+      return any("log.cleaner.threads=2", "listener.name.main.ssl.keystore.location=/a").split("=");
+    }
+    // YAKt reports an unknown broker before a forbidden minimum.
+    return (exists && oneIn(2) ? "min.insync.replicas=2" : "leader.replication.throttled.rate=1000")
+        .split("=");
+  }
+
+  Resource resource(boolean isForwarded) {
     return switch (random.nextInt(6)) {
-      case 0 ->
-          new Resource(
-              (byte) 4,
-              any("", "1", "2", "9", "x"),
-              () ->
-                  any(
-                          "log.cleaner.threads=2",
-                          "leader.replication.throttled.rate=1000",
-                          "listener.name.main.ssl.keystore.location=/a")
-                      .split("="));
+      case 0 -> brokers(isForwarded);
       case 1 ->
           new Resource(
               (byte) 32,
@@ -468,6 +496,8 @@ class Requests {
                   any(
                           "consumer.session.timeout.ms=50000",
                           "consumer.session.timeout.ms=0",
+                          "consumer.session.timeout.ms=70000",
+                          "streams.num.standby.replicas=3",
                           "share.auto.offset.reset=earliest",
                           "share.auto.offset.reset=by_duration:PT1H",
                           "share.auto.offset.reset=first",
@@ -493,7 +523,8 @@ class Requests {
 
   Request editConfigs() {
     var request = new IncrementalAlterConfigsRequestData().setValidateOnly(oneIn(6));
-    var resource = resource();
+    boolean isForwarded = oneIn(2);
+    var resource = resource(isForwarded);
     var edited =
         new IncrementalAlterConfigsRequestData.AlterConfigsResource()
             .setResourceType(resource.type)
@@ -511,12 +542,13 @@ class Requests {
                   .setConfigOperation(operation));
     }
     request.resources().add(edited);
-    return new Request(request, version(0, 1));
+    return new Request(request, version(0, 1), isForwarded);
   }
 
   Request replaceConfigs() {
     var request = new AlterConfigsRequestData().setValidateOnly(oneIn(6));
-    var resource = resource();
+    boolean isForwarded = oneIn(2);
+    var resource = resource(isForwarded);
     var whole =
         new AlterConfigsRequestData.AlterConfigsResource()
             .setResourceType(resource.type)
@@ -528,21 +560,28 @@ class Requests {
               new AlterConfigsRequestData.AlterableConfig().setName(config[0]).setValue(config[1]));
     }
     request.resources().add(whole);
-    return new Request(request, version(0, 2));
+    return new Request(request, version(0, 2), isForwarded);
   }
 
   Request updateFeatures() {
     var request = new UpdateFeaturesRequestData().setValidateOnly(oneIn(4));
-    for (var name :
-        some(() -> any("metadata", "group", "transaction", "share", "streams", "other"))) {
-      int level = name.equals("metadata") ? any(0, 25, 27, 29, 99) : any(-1, 0, 1, 1, 2);
+    int present = image.features().metadataVersionOrThrow().featureLevel();
+    Supplier<String> known =
+        () ->
+            oneIn(3)
+                ? any("metadata", "eligible.leader.replicas")
+                : FEATURES.get(random.nextInt(FEATURES.size()));
+    for (var name : some(() -> oneIn(12) ? "other" : known.get())) {
+      int near = Math.max(21, present + version(-2, 3));
+      int level =
+          name.equals("metadata") ? any(0, 99, near, near, near, near) : any(-1, 0, 1, 1, 1, 2);
       request
           .featureUpdates()
           .add(
               new UpdateFeaturesRequestData.FeatureUpdateKey()
                   .setFeature(name + ".version")
                   .setMaxVersionLevel((short) level)
-                  .setUpgradeType((byte) (int) any(1, 1, 2, 3)));
+                  .setUpgradeType((byte) (int) any(1, 1, 1, 1, 2, 3)));
     }
     return new Request(request, version(1, 2));
   }

@@ -1,10 +1,12 @@
 """Nodes, brokers and Kafka's tools as child processes on loopback."""
 
+import base64
 import functools
 import http.client
 import itertools
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -12,14 +14,33 @@ import time
 import unittest
 from pathlib import Path
 
+import wire
+
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
 PROGRAM = os.environ["YAKT_PROGRAM"]
-CLUSTER_ID = "eWFrdC10ZXN0LWNsdXN0ZQ"
-USUAL = "4.3.1"
+USUAL = "4.4.0"
 TOOLS = "org.apache.kafka.tools."
+CONFIGS = TOOLS + "ConfigCommand"
+AUTHORIZER_FLAGS = ["--kafka-authorizer", "--kafka-allow-everyone-if-no-acl-found"]
+AUTHORIZER = """
+    authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+    allow.everyone.if.no.acl.found=true
+"""
+LEVELS_4_4 = {
+    "eligible.leader.replicas.version": 1,
+    "group.version": 1,
+    "kraft.version": 1,
+    "metadata.version": 33,
+    "share.version": 2,
+    "streams.version": 1,
+    "transaction.version": 2,
+}
 # These ports are below the range from which the system chooses.
 PORTS = itertools.count(int(os.environ.get("YAKT_KAFKA_PORT", "19000")), 100)
+MARKS = (f"mark-{number}" for number in itertools.count())
+
+slow = unittest.skipUnless(os.environ.get("YAKT_SLOW"), "`.ci/release brokers` runs it")
 
 
 @functools.cache
@@ -29,12 +50,12 @@ def classpath(release):
 
 def java(release, level):
     log = f"-Dorg.slf4j.simpleLogger.defaultLogLevel={level}"
-    quick = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
+    quick = ["-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-PrintWarnings", "-Xverify:none"]
     return ["java", *quick, log, "-Dorg.slf4j.simpleLogger.showDateTime=true", "-cp", classpath(release)]
 
 
-def run(command, check=True):
-    done = subprocess.run([str(word) for word in command], capture_output=True, text=True, timeout=180, check=False)
+def run(command, check=True, seconds=180):
+    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, timeout=seconds, check=False)
     if check and done.returncode:
         raise AssertionError(f"{command[-6:]} failed:\n{done.stdout[-6000:]}{done.stderr[-3000:]}")
     return done.stdout + done.stderr
@@ -76,6 +97,11 @@ class Process:
     def runs(self):
         return self.child is not None and self.child.poll() is None
 
+    def stop(self):
+        self.child.terminate()
+        self.child.wait(60)
+        self.kill()
+
     def kill(self):
         if self.child:
             self.child.kill()
@@ -85,6 +111,7 @@ class Process:
 
 class Broker(Process):
     def __init__(self, case, number, release, settings, directories=1):
+        self.number, self.cluster_id = number, case.cluster_id
         self.release, self.addr = release, f"127.0.0.1:{case.port + 80 + number}"
         self.directories = [case.folder / f"broker-{number}-{n}" for n in range(directories)]
         self.file = case.folder / f"broker-{number}.properties"
@@ -99,22 +126,50 @@ class Broker(Process):
             transaction.state.log.replication.factor=2
             group.initial.rebalance.delay.ms=0
             log.cleaner.dedupe.buffer.size=4000000
+            # A starting broker must read the dynamic defaults before it applies a retention.
+            log.initial.task.delay.ms=10000
+            log.retention.check.interval.ms=500
         """)
-        tool("kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", self.file, release=release)
-        super().__init__(case, f"broker-{number}", [*java(release, "info"), "kafka.Kafka", self.file])
+        self.format()
+        super().__init__(case, f"broker-{number}", None)
+
+    def format(self):
+        """Does the work of kafka-storage.sh without the start of a JVM. The manual's tests use the tool."""
+        for directory in self.directories:
+            directory.mkdir()
+            own = base64.urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
+            lines = ["version=1", f"cluster.id={self.cluster_id}", f"node.id={self.number}", f"directory.id={own}"]
+            (directory / "meta.properties").write_text("\n".join(lines))
+
+    def start(self):
+        self.command = [*java(self.release, "info"), "kafka.Kafka", self.file]
+        return super().start()
 
     def wait(self):
         until(f"{self.log.stem} starts", lambda: "Kafka Server started" in self.output() or not self.runs())
         assert self.runs(), self.output()[-2000:]
 
-    def stop(self):
-        self.child.terminate()
-        self.child.wait(60)
-        self.kill()
+    def offsets(self, topic):
+        return until(f"{self.log.stem} leads {topic}", lambda: wire.offsets(self.addr, topic))
+
+    def send(self, topic, age_days=0):
+        """Stores one message with acks=all. The broker may still have to learn of its ISR."""
+
+        def is_stored():
+            error = wire.produce(self.addr, topic, age_days=age_days)
+            assert error in (0, wire.NOT_ENOUGH_REPLICAS), f"a message for {topic} got the error {error}"
+            return not error
+
+        self.offsets(topic)
+        until(f"{topic} has enough replicas", is_stored)
 
 
 class Case(unittest.TestCase):
     """A test with its own folder and ports. The folder stays after a failure."""
+
+    cluster_id = "eWFrdC10ZXN0LWNsdXN0ZQ"
+    # The program and the further flags of new nodes.
+    program, flags = PROGRAM, ()
 
     def run(self, result=None):
         self.folder, self.port = Path(tempfile.mkdtemp(prefix="yakt-kafka-")), next(PORTS)
@@ -134,8 +189,9 @@ class Case(unittest.TestCase):
         return f"127.0.0.1:{self.port + 10 * node + offset}"
 
     def start_node(self, node, join=None, session_ms=4000):
-        command = [PROGRAM, "node", "-i", node, "-a", self.addr(node), "--data", self.folder / f"node-{node}"]
-        command += ["--kafka", self.addr(node, 2), "--cluster-id", CLUSTER_ID, "--kafka-session-timeout", session_ms]
+        command = [self.program, "node", "-i", node, "-a", self.addr(node), "--data", self.folder / f"node-{node}"]
+        command += ["--kafka", self.addr(node, 2), "--cluster-id", self.cluster_id, *self.flags]
+        command += ["--kafka-session-timeout", session_ms]
         command += ["-e", f"{join}/{self.addr(join)}"] if join else []
         self.nodes[node] = Process(self, f"node-{node}", command).start()
 
@@ -154,12 +210,12 @@ class Case(unittest.TestCase):
     def running_node(self):
         return next(node for node, process in self.nodes.items() if process.runs())
 
-    def ask(self, method, path, body=None):
-        connection = http.client.HTTPConnection(self.addr(self.running_node(), 1), timeout=10)
+    def ask(self, method, path, body=None, node=None):
+        connection = http.client.HTTPConnection(self.addr(node or self.running_node(), 1), timeout=10)
         try:
             connection.request(method, path, body and json.dumps(body), {"Content-Type": "application/json"})
             answer = connection.getresponse()
-            return answer.status, json.load(answer)
+            return answer.status, json.load(answer) if "json" in answer.getheader("Content-Type", "") else None
         finally:
             connection.close()
 
@@ -172,15 +228,59 @@ class Case(unittest.TestCase):
             raise OSError(f"{path}: {status} {answer}")
         return answer
 
-    def yakt(self, *words):
-        return run([PROGRAM, *words, "--addr", self.addr(self.running_node(), 1)])
+    def yakt(self, *words, check=True):
+        return run([PROGRAM, *words, "--addr", self.addr(self.running_node(), 1)], check)
 
-    def broker(self, number, release=USUAL, directories=1, has_static_voters=False):
+    def broker(self, number, release=USUAL, directories=1, has_static_voters=False, further=""):
         settings = self.yakt("kafka", "config", "--broker-id", number)
         if has_static_voters:
             voters = ",".join(f"{3000 + node}@{self.addr(node, 2)}" for node in self.nodes)
             settings = settings.split("controller.quorum.bootstrap")[0] + f"controller.quorum.voters={voters}"
-        return Broker(self, number, release, settings, directories).start()
+        return Broker(self, number, release, settings + further, directories).start()
+
+    def leader(self):
+        def live_leader():
+            leader = self.get("/cluster")["leader"]
+            return leader and self.nodes[leader].runs() and leader
+
+        return until("a node leads", live_leader)
+
+    def status(self, broker):
+        return self.get(f"/get_broker_by_id/{broker}")["fields"]["brokerStatus"]
+
+    def problems(self):
+        return [it["kind"] for it in self.get("/describe_health").get("problems", [])]
+
+    def levels(self):
+        features = self.get("/get_features")["features"]
+        return {it["name"]: it["featureLevel"] for it in features if it["featureLevel"]}
+
+    def create(self, topic, replicas, configs=None):
+        self.post("/create_topic", {"name": topic, "assignments": [replicas], "configs": configs or {}})
+
+    def leader_of(self, topic):
+        brokers = self.get("/get_brokers")["records"]["RegisterBrokerRecord"]
+        ids = {it["fields"]["internalUUID"]: it["fields"]["brokerId"] for it in brokers}
+        return ids.get(self.partitions(topic)[0]["leader"])
+
+    def wait_until_current(self, broker, configs=None):
+        """Waits until the broker has applied all changes so far. Returns the new topic that proves it."""
+        until("the broker is active", lambda: self.status(broker.number) == "ALIVE")
+        mark = next(MARKS)
+        self.create(mark, [broker.number], configs)
+        broker.offsets(mark)
+        return mark
+
+    def wait_for_retention(self, broker):
+        """Waits for two searches for old messages, so that the first one has ended."""
+        mark = self.wait_until_current(broker, {"retention.ms": 1})
+        for count in (1, 2):
+            broker.send(mark, age_days=30)
+            until("an old message is deleted", lambda n=count: broker.offsets(mark) == (n, n))
+
+    def assert_no_faults(self, *servers):
+        for server in servers:
+            self.assertEqual(re.findall(r".*Encountered .*fault.*", server.log.read_text()), [])
 
     def partitions(self, topic):
         return [it["fields"] for it in self.get(f"/describe_topic/{topic}")["records"]["PartitionRecord"]]

@@ -23,22 +23,12 @@ NUMBERS = [
     "segment.jitter.ms",
     "segment.ms",
 ]
-KEPT_RECORDS = 20_000
+RECORDS_IN_MEMORY = 20_000
 
 
 class Faults(Case):
-    def leader(self):
-        def live_leader():
-            leader = self.get("/cluster")["leader"]
-            return leader and self.nodes[leader].runs() and leader
-
-        return until("a node leads", live_leader)
-
-    def status(self, broker):
-        return self.get(f"/get_broker_by_id/{broker}")["fields"]["brokerStatus"]
-
-    def outrun_the_kept_records(self):
-        for number in range(KEPT_RECORDS // len(NUMBERS) + 20):
+    def outrun_the_memory(self):
+        for number in range(RECORDS_IN_MEMORY // len(NUMBERS) + 20):
             configs = [{"name": name, "operation": "SET", "value": 2_000_000 + number} for name in NUMBERS]
             self.post("/alter_configs", {"resourceType": "TOPIC", "resourceName": "idle", "configs": configs})
 
@@ -98,10 +88,11 @@ class Faults(Case):
         recover()
 
         oldest.child.send_signal(signal.SIGSTOP)
-        self.outrun_the_kept_records()
+        self.outrun_the_memory()
         until("the frozen broker is fenced", lambda: self.status(1) == "FENCED")
         oldest.child.send_signal(signal.SIGCONT)
-        until("the running broker gets a snapshot", lambda: "after downloading snapshot" in oldest.output())
+        self.wait_until_current(oldest)
+        self.assertNotIn("after downloading snapshot", oldest.output())
         recover()
 
         for replicas in ([2, 3], [3, 2, 1]):
@@ -142,5 +133,4 @@ class Faults(Case):
             until("a broker follows the restarted nodes", lambda b=broker: "last-0" in b.output())
         traffic.finish()
         self.assertEqual([broker.runs() for broker in brokers], [True] * 3)
-        for broker in brokers:
-            self.assertNotRegex(broker.log.read_text(), "metadata (loading|publishing) fault|fatal fault")
+        self.assert_no_faults(*brokers)

@@ -1,62 +1,32 @@
 """The commands of docs/kafka.md and docs/operations/secure.md lead to running clusters."""
 
-import os
 import re
-import shlex
-import subprocess
 
-from harness import PROGRAM, ROOT, TOOLS, USUAL, Case, Process, java, until
+from harness import LEVELS_4_4, Process, until
+from manual import ManualCase
 
-SCRIPTS = {
-    "kafka-storage.sh": "kafka.tools.StorageTool",
-    "kafka-server-start.sh": "kafka.Kafka",
-    "kafka-acls.sh": TOOLS + "AclCommand",
-    "kafka-configs.sh": "kafka.admin.ConfigCommand",
-    "kafka-topics.sh": TOOLS + "TopicCommand",
-    "kafka-metadata-quorum.sh": TOOLS + "MetadataQuorumCommand",
-}
 SCRAM = "org.apache.kafka.common.security.scram.ScramLoginModule"
 
 
-class Manual(Case):
-    def setUp(self):
-        (self.folder / "yakt").symlink_to(PROGRAM)
-        for name, main in SCRIPTS.items():
-            (self.folder / name).write_text(f'#!/bin/sh\nexec {shlex.join(java(USUAL, "info"))} {main} "$@"\n')
-            os.chmod(self.folder / name, 0o755)
-
-    def block(self, name, page="kafka"):
-        """The lines of a marked block, with this test's addresses."""
-        text = re.search(rf"(?s)<!-- test: {name} -->\n```\w+\n(.*?)\n```", (ROOT / f"docs/{page}.md").read_text())[1]
-        text = re.sub(r"10\.0\.0\.(\d):501(\d)", lambda it: self.addr(int(it[1]), int(it[2])), text)
-        text = text.replace("10.0.0.11:9092", f"127.0.0.1:{self.port + 81}")
-        return re.sub(r"10\.0\.0\.(\d+|\$n)", "127.0.0.1", text).splitlines()
-
-    def shell(self, *lines):
-        return ["bash", "-ec", "\n".join([f"cd {self.folder}", f"PATH={self.folder}:$PATH", *lines])]
-
+class Manual(ManualCase):
     def test_the_steps_work_as_written(self):
         for node, line in enumerate(self.block("nodes"), 1):
             self.nodes[node] = Process(self, f"node-{node}", self.shell(f"exec {line}")).start()
         self.wait_for_controllers([1, 2, 3])
         *preparation, start = self.block("broker")
-        settings = [f"echo {line} >> server.properties" for line in self.block("settings")]
+        settings = [f"echo {line} >> server.properties" for line in self.block("settings", "kafka/troubleshoot")]
         broker = Process(self, "broker", self.shell(*preparation, *settings, f"exec {start}")).start()
         until("the broker starts", lambda: "Kafka Server started" in broker.output() or not broker.runs())
-        used = subprocess.run(self.shell(*self.block("use")), capture_output=True, text=True, check=False)
-        self.assertEqual(used.returncode, 0, used.stderr[-2000:])
-        self.assertRegex(used.stdout, r"(?s)Created topic orders.*LeaderId: +300\d.*ALIVE")
+        self.assertRegex(self.must(*self.block("use")), r"(?s)Created topic orders.*LeaderId: +300\d.*ALIVE")
+        self.assertEqual(self.levels(), LEVELS_4_4)
+        for node in self.nodes:
+            self.assertIn(self.addr(node, 2), (self.folder / "server.properties").read_text())
 
+
+class SecuredManual(ManualCase):
     def attempt(self, *lines):
-        """The status and the output of commands that sign in as the manual's admin."""
-        signed_in = self.block("sign in", "operations/secure")[0]
-        done = subprocess.run(self.shell(signed_in, *lines), capture_output=True, text=True, timeout=180, check=False)
-        return done.returncode, done.stdout + done.stderr
-
-    def must(self, *lines):
-        status, output = self.attempt(*lines)
-        self.assertEqual(status, 0, output[-3000:])
-        return output
+        """Signs in as the manual's admin first."""
+        return super().attempt(self.block("sign in", "operations/secure")[0], *lines)
 
     def start_broker(self, name, *lines):
         *preparation, start = lines
@@ -68,7 +38,8 @@ class Manual(Case):
 
     def test_the_secured_cluster_works_as_written(self):
         self.must(*self.block("certificates", "operations/secure"))
-        (self.folder / "yakt.toml").write_text("\n".join(self.block("secured file", "operations/secure")))
+        (self.folder / "yakt.toml").write_text("\n".join(self.block("secured file", "operations/secure")) + "\n")
+        self.must(*self.block("token key", "kafka/tokens"))
         [line] = self.block("secured node", "operations/secure")
         for node in range(1, 6):
             own = line.replace("-i 1", f"-i {node}").replace("node-1", f"node-{node}")
@@ -77,7 +48,8 @@ class Manual(Case):
         until("all nodes are controllers", lambda: self.attempt("yakt kafka status")[1].count("CONTROLLER") == 5)
         self.must(*self.block("sign in", "operations/secure"))
         self.must("echo second-secret >broker-2.password", *self.block("sasl user", "security"))
-        first = self.start_broker("broker-1", *self.block("secured broker", "operations/secure"))
+        *preparation, start = self.block("secured broker", "operations/secure")
+        first = self.start_broker("broker-1", *preparation, *self.block("token broker", "kafka/tokens"), start)
         self.assertIn("Created topic orders", self.must(*self.block("secured use", "operations/secure")))
 
         # The second broker has no certificate for the nodes, and its clients use SCRAM.
@@ -116,5 +88,17 @@ class Manual(Case):
         shown = self.attempt("yakt configs describe broker:1 --all --json", "timeout 2 yakt watch")[1]
         self.assertIn("orders-of-alice", shown)
         self.assertNotIn("-secret", shown + "".join(node.output() for node in self.nodes.values()))
-        for broker in (first, second):
-            self.assertNotRegex(broker.output(), "metadata (loading|publishing) fault|fatal fault")
+        self.sign_in_with_a_token(clients)
+        self.assert_no_faults(first, second)
+
+    def sign_in_with_a_token(self, clients):
+        created = self.must(*self.block("token", "kafka/tokens"))
+        name, password = re.search(r"(?m)^(\S{22}) +(\S{88}) +User:alice", created).groups()
+        login = "\n".join(self.block("token client", "kafka/tokens")).replace("TOKENID", name).replace("HMAC", password)
+        (self.folder / "token.properties").write_text((self.folder / "alice.properties").read_text() + login)
+        route = f"--bootstrap-server {clients} --command-config"
+        create = f"kafka-topics.sh {route} token.properties --create --topic"
+        self.must(f"{create} orders-by-token")
+        expire = f"--expire --expiry-time-period -1 --hmac {password}"
+        self.must(f"kafka-delegation-tokens.sh {route} alice.properties {expire}")
+        self.assertIn("SaslAuthenticationException", self.attempt(f"{create} orders-too-late")[1])

@@ -4,9 +4,8 @@ import json
 import os
 import subprocess
 
-from harness import CLUSTER_ID, HERE, PROGRAM, ROOT, TOOLS, Case, tool, until
+from harness import CONFIGS, HERE, PROGRAM, ROOT, TOOLS, Case, tool, until
 
-CONFIGS = "kafka.admin.ConfigCommand"
 MOVES = TOOLS + "reassign.ReassignPartitionsCommand"
 
 
@@ -28,8 +27,7 @@ class Tools(Case):
         brokers[1].stop()
         tool(TOOLS + "ClusterTool", "unregister", *self.server, "--id", 2)
         self.assertEqual(self.get("/get_broker_by_id/2")["fields"]["brokerStatus"], "CLOSED")
-        for broker in brokers:
-            self.assertNotRegex(broker.output(), "metadata (loading|publishing) fault|fatal fault")
+        self.assert_no_faults(*brokers)
 
     def topics(self):
         topics = [TOOLS + "TopicCommand", *self.server, "--topic", "orders"]
@@ -44,7 +42,7 @@ class Tools(Case):
             (self.server, ["brokers", "--entity-name", "1"], "listener.name.plaintext.max.connections=500"),
             (self.server, ["groups", "--entity-name", "readers"], "consumer.session.timeout.ms=50000"),
             (self.server, ["client-metrics", "--entity-name", "all"], "interval.ms=5000"),
-            (self.controller, ["brokers", "--entity-default"], "log.cleaner.threads=2"),
+            (self.controller, ["brokers", "--entity-default"], "log.cleaner.backoff.ms=20000"),
         ]:
             tool(CONFIGS, *route, "--entity-type", *entity, "--alter", "--add-config", config)
             describe = [CONFIGS, *route, "--entity-type", *entity, "--describe"]
@@ -59,6 +57,7 @@ class Tools(Case):
         self.wait_in_sync("orders")
         verified = tool(MOVES, *self.server, "--reassignment-json-file", plan, "--verify")
         self.assertRegex(verified, "(?s)is completed.*Clearing broker-level throttles")
+        tool(MOVES, *self.controller, "--reassignment-json-file", plan, "--cancel")
         self.assertIn("No partition reassignments", tool(MOVES, *self.controller, "--list"))
         tool(TOOLS + "LeaderElectionCommand", *self.server, "--election-type", "preferred", "--all-topic-partitions")
         self.assertEqual(
@@ -71,13 +70,13 @@ class Tools(Case):
         tool(features, *self.server, "upgrade", *levels)
         described = tool(features, *self.controller, "describe")
         self.assertRegex(described, r"(?s)FinalizedVersionLevel: 4.2-IV1.*share.version[^\n]*FinalizedVersionLevel: 1")
-        refusal = tool(features, *self.controller, "upgrade", "--feature", "metadata.version=30", check=False)
-        self.assertIn("25 to 29", refusal)
+        refusal = tool(features, *self.controller, "upgrade", "--feature", "metadata.version=33", check=False)
+        self.assertIn("broker 1 does not support", refusal)
 
     def quorum(self):
         for route in (self.server, self.controller):
             status = tool(TOOLS + "MetadataQuorumCommand", *route, "describe", "--status")
-            self.assertRegex(status, rf'(?s){CLUSTER_ID}.*CurrentVoters:.*"id": 3003.*CurrentObservers:.*"id": 2')
+            self.assertRegex(status, rf'(?s){self.cluster_id}.*CurrentVoters:.*"id": 3003.*CurrentObservers:.*"id": 2')
 
     def test_the_example_sends_and_reads_a_message(self):
         settings = {**os.environ, "YAKT": PROGRAM, "PORT": str(self.port - 1000)}

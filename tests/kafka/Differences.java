@@ -1,0 +1,72 @@
+import java.util.HashSet;
+import java.util.Optional;
+import java.util.Set;
+import java.util.stream.IntStream;
+import org.apache.kafka.common.DirectoryId;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.image.MetadataImage;
+import org.apache.kafka.metadata.PartitionRegistration;
+import org.apache.kafka.metadata.Replicas;
+
+/**
+ * The changes of a partition in which YAKt differs on purpose: see docs/kafka/differences.md. It
+ * looks only at Kafka's metadata.
+ */
+class Differences {
+  /** The brokers that have ever lost a directory. */
+  private final Set<Integer> damaged = new HashSet<>();
+
+  private MetadataImage before = MetadataImage.EMPTY;
+  private MetadataImage after = MetadataImage.EMPTY;
+
+  /** Takes the metadata after the next request. */
+  void advance(MetadataImage image) {
+    before = after;
+    after = image;
+    for (var broker : before.cluster().brokers().values()) {
+      var now = after.cluster().broker(broker.id());
+      if (now != null && !now.directories().containsAll(broker.directories())) {
+        damaged.add(broker.id());
+      }
+    }
+  }
+
+  /** The reason why the last request may have had another effect on a partition. */
+  Optional<String> reason(TopicPartition name) {
+    PartitionRegistration was = find(before, name), is = find(after, name);
+    if (was == null || is == null) {
+      return Optional.empty();
+    }
+    if (!Replicas.contains(Replicas.toList(is.replicas), is.elr)
+        || !Replicas.contains(Replicas.toList(is.replicas), is.lastKnownElr)) {
+      return Optional.of("a former replica stays eligible");
+    }
+    if (!after.features().isElrEnabled() && was.elr.length + was.lastKnownElr.length > 0) {
+      return Optional.of("eligible replicas remain without the feature");
+    }
+    boolean isUnclean = is.leader != was.leader && is.leaderRecoveryState.value() == 1;
+    if (isUnclean && damaged.contains(is.leader) && !Replicas.contains(was.isr, is.leader)) {
+      return Optional.of("a broker that lost a directory wins an unclean election");
+    }
+    if (IntStream.of(was.replicas).anyMatch(id -> isEmptied(id, was, is))) {
+      return Optional.of("a replica in a new directory keeps its place");
+    }
+    return Optional.empty();
+  }
+
+  private boolean isEmptied(int id, PartitionRegistration was, PartitionRegistration is) {
+    var broker = after.cluster().broker(id);
+    if (broker == null || !damaged.contains(id) || !Replicas.contains(is.replicas, id)) {
+      return false;
+    }
+    var directory = was.directory(id);
+    return before.cluster().broker(id) == null
+        ? directory.equals(DirectoryId.UNASSIGNED)
+        : !broker.hasOnlineDir(directory) && !directory.equals(is.directory(id));
+  }
+
+  private static PartitionRegistration find(MetadataImage image, TopicPartition name) {
+    var topic = image.topics().getTopic(name.topic());
+    return topic == null ? null : topic.partitions().get(name.partition());
+  }
+}

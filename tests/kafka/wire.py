@@ -1,0 +1,64 @@
+"""A small client that talks to exactly one broker, about partition 0. It never retries."""
+
+import socket
+import struct
+import time
+
+DAY_MS = 86_400_000
+
+UNKNOWN_TOPIC_OR_PARTITION = 3
+NOT_LEADER_OR_FOLLOWER = 6
+NOT_ENOUGH_REPLICAS = 19
+TOPIC_AUTHORIZATION_FAILED = 29
+
+
+def text(value):
+    return struct.pack(">h", len(value)) + value.encode()
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
+    return crc ^ 0xFFFFFFFF
+
+
+def call(addr, key, version, body):
+    host, port = addr.split(":")
+    request = struct.pack(">hhi", key, version, 7) + text("test") + body
+    with socket.create_connection((host, port), timeout=60) as connection, connection.makefile("rb") as answer:
+        connection.sendall(struct.pack(">i", len(request)) + request)
+        return answer.read(int.from_bytes(answer.read(4), "big"))[4:]
+
+
+def about(topic):
+    """The bytes that name one topic and its partition 0, in requests and in answers."""
+    return struct.pack(">i", 1) + text(topic) + struct.pack(">ii", 1, 0)
+
+
+def produce(addr, topic, acks=-1, age_days=0):
+    """Sends one message, and returns the error code."""
+    stamp = int(time.time() * 1000) - age_days * DAY_MS
+    record = bytes([14, 0, 0, 0, 1, 2, ord("m"), 0])
+    checked = struct.pack(">hiqqqhii", 0, 0, stamp, stamp, -1, -1, -1, 1) + record
+    batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
+    body = struct.pack(">hhi", -1, acks, 30_000) + about(topic) + struct.pack(">i", len(batch)) + batch
+    return struct.unpack_from(">h", call(addr, 0, 3, body), len(about(topic)))[0]
+
+
+def offsets(addr, topic):
+    """The first and the next offset that consumers see. None if the broker does not lead."""
+    found = []
+    for end in (-2, -1):
+        answer = call(addr, 2, 1, struct.pack(">i", -1) + about(topic) + struct.pack(">q", end))
+        error, _, offset = struct.unpack_from(">hqq", answer, len(about(topic)))
+        if error:
+            return None
+        found.append(offset)
+    return tuple(found)
+
+
+def api_keys(addr):
+    return {key for key, _, _ in struct.iter_unpack(">hhh", call(addr, 18, 0, b"")[6:])}
