@@ -40,6 +40,9 @@ fn kafka() {
         let head = [api.key, *api.versions.end()].map(i16::to_be_bytes);
         seed("kafka", api.name, [head.as_flattened(), &[0; 7], &[1; 64]].concat());
     }
+    for (name, input) in yakt_fuzz::kafka::requests::stories() {
+        seed("kafka", name, input);
+    }
 }
 
 fn codec() {

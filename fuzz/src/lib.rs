@@ -5,7 +5,7 @@
 //! | [`codec`] | one encoded value | decoding never panics; a decoded value can be encoded |
 //! | [`commands`] | a sequence of commands | the metadata behaves like its model |
 //! | [`frames`] | the bytes of a connection | the messages do not depend on how the bytes arrive |
-//! | [`kafka`] | a request in Kafka's protocol | decoding never panics, and trusts no length |
+//! | [`kafka`] | requests in Kafka's protocol | each gets its answer, and brokers can read the result |
 //! | [`recovery`] | writes, crashes and damage | no acknowledged write is lost silently |
 //! | [`router`] | an HTTP request | `/openapi.json` describes the answer |
 //!

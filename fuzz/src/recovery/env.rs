@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use openraft_rt_tokio::TokioRuntime;
 use tokio::io::DuplexStream;
+use tokio::sync::{Mutex, mpsc};
 use yakt::env::{Env, Listener, TaskWorker};
 
 use super::disk::{Disk, Handle};
@@ -23,14 +24,19 @@ pub struct DiskEnv {
     pub life: u32,
 }
 
-/// A listener that never receives a connection.
-#[derive(Debug)]
-pub struct Silence;
+/// A listener for connections in memory. The default one never receives any.
+#[derive(Debug, Default)]
+pub struct Door(pub Option<Mutex<mpsc::Receiver<DuplexStream>>>);
 
-impl Listener for Silence {
+impl Listener for Door {
     type Stream = DuplexStream;
 
     async fn accept(&self) -> io::Result<(DuplexStream, String)> {
+        if let Some(arrivals) = &self.0
+            && let Some(stream) = arrivals.lock().await.recv().await
+        {
+            return Ok((stream, "127.0.0.1".to_owned()));
+        }
         std::future::pending().await
     }
 
@@ -41,14 +47,14 @@ impl Listener for Silence {
 
 impl Env for DiskEnv {
     type Runtime = TokioRuntime;
-    type Listener = Silence;
+    type Listener = Door;
     type Stream = DuplexStream;
     type Address = String;
     type Disk = Handle;
     type Worker = TaskWorker<Self>;
 
-    async fn listen(&self, _: &str) -> io::Result<Silence> {
-        Ok(Silence)
+    async fn listen(&self, _: &str) -> io::Result<Door> {
+        Ok(Door::default())
     }
 
     async fn lookup(&self, addr: &str) -> io::Result<Vec<String>> {
