@@ -8,6 +8,7 @@
 //!   change or for a linearizable read, even one that was cut off meanwhile.
 //! - That also holds for a request that began earlier, and waits for its body or for a leader.
 //! - A list of revoked certificates counts although it names the node, or another file is damaged.
+//! - Each role may call exactly the routes that the manual gives it.
 //! - An authority admits nobody after its end.
 //! - Expired, foreign and revoked credentials are refused with their cause, and change nothing.
 //! - A node with a certificate of a client, or of another authority, does not become a member.
@@ -33,6 +34,7 @@ use crate::world::env::SimEnv;
 
 mod keys;
 mod lingering;
+mod roles;
 mod visits;
 
 /// Time in which every node has loaded new files, as the manual promises.
@@ -86,6 +88,7 @@ pub(super) async fn play(mut run: Run) -> Result<Run, Violation> {
     ] {
         visitor.is_refused(pass, cause).await?;
     }
+    visitor.try_role(&mut run.rng, 1).await?;
     revoke_amid_trouble(&mut run, &visitor).await?;
     outlive_authority(&run, &visitor).await?;
     intrude(&mut run, &keys).await?;
