@@ -10,6 +10,7 @@
 use yakt::metadata::BrokerStatus;
 
 use self::pair::Pair;
+use self::pair::kafka::KINDS;
 use self::pair::plan::{
     Broker, Clock, Leader, Plan, PlannedChange, PlannedLayout, PlannedPartition, Step, Wish,
 };
@@ -36,7 +37,8 @@ const FEW: u8 = 8;
 ///
 /// When the metadata differs from the model, or breaks an invariant.
 pub fn run(data: &[u8]) {
-    let mut pair = Pair::default();
+    // A spare byte at the end selects the previous version of the machine.
+    let mut pair = if data.len() % STEP_BYTES == 1 { Pair::at_version(2) } else { Pair::default() };
     for bytes in data.as_chunks::<STEP_BYTES>().0.iter().take(STEPS_MAX) {
         pair.step(&step(*bytes));
     }
@@ -44,6 +46,12 @@ pub fn run(data: &[u8]) {
 }
 
 fn step([kind, when, key, a, b, c, d, e]: [u8; STEP_BYTES]) -> Step {
+    if let Some(place) = kind.checked_sub(200) {
+        let number = u32::from_le_bytes([a, b, c, key]).into();
+        return KINDS
+            .get(usize::from(place))
+            .map_or(Step::Upgrade, |kind| Step::Kafka(kind, number));
+    }
     let change = match kind % 20 {
         0 => return Step::Restore,
         1 => PlannedChange::Register {

@@ -87,11 +87,9 @@ impl<M: Machine> Instruction<M> {
             Some(label @ (Label::Activate { .. } | Label::Resume { .. })) => {
                 Ok(Self::Library(label))
             }
-            Some(label @ Label::Extension(version)) => {
+            Some(Label::Extension(version)) => {
                 Versions::of::<M>().check(Version::new(LABELLED, version.max(M::VERSION)))?;
-                let mut parts = label.rest_of(bytes)?;
-                let extension = in_form(version, || M::read_extension(&mut parts)).0?;
-                parts.end().map(|()| Self::Extension(extension))
+                decode_extension(version, bytes, M::read_extension).map(Self::Extension)
             }
             Some(label @ Label::Tokens) => {
                 let mut parts = label.rest_of(bytes)?;
@@ -148,6 +146,17 @@ pub(crate) fn encode_extension<M: Machine>(
             Ok([&label.encode(), &plain[1..]].concat().into())
         }
     }
+}
+
+/// Decodes `bytes`, which have the label of an extension of this `version`.
+pub(crate) fn decode_extension<'a, T>(
+    version: u32,
+    bytes: &'a [u8],
+    read: impl FnOnce(&mut Parts<'a>) -> Result<T, DecodeError>,
+) -> Result<T, DecodeError> {
+    let mut parts = Label::Extension(version).rest_of(bytes)?;
+    let extension = in_form(version, || read(&mut parts)).0?;
+    parts.end().map(|()| extension)
 }
 
 /// Encodes `change`, for a cluster of format 5 or later.

@@ -4,6 +4,7 @@
 use proptest::prelude::*;
 use yakt::metadata::BrokerStatus;
 
+use crate::pair::kafka::KINDS;
 use crate::pair::plan::{
     Broker, Clock, Leader, Plan, PlannedChange, PlannedLayout, PlannedPartition, Step, Wish,
 };
@@ -19,6 +20,28 @@ pub(crate) fn steps() -> impl Strategy<Value = Vec<Step>> {
     (settled, prop::collection::vec(step, 1..35)).prop_map(|(settled, steps)| {
         if settled { small_cluster().chain(steps).collect() } else { steps }
     })
+}
+
+/// Steps in Kafka mode. Each case draws its own mix of kinds, so that rare orders occur.
+pub(crate) fn kafka_steps() -> impl Strategy<Value = Vec<Step>> {
+    let beginning = [
+        "found", "enable", "voter", "register", "register", "register", "unfence", "unfence",
+        "unfence", "create", "create",
+    ];
+    let of_kind = |kind| any::<u64>().no_shrink().prop_map(move |number| Step::Kafka(kind, number));
+    let mix = prop::collection::vec(prop::sample::select(KINDS), 3..12).no_shrink();
+    let rest = mix.prop_flat_map(|mut kinds| {
+        kinds.extend(["fence", "register", "unfence", "isr"]);
+        let own = (prop::sample::select(kinds), any::<u64>()).no_shrink();
+        let step = prop_oneof![
+            80 => own.prop_map(|(kind, number)| Step::Kafka(kind, number)),
+            6 => plan().prop_map(Step::Apply),
+            2 => Just(Step::Restore),
+            1 => Just(Step::Upgrade),
+        ];
+        prop::collection::vec(step, 0..100)
+    });
+    (beginning.map(of_kind), rest).prop_map(|(first, rest)| first.into_iter().chain(rest).collect())
 }
 
 fn small_cluster() -> impl Iterator<Item = Step> {

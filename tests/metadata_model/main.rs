@@ -16,7 +16,7 @@ use yakt::codec::decode_versioned;
 use yakt::machine::{Applied, Proposal};
 use yakt::metadata::Change;
 
-use crate::draw::steps;
+use crate::draw::{kafka_steps, steps};
 use crate::pair::plan::Step;
 use crate::pair::{Metadata, Pair};
 
@@ -38,6 +38,15 @@ proptest! {
     #[test]
     fn the_state_behaves_like_the_model(steps in steps()) {
         let mut pair = Pair::default();
+        for step in &steps {
+            pair.step(step);
+        }
+        pair.finish();
+    }
+
+    #[test]
+    fn kafka_mode_behaves_like_the_model(is_old in prop::bool::weighted(0.25), steps in kafka_steps()) {
+        let mut pair = if is_old { Pair::at_version(2) } else { Pair::default() };
         for step in &steps {
             pair.step(step);
         }
@@ -69,7 +78,7 @@ proptest! {
             prop_assert!(state.encode() == bytes);
             for step in &more {
                 if let Step::Apply(plan) = step {
-                    state.apply(&plan.command(&pair.model).proposal()).unwrap();
+                    state.apply(&plan.command(&pair.model).proposal(u32::MAX).unwrap()).unwrap();
                     state.check_invariants().unwrap();
                 }
             }

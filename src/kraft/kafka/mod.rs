@@ -47,6 +47,8 @@ mod fetch;
 mod fetch_snapshot;
 mod front;
 mod grants;
+#[cfg(feature = "inspect")]
+pub mod inspect;
 mod leadership;
 mod mapping;
 mod mutations;

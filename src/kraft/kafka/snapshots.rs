@@ -83,7 +83,7 @@ impl<E: Env> Snapshots<E> {
     }
 }
 
-fn encode(state: &State, epoch: i32) -> Bytes {
+pub(super) fn encode(state: &State, epoch: i32) -> Bytes {
     let (mut writer, time) = (BatchWriter::new(0, epoch), millis(state.last_change()));
     let head = [
         LogRecord::SnapshotHeader(SnapshotHeaderRecord { version: 0, last_timestamp_ms: time }),

@@ -7,12 +7,15 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use yakt::codec::{decode_versioned, encode_versioned};
+use yakt::kraft::kafka::inspect::{self, Proposed};
 use yakt::machine::{Applied, Machine, Outcome, Proposal, Replicated, Snapshot, Timestamp};
 use yakt::metadata::{Audience, BrokerId, Deleted, Record, SnapshotKind, State, limits};
 
+use self::model::kafka::records::same_records;
 use self::model::{Command, Model, placed};
 use self::plan::Step;
 
+pub(crate) mod kafka;
 #[allow(dead_code, reason = "the simulator uses the rest")]
 #[path = "../../../sim/src/metadata/model/mod.rs"]
 pub(crate) mod model;
@@ -26,36 +29,67 @@ pub(crate) type Metadata = Replicated<State>;
 pub(crate) struct Pair {
     pub(crate) state: Metadata,
     pub(crate) model: Model,
-    /// A state that is built only from the records.
+    /// A state that is built only from the released records, while they describe all of it.
     follower: State,
-    log: Vec<Command>,
+    /// The state before `log`.
+    first: Metadata,
+    log: Vec<Proposal>,
     /// The result of each check: the offset, the image, and a clone of the state.
     seen: Vec<(Timestamp, Value, Metadata)>,
 }
 
 impl Pair {
+    /// A pair whose machine begins with this version.
+    pub(crate) fn at_version(version: u32) -> Self {
+        let mut pair = Self { state: Metadata::at_version(version), ..Self::default() };
+        pair.begin_log();
+        pair
+    }
+
+    fn begin_log(&mut self) {
+        (self.first, self.log, self.seen) = (self.state.clone(), vec![], vec![]);
+        self.model.now = self.state.last_stamp().micros();
+        self.model.activate(self.state.active_version().machine);
+        self.follower.upgrade_to(self.state.last_stamp(), self.model.version);
+    }
+
+    fn is_followed(&self) -> bool {
+        self.model.kafka.is_none()
+    }
+
     /// Runs one step, and checks its results.
     pub(crate) fn step(&mut self, step: &Step) {
         match step {
-            Step::Apply(plan) => self.apply(plan.command(&self.model)),
+            Step::Apply(plan) => self.apply(&plan.command(&self.model)),
+            Step::Kafka(kind, number) => self.apply(&kafka::command(kind, *number, &self.model)),
+            Step::Upgrade => {
+                self.finish();
+                self.state.upgrade(Timestamp::ZERO, State::VERSION);
+                self.begin_log();
+            }
             Step::Check => self.check(),
             Step::Restore => self.restore(),
         }
     }
 
-    fn apply(&mut self, command: Command) {
-        let proposal = command.proposal();
+    fn apply(&mut self, command: &Command) {
+        let Some(proposal) = command.proposal(self.state.active_version().machine) else { return };
         let coded = decode_versioned::<Proposal>(&encode_versioned(&proposal));
         assert_eq!(coded.as_ref(), Ok(&proposal));
         let before = self.state.clone();
         let applied = self.state.apply(&proposal).unwrap();
-        self.model.version = self.state.active_version().machine;
-        let expected = self.model.apply(&command, &placed(&command, &self.state));
+        self.model.activate(self.state.active_version().machine);
+        let expected = self.model.apply(command, &placed(command, &self.state));
         assert_eq!(self.model.misplaced, None, "{command:?}");
         assert!(applied.stamp > before.last_stamp() && applied.stamp == self.state.last_stamp());
         assert_eq!(applied.stamp.micros(), self.model.now);
         let output = applied.output::<State>().unwrap();
         let outcome = match &output {
+            Some(Ok(_))
+                if matches!((&command.content, &expected), (Proposed::Kafka(_), Ok(None))) =>
+            {
+                Ok(None)
+            }
             Some(Ok(record)) => Ok(Some(json(record))),
             Some(Err(rejection)) => Err(rejection.code.as_str()),
             None if applied.outcome == Outcome::KeyReused => Err("idempotency_key_reused"),
@@ -64,10 +98,20 @@ impl Pair {
         assert_eq!(outcome, expected, "the outcome of {command:?}");
         assert_eq!(decode_versioned::<Applied>(&encode_versioned(&applied)).as_ref(), Ok(&applied));
         self.state.check_invariants().unwrap();
+        if !self.is_followed() {
+            let first = self.model.records - self.model.fetched.len() as u64;
+            let fetched = inspect::records(&self.state, first).unwrap();
+            if let Err(what) = same_records(&fetched, &self.model.fetched) {
+                panic!("{what}\nafter {command:?}");
+            }
+        }
         assert_eq!(self.state.next_offset().get(), self.model.records, "records of {command:?}");
         // An upgrade writes no record.
         self.follower.upgrade_to(applied.stamp, self.model.version);
-        for batch in self.state.batches_from(self.follower.next_offset()).unwrap() {
+        let batches = self
+            .is_followed()
+            .then(|| self.state.batches_from(self.follower.next_offset()).unwrap());
+        for batch in batches.into_iter().flatten() {
             assert_eq!((batch.offset, batch.stamp), (self.follower.next_offset(), applied.stamp));
             batch.records().for_each(|record| self.follower.replay(record));
         }
@@ -79,16 +123,20 @@ impl Pair {
                 "a rejected command changed more than the last stamp: {command:?}"
             );
         }
-        self.log.push(command);
+        self.log.push(proposal);
     }
 
     fn check(&mut self) {
         let (state, model) = (&self.state, &self.model);
         assert_eq!(state.object_count(), model.object_count());
-        assert!(
-            encode_versioned(&state.written()) == encode_versioned(&self.follower.written()),
-            "a replay of the records leads to another state"
-        );
+        if self.is_followed() {
+            assert!(
+                encode_versioned(&state.written()) == encode_versioned(&self.follower.written()),
+                "a replay of the records leads to another state"
+            );
+        } else {
+            assert_eq!(model.check_snapshot(&inspect::snapshot(state)), Ok(()));
+        }
         let current = json(state.image(SnapshotKind::Current, Audience::Broker));
         assert_eq!(current, model.image(false), "the current snapshot");
         let complete = json(state.image(SnapshotKind::Complete, Audience::Broker));
@@ -129,13 +177,13 @@ impl Pair {
     pub(crate) fn finish(&mut self) {
         self.check();
         self.restore();
-        let mut replayed = Metadata::default();
+        let mut replayed = self.first.clone();
         let mut clones = self.seen.iter().peekable();
-        for command in &self.log {
+        for proposal in &self.log {
             while let Some((_, _, state)) = clones.next_if(|seen| seen.0 == replayed.last_stamp()) {
                 assert_eq!(state.digest(), replayed.digest(), "a clone of the state has changed");
             }
-            replayed.apply(&command.proposal()).unwrap();
+            replayed.apply(proposal).unwrap();
         }
         assert!(replayed == self.state, "a replay without snapshots ends in another state");
         assert_eq!(replayed.digest(), self.state.digest());

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use yakt::kraft::kafka::inspect::Proposed;
 use yakt::machine::{IdempotencyKey, Proposal, Timestamp};
 use yakt::metadata::{
     AllocateProducerIds, AlterConfigs, AlterPartition, BrokerId, BrokerRef, BrokerStatus, Change,
@@ -13,7 +14,7 @@ use yakt::metadata::{
     DeleteTopic, ElectLeaders, Election, Epoch, FeatureName, FeatureRange, Incarnation, IsrMember,
     Layout, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, RackId,
     ReassignPartition, RecordOffset, RegisterBroker, RegisterProducer, SecurityProtocol, Session,
-    State, UnregisterBroker, UpdateBroker, UpdateFeature, Uuid,
+    UnregisterBroker, UpdateBroker, UpdateFeature, Uuid,
 };
 
 use super::model::{Command, Model};
@@ -22,6 +23,11 @@ use super::model::{Command, Model};
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Apply(Plan),
+    /// A command of Kafka mode. The kind is one of [`kafka::KINDS`](super::kafka::KINDS), and the
+    /// number decides its details.
+    Kafka(&'static str, u64),
+    /// Activates the newest version of the machine.
+    Upgrade,
     /// Compares the results of all queries with the model.
     Check,
     /// Encodes the state as a snapshot, decodes it, and continues with the result.
@@ -29,11 +35,12 @@ pub(crate) enum Step {
 }
 
 impl Command {
-    pub(crate) fn proposal(&self) -> Proposal {
-        match &self.change {
-            Some(change) => Proposal::new::<State>(self.clock, self.key.clone(), change),
-            None => Proposal::tick(self.clock),
-        }
+    /// `None` if the command needs a later version of the machine than `active`.
+    pub(crate) fn proposal(&self, active: u32) -> Option<Proposal> {
+        let mut proposal = Proposal::tick(self.clock);
+        proposal.command = self.content.encode(active).ok()?;
+        proposal.key = self.key.clone().filter(|_| proposal.command.is_some());
+        Some(proposal)
     }
 }
 
@@ -182,7 +189,7 @@ impl Plan {
             key: self
                 .idempotency
                 .map(|(key, print)| IdempotencyKey::new(format!("key-{key}"), print).unwrap()),
-            change: self.change.change(model),
+            content: self.change.change(model).map_or(Proposed::Tick, Proposed::Plain),
         }
     }
 }
@@ -215,8 +222,11 @@ impl PlannedChange {
                     session: session.then(|| Session {
                         timeout: 9_000_u32.try_into().unwrap(),
                         listeners: vec![],
-                        // Brokers with an id of 2 or more claim the same log directory.
-                        log_dirs: vec![Uuid::from_u128(u128::from(100 + (*id).min(2)))],
+                        // Brokers with an id of 2 or more claim the same log directory. Disks get replaced.
+                        log_dirs: vec![Uuid::from_u64_pair(
+                            model.now % 2,
+                            (100 + (*id).min(2)).into(),
+                        )],
                         features: features(*id),
                         replaces: model.broker_epoch(*id).filter(|_| !rack).map(offset),
                     }),
@@ -348,7 +358,7 @@ fn config_name(config: u8) -> yakt::metadata::ConfigName {
 }
 
 /// The session of the latest incarnation of broker `id`. If `late`, its broker epoch is wrong.
-fn session(model: &Model, id: u32, late: bool) -> Incarnation {
+pub(super) fn session(model: &Model, id: u32, late: bool) -> Incarnation {
     let epoch = model.broker_epoch(id).unwrap_or(0) + u64::from(late);
     Incarnation { broker_id: BrokerId::try_from(id).unwrap(), broker_epoch: offset(epoch) }
 }

@@ -2,10 +2,11 @@
 
 use serde_json::{Value, json};
 use yakt::metadata::{
-    BrokerRef, BrokerStatus, FEATURES, Incarnation, RegisterBroker, Session, UnregisterBroker,
-    UpdateBroker, Uuid,
+    BrokerRef, BrokerStatus, Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker,
+    Uuid,
 };
 
+use super::kafka::records::NO_OP;
 use super::{Answer, Model, envelope};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -20,7 +21,9 @@ pub(super) struct Broker {
     pub(super) epoch: u64,
     /// The offset of the broker's registration record.
     pub(super) registered_at: u64,
-    session: Option<Session>,
+    pub(super) session: Option<Session>,
+    /// The directories that take no new replicas, once the broker has reported them.
+    pub(super) cordoned: Option<Vec<Uuid>>,
     pub(super) shuts_down: bool,
     /// Whether the controller, and not an operator, has fenced the broker.
     expired: bool,
@@ -116,8 +119,12 @@ impl Model {
         if broker.status == "CLOSED" { Err("broker_closed") } else { Ok(broker) }
     }
 
-    pub(super) fn register(&mut self, change: &RegisterBroker) -> Answer {
+    /// The broker may name the `previous` epoch in which it has stopped cleanly.
+    pub(super) fn register(&mut self, change: &RegisterBroker, previous: Option<u64>) -> Answer {
         let id = change.broker_id.get();
+        if self.is_voter(id) {
+            return Err("invalid_registration");
+        }
         let last = self.latest(id).cloned();
         let live = last.clone().filter(|last| last.status != "CLOSED");
         if let Some(last) = &live {
@@ -134,15 +141,21 @@ impl Model {
             return Err("duplicate_uuid");
         }
         self.check_session(change)?;
+        let is_clean = !self.is_awaited(id)
+            && live.as_ref().is_some_and(|it| Some(it.registered_at) == previous);
         if let Some(last) = live {
             self.become_next(Broker { status: "CLOSED".to_owned(), shuts_down: false, ..last });
         }
         let epoch = self.latest(id).map_or(0, |last| last.epoch + 1);
         let broker = Broker { epoch, ..self.new_broker(change) };
         self.brokers.push(broker.clone());
-        let record = self.write(broker.record());
-        if last.is_some() && self.is_revised() {
-            self.broker_returned(id);
+        let record = self.write(broker.record(), broker.fetched());
+        if let Some(last) = &last {
+            self.note_loss(last, &broker);
+            if self.is_revised() && self.kafka.is_none() {
+                self.broker_returned(id);
+            }
+            self.distrust(id, self.has_other_disks(last, &broker), is_clean);
         }
         if broker.is_active() {
             self.broker_became_active(id);
@@ -163,6 +176,7 @@ impl Model {
             epoch: 0,
             registered_at: self.records,
             expired: session.is_some(),
+            cordoned: None,
             session,
             shuts_down: false,
             stamp: self.now,
@@ -175,7 +189,12 @@ impl Model {
         let amended = Broker { host, port, protocol, rack, session, ..known.clone() };
         if self.is_revised() && amended != *known {
             self.check_session(change)?;
-            self.become_next(amended);
+            if known.status == "FENCED" && self.has_other_disks(known, &amended) {
+                self.store(amended);
+                self.distrust(known.id, true, true);
+            } else {
+                self.become_next(amended);
+            }
         }
         Ok(self.broker(&known.uuid.into()))
     }
@@ -187,10 +206,18 @@ impl Model {
         let others = others.filter(|it| it.status != "CLOSED").filter_map(|it| it.session.as_ref());
         let is_taken = others.flat_map(|other| &other.log_dirs).any(|dir| dirs.contains(dir));
         let repeats = dirs.iter().enumerate().any(|(n, dir)| dirs[..n].contains(dir));
-        if dirs.is_empty() || is_taken || repeats {
+        let lacks_levels =
+            self.guards_kafka() && !session.features.contains_key("metadata.version");
+        if lacks_levels
+            || dirs.is_empty()
+            || dirs.iter().any(|dir| dir.as_u128() < 100)
+            || is_taken
+            || repeats
+        {
             return Err("invalid_registration");
         }
-        if !FEATURES.iter().all(|it| supports(session, it.name, self.feature_level(it.name))) {
+        if !self.known_features().iter().all(|it| supports(session, it.0, self.feature_level(it.0)))
+        {
             return Err("unsupported_version");
         }
         Ok(())
@@ -198,21 +225,32 @@ impl Model {
 
     /// Replaces a broker with `next`, and changes its partitions accordingly. Returns the record of
     /// the change.
-    fn become_next(&mut self, next: Broker) -> Value {
-        let at = self.position(&next.uuid.into()).expect("the broker is registered");
-        let next = Broker { epoch: self.brokers[at].epoch + 1, stamp: self.now, ..next };
-        let (was_active, is_active, id) = (self.brokers[at].is_active(), next.is_active(), next.id);
-        self.write(next.record());
-        let record = self.write(next.change_record());
-        self.brokers[at] = next;
-        self.changes.push(record.clone());
+    pub(super) fn become_next(&mut self, next: Broker) -> Value {
+        let before = self.latest(next.id).expect("the broker is registered");
+        let (was_active, is_active, id) = (before.is_active(), next.is_active(), next.id);
+        let has_other_directories = before.directories() != next.directories();
         if was_active && !is_active {
-            self.broker_became_inactive(id);
+            self.leave_isrs(id, |_, _| true);
         }
+        let record = self.store(next);
         if !was_active && is_active {
             self.broker_became_active(id);
+        } else if has_other_directories {
+            self.leave_isrs(id, |model, it| !model.is_online(it, id));
         }
         record
+    }
+
+    /// Like [`become_next`](Self::become_next), without the partitions.
+    fn store(&mut self, next: Broker) -> Value {
+        let at = self.position(&next.uuid.into()).expect("the broker is registered");
+        let next = Broker { epoch: self.brokers[at].epoch + 1, stamp: self.now, ..next };
+        let before = std::mem::replace(&mut self.brokers[at], next.clone());
+        self.note_loss(&before, &next);
+        self.note_return(&next);
+        self.write(next.record(), next.fetched());
+        self.changes.push(next.change_record().into());
+        self.write(next.change_record(), NO_OP)
     }
 
     pub(super) fn unregister(&mut self, change: &UnregisterBroker) -> Answer {

@@ -5,24 +5,34 @@
 //! latter two include it by its path, so its code must not refer to the rest of the simulator.
 
 use std::collections::BTreeMap;
+use std::mem::take;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
+use yakt::kraft::kafka::inspect::Proposed;
+use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::machine::{IdempotencyKey, Timestamp};
-use yakt::metadata::{BrokerRef, Change, Uuid};
+use yakt::metadata::{BrokerRef, Change, KafkaChange, Uuid};
 
 use self::brokers::Broker;
+use self::features::Feature;
+use self::kafka::Kafka;
 use self::partitions::Partition;
 pub(crate) use self::placement::{Placed, placed};
-use self::settings::{Config, Feature};
+use self::settings::Config;
 
 mod brokers;
 mod diff;
+mod directories;
+mod elections;
+mod features;
+pub(crate) mod kafka;
 mod partitions;
 mod placement;
 mod settings;
 mod topics;
 
-/// A JSON record, nothing for a tick, or the code of a rejection.
+/// A JSON record, nothing if no caller reads the answer, or the code of a rejection.
 pub(crate) type Answer = Result<Option<Value>, &'static str>;
 
 const RETENTION: u64 = 600_000_000;
@@ -35,13 +45,23 @@ const REVISED_SINCE: u32 = 2;
 /// The first version of the machine that treats configs as Kafka does.
 const KAFKA_CONFIGS_SINCE: u32 = 2;
 
+/// The first version of the machine with the rules of Kafka 4.4, and those for lost directories.
+const GUARDED_SINCE: u32 = 3;
+
 /// A command with all its values.
 #[derive(Clone, Debug)]
 pub(crate) struct Command {
     pub(crate) clock: Timestamp,
     pub(crate) key: Option<IdempotencyKey>,
-    /// `None` for a tick.
-    pub(crate) change: Option<Change>,
+    pub(crate) content: Proposed,
+}
+
+/// The released command in `content`, if it has one.
+pub(crate) const fn change_in(content: &Proposed) -> Option<&Change> {
+    match content {
+        Proposed::Plain(change) | Proposed::Kafka(KafkaChange::Trusted(change)) => Some(change),
+        _ => None,
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -53,15 +73,22 @@ pub(crate) struct Model {
     pub(crate) records: u64,
     /// The records of the last command. Their order has no meaning.
     pub(crate) batch: Vec<Value>,
+    /// The same records as Kafka's brokers get them. Empty outside Kafka mode.
+    pub(crate) fetched: Vec<LogRecord>,
+    /// The stamp of the last record.
+    pub(crate) last_change: u64,
+    pub(crate) kafka: Option<Kafka>,
+    /// The brokers that have lost a log directory, in the order of their latest losses.
+    losses: Vec<u32>,
     /// The rule that the placement of the last command broke.
     pub(crate) misplaced: Option<String>,
     /// Every incarnation, in the order of registration.
     brokers: Vec<Broker>,
-    changes: Vec<Value>,
+    changes: Vec<Arc<Value>>,
     /// UUID, name, stamp.
     topics: Vec<(Uuid, String, u64)>,
     /// The stamp and the record of each deletion of a topic.
-    removed: Vec<(u64, Value)>,
+    removed: Vec<(u64, Arc<Value>)>,
     partitions: Vec<Partition>,
     /// Id, record.
     producers: Vec<(u64, Value)>,
@@ -92,15 +119,16 @@ impl Model {
     pub(crate) fn apply(&mut self, command: &Command, placed: &Placed) -> Answer {
         let clock = command.clock.micros();
         self.now = if clock > self.now && clock <= CLOCK_MAX { clock } else { self.now + 1 };
-        (self.batch, self.misplaced) = (vec![], None);
-        let Some(change) = &command.change else { return Ok(None) };
-        let Some(key) = &command.key else { return self.change(change, placed) };
+        (self.batch, self.fetched, self.misplaced) = (vec![], vec![], None);
+        let Some(key) = command.key.as_ref().filter(|_| command.content != Proposed::Tick) else {
+            return self.run(&command.content, placed);
+        };
         match self.answers.get(key.key()).cloned() {
             Some((stamp, print, answer)) if self.now - stamp <= RETENTION => {
                 if print == key.fingerprint() { answer } else { Err("idempotency_key_reused") }
             }
             _ => {
-                let answer = self.change(change, placed);
+                let answer = self.run(&command.content, placed);
                 let entry = (self.now, key.fingerprint(), answer.clone());
                 self.answers.insert(key.key().to_owned(), entry);
                 answer
@@ -110,11 +138,40 @@ impl Model {
 
     /// The answer that `change` would get. Changes nothing.
     pub(crate) fn preview(&mut self, change: &Change) -> Answer {
-        // The idempotency table is large, and a change does not read it.
-        let answers = std::mem::take(&mut self.answers);
-        let answer = self.clone().change(change, &Placed::new());
-        self.answers = answers;
-        answer
+        self.copy().run(&Proposed::Plain(change.clone()), &Placed::new())
+    }
+
+    /// A copy for trials. It lacks the last records, and the large idempotency table.
+    pub(crate) fn copy(&mut self) -> Self {
+        let left = (take(&mut self.answers), take(&mut self.batch), take(&mut self.fetched));
+        let copy = self.clone();
+        (self.answers, self.batch, self.fetched) = left;
+        copy
+    }
+
+    /// Applies the content of a command at the present time.
+    pub(crate) fn run(&mut self, content: &Proposed, placed: &Placed) -> Answer {
+        match content {
+            Proposed::Tick => Ok(None),
+            Proposed::Plain(change) if self.would_harm_kafka(change) => Err("harms_kafka"),
+            Proposed::Plain(change) => self.change(change, placed),
+            Proposed::Kafka(change) => self.change_for_kafka(change, placed),
+            Proposed::Resume => {
+                self.resume();
+                Ok(None)
+            }
+        }
+    }
+
+    /// Follows the active version of the machine.
+    pub(crate) fn activate(&mut self, version: u32) {
+        if std::mem::replace(&mut self.version, version) != version {
+            self.await_brokers();
+        }
+    }
+
+    pub(crate) fn is_guarded(&self) -> bool {
+        (GUARDED_SINCE..).contains(&self.version)
     }
 
     fn is_revised(&self) -> bool {
@@ -125,8 +182,10 @@ impl Model {
         (KAFKA_CONFIGS_SINCE..).contains(&self.version)
     }
 
-    /// Writes a record, and returns it.
-    fn write(&mut self, record: Value) -> Value {
+    /// Writes a record, and returns it. Kafka's brokers get it as `fetched`.
+    fn write(&mut self, record: Value, fetched: LogRecord) -> Value {
+        self.last_change = self.now;
+        self.fetched.extend(self.kafka.is_some().then_some(fetched));
         self.records += 1;
         self.batch.push(record.clone());
         record
@@ -134,7 +193,7 @@ impl Model {
 
     fn change(&mut self, change: &Change, placed: &Placed) -> Answer {
         match change {
-            Change::RegisterBroker(change) => self.register(change),
+            Change::RegisterBroker(change) => self.register(change, None),
             Change::UpdateBroker(change) => self.update(change),
             Change::UnregisterBroker(change) => self.unregister(change),
             Change::FenceBroker(session) => self.fence(*session),
@@ -195,7 +254,8 @@ impl Model {
             "ProducerIdsRecord": producers.into_iter().map(|p| p.1.clone()).collect::<Value>(),
         });
         if complete {
-            image["RegistrationChangeBrokerRecord"] = self.changes.clone().into();
+            image["RegistrationChangeBrokerRecord"] =
+                self.changes.iter().map(|it| Value::clone(it)).collect();
         }
         let mut add = |name: &str, records: Vec<Value>| {
             if !records.is_empty() {

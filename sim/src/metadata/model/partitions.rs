@@ -1,27 +1,35 @@
 //! Partitions in the model.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 use yakt::metadata::{
-    AlterPartition, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation, IsrMember,
-    LeaderChoice, PartitionId, ReassignPartition, Uuid,
+    AlterPartition, BrokerRef, CreatePartition, Incarnation, IsrMember, LeaderChoice, PartitionId,
+    ReassignPartition, Uuid,
 };
 
+use super::elections::Ballot;
 use super::{Answer, Model, envelope};
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Partition {
     pub(super) topic: Uuid,
     pub(super) id: u32,
     pub(super) replicas: Vec<u32>,
-    isr: Vec<u32>,
-    removing: Vec<u32>,
-    adding: Vec<u32>,
+    pub(super) isr: Vec<u32>,
+    pub(super) removing: Vec<u32>,
+    pub(super) adding: Vec<u32>,
     /// The replicas from before the move in progress, if they are remembered.
-    origin: Option<Vec<u32>>,
-    leader: Option<u32>,
-    epoch: u32,
-    leader_epoch: u32,
-    recovering: bool,
+    pub(super) origin: Option<Vec<u32>>,
+    pub(super) leader: Option<u32>,
+    pub(super) epoch: u32,
+    pub(super) leader_epoch: u32,
+    pub(super) recovering: bool,
+    /// The eligible leader replicas, by id.
+    pub(super) elr: Vec<u32>,
+    pub(super) last_leader: Option<u32>,
+    /// The log directory of each replica, in Kafka mode.
+    pub(super) directories: BTreeMap<u32, Uuid>,
     pub(super) stamp: u64,
 }
 
@@ -104,34 +112,18 @@ impl Model {
             adding: vec![],
             origin: None,
             leader,
-            epoch: 0,
-            leader_epoch: 0,
-            recovering: false,
             stamp: self.now,
+            ..Partition::default()
         })
     }
 
     fn add(&mut self, partition: Partition) -> Value {
-        let record = self.partition_record(&partition);
-        self.partitions.push(partition);
-        self.write(record)
-    }
-
-    fn choose(&self, partition: &mut Partition, allowed: bool) {
-        let fits = |id: &u32| partition.isr.contains(id) && self.is_active(*id);
-        if partition.leader.as_ref().is_none_or(|leader| !fits(leader)) {
-            partition.leader = partition.replicas.iter().copied().find(fits);
-        }
-        let resort = partition.replicas.iter().copied().find(|id| self.is_active(*id));
-        if partition.leader.is_none() && allowed && resort.is_some() {
-            partition.leader = resort;
-            partition.isr = resort.into_iter().collect();
-            partition.recovering = true;
-        }
+        self.partitions.push(Partition::default());
+        self.replace(self.partitions.len() - 1, partition)
     }
 
     /// Replaces the partition at `at` with `next`. Returns whether they differ.
-    fn put(&mut self, at: usize, mut next: Partition) -> bool {
+    pub(super) fn put(&mut self, at: usize, mut next: Partition) -> bool {
         let before = &self.partitions[at];
         if *before == (Partition { origin: before.origin.clone(), ..next.clone() }) {
             return false;
@@ -144,9 +136,11 @@ impl Model {
         true
     }
 
-    fn replace(&mut self, at: usize, next: Partition) {
-        self.write(self.partition_record(&next));
+    pub(super) fn replace(&mut self, at: usize, mut next: Partition) -> Value {
+        self.place_in_directories(&mut next);
+        let record = self.write(self.partition_record(&next), self.fetched_partition(&next));
         self.partitions[at] = next;
+        record
     }
 
     /// A new incarnation of broker `id` makes the pending requests to add the broker to an ISR
@@ -156,30 +150,6 @@ impl Model {
             let it = self.partitions[at].clone();
             if it.leader.is_some() && it.replicas.contains(&id) && !it.isr.contains(&id) {
                 self.replace(at, Partition { epoch: it.epoch + 1, stamp: self.now, ..it });
-            }
-        }
-    }
-
-    pub(super) fn broker_became_inactive(&mut self, id: u32) {
-        for at in 0..self.partitions.len() {
-            let mut next = self.partitions[at].clone();
-            if next.isr.contains(&id) {
-                next.isr.retain(|other| *other != id);
-                self.choose(&mut next, self.unclean(self.partitions[at].topic));
-                if next.isr.is_empty() {
-                    next.isr = vec![id];
-                }
-                self.put(at, next);
-            }
-        }
-    }
-
-    pub(super) fn broker_became_active(&mut self, id: u32) {
-        for at in 0..self.partitions.len() {
-            let mut next = self.partitions[at].clone();
-            if next.leader.is_none() && next.replicas.contains(&id) {
-                self.choose(&mut next, self.unclean(self.partitions[at].topic));
-                self.put(at, next);
             }
         }
     }
@@ -249,14 +219,12 @@ impl Model {
             adding,
             origin: None,
             leader,
-            epoch: 0,
-            leader_epoch: 0,
-            recovering: false,
             stamp: self.now,
+            ..Partition::default()
         })))
     }
 
-    fn partition(&self, topic: Uuid, id: PartitionId) -> Result<usize, &'static str> {
+    pub(super) fn partition(&self, topic: Uuid, id: PartitionId) -> Result<usize, &'static str> {
         if !self.topic_uuids().contains(&topic) {
             return Err("unknown_topic");
         }
@@ -306,56 +274,17 @@ impl Model {
         next.isr = next.replicas.iter().copied().filter(|id| isr.contains(id)).collect();
         next.recovering = change.recovering;
         next.settle();
-        self.choose(&mut next, self.unclean(change.topic));
-        self.put(at, next);
+        self.hold(at, next, Ballot::USUAL);
         Ok(Some(self.partition_record(&self.partitions[at])))
-    }
-
-    pub(super) fn elect_leaders(&mut self, change: &ElectLeaders) -> Answer {
-        let elect = |(topic, id): &(Uuid, PartitionId)| self.elect(*topic, *id, change.election);
-        let answers: Vec<_> = change.partitions.iter().map(elect).collect();
-        let first = answers.iter().find(|answer| answer.is_ok()).or(answers.first());
-        first.cloned().unwrap_or(Err("unknown_partition"))
-    }
-
-    fn elect(&mut self, topic: Uuid, id: PartitionId, election: Election) -> Answer {
-        let at = self.partition(topic, id)?;
-        let mut next = self.partitions[at].clone();
-        let first = next.replicas.first().copied();
-        let code = match election {
-            Election::Preferred => {
-                if next.leader.is_some() && next.leader == first {
-                    return Err("election_not_needed");
-                }
-                if let Some(first) = first.filter(|id| next.isr.contains(id) && self.is_active(*id))
-                {
-                    next.leader = Some(first);
-                }
-                self.choose(&mut next, false);
-                "preferred_leader_unavailable"
-            }
-            Election::Unclean => {
-                if next.leader.is_some() {
-                    return Err("election_not_needed");
-                }
-                self.choose(&mut next, true);
-                "eligible_leader_unavailable"
-            }
-        };
-        if self.put(at, next) {
-            Ok(Some(self.partition_record(&self.partitions[at])))
-        } else {
-            Err(code)
-        }
     }
 
     pub(super) fn reassign(&mut self, change: &ReassignPartition) -> Answer {
         let at = self.partition(change.topic, change.partition_id)?;
         let mut next = self.partitions[at].clone();
-        let mut unclean = false;
+        let mut ballot = Ballot::CLEAN;
         if let Some(target) = &change.replicas {
             let target = self.ids(target, None, "").map_err(|_| "invalid_assignment")?;
-            if target.is_empty() {
+            if target.is_empty() || target.iter().any(|id| self.is_cordoned(*id)) {
                 return Err("invalid_assignment");
             }
             let without = |ids: &[u32], others: &[u32]| {
@@ -371,19 +300,21 @@ impl Model {
             if !next.moves() {
                 return Err("no_reassignment");
             }
-            unclean = self.unclean(change.topic);
+            ballot = Ballot::USUAL;
             next.replicas = next.origin();
             next.origin = None;
             next.isr.retain(|id| next.replicas.contains(id));
             if next.isr.is_empty() {
-                let first = next.replicas.first().copied().filter(|_| unclean);
-                next.isr.push(first.ok_or("invalid_assignment")?);
-                next.recovering = true;
+                let first = self.least_harmed(next.replicas.iter().copied());
+                let first =
+                    first.filter(|_| self.unclean(change.topic)).ok_or("invalid_assignment")?;
+                if !next.elr.iter().any(|id| next.replicas.contains(id)) {
+                    (next.isr, next.recovering) = (vec![first], true);
+                }
             }
             (next.removing, next.adding) = (vec![], vec![]);
         }
-        self.choose(&mut next, unclean);
-        self.put(at, next);
+        self.hold(at, next, ballot);
         Ok(Some(self.partition_record(&self.partitions[at])))
     }
 

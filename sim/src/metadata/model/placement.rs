@@ -6,7 +6,7 @@ use std::ops::Range;
 use yakt::metadata::{Change, CreatePartitions, CreateTopic, Layout, PartitionId, State, Uuid};
 
 use super::brokers::Broker;
-use super::{Command, Model};
+use super::{Command, Model, change_in};
 
 /// The replicas of a topic's partitions, by partition number.
 pub(crate) type Placed = BTreeMap<u32, Vec<u32>>;
@@ -18,7 +18,7 @@ pub(crate) fn placed(command: &Command, after: &State) -> Placed {
             uuid: topic, layout: Some(Layout::Counts { .. }), ..
         })
         | Change::CreatePartitions(CreatePartitions { topic, assignments: None, .. }),
-    ) = &command.change
+    ) = change_in(&command.content)
     else {
         return Placed::new();
     };
@@ -29,6 +29,11 @@ pub(crate) fn placed(command: &Command, after: &State) -> Placed {
 }
 
 impl Model {
+    /// The brokers that may get new replicas.
+    pub(super) fn usable(&self) -> impl Iterator<Item = &Broker> {
+        self.brokers.iter().filter(|it| it.status != "CLOSED" && !self.is_cordoned(it.id))
+    }
+
     /// The replicas of the new partitions `ids`. Notes a rule that they break in `misplaced`.
     pub(super) fn placement(
         &mut self,
@@ -60,10 +65,10 @@ impl Model {
 
     /// `leaders` has the first replica of each earlier partition of the topic.
     fn check_replicas(&self, list: &[u32], leaders: &[u32]) -> Result<(), &'static str> {
-        let live = self.brokers.iter().filter(|broker| broker.status != "CLOSED");
-        let (used, spare): (Vec<_>, Vec<_>) = live.partition(|broker| list.contains(&broker.id));
+        let (used, spare): (Vec<_>, Vec<_>) =
+            self.usable().partition(|broker| list.contains(&broker.id));
         if used.len() != list.len() {
-            return Err("the replicas must be distinct registered brokers");
+            return Err("the replicas must be distinct registered brokers without a cordon");
         }
         if !list.first().is_some_and(|id| self.is_active(*id)) {
             return Err("the first replica must be active");
@@ -73,7 +78,7 @@ impl Model {
             return is_ordered.then_some(()).ok_or("active replicas must come first");
         }
         let leads = |id: u32| leaders.iter().filter(|leader| **leader == id).count();
-        if self.brokers.iter().any(|it| it.is_active() && leads(it.id) < leads(list[0])) {
+        if self.usable().any(|it| it.is_active() && leads(it.id) < leads(list[0])) {
             return Err("another active broker leads fewer partitions of the topic");
         }
         let in_rack = |of: &Broker| used.iter().filter(|it| it.rack == of.rack).count();
@@ -94,7 +99,7 @@ impl Model {
         if self.brokers.iter().any(|it| it.status != "CLOSED" && !it.rack.is_empty()) {
             return Ok(());
         }
-        let active = || self.brokers.iter().filter(|it| it.is_active()).map(|it| it.id);
+        let active = || self.usable().filter(|it| it.is_active()).map(|it| it.id);
         for leader in active() {
             let count = |next| lists.iter().filter(|it| it.starts_with(&[leader, next])).count();
             let counts: Vec<_> = active().filter(|next| *next != leader).map(count).collect();

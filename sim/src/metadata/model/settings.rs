@@ -1,27 +1,38 @@
-//! Producer ids, configs and features in the model.
+//! Producer ids and configs in the model.
+
+use std::ops::Range;
 
 use serde_json::{Value, json};
 use yakt::metadata::limits::EPOCH_MAX;
 use yakt::metadata::{
     AlterConfigs, ConfigChange, ConfigDefinition, ConfigOperation, ConfigResource, ConfigType,
-    FEATURES, Incarnation, RegisterProducer, ResourceName, UpdateFeature, Uuid, config_definition,
-    config_definitions,
+    Incarnation, RegisterProducer, ResourceName, Uuid,
 };
 
+use super::kafka::configs::Route;
+use super::kafka::records::NO_OP;
 use super::{Answer, Model, envelope};
 
 const BLOCK: u64 = 1_000;
 
 /// The configs that the controller uses. A single broker cannot have them.
-const CLUSTER_WIDE: [&str; 4] = [
+pub(super) const CLUSTER_WIDE: [&str; 11] = [
+    "auto.leader.rebalance.enable",
     "default.replication.factor",
+    "delegation.token.expiry.check.interval.ms",
+    "delegation.token.expiry.time.ms",
+    "delegation.token.max.lifetime.ms",
     "delete.topic.enable",
+    "group.consumer.max.session.timeout.ms",
+    "leader.imbalance.check.interval.seconds",
     "num.partitions",
+    "remote.log.storage.system.enable",
     "unclean.leader.election.enable",
 ];
 
 /// The configs that only a single broker can have.
-const PER_BROKER: [&str; 4] = [
+const PER_BROKER: [&str; 5] = [
+    "cordoned.log.dirs",
     "ssl.client.auth",
     "ssl.enabled.protocols",
     "ssl.endpoint.identification.algorithm",
@@ -45,12 +56,12 @@ const IN_FILES: [&str; 13] = [
     "transactional.id.expiration.ms",
 ];
 
-fn is_in_files(name: &str) -> bool {
+pub(super) fn is_in_files(name: &str) -> bool {
     IN_FILES.contains(&name) || (name.starts_with("ssl.") && !PER_BROKER.contains(&name))
 }
 
 /// Whether a value of the config `name` has an effect on `resource`.
-fn has_effect(resource: &ConfigResource, name: &str) -> bool {
+pub(super) fn has_effect(resource: &ConfigResource, name: &str) -> bool {
     match resource {
         ConfigResource::Topic(_) => true,
         ConfigResource::Broker(Some(_)) => !is_in_files(name) && !CLUSTER_WIDE.contains(&name),
@@ -60,8 +71,8 @@ fn has_effect(resource: &ConfigResource, name: &str) -> bool {
 
 #[derive(Clone, Debug)]
 pub(super) struct Config {
-    resource: ConfigResource,
-    name: String,
+    pub(super) resource: ConfigResource,
+    pub(super) name: String,
     pub(super) value: Option<String>,
     pub(super) stamp: u64,
 }
@@ -81,27 +92,37 @@ impl Config {
     }
 }
 
-#[derive(Clone, Debug)]
-pub(super) struct Feature {
-    pub(super) name: String,
-    level: u16,
-    pub(super) stamp: u64,
-}
-
-impl Feature {
-    pub(super) fn record(&self) -> Value {
-        let fields = json!({"name": self.name, "featureLevel": self.level});
-        envelope("FeatureLevelRecord", &fields, self.stamp)
-    }
-}
-
 /// The items of a list config.
-fn items(list: &str) -> Vec<&str> {
+pub(super) fn items(list: &str) -> Vec<&str> {
     list.split(',').map(str::trim).filter(|item| !item.is_empty()).collect()
 }
 
+/// The value of a config after `operation`.
+pub(super) fn edited(
+    present: Option<String>,
+    is_list: bool,
+    operation: &ConfigOperation,
+) -> Result<Option<String>, &'static str> {
+    let present = present.unwrap_or_default();
+    let mut list = items(&present);
+    match operation {
+        ConfigOperation::Delete => return Ok(None),
+        ConfigOperation::Set(value) => return Ok(Some(value.to_string())),
+        _ if !is_list => return Err("invalid_config"),
+        ConfigOperation::Append(more) => {
+            for item in items(more.as_str()) {
+                if !list.contains(&item) {
+                    list.push(item);
+                }
+            }
+        }
+        ConfigOperation::Subtract(less) => list.retain(|it| !items(less.as_str()).contains(it)),
+    }
+    Ok(Some(list.join(",")))
+}
+
 /// Whether a config of this type may have `value`. Clients send only the usual spellings.
-fn allows(value_type: ConfigType, value: &str) -> bool {
+pub(super) fn allows(value_type: ConfigType, value: &str) -> bool {
     match value_type {
         ConfigType::Boolean => value == "true" || value == "false",
         ConfigType::Integer { min, max } => value.parse().is_ok_and(|n| (min..=max).contains(&n)),
@@ -121,20 +142,23 @@ impl Model {
         in_block || self.producers.iter().any(|producer| producer.0 == id)
     }
 
+    pub(super) fn free_producer_id(&self) -> Option<u64> {
+        (self.block.as_ref().map_or(0, |(next, _)| *next)..=EPOCH_MAX)
+            .find(|id| !self.is_issued(*id))
+    }
+
     pub(super) fn register_producer(&mut self, change: &RegisterProducer) -> Answer {
         let broker = self.live(&change.broker)?;
         let id = match change.producer_id {
             Some(id) if self.is_issued(id.get()) => return Err("duplicate_producer"),
             Some(id) => id.get(),
-            None => (self.block.as_ref().map_or(0, |(next, _)| *next)..=EPOCH_MAX)
-                .find(|id| !self.is_issued(*id))
-                .ok_or("producer_ids_exhausted")?,
+            None => self.free_producer_id().ok_or("producer_ids_exhausted")?,
         };
         let fields =
             json!({"brokerId": broker.uuid, "brokerEpoch": broker.epoch, "producerId": id});
         let record = envelope("ProducerIdsRecord", &fields, self.now);
         self.producers.push((id, record.clone()));
-        Ok(Some(self.write(record)))
+        Ok(Some(self.write(record, NO_OP)))
     }
 
     pub(super) fn allocate(&mut self, session: Incarnation) -> Answer {
@@ -145,13 +169,18 @@ impl Model {
         {
             first = id + 1;
         }
+        Ok(Some(self.issue(broker.uuid, broker.registered_at, first..first + BLOCK)))
+    }
+
+    pub(super) fn issue(&mut self, broker: Uuid, epoch: u64, ids: Range<u64>) -> Value {
         let fields = json!({
-            "brokerId": broker.uuid, "brokerEpoch": broker.registered_at,
-            "firstProducerId": first, "nextProducerId": first + BLOCK,
+            "brokerId": broker, "brokerEpoch": epoch,
+            "firstProducerId": ids.start, "nextProducerId": ids.end,
         });
         let record = envelope("ProducerIdBlockRecord", &fields, self.now);
-        self.block = Some((first + BLOCK, record.clone()));
-        Ok(Some(self.write(record)))
+        self.block = Some((ids.end, record.clone()));
+        let fetched = self.fetched_block(&record);
+        self.write(record, fetched)
     }
 
     /// The name and the new value of each config, if all changes are legal.
@@ -160,10 +189,12 @@ impl Model {
         resource: &ConfigResource,
         changes: &[ConfigChange],
     ) -> Result<Vec<(String, Option<String>)>, &'static str> {
+        if self.kafka.is_some() {
+            return self.values_for_kafka(resource, changes, Route::Http);
+        }
         let mut values: Vec<(String, _)> = vec![];
         for ConfigChange { name, operation } in changes {
-            let definition = config_definition(resource.resource_type(), name.as_str());
-            let definition = definition.ok_or("invalid_config")?;
+            let definition = &self.definition(resource, name.as_str()).ok_or("invalid_config")?;
             let value = self.next_value(resource, definition, operation)?;
             let is_legal = value.as_ref().is_none_or(|value| allows(definition.value_type, value));
             if !is_legal || values.iter().any(|(other, _)| other == name.as_str()) {
@@ -185,46 +216,29 @@ impl Model {
         } else {
             self.value(resource, definition.name).or(definition.default.map(str::to_owned))
         };
-        let present = present.unwrap_or_default();
-        let mut list = items(&present);
-        match operation {
-            ConfigOperation::Delete => return Ok(None),
-            _ if self.has_kafka_configs() && !has_effect(resource, definition.name) => {
-                return Err("invalid_config");
-            }
-            ConfigOperation::Set(value) => return Ok(Some(value.to_string())),
-            _ if !matches!(definition.value_type, ConfigType::List(_)) => {
-                return Err("invalid_config");
-            }
-            ConfigOperation::Append(more) => {
-                for item in items(more.as_str()) {
-                    if !list.contains(&item) {
-                        list.push(item);
-                    }
-                }
-            }
-            ConfigOperation::Subtract(less) => list.retain(|it| !items(less.as_str()).contains(it)),
+        if self.has_kafka_configs()
+            && *operation != ConfigOperation::Delete
+            && !has_effect(resource, definition.name)
+        {
+            return Err("invalid_config");
         }
-        Ok(Some(list.join(",")))
+        edited(present, matches!(definition.value_type, ConfigType::List(_)), operation)
     }
 
-    pub(super) fn set_configs(
+    pub(super) fn set_config(
         &mut self,
         resource: &ConfigResource,
-        values: Vec<(String, Option<String>)>,
+        name: String,
+        value: Option<String>,
     ) {
-        for (name, value) in values {
-            if self.value(resource, &name) != value {
-                self.configs.retain(|c| (&c.resource, &c.name) != (resource, &name));
-                let config = Config { resource: resource.clone(), name, value, stamp: self.now };
-                self.write(config.record());
-                self.configs.push(config);
-            }
-        }
+        self.configs.retain(|c| (&c.resource, &c.name) != (resource, &name));
+        let config = Config { resource: resource.clone(), name, value, stamp: self.now };
+        self.write(config.record(), config.fetched());
+        self.configs.push(config);
     }
 
     /// The value in force, and its source.
-    fn in_force(
+    pub(crate) fn in_force(
         &self,
         resource: &ConfigResource,
         definition: &ConfigDefinition,
@@ -254,19 +268,19 @@ impl Model {
     ) -> Result<Value, &'static str> {
         match resource {
             ConfigResource::Topic(name) => self.topic(name.as_str()).ok_or("unknown_topic")?,
-            ConfigResource::Broker(Some(id)) => {
+            ConfigResource::Broker(Some(id)) if !(self.is_guarded() && self.is_voter(id.get())) => {
                 self.broker(&(*id).into()).ok_or("unknown_broker")?
             }
-            ConfigResource::Broker(None) => Value::Null,
+            ConfigResource::Broker(_) => Value::Null,
         };
         let describe = |definition: &ConfigDefinition| {
             let (value, source) = self.in_force(resource, definition);
             json!({"name": definition.name, "value": value, "source": source})
         };
-        Ok(config_definitions(resource.resource_type()).iter().map(describe).collect())
+        Ok(self.listed_definitions(resource).iter().map(describe).collect())
     }
 
-    fn value(&self, resource: &ConfigResource, name: &str) -> Option<String> {
+    pub(super) fn value(&self, resource: &ConfigResource, name: &str) -> Option<String> {
         let config = self.configs.iter().find(|c| c.resource == *resource && c.name == name);
         config.and_then(|config| config.value.clone())
     }
@@ -278,11 +292,9 @@ impl Model {
         {
             return Err("unknown_topic");
         }
-        if let ConfigResource::Broker(Some(id)) = resource {
-            self.live(&(*id).into())?;
-        }
+        self.check_owner(resource, changes)?;
         let name = changes.first().ok_or("invalid_config")?.name.as_str();
-        self.set_configs(resource, self.next_values(resource, changes)?);
+        self.set_configs(resource, self.next_values(resource, changes)?, Route::Http);
         let config = self.configs.iter().find(|c| c.resource == *resource && c.name == name);
         let never_set = || Config {
             resource: resource.clone(),
@@ -293,7 +305,17 @@ impl Model {
         Ok(Some(config.map_or_else(|| never_set().record(), Config::record)))
     }
 
+    /// A broker that starts would give the configs of a removed topic to the next one of that name.
+    /// So Kafka mode resets them first.
     pub(super) fn drop_configs(&mut self, topic: &str) {
+        if let Ok(name) = topic.parse()
+            && self.guards_kafka()
+        {
+            let resource = ConfigResource::Topic(name);
+            for name in self.names_set(&resource) {
+                self.set_config(&resource, name, None);
+            }
+        }
         self.configs.retain(|config| match &config.resource {
             ConfigResource::Topic(name) => name.as_str() != topic,
             ConfigResource::Broker(_) => true,
@@ -301,50 +323,26 @@ impl Model {
     }
 
     /// The value of a numeric config, which is 1 by default.
-    pub(super) fn number(&self, name: &str) -> u32 {
+    pub(crate) fn number(&self, name: &str) -> u32 {
         let value = self.value(&ConfigResource::Broker(None), name);
         value.and_then(|value| value.parse().ok()).unwrap_or(1)
     }
 
     /// Whether a topic may have leaders that are not in sync.
     pub(super) fn unclean(&self, topic: Uuid) -> bool {
-        const NAME: &str = "unclean.leader.election.enable";
+        self.of_topic(topic, "unclean.leader.election.enable").as_deref() == Some("true")
+    }
+
+    /// The value of a topic's config that has the same name as its default.
+    pub(super) fn of_topic(&self, topic: Uuid, config: &str) -> Option<String> {
         let name = self.topics.iter().find(|known| known.0 == topic);
         let name = name.and_then(|known| known.1.parse().ok());
-        let own = name.and_then(|name| self.value(&ConfigResource::Topic(name), NAME));
-        own.or_else(|| self.value(&ConfigResource::Broker(None), NAME)).as_deref() == Some("true")
+        let own = name.and_then(|name| self.value(&ConfigResource::Topic(name), config));
+        own.or_else(|| self.value(&ConfigResource::Broker(None), config))
     }
 
-    pub(super) fn forbids_deletion(&self) -> bool {
+    pub(crate) fn forbids_deletion(&self) -> bool {
         let enabled = self.value(&ConfigResource::Broker(None), "delete.topic.enable");
         self.has_kafka_configs() && enabled.as_deref() == Some("false")
-    }
-
-    pub(crate) fn feature_level(&self, name: &str) -> u16 {
-        let initial = FEATURES.iter().find(|it| it.name == name).map_or(0, |it| it.level_initial);
-        self.features.iter().find(|it| it.name == name).map_or(initial, |it| it.level)
-    }
-
-    pub(super) fn update_feature(&mut self, change: &UpdateFeature) -> Answer {
-        let (name, level) = (change.name.as_str(), change.level);
-        let known = FEATURES.iter().find(|it| it.name == name).ok_or("unsupported_version")?;
-        if level != 0 && !(known.level_min..=known.level_max).contains(&level) {
-            return Err("unsupported_version");
-        }
-        let present = self.feature_level(name);
-        let is_new = self.is_revised() && self.brokers.is_empty() && self.topics.is_empty();
-        if level < present && (!change.allow_downgrade || (known.is_downgrade_lossy && !is_new)) {
-            return Err("lossy_downgrade");
-        }
-        if level != present && self.brokers.iter().any(|broker| broker.lacks(name, level)) {
-            return Err("unsupported_version");
-        }
-        if let Some(same) = self.features.iter().find(|it| it.name == name && it.level == level) {
-            return Ok(Some(same.record()));
-        }
-        let feature = Feature { name: name.to_owned(), level, stamp: self.now };
-        self.features.retain(|other| other.name != name);
-        self.features.push(feature.clone());
-        Ok(Some(self.write(feature.record())))
     }
 }

@@ -1,12 +1,15 @@
 //! Topics in the model.
 
 use serde_json::{Value, json};
+use yakt::kraft::kafka::protocol::records::{LogRecord, RemoveTopicRecord};
 use yakt::metadata::limits::PARTITIONS_CREATED_MAX;
 use yakt::metadata::{
     BrokerRef, ConfigChange, ConfigOperation, ConfigResource, CreatePartitions, CreateTopic,
     Layout, Uuid,
 };
 
+use super::kafka::configs::Route;
+use super::kafka::records;
 use super::{Answer, Model, Placed, envelope};
 
 pub(super) fn record((uuid, name, stamp): &(Uuid, String, u64)) -> Value {
@@ -60,9 +63,10 @@ impl Model {
                 self.placement(placed, change.uuid, 0..partitions, replicas)
             }
         };
-        self.topics.push((change.uuid, name, self.now));
-        let topic = self.write(record(&self.topics[self.topics.len() - 1]));
-        self.set_configs(&resource, values);
+        let new = (change.uuid, name, self.now);
+        let topic = self.write(record(&new), records::topic(&new));
+        self.topics.push(new);
+        self.set_configs(&resource, values, Route::Http);
         for (id, replicas) in (0..).zip(placement) {
             self.new_partition(change.uuid, id, replicas);
         }
@@ -80,7 +84,7 @@ impl Model {
             let mut ids = vec![];
             for broker in list {
                 let id = self.live(broker).map_err(|_| "invalid_assignment")?.id;
-                if ids.contains(&id) {
+                if ids.contains(&id) || self.is_cordoned(id) {
                     return Err("invalid_assignment");
                 }
                 ids.push(id);
@@ -94,14 +98,14 @@ impl Model {
     }
 
     fn check_counts(&self, partitions: u32, replicas: u32) -> Result<(), &'static str> {
-        let live = self.brokers.iter().filter(|broker| broker.status != "CLOSED").count();
+        let live = self.usable().count();
         if partitions == 0 {
             return Err("invalid_partition_count");
         }
         if partitions as usize > PARTITIONS_CREATED_MAX {
             return Err("too_many_partitions");
         }
-        if !self.brokers.iter().any(super::brokers::Broker::is_active)
+        if !self.usable().any(super::brokers::Broker::is_active)
             || !(1..=live).contains(&(replicas as usize))
         {
             return Err("invalid_replication_factor");
@@ -160,8 +164,11 @@ impl Model {
         let ranges: Value =
             ranges.iter().map(|range| json!({"first": range[0], "last": range[1]})).collect();
         let fields = json!({"topicUUID": uuid, "name": name, "partitions": ranges});
-        let record = self.write(envelope("RemoveTopicRecord", &fields, self.now));
-        self.removed.push((self.now, record.clone()));
+        let record = self.write(
+            envelope("RemoveTopicRecord", &fields, self.now),
+            LogRecord::RemoveTopic(RemoveTopicRecord { id: uuid }),
+        );
+        self.removed.push((self.now, record.clone().into()));
         Ok(Some(record))
     }
 }

@@ -93,7 +93,7 @@ pub(super) fn of(exchange: &Exchange) -> Option<Change> {
 }
 
 /// Whether `logged` is the command `asked`, with the proposer's choices filled in.
-pub(super) fn is_meant(asked: &Change, logged: &Change) -> bool {
+pub(in crate::metadata) fn is_meant(asked: &Change, logged: &Change) -> bool {
     if std::mem::discriminant(asked) != std::mem::discriminant(logged) {
         return false;
     }

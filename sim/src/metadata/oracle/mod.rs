@@ -9,6 +9,7 @@
 //! | `reads` | lists, descriptions, snapshots and diffs |
 //! | `writes`, `intent` | a write became the command that it asks for, and got that answer |
 //! | `watches` | a stream has exactly the records that its filter selects |
+//! | `kafka` | the fields and kinds that only Kafka mode shows |
 //! | `beliefs` | the statements of the library's client |
 
 use std::collections::BTreeMap;
@@ -16,12 +17,17 @@ use std::ops::RangeInclusive;
 
 use hyper::Method;
 use serde_json::{Value, json};
+use yakt::kraft::kafka::inspect::{self, Proposed};
+use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::machine::Outcome;
 use yakt::metadata::{Audience, Batch, RecordOffset, SnapshotKind, State};
 use yakt::raft::{LogEntry, Payload, Reply};
 
 pub(super) use self::beliefs::Belief;
+pub(super) use self::intent::is_meant;
+pub(super) use self::writes::{asks_for, placement_by_proposer};
 use super::Metadata;
+use super::model::kafka::records::same_records;
 use super::model::{Answer, Command, Model, Placed, placed};
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
@@ -30,6 +36,7 @@ use crate::record::exchanges::{Effect, Exchange};
 
 mod beliefs;
 mod intent;
+mod kafka;
 mod reads;
 #[cfg(test)]
 mod tests;
@@ -51,24 +58,35 @@ pub(super) struct Oracle {
     index: Option<u64>,
     /// The length of `log` at the last comparison of whole states.
     compared: usize,
-    /// Whether the cluster continued from a state that no observed log explains, such as a backup.
+    /// Whether the cluster continued from a state that no observed log explains, such as a
+    /// directory from before the run.
     is_blind: bool,
 }
 
 /// A committed command, and its results in the model.
 #[derive(Debug)]
-struct Logged {
+pub(super) struct Logged {
+    pub(super) index: u64,
     /// The virtual time at which the first node applied it.
     nanos: u64,
     term: u64,
     version: u32,
     stamp: u64,
-    command: Command,
-    placed: Placed,
+    pub(super) command: Command,
+    pub(super) placed: Placed,
     answer: Answer,
     /// The offset of the first record.
     offset: u64,
     records: Vec<Value>,
+    /// The records for Kafka's brokers. After the comparison, they have the order of the nodes.
+    pub(super) fetched: Vec<LogRecord>,
+}
+
+impl Logged {
+    fn repeat(&self, model: &mut Model) {
+        model.activate(self.version);
+        drop(model.apply(&self.command, &self.placed));
+    }
 }
 
 /// A statement that must be true in at least one of `states`.
@@ -102,11 +120,9 @@ impl Oracle {
         else {
             return Ok(());
         };
-        let change = proposal.0.decode::<State>().map_err(|error| error.to_string())?;
-        let command = Command { clock: proposal.0.clock, key: proposal.0.key.clone(), change };
+        let content = Proposed::of(&proposal.0).map_err(|error| error.to_string())?;
+        let command = Command { clock: proposal.0.clock, key: proposal.0.key.clone(), content };
         let output = match applied.output::<State>().map_err(|error| error.to_string())? {
-            // A note of silences must change as little as a tick.
-            Some(Ok(_)) if command.change.is_none() => Ok(None),
             Some(Ok(record)) => Ok(Some(json!(record))),
             Some(Err(rejection)) => Err(rejection.code.as_str()),
             None if applied.outcome == Outcome::KeyReused => Err("idempotency_key_reused"),
@@ -114,31 +130,66 @@ impl Oracle {
         };
         self.note(nanos, entry.log_id.leader_id.term, command, state);
         self.compare(&output, state).map_err(|what| {
-            let change = self.log.last().map(|last| &last.command.change);
+            let change = self.log.last().map(|last| &last.command.content);
             format!("model: {what}\nat index {index}: {}", brief(format!("{change:?}")))
         })
     }
 
+    /// The last command, and the model after it.
+    pub(super) fn newest(&mut self) -> Option<(&Logged, &mut Model)> {
+        self.log.last().zip(Some(&mut self.model))
+    }
+
+    /// Returns to the entry at `index`, because the nodes start from a backup that ends there.
+    pub(super) fn restored(&mut self, index: u64) {
+        self.log.retain(|logged| logged.index <= index);
+        (self.model, self.index, self.compared) = (Model::default(), Some(index), 0);
+        self.log.iter().for_each(|logged| logged.repeat(&mut self.model));
+    }
+
     /// Applies `command` to the model. `state` is the nodes' state after it.
     fn note(&mut self, nanos: u64, term: u64, command: Command, state: &Metadata) {
-        let (version, offset) = (state.active_version().machine, self.model.records);
+        let (version, index) = (state.active_version().machine, self.index.unwrap_or_default());
         let placed = placed(&command, state);
-        self.model.version = version;
+        self.model.activate(version);
         let answer = self.model.apply(&command, &placed);
         let (stamp, records) = (self.model.now, std::mem::take(&mut self.model.batch));
-        let logged =
-            Logged { nanos, term, version, stamp, command, placed, answer, offset, records };
+        let (offset, fetched) =
+            (self.model.records - records.len() as u64, std::mem::take(&mut self.model.fetched));
+        let logged = Logged {
+            index,
+            nanos,
+            term,
+            version,
+            stamp,
+            command,
+            placed,
+            answer,
+            offset,
+            records,
+            fetched,
+        };
         self.log.push(logged);
     }
 
     /// Compares the nodes' `output` and `state` with the model after its last command.
     fn compare(&mut self, output: &Answer, state: &Metadata) -> Checked {
-        let (Some(last), model) = (self.log.last(), &self.model) else { return Ok(()) };
-        if *output != last.answer {
+        let (Some(last), model) = (self.log.last_mut(), &self.model) else { return Ok(()) };
+        let is_unread = matches!(
+            (&last.command.content, &last.answer, output),
+            (Proposed::Kafka(_), Ok(None), Ok(_))
+        );
+        if *output != last.answer && !is_unread {
             return same("the output", &json!(output), &json!(last.answer));
         }
         if let Some(rule) = &model.misplaced {
             return Err(format!("placement: {rule}"));
+        }
+        if model.kafka.is_some() {
+            let fetched = inspect::records(state, last.offset)
+                .ok_or("the records for brokers are missing")?;
+            same_records(&fetched, &last.fetched)?;
+            last.fetched = fetched;
         }
         let offset = RecordOffset::try_from(last.offset).map_err(|error| error.to_string())?;
         let batches = state.batches_from(offset);
@@ -154,6 +205,9 @@ impl Oracle {
             self.compared = self.log.len();
             let image = json!(state.image(SnapshotKind::Complete, Audience::Broker));
             same("the state", &image, &model.image(true))?;
+            if model.kafka.is_some() {
+                model.check_snapshot(&inspect::snapshot(state))?;
+            }
         }
         Ok(())
     }
@@ -232,8 +286,7 @@ impl Oracle {
                 }
             }
             if let Some(next) = self.log.get(state) {
-                model.version = next.version;
-                drop(model.apply(&next.command, &next.placed));
+                next.repeat(&mut model);
             }
         }
         Ok(())

@@ -3,10 +3,10 @@
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
-use yakt::metadata::{ConfigResource, FEATURES, ResourceName};
+use yakt::metadata::{ConfigResource, ResourceName};
 
 use super::intent::broker_in_path;
-use super::{Checked, Claim, Oracle, flatten, items, parameter, same, same_items};
+use super::{Checked, Claim, Oracle, flatten, items, kafka, parameter, same, same_items};
 use crate::metadata::model::{Model, micros};
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
@@ -50,7 +50,11 @@ impl Oracle {
             last = first;
         }
         Ok(Some(Claim::new(first..=last, move |model| match read {
-            Some(read) => check_read(endpoint, answer, read(model, exchange)),
+            Some(read) => check_read(
+                endpoint,
+                answer,
+                read(model, exchange).map(|it| kafka::with_later_fields(model, it)),
+            ),
             None => check_poll(model, exchange, &answer.body),
         })))
     }
@@ -75,9 +79,9 @@ fn read_of(endpoint: &str) -> Option<Read> {
             Ok(list("PartitionRecord", &partitions))
         },
         "get_features" => |model, _| {
-            let features = FEATURES.iter().map(|it| {
-                let (level, min, max) = (model.feature_level(it.name), it.level_min, it.level_max);
-                json!({ "name": it.name, "featureLevel": level, "min": min, "max": max })
+            let features = model.known_features().into_iter().map(|(name, min, max)| {
+                let level = model.feature_level(name);
+                json!({ "name": name, "featureLevel": level, "min": min, "max": max })
             });
             Ok(json!({ "features": features.collect::<Value>() }))
         },
@@ -87,6 +91,9 @@ fn read_of(endpoint: &str) -> Option<Read> {
         "get_producers" => |model, asked| Ok(get_producers(model, asked)),
         "describe_topic" => describe_topic,
         "describe_configs" => describe_configs,
+        "describe_kafka" | "get_scram_users" | "get_delegation_tokens" => {
+            |model, asked| Ok(kafka::read(model, asked.path()))
+        }
         _ => return None,
     })
 }
@@ -102,7 +109,8 @@ fn check_read(endpoint: &str, answer: &Answer, expected: Expected) -> Checked {
         return same_items("the moving partitions", &found, &expected);
     }
     let mut found = answer.body.clone();
-    forget(&mut found, &["offset"]);
+    forget(&mut found, &["offset", "obstacles"]);
+    kafka::forget_unknown_configs(&mut found);
     // The model knows no heartbeats, and does not repeat the table of configs.
     for list in ["brokers", "configs"] {
         for item in found.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {

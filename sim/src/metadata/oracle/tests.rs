@@ -19,7 +19,12 @@ fn history() -> (Oracle, Vec<Value>) {
     for (second, name) in [(1, "a"), (2, "b")] {
         let (clock, change) = (Timestamp::from_micros(second * 1_000_000), creation(second, name));
         let record = json!(state.run(clock, &change).unwrap());
-        oracle.note(second * SECOND, 1, Command { clock, key: None, change: Some(change) }, &state);
+        oracle.note(
+            second * SECOND,
+            1,
+            Command { clock, key: None, content: Proposed::Plain(change) },
+            &state,
+        );
         assert_eq!(oracle.compare(&Ok(Some(record.clone())), &state), Ok(()));
         records.push(record);
     }
@@ -44,7 +49,12 @@ fn a_command_with_another_output_or_other_records_is_caught() {
     let (mut oracle, mut state) = (Oracle::default(), Metadata::default());
     let clock = Timestamp::from_micros(1);
     state.run(clock, &creation(1, "a")).unwrap();
-    oracle.note(0, 1, Command { clock, key: None, change: Some(creation(1, "b")) }, &state);
+    oracle.note(
+        0,
+        1,
+        Command { clock, key: None, content: Proposed::Plain(creation(1, "b")) },
+        &state,
+    );
     assert!(oracle.compare(&Err("duplicate_topic"), &state).unwrap_err().contains("the output"));
     let right = oracle.log[0].answer.clone();
     assert!(oracle.compare(&right, &state).unwrap_err().contains("the records"));

@@ -2,15 +2,17 @@
 //! A snapshot in it has the selected objects of one state.
 
 use serde_json::{Value, json};
+use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::machine::Timestamp;
 
-use super::{Checked, Claim, Logged, Oracle, flatten, items, parameter, same, same_items};
+use super::{Checked, Claim, Logged, Oracle, flatten, items, kafka, parameter, same, same_items};
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
 
 /// The query of a watch.
 #[derive(Clone, Copy)]
 struct Filter<'a> {
+    is_complete: bool,
     kinds: Option<&'a str>,
     topic: Option<&'a str>,
     /// The record that created `topic`.
@@ -35,8 +37,12 @@ impl Filter<'_> {
             && self.topic.is_none_or(is_of)
     }
 
-    /// Compares the records that were `sent` with the selected ones among `all`.
-    fn compare(&self, what: &str, sent: &[Value], all: &[Value]) -> Checked {
+    /// Compares the records that were `sent` with the selected ones among `all`. A complete watch
+    /// has no other filter here, and also shows what brokers have `fetched`.
+    fn compare(&self, what: &str, sent: &[Value], all: &[Value], fetched: &[LogRecord]) -> Checked {
+        if self.is_complete {
+            return kafka::compare_complete(what, sent, all, fetched);
+        }
         let due = all.iter().filter(|it| self.selects(it));
         same_items(what, sent, &due.cloned().collect::<Vec<_>>())
     }
@@ -94,7 +100,12 @@ impl Oracle {
                     let objects = std::mem::take(&mut objects);
                     claims.push(Claim::new(state..=state, move |model| {
                         same("the offset of a snapshot", &json!(id), &json!(model.records))?;
-                        filter.compare("the objects", &objects, &flatten(&model.image(false)))
+                        filter.compare(
+                            "the objects",
+                            &objects,
+                            &flatten(&model.image(false)),
+                            &model.snapshot(),
+                        )
                     }));
                 }
                 _ => {}
@@ -112,7 +123,13 @@ impl Oracle {
             records.find(|it| it["name"] == name && it["fields"]["topicUUID"] == topic)
         };
         let (created, removed) = (find("TopicRecord"), find("RemoveTopicRecord"));
-        Filter { kinds: parameter(exchange, "kinds"), topic, created, removed }
+        Filter {
+            is_complete: parameter(exchange, "complete") == Some("true"),
+            kinds: parameter(exchange, "kinds"),
+            topic,
+            created,
+            removed,
+        }
     }
 
     /// The commands with records at `offset` or later.
@@ -127,13 +144,20 @@ impl Oracle {
             return Err(format!("the stream went back from offset {from} to {to}"));
         }
         let mut skipped = self.batches_from(from).take_while(|logged| logged.offset < to);
-        skipped.try_for_each(|logged| filter.compare("the skipped records", &[], &logged.records))
+        skipped.try_for_each(|logged| {
+            filter.compare("the skipped records", &[], &logged.records, &logged.fetched)
+        })
     }
 
     fn check_batch(&self, filter: Filter<'_>, offset: u64, id: u64, data: &Value) -> Checked {
         let logged = self.batches_from(offset).next().ok_or("a batch is not in the log")?;
         let expected = json!([logged.offset, logged.end(), logged.term]);
         same("a batch's offset, id and term", &json!([offset, id, data["term"]]), &expected)?;
-        filter.compare("the records of a batch", items(&data["records"]), &logged.records)
+        filter.compare(
+            "the records of a batch",
+            items(&data["records"]),
+            &logged.records,
+            &logged.fetched,
+        )
     }
 }

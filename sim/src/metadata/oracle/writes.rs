@@ -14,7 +14,7 @@ use yakt::metadata::{
 
 use super::{Checked, Claim, Logged, Oracle, intent, same};
 use crate::check::linear::brief;
-use crate::metadata::model::Model;
+use crate::metadata::model::{Model, change_in};
 use crate::record::Blame;
 use crate::record::exchanges::{Effect, Exchange};
 use crate::record::request::Answer;
@@ -55,7 +55,7 @@ impl Oracle {
             return Ok(Some(Claim::new(states, move |model| check_preview(model, &asked, answer))));
         }
         let logged = answering
-            .filter_map(|logged| logged.command.change.as_ref())
+            .filter_map(|logged| change_in(&logged.command.content))
             .find(|logged| intent::is_meant(&asked, logged));
         match logged {
             Some(logged) if answer.status.is_success() => {
@@ -74,13 +74,7 @@ impl Oracle {
         let mut keys: BTreeMap<&str, (usize, bool)> = BTreeMap::new();
         for (number, exchange) in exchanges.iter().enumerate() {
             let Some(key) = exchange.request.key.as_deref() else { continue };
-            let may_change = match exchange.effect() {
-                Effect::Decided(answer) => answer.status.is_success(),
-                Effect::None => false,
-                Effect::Unknown => true,
-            };
-            keys.entry(key).or_insert((number, false)).1 |=
-                may_change && !exchange.only_validates();
+            keys.entry(key).or_insert((number, false)).1 |= may_change(exchange);
         }
         let changes = self.log.iter().filter(|logged| !logged.records.is_empty());
         let mut used = changes.filter_map(|logged| keys.get(logged.command.key.as_ref()?.key()));
@@ -90,9 +84,27 @@ impl Oracle {
     }
 }
 
+/// Whether `exchange` may have caused the command `logged`.
+pub(in crate::metadata) fn asks_for(exchange: &Exchange, logged: &Change) -> bool {
+    may_change(exchange)
+        && intent::of(exchange).is_some_and(|asked| intent::is_meant(&asked, logged))
+}
+
+fn may_change(exchange: &Exchange) -> bool {
+    let may_succeed = match exchange.effect() {
+        Effect::Decided(answer) => answer.status.is_success(),
+        Effect::None => false,
+        Effect::Unknown => true,
+    };
+    may_succeed && !exchange.only_validates()
+}
+
 fn check_heartbeat(model: &Model, exchange: &Exchange, answer: &Answer) -> Checked {
     let Some(broker) = intent::incarnation(intent::fields(exchange)) else { return Ok(()) };
     match model.is_fenced(broker) {
+        _ if model.kafka.is_some() => {
+            same("the error code", &answer.body["code"], &json!("harms_kafka"))
+        }
         None => same("the error code", &answer.body["code"], &json!("stale_broker_epoch")),
         Some(is_fenced) => same("isFenced", &answer.body["isFenced"], &json!(is_fenced)),
     }
@@ -130,6 +142,17 @@ fn claim_of_placement<'a>(
     logged: &Change,
     states: RangeInclusive<usize>,
 ) -> Option<Claim<'a>> {
+    let (topic, lists) = placement_by_proposer(asked, logged)?;
+    Some(Claim::new(states, move |model| {
+        model.check_placement(topic, &lists).map_err(|rule| format!("placement: {rule}"))
+    }))
+}
+
+/// The topic and the replicas of its new partitions, if the proposer has chosen them.
+pub(in crate::metadata) fn placement_by_proposer(
+    asked: &Change,
+    logged: &Change,
+) -> Option<(Uuid, Vec<Vec<u32>>)> {
     let (topic, lists) = match (asked, logged) {
         (
             Change::CreateTopic(CreateTopic { layout: Some(Layout::Counts { .. }), .. }),
@@ -145,10 +168,7 @@ fn claim_of_placement<'a>(
         BrokerRef::Id(id) => id.get(),
         BrokerRef::Uuid(_) => u32::MAX,
     };
-    let lists: Vec<Vec<_>> = lists.iter().map(|list| list.iter().map(id).collect()).collect();
-    Some(Claim::new(states, move |model| {
-        model.check_placement(topic, &lists).map_err(|rule| format!("placement: {rule}"))
-    }))
+    Some((topic, lists.iter().map(|list| list.iter().map(id).collect()).collect()))
 }
 
 fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {

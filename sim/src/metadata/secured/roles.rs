@@ -45,7 +45,10 @@ impl Call {
             "/" | "/console" | "/healthz" | "/readyz" => true,
             _ if role.is_none() => return Some(401),
             _ if role == Some(AccessRole::Admin) => true,
-            "/cluster/backup" | "/cluster/tokens" | "/get_scram_users" => false,
+            "/cluster/backup"
+            | "/cluster/tokens"
+            | "/get_scram_users"
+            | "/get_delegation_tokens" => false,
             _ if self.method == "GET" => true,
             "/create_topic"
             | "/create_partition"

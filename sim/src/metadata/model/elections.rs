@@ -1,0 +1,173 @@
+//! Elections and eligible leader replicas in the model, after Kafka's `PartitionChangeBuilder`.
+
+use yakt::metadata::{ElectLeaders, Election, PartitionId, Uuid};
+
+use super::partitions::Partition;
+use super::{Answer, Model};
+
+/// The terms of the election that ends each change of a partition.
+#[derive(Clone, Copy)]
+pub(super) struct Ballot {
+    /// Whether any replica may lead as a last resort. `None` if the topic's config decides.
+    is_unclean: Option<bool>,
+    prefers_first: bool,
+    /// A broker that is about to become inactive.
+    leaving: Option<u32>,
+    /// A replica that may have lost messages.
+    suspect: Option<u32>,
+}
+
+impl Ballot {
+    pub(super) const USUAL: Self =
+        Self { is_unclean: None, prefers_first: false, leaving: None, suspect: None };
+    pub(super) const CLEAN: Self = Self { is_unclean: Some(false), ..Self::USUAL };
+
+    pub(super) const fn suspecting(id: u32) -> Self {
+        Self { suspect: Some(id), ..Self::USUAL }
+    }
+}
+
+impl Model {
+    /// Gives `next` its eligible replicas and its leader, and puts it in the place of the partition
+    /// at `at`. Returns whether they differ.
+    pub(super) fn hold(&mut self, at: usize, mut next: Partition, ballot: Ballot) -> bool {
+        let (before, keeps_elr) = (&self.partitions[at], self.keeps_elr());
+        let left = before.isr.iter().filter(|id| keeps_elr && !self.is_awaited(**id));
+        next.elr.extend(left);
+        next.elr.sort_unstable();
+        next.elr.retain(|id| {
+            next.replicas.contains(id) && !next.isr.contains(id) && Some(*id) != ballot.suspect
+        });
+        next.last_leader.take_if(|id| !next.replicas.contains(id));
+        if keeps_elr && next.isr.len() >= self.isr_min(next.topic) {
+            next.elr.clear();
+        }
+        self.choose(before, &mut next, ballot);
+        if next.isr.is_empty() {
+            next.isr.extend(ballot.leaving.filter(|id| !keeps_elr || self.is_awaited(*id)));
+        }
+        let last = next
+            .last_leader
+            .or(before.leader.filter(|id| keeps_elr && Some(*id) != ballot.suspect));
+        next.last_leader = last.filter(|id| next.leader.is_none() && next.replicas.contains(id));
+        if !(keeps_elr || before.isr.is_empty() && next.isr.is_empty()) {
+            (next.elr, next.last_leader) = (vec![], None);
+        }
+        self.put(at, next)
+    }
+
+    fn choose(&self, before: &Partition, next: &mut Partition, ballot: Ballot) {
+        let may_lead = |id: &u32| {
+            Some(*id) != ballot.leaving && self.is_active(*id) && self.is_online(next, *id)
+        };
+        let candidates = if next.isr.is_empty() { &next.elr } else { &next.isr };
+        let first = next.replicas.first().filter(|_| ballot.prefers_first);
+        let mut order = first.into_iter().chain(&next.leader).chain(&next.replicas).copied();
+        let clean = order.find(|id| candidates.contains(id) && may_lead(id));
+        let last =
+            next.last_leader.filter(|id| candidates.is_empty() && self.keeps_elr() && may_lead(id));
+        let known = before.isr.iter().chain(&before.elr).chain(&before.last_leader);
+        let allows_any = ballot.is_unclean.unwrap_or_else(|| self.allows_any(next.topic, known));
+        let any = self
+            .least_harmed(next.replicas.iter().copied().filter(|id| allows_any && may_lead(id)));
+        next.leader = clean.or(last).or(any);
+        match next.leader {
+            Some(id) if clean.is_none() => {
+                (next.isr, next.elr, next.recovering) = (vec![id], vec![], true);
+            }
+            Some(id) if next.isr.is_empty() => {
+                next.isr = vec![id];
+                next.elr.retain(|other| *other != id);
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether the controller may elect any replica. After a restore, one of the `known` candidates
+    /// that has not returned yet may have the newest messages.
+    fn allows_any<'a>(&self, topic: Uuid, mut known: impl Iterator<Item = &'a u32>) -> bool {
+        self.unclean(topic) && !known.any(|id| self.is_awaited(*id))
+    }
+
+    /// Whether the controller may hold an unclean election by itself.
+    pub(crate) fn elects_uncleanly(&self, topic: Uuid, id: PartitionId) -> bool {
+        let found = self.partition(topic, id).map(|at| &self.partitions[at]);
+        found.is_ok_and(|it| {
+            it.leader.is_none()
+                && self.allows_any(topic, it.isr.iter().chain(&it.elr).chain(&it.last_leader))
+        })
+    }
+
+    /// The first of `ids` that has never lost a directory, or otherwise the one with the oldest loss.
+    pub(super) fn least_harmed(&self, ids: impl Iterator<Item = u32>) -> Option<u32> {
+        ids.min_by_key(|id| self.losses.iter().position(|other| other == id))
+    }
+
+    /// Takes broker `id` out of the ISRs of the partitions that `concerns` selects.
+    pub(super) fn leave_isrs(&mut self, id: u32, concerns: impl Fn(&Self, &Partition) -> bool) {
+        for at in 0..self.partitions.len() {
+            if self.partitions[at].isr.contains(&id) && concerns(self, &self.partitions[at]) {
+                self.leave_isr(at, self.partitions[at].clone(), id);
+            }
+        }
+    }
+
+    pub(super) fn leave_isr(&mut self, at: usize, mut next: Partition, id: u32) {
+        let leaving = next.isr.contains(&id).then_some(id);
+        next.isr.retain(|other| *other != id);
+        self.hold(at, next, Ballot { leaving, ..Ballot::USUAL });
+    }
+
+    pub(super) fn broker_became_active(&mut self, id: u32) {
+        for at in 0..self.partitions.len() {
+            let it = &self.partitions[at];
+            if it.leader.is_none() && it.replicas.contains(&id) {
+                self.hold(at, it.clone(), Ballot::USUAL);
+            }
+        }
+    }
+
+    /// Forgets the eligible replicas of one topic or of all, because their minimum has changed.
+    pub(super) fn clear_elr(&mut self, topic: Option<Uuid>) {
+        for at in 0..self.partitions.len() {
+            let it = self.partitions[at].clone();
+            if topic.is_none_or(|topic| topic == it.topic) {
+                self.put(at, Partition { elr: vec![], last_leader: None, ..it });
+            }
+        }
+    }
+
+    /// The size of an ISR below which no message is committed.
+    fn isr_min(&self, topic: Uuid) -> usize {
+        let first = self.partitions.iter().find(|it| (it.topic, it.id) == (topic, 0));
+        let wanted = self.of_topic(topic, "min.insync.replicas").and_then(|it| it.parse().ok());
+        first.map_or(1, |first| first.replicas.len().min(wanted.unwrap_or(1)))
+    }
+
+    pub(super) fn elect_leaders(&mut self, change: &ElectLeaders) -> Answer {
+        let elect = |(topic, id): &(Uuid, PartitionId)| self.elect(*topic, *id, change.election);
+        let answers: Vec<_> = change.partitions.iter().map(elect).collect();
+        let first = answers.iter().find(|answer| answer.is_ok()).or(answers.first());
+        first.cloned().unwrap_or(Err("unknown_partition"))
+    }
+
+    fn elect(&mut self, topic: Uuid, id: PartitionId, election: Election) -> Answer {
+        let (at, prefers_first) = (self.partition(topic, id)?, election == Election::Preferred);
+        let it = self.partitions[at].clone();
+        if it.leader.is_some_and(|leader| !prefers_first || it.replicas.first() == Some(&leader)) {
+            return Err("election_not_needed");
+        }
+        if self.hold(
+            at,
+            it,
+            Ballot { is_unclean: Some(!prefers_first), prefers_first, ..Ballot::USUAL },
+        ) {
+            return Ok(Some(self.partition_record(&self.partitions[at])));
+        }
+        Err(if prefers_first {
+            "preferred_leader_unavailable"
+        } else {
+            "eligible_leader_unavailable"
+        })
+    }
+}

@@ -1,0 +1,297 @@
+//! Kafka mode in the model.
+//!
+//! | module | content |
+//! |---|---|
+//! | `records` | the records and the snapshot that brokers must get |
+//! | `configs`, `known_configs` | the rules for configs, and the configs for which the model knows them |
+//! | `security` | ACLs, SCRAM users, quotas and delegation tokens |
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use yakt::kraft::kafka::protocol::records::{LogRecord, UnregisterControllerRecord};
+use yakt::metadata::{
+    BrokerRef, BrokerStatus, Change, FEATURES, KafkaChange, KafkaController, LeaderChoice,
+    ReassignPartition, RecordOffset, RegisteredController, UnregisterBroker, UpdateBroker, Uuid,
+};
+
+use self::configs::Route;
+use self::records::NO_OP;
+use self::security::Security;
+use super::brokers::Broker;
+use super::features::{ELR, Feature, KRAFT, first_level};
+use super::partitions::Partition;
+use super::{Answer, Model, Placed};
+
+pub(super) mod configs;
+pub(crate) mod known_configs;
+pub(crate) mod records;
+mod security;
+
+/// The name under which brokers fetch the metadata.
+const RESERVED: &str = "__cluster_metadata";
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Kafka {
+    pub(crate) cluster_id: String,
+    /// The first offset since the start of the mode, or since the last restore.
+    pub(crate) first_offset: u64,
+    /// The nodes with a listener, by node id.
+    pub(crate) voters: BTreeMap<u64, KafkaController>,
+    /// Kafka's own controllers.
+    pub(crate) controllers: BTreeMap<u32, RegisteredController>,
+    /// The brokers that have not been active since a restore.
+    awaited: BTreeSet<u32>,
+    /// The configs that only brokers get, by the kind of their owner, its name, and their own name.
+    hidden: BTreeMap<(i8, String, String), String>,
+    /// The configs of brokers whose values a broker has checked, with the same keys.
+    checked: BTreeSet<(i8, String, String)>,
+    security: Security,
+}
+
+impl Model {
+    fn mode(&mut self) -> &mut Kafka {
+        self.kafka.as_mut().expect("Kafka mode is on")
+    }
+
+    /// Whether Kafka mode has the rules of version 3.
+    pub(super) fn guards_kafka(&self) -> bool {
+        self.kafka.is_some() && self.is_guarded()
+    }
+
+    /// Whether a node has the Kafka id `id`.
+    pub(crate) fn is_voter(&self, id: u32) -> bool {
+        self.kafka.iter().flat_map(|it| it.voters.values()).any(|it| it.id.get() == id)
+    }
+
+    pub(super) fn is_awaited(&self, id: u32) -> bool {
+        self.is_live(id) && self.kafka.as_ref().is_some_and(|it| it.awaited.contains(&id))
+    }
+
+    /// The live brokers from before the last restore become awaited.
+    pub(super) fn await_brokers(&mut self) {
+        if self.is_guarded()
+            && let Some(kafka) = &mut self.kafka
+        {
+            let earlier = self
+                .brokers
+                .iter()
+                .filter(|it| it.status != "CLOSED" && it.registered_at < kafka.first_offset);
+            kafka.awaited = earlier.map(|it| it.id).collect();
+        }
+    }
+
+    pub(super) fn note_return(&mut self, broker: &Broker) {
+        if let Some(kafka) = &mut self.kafka
+            && broker.is_active()
+            && broker.registered_at >= kafka.first_offset
+        {
+            kafka.awaited.remove(&broker.id);
+        }
+    }
+
+    /// Writes a record that only brokers understand. Watchers get `kraft.version` again.
+    fn write_hidden(&mut self, fetched: LogRecord) {
+        let stand_in = self.store_level(KRAFT, 1).record();
+        self.write(stand_in, fetched);
+    }
+
+    pub(super) fn change_for_kafka(&mut self, change: &KafkaChange, placed: &Placed) -> Answer {
+        use KafkaChange as K;
+        match change {
+            K::Enable { cluster_id, only_if_unused } => {
+                self.enable(cluster_id.to_string(), None, *only_if_unused)
+            }
+            K::Found { cluster_id, level, only_if_unused } => {
+                self.enable(cluster_id.clone(), *level, *only_if_unused)
+            }
+            K::NoteSilences(_) => Ok(None),
+            _ if self.kafka.is_none() => Err("kafka_mode_off"),
+            K::RaiseEpoch | K::NoteSnapshot(_) => Ok(None),
+            K::Announce(voter) => self.set_voter(voter.node, Some(voter)),
+            K::Retire(node) => self.set_voter(*node, None),
+            K::Trusted(change) => self.change(change, placed),
+            K::Register { broker, previous_epoch } => {
+                self.register(broker, previous_epoch.map(RecordOffset::get))
+            }
+            K::FailDirectories { broker, directories } => {
+                self.fail_directories(*broker, directories)
+            }
+            K::AssignDirectories { broker, replicas } => self.assign(*broker, replicas),
+            K::Cordon { broker, directories } => self.cordon(*broker, directories),
+            K::AlterConfigs { resource, changes, is_whole } => {
+                self.alter_any(resource, changes, *is_whole, Route::Direct)
+            }
+            K::ForwardConfigs { resource, changes, is_whole } => {
+                self.alter_any(resource, changes, *is_whole, Route::Forwarded)
+            }
+            K::UpdateFeatures(changes) => self.update_features(changes),
+            K::ReassignEqually(change) => self.reassign_equally(change),
+            K::RegisterController(it) => {
+                self.mode().controllers.insert(it.id.get(), it.clone());
+                self.write_hidden(records::controller(it));
+                Ok(None)
+            }
+            K::UnregisterController(id) => self.unregister_controller(id.get()),
+            K::Idle => {
+                self.write(
+                    Feature { name: KRAFT.to_owned(), level: 1, stamp: self.now }.record(),
+                    NO_OP,
+                );
+                Ok(None)
+            }
+            K::AlterAcls { acls, exist } => {
+                self.secure(|it, now| Ok(it.alter_acls(acls, *exist, now)))
+            }
+            K::AlterScram { user, changes } => self.secure(|it, _| it.alter_user(user, changes)),
+            K::AlterQuotas { entity, changes } => {
+                self.secure(|it, _| Ok(it.alter_quotas(entity, changes)))
+            }
+            K::CreateToken(token) => self.secure(|it, _| Ok(it.create_token(token))),
+            K::AlterToken { id, caller, now_ms, change } => {
+                self.secure(|it, _| it.alter_token(id, caller, *now_ms, *change))
+            }
+            K::SweepTokens { now_ms } => self.secure(|it, _| Ok(it.sweep_tokens(*now_ms))),
+        }
+    }
+
+    /// Writes the records that `change` returns. It gets the command's stamp.
+    fn secure(
+        &mut self,
+        change: impl FnOnce(&mut Security, u64) -> Result<Vec<LogRecord>, &'static str>,
+    ) -> Answer {
+        let now = self.now;
+        for record in change(&mut self.mode().security, now)? {
+            self.write_hidden(record);
+        }
+        Ok(None)
+    }
+
+    fn has_obstacle(&self) -> bool {
+        let is_unfit = |(uuid, name, _): &(Uuid, String, u64)| {
+            let last = self.sizes(*uuid).last().map(|it| it.0 + 1);
+            name == RESERVED || last != Some(self.partition_count(*uuid))
+        };
+        self.brokers.iter().any(|it| it.status != "CLOSED")
+            || self.topics.iter().any(is_unfit)
+            || self.partitions.iter().any(|it| it.isr.is_empty())
+    }
+
+    fn enable(&mut self, cluster_id: String, level: Option<u16>, only_if_unused: bool) -> Answer {
+        if self.kafka.is_some() {
+            return Ok(None);
+        }
+        let is_too_old = !self.has_level(if self.is_guarded() { 21 } else { 25 });
+        if (only_if_unused && !self.is_unused()) || is_too_old || self.has_obstacle() {
+            return Err("kafka_mode_off");
+        }
+        self.records = self.records.max(self.now);
+        self.kafka = Some(Kafka { cluster_id, first_offset: self.records, ..Kafka::default() });
+        self.write_hidden(NO_OP);
+        let Some(level) = level else {
+            for feature in FEATURES {
+                self.set_level(feature.name, self.feature_level(feature.name));
+            }
+            return Ok(None);
+        };
+        if first_level(ELR, level) > 0 {
+            self.unify_isr_min();
+        }
+        for (name, ..) in self.known_features().into_iter().filter(|it| it.0 != KRAFT) {
+            self.set_level(name, first_level(name, level));
+        }
+        Ok(None)
+    }
+
+    /// A node keeps its Kafka id, and shares it with no other process. The last voter stays.
+    fn set_voter(&mut self, node: u64, voter: Option<&KafkaController>) -> Answer {
+        let mut voters = self.mode().voters.clone();
+        let known = voters.remove(&node);
+        if let Some(voter) = voter {
+            let is_taken =
+                self.is_live(voter.id.get()) || voters.values().any(|it| it.id == voter.id);
+            if is_taken || known.is_some_and(|it| it.id != voter.id) {
+                return Err("invalid_registration");
+            }
+            voters.insert(node, voter.clone());
+        }
+        if !voters.is_empty() && voters != self.mode().voters {
+            self.write_hidden(records::voters(&voters));
+            self.write_hidden(NO_OP);
+            self.mode().voters = voters;
+        }
+        Ok(None)
+    }
+
+    fn unregister_controller(&mut self, id: u32) -> Answer {
+        if !self.has_level(33) {
+            return Err("unsupported_version");
+        }
+        self.mode().controllers.remove(&id).ok_or("unknown_controller")?;
+        self.write_hidden(LogRecord::UnregisterController(UnregisterControllerRecord {
+            id: id.cast_signed(),
+        }));
+        Ok(None)
+    }
+
+    fn reassign_equally(&mut self, change: &ReassignPartition) -> Answer {
+        self.copy().reassign(change)?;
+        let it = &self.partitions[self.partition(change.topic, change.partition_id)?];
+        let factor = it.replicas.len() - it.removing.len();
+        if change.replicas.as_ref().is_some_and(|target| target.len() != factor) {
+            return Err("invalid_replication_factor");
+        }
+        self.reassign(change)
+    }
+
+    /// The table "HTTP in Kafka mode" of `docs/kafka.md`.
+    pub(super) fn would_harm_kafka(&self, change: &Change) -> bool {
+        let Some(kafka) = &self.kafka else { return false };
+        let may_run = |broker: &BrokerRef| {
+            self.live(broker)
+                .is_ok_and(|it| it.status != "FENCED" && it.registered_at >= kafka.first_offset)
+        };
+        match change {
+            Change::UnregisterBroker(UnregisterBroker { broker, .. })
+            | Change::UpdateBroker(UpdateBroker {
+                broker,
+                status: Some(BrokerStatus::Closed),
+                ..
+            }) => may_run(broker),
+            Change::RegisterBroker(_) | Change::UpdateBroker(_) | Change::AlterPartition(_) => true,
+            Change::CreateTopic(it) => it.layout.is_none() || it.name.as_str() == RESERVED,
+            Change::CreatePartition(it) if self.topic_uuids().contains(&it.topic) => {
+                it.partition_id.get() > self.partition_count(it.topic)
+                    || it.replicas.is_empty()
+                    || it.isr.as_ref().is_some_and(Vec::is_empty)
+                    || it.leader == LeaderChoice::Nobody
+            }
+            _ => false,
+        }
+    }
+
+    /// Continues after a restore. Offsets, producer ids and epochs skip the values that the lost
+    /// commands may have used.
+    pub(super) fn resume(&mut self) {
+        if self.is_revised() {
+            self.records = self.records.max(self.now);
+        }
+        let Some(kafka) = &mut self.kafka else { return };
+        kafka.first_offset = self.records;
+        self.await_brokers();
+        let seconds = (self.now - self.last_change) / 1_000_000;
+        let skipped = u32::try_from(1_000 + seconds).unwrap_or(u32::MAX).min(1 << 26);
+        self.write_hidden(NO_OP);
+        if let Some(first) = self.free_producer_id() {
+            self.issue(Uuid::nil(), self.records, first..self.now.max(first + 1));
+        }
+        for at in 0..self.partitions.len() {
+            let mut it = self.partitions[at].clone();
+            // The ISR may have committed messages since the backup.
+            if !it.isr.is_empty() {
+                (it.elr, it.last_leader) = (vec![], None);
+            }
+            let (epoch, leader_epoch) = (it.epoch + skipped, it.leader_epoch + skipped);
+            self.replace(at, Partition { epoch, leader_epoch, stamp: self.now, ..it });
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! The commands of the log and the records for brokers, without a node.
+//!
+//! The simulator's model is compared with them. Semantic versioning does not cover this module.
+
+use bytes::Bytes;
+
+use super::protocol::records::LogRecord;
+use super::{render, snapshots};
+use crate::codec::{DecodeError, Parts};
+use crate::kraft::metadata::{Change, KafkaChange, State, Uuid};
+use crate::machine::command::{self, Label};
+use crate::machine::{Machine, Proposal};
+
+/// The content of a [`Proposal`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Proposed {
+    /// A tick, or a command of the library that writes no record.
+    Tick,
+    /// A released command.
+    Plain(Change),
+    /// A command of Kafka mode.
+    Kafka(KafkaChange),
+    /// The first command after a restore or a recovery.
+    Resume,
+}
+
+impl Proposed {
+    /// Decodes `proposal`.
+    pub fn of(proposal: &Proposal) -> Result<Self, DecodeError> {
+        let bytes = proposal.command.as_deref().unwrap_or_default();
+        Ok(match Label::of(bytes) {
+            Some(Label::Resume { .. }) => Self::Resume,
+            Some(Label::Extension(version)) => {
+                Self::Kafka(command::decode_extension(version, bytes, Parts::take)?)
+            }
+            _ => proposal.decode::<State>()?.map_or(Self::Tick, Self::Plain),
+        })
+    }
+
+    /// The command of a proposal while the machine has the version `active`.
+    ///
+    /// # Errors
+    ///
+    /// The later version that the command needs.
+    pub fn encode(&self, active: u32) -> Result<Option<Bytes>, u32> {
+        match self {
+            Self::Tick => Ok(None),
+            Self::Plain(change) => {
+                command::encode_command::<State>(change, State::VERSION).map(Some)
+            }
+            Self::Kafka(change) => command::encode_extension::<State>(change, active).map(Some),
+            Self::Resume => Ok(Some(Label::Resume { permanent_id: Uuid::max() }.encode())),
+        }
+    }
+}
+
+/// The records that a broker gets from `offset` on, if `state` has them in memory.
+pub fn records(state: &State, offset: u64) -> Option<Vec<LogRecord>> {
+    let entries = state.kafka_records_from(offset.try_into().ok()?)?;
+    Some(entries.map(|(_, entry)| render::record(state, entry)).collect())
+}
+
+/// The snapshot that a broker gets for `state`.
+pub fn snapshot(state: &State) -> Bytes {
+    snapshots::encode(state, 0)
+}
