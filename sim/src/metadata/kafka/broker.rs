@@ -164,14 +164,8 @@ impl Broker<'_> {
                 || self.site.disk(self.id).lock().process.is_outdated;
         }
         self.site.judged(|judge| {
-            let is_caught_up = request.last_offset >= broker_epoch;
-            let is_right = answer.is_caught_up == is_caught_up
-                && (is_caught_up || answer.is_fenced)
-                && (request.want_shut_down || !answer.should_shut_down);
-            judge.demand(is_right, || format!("{request:?} gets {answer:?}"));
-            if answer.should_shut_down {
-                judge.dismissed(self.id);
-            }
+            let is_asked = request.want_shut_down || !answer.should_shut_down;
+            judge.demand(is_asked, || format!("{request:?} gets {answer:?}"));
         });
         if answer.should_shut_down {
             self.site.disk(self.id).lock().stop_cleanly();
@@ -243,10 +237,6 @@ impl Broker<'_> {
             return;
         }
         let request = AlterPartitionRequest { broker_id: self.id, broker_epoch, topics };
-        for topic in self.call(&request).await.into_iter().flat_map(|answer| answer.topics) {
-            for result in topic.partitions.iter().filter(|result| result.error == code::NONE) {
-                self.site.judged(|judge| judge.altered(topic.id, result));
-            }
-        }
+        self.call(&request).await;
     }
 }

@@ -119,7 +119,7 @@ impl Follower<'_> {
             return Err(format!("its log ends at {:?}, beyond the leader's", disk.end));
         }
         if disk.end != before {
-            self.site.judged(|judge| judge.replayed(disk.end.0, &disk.image, false));
+            self.site.judged(|judge| judge.replayed(disk.end.0, &disk.image));
             self.site.audit(|ledger| disk.publish(false, ledger));
         }
         if disk.end.0 == answer.high_watermark {
@@ -178,11 +178,8 @@ impl Follower<'_> {
     /// Notes the leader that an answer names. Returns whether the answer is from the latest epoch.
     fn learn(&self, leader: &Leader, has_endpoint: bool) -> Result<bool, String> {
         let named = (leader.id >= 0).then_some(leader.id);
-        if let Some(id) = named {
-            self.site.judged(|judge| judge.named_leader(leader.epoch, id));
-            if !has_endpoint {
-                return Err(format!("{leader:?} has no endpoint"));
-            }
+        if named.is_some() && !has_endpoint {
+            return Err(format!("{leader:?} has no endpoint"));
         }
         let mut disk = self.site.disk(self.id).lock();
         disk.epoch = disk.epoch.max((leader.epoch, named));
@@ -243,7 +240,7 @@ impl Follower<'_> {
         (disk.image, disk.end) = (Image::default(), (id.end_offset, id.epoch));
         append((0, 0), batches, |_, record| disk.image.replay(record))?;
         self.saw((id.end_offset - 1, id.epoch))?;
-        self.site.judged(|judge| judge.replayed(id.end_offset, &disk.image, true));
+        self.site.judged(|judge| judge.replayed(id.end_offset, &disk.image));
         self.publish_snapshot(&mut disk, offset);
         Ok(Some(()))
     }

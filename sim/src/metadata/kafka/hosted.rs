@@ -9,18 +9,19 @@ use yakt::node::{ClusterStatus, Node, NodeOptions, RunError};
 use yakt::raft::NodeId;
 
 use super::release::Release;
+use super::security::{Setup, tls};
 use super::site::{CLUSTER_ID, listener};
 use crate::cluster::service::{Applied, Hosted, Metrics, Pinned, Server, ServerMetrics};
 use crate::world::env::SimEnv;
 use crate::world::net::SimListener;
 
-/// The session timeout of brokers. It is short, so that most faults outlast it.
-const SESSION_MILLIS: u32 = 3_000;
-
 pub(super) struct WithKafka(Hosted<State>, Option<Release>);
 
 impl WithKafka {
-    pub(super) fn new(env: SimEnv, options: NodeOptions, release: Option<Release>) -> Self {
+    pub(super) fn new(env: SimEnv, mut options: NodeOptions, release: Option<Release>) -> Self {
+        let addrs = [&options.raft_addr, &options.http_addr, &listener(options.id)];
+        let hosts = addrs.map(|addr| addr.split(':').next().unwrap_or_default().to_owned());
+        options.tls = Setup::of_run().has_tls.then(|| tls(Some("node"), &hosts));
         Self(
             Hosted { node: Node::new(env, options), routes: Arc::new(crate::metadata::router) },
             release,
@@ -66,11 +67,9 @@ impl Server for WithKafka {
             let (node, addr) = (self.0.node.clone(), listener(self.id()));
             let mut options = KafkaOptions::new(&addr);
             options.cluster_id = CLUSTER_ID.parse().ok();
-            options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");
+
             options.release = self.1.map(|it| it.name.parse().expect("a known release"));
-            let mut authorizer = kafka::Authorizer::default();
-            authorizer.super_users.insert(format!("User:{}", super::security::OPERATOR));
-            options.authorizer = Some(authorizer);
+            Setup::of_run().configure(&mut options);
             let brokers = node.env().listen(&addr).await;
             let brokers = brokers.map_err(|source| RunError::Listen { addr, source })?;
             kafka::run(node, http, brokers, options).await

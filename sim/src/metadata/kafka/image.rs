@@ -1,168 +1,54 @@
-//! The metadata as a broker has it.
-//!
-//! There are two ways to an [`Image`]: replaying Kafka's records, and reading a node's state. They
-//! share no code with the listener, and must agree.
+//! The metadata as a broker has it, after it has replayed Kafka's records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use yakt::kraft::kafka::protocol::brokers::BrokerListener;
-use yakt::kraft::kafka::protocol::quorum::FeatureLevels;
-use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord, RegisterBrokerRecord};
-use yakt::metadata::{
-    self, BrokerId, BrokerStatus, ClientResource, ConfigResource, QuotaEntity, ScramMechanism,
-    SecurityRecord, State, Uuid,
+use yakt::kraft::kafka::protocol::records::{
+    AclRecord, LogRecord, PartitionRecord, RegisterBrokerRecord, ScramRecord, TokenRecord,
 };
+use yakt::kraft::kafka::protocol::resource::TOPIC;
+use yakt::metadata::{QuotaEntity, Uuid};
 
-/// Kafka's id of a topic as the owner of configs.
-const TOPIC: i8 = 2;
+use crate::metadata::model::Model;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Image {
     pub(super) features: BTreeMap<String, i16>,
-    /// The address of each controller, by its Kafka id.
+    /// The address of each node, by its Kafka id.
     pub(super) voters: BTreeMap<i32, String>,
+    /// The ids of Kafka's own controllers that have registered.
+    pub(super) controllers: BTreeSet<i32>,
     pub(super) brokers: BTreeMap<i32, RegisterBrokerRecord>,
     pub(super) topics: BTreeMap<Uuid, String>,
     pub(super) partitions: BTreeMap<(Uuid, i32), PartitionRecord>,
     pub(super) configs: BTreeMap<(i8, String, String), String>,
-    next_producer_id: i64,
-    /// The numbers and the texts of each ACL.
-    acls: BTreeMap<Uuid, ([i8; 4], [String; 3])>,
-    quotas: BTreeMap<(QuotaEntity, String), u64>,
-    /// The salt and the two keys of each user and mechanism.
-    users: BTreeMap<(String, i8), [Vec<u8>; 3]>,
+    pub(super) next_producer_id: i64,
+    pub(super) acls: BTreeMap<Uuid, AclRecord>,
+    pub(super) quotas: BTreeMap<(QuotaEntity, String), u64>,
+    pub(super) users: BTreeMap<(String, i8), ScramRecord>,
+    pub(super) tokens: BTreeMap<String, TokenRecord>,
 }
 
-fn int(number: impl Into<u32>) -> i32 {
-    number.into().cast_signed()
-}
-
-fn ints(ids: &[BrokerId]) -> Vec<i32> {
-    ids.iter().copied().map(int).collect()
-}
-
-fn broker(state: &State, broker: &metadata::RegisterBrokerRecord) -> RegisterBrokerRecord {
-    let listeners = broker.listeners.iter().map(|it| BrokerListener {
-        name: it.name.to_string(),
-        host: it.host.to_string(),
-        port: it.port.get(),
-        protocol: (it.security_protocol.as_str() == "SSL").into(),
-    });
-    let features = broker.features.iter().map(|(name, it)| FeatureLevels {
-        name: name.to_string(),
-        min: it.min().cast_signed(),
-        max: it.max().cast_signed(),
-    });
-    RegisterBrokerRecord {
-        broker_id: int(broker.broker_id),
-        is_migrating: false,
-        incarnation: broker.uuid,
-        broker_epoch: broker.broker_epoch.get().cast_signed(),
-        listeners: listeners.collect(),
-        features: features.collect(),
-        rack: (!broker.rack_id.as_str().is_empty()).then(|| broker.rack_id.to_string()),
-        is_fenced: broker.broker_status == BrokerStatus::Fenced,
-        in_controlled_shutdown: broker.in_controlled_shutdown,
-        log_dirs: broker.log_dirs.clone(),
-        cordoned_dirs: state
-            .kafka()
-            .and_then(|it| it.cordoned_directories(broker.broker_id))
-            .map(Vec::from),
-    }
-}
-
-/// The partition as a broker should have it.
-pub(super) fn partition(state: &State, it: &metadata::PartitionRecord) -> PartitionRecord {
-    let leader = it.leader.and_then(|leader| state.broker(&leader.into()));
-    let eligible = state.eligible_leaders(&it.topic, it.partition_id);
-    PartitionRecord {
-        elr: eligible.as_ref().map(|it| ints(&it.replicas)).filter(|it| !it.is_empty()),
-        last_known_elr: eligible.and_then(|it| it.last_known).map(|id| vec![int(id)]),
-        index: int(it.partition_id),
-        topic: it.topic,
-        replicas: ints(&it.replicas),
-        isr: ints(&it.isr),
-        removing: ints(&it.removing),
-        adding: ints(&it.adding),
-        leader: leader.map_or(-1, |leader| int(leader.fields.broker_id)),
-        recovery_state: it.recovering.into(),
-        leader_epoch: int(it.leader_epoch),
-        partition_epoch: int(it.partition_epoch),
-        directories: state.replica_directories(&it.topic, it.partition_id).unwrap_or_default(),
+/// The first level of `metadata.version` at which every broker can read `record`.
+const fn first_level(record: &LogRecord) -> i16 {
+    match record {
+        LogRecord::Partition(_) => 23,
+        LogRecord::BrokerWithCordons(_) => 30,
+        LogRecord::UnregisterController(_) => 33,
+        _ => 21,
     }
 }
 
 impl Image {
-    /// The image that a broker should have at the next offset of `state`.
-    pub(super) fn of(state: &State) -> Self {
-        let levels =
-            state.known_features().iter().map(|it| (it.name, state.feature_level(it.name)));
-        let levels = levels.filter(|(name, level)| *level > 0 && *name != "kraft.version");
-        let voters = state.kafka().into_iter().flat_map(metadata::KafkaMode::controllers);
-        let configs = state.configs().map(|config| {
-            let (kind, owner) = match &config.fields.resource {
-                ConfigResource::Topic(name) => (TOPIC, name.to_string()),
-                ConfigResource::Broker(id) => (4, id.map(|id| id.to_string()).unwrap_or_default()),
-            };
-            let value = config.fields.value.as_ref().map(ToString::to_string).unwrap_or_default();
-            ((kind, owner, config.fields.name.to_string()), value)
-        });
-        let of_clients = state.kafka().into_iter().flat_map(metadata::KafkaMode::client_configs);
-        let of_clients = of_clients.map(|(owner, name, value)| {
-            let kind = if matches!(owner, ClientResource::Group(_)) { 32 } else { 16 };
-            ((kind, owner.name().to_owned(), name.to_string()), value.to_string())
-        });
-        let partitions = state.partitions().map(|it| partition(state, &it.fields));
-        let block = state.producer_id_block();
-        let mut image = Self {
-            features: levels.map(|(name, level)| (name.to_owned(), level.cast_signed())).collect(),
-            voters: voters.map(|it| (int(it.id), format!("{}:{}", it.host, it.port))).collect(),
-            brokers: state
-                .brokers()
-                .map(|it| (int(it.fields.broker_id), broker(state, &it.fields)))
-                .collect(),
-            topics: state.topics().map(|it| (it.fields.uuid, it.fields.name.to_string())).collect(),
-            partitions: partitions.map(|it| ((it.topic, it.index), it)).collect(),
-            configs: configs.chain(of_clients).collect(),
-            next_producer_id: block.map_or(0, |it| it.fields.next_producer_id.get().cast_signed()),
-            ..Self::default()
-        };
-        state
-            .kafka()
-            .into_iter()
-            .flat_map(metadata::KafkaMode::security_records)
-            .for_each(|it| image.add(it));
-        image
-    }
-
-    fn add(&mut self, record: SecurityRecord) {
-        match record {
-            SecurityRecord::Acl(it, id, _) => {
-                let numbers = [
-                    it.resource_type,
-                    3 + i8::from(it.is_prefix),
-                    it.operation,
-                    2 + i8::from(it.allows),
-                ];
-                self.acls.insert(id, (numbers, [it.name, it.principal, it.host]));
-            }
-            SecurityRecord::Quota(entity, name, bits) => {
-                self.quotas.extend(bits.map(|bits| ((entity, name), bits)));
-            }
-            SecurityRecord::Scram(name, mechanism, keys) => {
-                let keys = keys.map(|it| {
-                    [it.salt, it.stored_key.expose().clone(), it.server_key.expose().clone()]
-                });
-                let number = if mechanism == ScramMechanism::Sha256 { 1 } else { 2 };
-                self.users.extend(keys.map(|keys| ((name, number), keys)));
-            }
-            SecurityRecord::Password(broker, name, value) => {
-                let key =
-                    (4, broker.map(|id| id.to_string()).unwrap_or_default(), name.to_string());
-                self.configs.extend(value.map(|value| (key, value.expose().to_string())));
-            }
-            other => panic!("the image has no place for {other:?}"),
-        }
+    /// The image that a broker must have at the model's next offset.
+    ///
+    /// # Errors
+    ///
+    /// See [`replay`](Self::replay).
+    pub(super) fn of(model: &Model) -> Result<Self, String> {
+        let (mut image, mut records) = (Self::default(), model.snapshot());
+        // No broker can fetch before the first node has announced itself.
+        records.retain(|record| !matches!(record, LogRecord::Voters(it) if it.voters.is_empty()));
+        records.into_iter().try_for_each(|record| image.replay(record)).map(|()| image)
     }
 
     /// Applies a record.
@@ -173,12 +59,13 @@ impl Image {
     pub(super) fn replay(&mut self, record: LogRecord) -> Result<(), String> {
         let is_first =
             matches!(&record, LogRecord::FeatureLevel(it) if it.name == "metadata.version");
-        if !is_first && record.control_type().is_none() && self.features.is_empty() {
-            return Err(format!("{record:?} comes before metadata.version"));
+        let level = self.features.get("metadata.version").copied();
+        if !is_first && record.control_type().is_none() && level < Some(first_level(&record)) {
+            return Err(format!("{record:?} comes at metadata.version {level:?}"));
         }
         match record {
             LogRecord::RegisterBroker(it) | LogRecord::BrokerWithCordons(it) => {
-                self.brokers.insert(it.broker_id, it);
+                drop(self.brokers.insert(it.broker_id, it));
             }
             LogRecord::UnregisterBroker(it) => {
                 let known = self.brokers.remove(&it.broker_id);
@@ -217,12 +104,8 @@ impl Image {
                 }
             }
             LogRecord::Acl(it) => {
-                let numbers = [it.resource_type, it.pattern, it.operation, it.permission];
-                let (id, acl) = (it.id, (numbers, [it.name, it.principal, it.host]));
-                if self.acls.values().any(|known| *known == acl)
-                    || self.acls.insert(id, acl).is_some()
-                {
-                    return Err(format!("the ACL {id} exists already"));
+                if let Some(known) = self.acls.insert(it.id, it) {
+                    return Err(format!("{known:?} exists already"));
                 }
             }
             LogRecord::RemoveAcl(it) => {
@@ -234,16 +117,13 @@ impl Image {
                 self.quotas.remove(&key);
                 self.quotas.extend((!it.removes).then_some((key, it.value_bits.cast_unsigned())));
             }
-            LogRecord::Scram(it) => {
-                let keys = [it.salt, it.stored_key, it.server_key].map(Vec::from);
-                self.users.insert((it.name, it.mechanism), keys);
-            }
+            LogRecord::Scram(it) => drop(self.users.insert((it.name.clone(), it.mechanism), it)),
             LogRecord::RemoveScram(it) => drop(self.users.remove(&(it.name, it.mechanism))),
+            LogRecord::Token(it) => drop(self.tokens.insert(it.id.clone(), it)),
+            LogRecord::RemoveToken(it) => drop(self.tokens.remove(&it.id)),
+            LogRecord::RegisterController(it) => drop(self.controllers.insert(it.id)),
+            LogRecord::UnregisterController(it) => drop(self.controllers.remove(&it.id)),
             LogRecord::NoOp(_)
-            | LogRecord::Token(_)
-            | LogRecord::RemoveToken(_)
-            | LogRecord::RegisterController(_)
-            | LogRecord::UnregisterController(_)
             | LogRecord::SnapshotHeader(_)
             | LogRecord::SnapshotFooter(_)
             | LogRecord::KRaftVersion(_) => {}

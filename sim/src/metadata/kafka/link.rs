@@ -1,4 +1,4 @@
-//! A connection in Kafka's protocol.
+//! A connection in Kafka's protocol. The judge sees every request and every answer.
 
 use std::io;
 use std::sync::Arc;
@@ -7,9 +7,13 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::{Env, rt};
 use yakt::kraft::kafka::protocol::{Request, decode_response, encode_request};
+use yakt::transport::{Transport, Wire};
 
+use super::judge::{Caller, Sasl};
+use super::security::{ANONYMOUS, tls};
 use super::site::Site;
-pub(super) use super::site::listener;
+use crate::record::hosts::node_of;
+
 use crate::world::env::SimEnv;
 
 /// A broker's timeout for a request to a controller.
@@ -19,13 +23,43 @@ const REQUEST_LIMIT: Duration = Duration::from_secs(2);
 pub(super) struct Link {
     env: SimEnv,
     pub(super) site: Arc<Site>,
-    open: Option<(String, <SimEnv as Env>::Stream)>,
+    transport: Transport,
+    /// The user of a new connection.
+    caller: Caller,
+    patience: Duration,
+    open: Option<(String, Wire<<SimEnv as Env>::Stream>, Caller)>,
     calls: i32,
 }
 
 impl Link {
-    pub(super) const fn new(env: SimEnv, site: Arc<Site>) -> Self {
-        Self { env, site, open: None, calls: 0 }
+    pub(super) fn new(env: SimEnv, site: Arc<Site>) -> Self {
+        let caller = Caller { principal: ANONYMOUS.to_owned(), ..Caller::default() };
+        let transport = Transport::of_client(&env, None);
+        Self { env, site, transport, caller, patience: REQUEST_LIMIT, open: None, calls: 0 }
+    }
+
+    /// This link with another timeout.
+    pub(super) fn waiting(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// Another link, with TLS and a certificate for `user`.
+    pub(super) fn encrypted(&self, user: Option<&str>) -> Self {
+        let principal = user.map(|name| format!("User:{name}")).unwrap_or_default();
+        let caller = Caller { principal, sasl: Sasl::Unused, ..Caller::default() };
+        let transport = Transport::of_client(&self.env, Some(tls(user, &[])));
+        Self {
+            transport,
+            caller,
+            patience: self.patience,
+            ..Self::new(self.env.clone(), Arc::clone(&self.site))
+        }
+    }
+
+    pub(super) fn is_signed_in(&self, addr: &str) -> bool {
+        self.open
+            .as_ref()
+            .is_some_and(|(open, _, caller)| open == addr && caller.sasl == Sasl::Done)
     }
 
     /// Sends `request` in its newest version. `None` if the outcome is unknown.
@@ -58,20 +92,27 @@ impl Link {
 
     /// Sends a frame without its size, and returns that of the answer.
     pub(super) async fn send(&mut self, addr: &str, frame: &[u8]) -> Option<Vec<u8>> {
-        rt::timeout::<SimEnv, _>(REQUEST_LIMIT, self.exchange(addr, frame)).await?.ok()
+        rt::timeout::<SimEnv, _>(self.patience, self.exchange(addr, frame)).await?.ok()
     }
 
     /// The connection stays open only after a whole exchange.
     async fn exchange(&mut self, addr: &str, frame: &[u8]) -> io::Result<Vec<u8>> {
-        let mut stream = match self.open.take() {
-            Some((open, stream)) if open == addr => stream,
-            _ => rt::dial(&self.env, addr).await?,
+        let (mut stream, mut caller) = match self.open.take() {
+            Some((open, stream, caller)) if open == addr => (stream, caller),
+            _ => (self.transport.dial(&self.env, addr).await?, self.caller.clone()),
         };
+        let (cluster, node) = (&self.site.cluster, node_of(addr).expect("the address of a node"));
+        let applied =
+            cluster.node(node).and_then(|node| node.applied()?.last).map_or(0, |last| last.index);
+        let number = self.site.judged(|judge| judge.sent(&caller, node, applied, frame));
         let size = u32::try_from(frame.len()).map_err(io::Error::other)?;
         stream.write_all(&[&size.to_be_bytes(), frame].concat()).await?;
+        stream.flush().await?;
         let mut answer = vec![0; stream.read_u32().await? as usize];
         stream.read_exact(&mut answer).await?;
-        self.open = Some((addr.to_owned(), stream));
+        let points = self.site.judged(|judge| judge.received(number, &mut caller, &answer));
+        cluster.watch().coverage().reach_points(points);
+        self.open = Some((addr.to_owned(), stream, caller));
         Ok(answer)
     }
 }

@@ -3,22 +3,21 @@
 //! The promises under test:
 //!
 //! - No answer would stop a real broker.
-//! - The metadata that a broker has replayed equals the nodes' state at that offset.
-//! - The answers to brokers and tools agree with that state.
-//! - A client without an ACL changes nothing.
+//! - Every answer, record and snapshot is that of the model.
+//! - Every change has a cause. So a client without an ACL changes nothing.
 //! - An acknowledged message survives, unless the `ledger` knows an excuse.
 //! - A running broker gets records, and all brokers get each offset with the same epoch.
 //! - After the faults, every broker is registered, unfenced and up to date.
 //!
 //! | module | content |
 //! |---|---|
-//! | `tools`, `security` | the requests of operators |
+//! | `tools`, `security` | the requests of operators, and their credentials |
 //! | `plan`, `crew` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `broker`, `follower` | a broker's requests, and its copy of the log |
 //! | `disk`, `messages`, `configs`, `release` | its replicas, their messages, and its settings |
 //! | `ledger`, `epochs` | the promises about messages, and about epochs |
 //! | `hosted`, `site`, `link` | a node, the brokers of one run, and a connection |
-//! | `judge`, `image` | the nodes' states, and the metadata as a broker has it |
+//! | `judge`, `image` | the rule of each request, and the metadata as a broker has it |
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -195,6 +194,10 @@ impl Clients for KafkaService {
     fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
         let crew = cluster.attached::<Crew>();
         Box::new(Player { tool: tools::Tool::new(client, Arc::clone(&crew.site)), crew })
+    }
+
+    fn points_due(&self, seeds: u64) -> Vec<String> {
+        judge::points_due(seeds)
     }
 
     /// This scenario need not reach any coverage site. The `swarm` scenario covers node faults.

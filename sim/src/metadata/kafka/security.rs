@@ -1,78 +1,98 @@
-//! The requests of operators about ACLs, quotas and SCRAM users, and the principals in envelopes.
+//! The security settings of the nodes in one run, and the credentials of their callers.
 
-use hyper::body::Bytes;
-use yakt::kraft::kafka::protocol::security::{
-    AclBinding, AlterClientQuotasRequest, AlterUserScramCredentialsRequest, CreateAclsRequest,
-    DeleteAclsRequest, DescribeAclsRequest, EntityPart, QuotaChange, QuotaEntry, ScramDeletion,
-    ScramUpsertion, acl,
-};
+use std::time::Duration;
 
-/// The user of the operators, and of the brokers, whose connections have no TLS.
-pub(super) const OPERATOR: &str = "ANONYMOUS";
+use hmac::{Hmac, Mac};
+use sha2::Sha512;
+use yakt::access::Secret;
+use yakt::kraft::kafka::protocol::security::ScramUpsertion;
+use yakt::kraft::kafka::{Authorizer, KafkaOptions};
+use yakt::transport::authority::{Authority, Key, Validity};
+use yakt::transport::{NODE_UNIT, Pem, TlsMode, TlsOptions};
 
-/// A user who gets ACLs only for topics whose names begin with `open-`.
-pub(super) const GUEST: &str = "guest";
+/// The user of connections without TLS, such as those of the brokers.
+pub(super) const ANONYMOUS: &str = "User:ANONYMOUS";
 
-/// `User:NAME`, as Kafka's default principal builder writes it.
-pub(super) fn principal(name: &str) -> Bytes {
-    let length = u8::try_from(name.len() + 1).expect("a short name");
-    [&[0, 0, 5][..], b"User", &[length], name.as_bytes(), &[0, 0]].concat().into()
+pub(super) const SUPER_USERS: [&str; 2] = [ANONYMOUS, "User:root"];
+
+/// The only password that a tool knows.
+pub(super) const PASSWORD: &str = "sesame";
+
+/// The session timeout of brokers. It is short, so that most faults outlast it.
+pub(super) const SESSION_MILLIS: u32 = 3_000;
+
+const TOKEN_SECRET: &str = "the key of the delegation tokens";
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Setup {
+    /// The authorizer's decision about a resource without ACLs. `None` if there is no authorizer.
+    pub(super) allows_without_acl: Option<bool>,
+    pub(super) has_tokens: bool,
+    /// Whether the nodes also accept TLS.
+    pub(super) has_tls: bool,
 }
 
-pub(super) fn create_acl(number: u32) -> CreateAclsRequest {
-    let binding = AclBinding {
-        resource_type: acl::TOPIC,
-        name: format!("open-{}", number % 3),
-        pattern: if number % 5 < 2 { acl::PREFIXED } else { acl::LITERAL },
-        principal: format!("User:{GUEST}"),
-        host: "*".to_owned(),
-        operation: acl::ALL,
-        permission: if number % 7 < 2 { acl::DENY } else { acl::ALLOW },
+impl Setup {
+    /// A schedule contains the seed, so it keeps its settings when it shrinks.
+    pub(super) fn of_run() -> Self {
+        let seed = madsim::runtime::Handle::try_current().map_or(0, |it| it.seed());
+        Self {
+            allows_without_acl: (seed % 8 != 5).then_some(seed % 4 == 2),
+            has_tokens: seed % 11 != 3,
+            has_tls: seed % 5 < 3,
+        }
+    }
+
+    #[cfg_attr(test, expect(dead_code, reason = "unit tests start no node"))]
+    pub(super) fn configure(self, options: &mut KafkaOptions) {
+        options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");
+        options.token_secret = self.has_tokens.then(|| Secret::new(TOKEN_SECRET.to_owned()));
+        options.principal_rules =
+            "RULE:^CN=(?<name>[^,]+),.*$/${name}/L".parse().expect("a legal rule");
+        options.authorizer = self.allows_without_acl.map(|allows| {
+            let mut authorizer = Authorizer::default();
+            authorizer.super_users = SUPER_USERS.map(str::to_owned).into();
+            authorizer.allows_without_acl = allows;
+            authorizer
+        });
+    }
+}
+
+/// The files of a node with these `hosts`, or of a client without any. The certificate is for `name`.
+pub(super) fn tls(name: Option<&str>, hosts: &[String]) -> TlsOptions {
+    let always = || Validity::new(Duration::ZERO, Duration::MAX);
+    let authority =
+        Authority::create("kafka", always(), Key::Seeded([1; 32])).expect("an authority");
+    let unit = if hosts.is_empty() { "tools" } else { NODE_UNIT };
+    let issue = |name: &str| {
+        authority.issue(&name.to_uppercase(), unit, hosts, always(), Key::Seeded([2; 32]))
     };
-    CreateAclsRequest { acls: vec![binding] }
+    let identity = name.map(|name| issue(name).expect("a certificate")).unwrap_or_default();
+    let pem = Pem::new(authority.pem(), identity.expose());
+    let mut options = TlsOptions::new(move || Ok(pem.clone()));
+    options.mode = if hosts.is_empty() { TlsMode::Require } else { TlsMode::Allow };
+    options
 }
 
-pub(super) fn delete_acls(number: u32) -> DeleteAclsRequest {
-    let (resource_type, pattern, operation, permission) =
-        (acl::ANY, acl::MATCH, acl::ANY, acl::ANY);
-    let name = Some(format!("open-{}", number % 3));
-    DeleteAclsRequest {
-        filters: vec![DescribeAclsRequest {
-            resource_type,
-            name,
-            pattern,
-            principal: None,
-            host: None,
-            operation,
-            permission,
-        }],
+/// The credential with [`PASSWORD`]. Its salted form is a constant, because PBKDF2 is slow.
+pub(super) fn known_credential(name: &str) -> ScramUpsertion {
+    let salted = b"\xe6\x50\x91\x09\xc5\xc9\x24\x08\x31\x29\xc4\xc1\xc8\x83\x62\x15\
+                   \xaf\x08\x53\x0c\xc3\xbc\x42\xf2\xae\x9c\x84\xfd\xa5\x1c\x66\x20";
+    ScramUpsertion {
+        name: name.to_owned(),
+        mechanism: 1,
+        iterations: 4_096,
+        salt: "salt".into(),
+        salted_password: salted[..].into(),
     }
 }
 
-pub(super) fn alter_quota(number: u32) -> AlterClientQuotasRequest {
-    let entity = vec![EntityPart {
-        kind: "user".to_owned(),
-        name: (!number.is_multiple_of(3)).then(|| GUEST.to_owned()),
-    }];
-    let value_bits = f64::from(1_000 + number).to_bits().cast_signed();
-    let changes = vec![QuotaChange {
-        name: "producer_byte_rate".to_owned(),
-        value_bits,
-        removes: number % 7 < 2,
-    }];
-    AlterClientQuotasRequest { entries: vec![QuotaEntry { entity, changes }], validate_only: false }
+/// The password of the delegation token `id`.
+pub(super) fn token_password(id: &str) -> Vec<u8> {
+    sign::<Hmac<Sha512>>(TOKEN_SECRET.as_bytes(), id)
 }
 
-pub(super) fn alter_user(number: u32) -> AlterUserScramCredentialsRequest {
-    let (name, mechanism) = (GUEST.to_owned(), 1);
-    if number % 7 < 2 {
-        return AlterUserScramCredentialsRequest {
-            deletions: vec![ScramDeletion { name, mechanism }],
-            upsertions: Vec::new(),
-        };
-    }
-    let salt = Bytes::from(number.to_be_bytes().repeat(8));
-    let upsertion =
-        ScramUpsertion { name, mechanism, iterations: 4_096, salted_password: salt.clone(), salt };
-    AlterUserScramCredentialsRequest { deletions: Vec::new(), upsertions: vec![upsertion] }
+pub(super) fn sign<M: Mac + hmac::digest::KeyInit>(key: &[u8], text: &str) -> Vec<u8> {
+    let mac = <M as Mac>::new_from_slice(key).expect("HMAC takes a key of any length");
+    mac.chain_update(text).finalize().into_bytes().to_vec()
 }

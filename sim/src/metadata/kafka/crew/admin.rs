@@ -10,7 +10,7 @@ use yakt::kraft::kafka::protocol::admin::{
     AlterPartitionReassignmentsRequest, Assignment, ConfigEdit, CreateTopicsRequest,
     DeleteTopicsRequest, EditedResource, ElectLeadersRequest, FeatureUpdate,
     IncrementalAlterConfigsRequest, Move, MovedTopic, NamedValue, NewTopic, TopicPartitions,
-    TopicRef, UpdateFeaturesRequest,
+    TopicRef, UnregisterBrokerRequest, UpdateFeaturesRequest,
 };
 use yakt::kraft::kafka::protocol::wire::Field;
 use yakt::kraft::kafka::protocol::{Request, code, resource};
@@ -18,6 +18,7 @@ use yakt::kraft::kafka::protocol::{Request, code, resource};
 use super::super::link::Link;
 use super::super::release::Release;
 use super::super::site::{BROKERS, listener};
+use super::super::tools::{PUPPETS, modern_controller};
 use super::Crew;
 use crate::world::env::SimEnv;
 
@@ -99,6 +100,15 @@ impl Crew {
         self.ask(ElectLeadersRequest { election_type: 1, topics, ..Default::default() }).await;
     }
 
+    /// Removes the puppets of the tools. They could hold up a shutdown, or a higher level.
+    pub(super) async fn dismiss_puppets(&self) {
+        for broker_id in PUPPETS {
+            if self.site.look(|image| image.brokers.get(&broker_id).map(drop)).is_some() {
+                self.ask(UnregisterBrokerRequest { broker_id }).await;
+            }
+        }
+    }
+
     /// Gives one broker after the other the newest release.
     pub(super) async fn upgrade_brokers(&self) {
         for id in 1..=BROKERS {
@@ -113,6 +123,9 @@ impl Crew {
 
     pub(super) async fn raise_levels(&self) -> Result<(), String> {
         self.upgrade_brokers().await;
+        for id in self.site.look(|image| Some(image.controllers.clone())).unwrap_or_default() {
+            self.ask(modern_controller(id)).await;
+        }
         let levels = Release::NEWEST.features().into_iter();
         let updates =
             levels.map(|it| FeatureUpdate { name: it.name, level: it.max, ..Default::default() });

@@ -38,6 +38,7 @@ impl Crew {
     /// Does the next repair. The error is the first thing that is still missing.
     async fn recover(&self, upgrades: bool) -> Result<(), String> {
         let site = &self.site;
+        self.dismiss_puppets().await;
         self.check_brokers()?;
         if upgrades {
             self.raise_levels().await?;

@@ -1,0 +1,86 @@
+//! Every command that writes records has a cause. So a refused request, a validation and a caller
+//! without rights change nothing, and a broker whose heartbeats arrive is not fenced.
+
+use std::collections::BTreeMap;
+
+use yakt::kraft::kafka::inspect::Proposed;
+use yakt::metadata::{Change, ConfigResource, Election, KafkaChange};
+
+use super::super::security::SESSION_MILLIS;
+use super::case::{Call, Case, Memory, Step};
+use super::dispatch;
+use crate::metadata::oracle::asks_for;
+use crate::record::exchanges::Exchange;
+
+/// A timer's command follows the state that it is based on within this many steps. Each client has
+/// one request under way, with a few items.
+const LAG_STEPS_MAX: usize = 20;
+
+/// Whether the nodes may take `step` by themselves at the time `nanos`, after the `earlier` steps.
+/// Also true for the commands that only HTTP can ask for: the oracle judges those.
+pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, nanos: u64) -> bool {
+    use KafkaChange as K;
+    let recent = || earlier.iter().rev().take(LAG_STEPS_MAX).map(|it| &it.model);
+    match &step.content {
+        Proposed::Plain(Change::FenceBroker(broker)) => {
+            let epoch = broker.broker_epoch.get();
+            let heard = memory.heard.get(&epoch.cast_signed());
+            step.model.kafka.as_ref().is_some_and(|it| it.first_offset <= epoch)
+                && heard.is_none_or(|heard| heard + u64::from(SESSION_MILLIS) * 1_000_000 <= nanos)
+        }
+        Proposed::Plain(Change::ElectLeaders(it)) if it.election == Election::Preferred => recent()
+            .any(|it| {
+                it.text(&ConfigResource::Broker(None), "auto.leader.rebalance.enable") != "false"
+            }),
+        Proposed::Plain(Change::ElectLeaders(it)) => it
+            .partitions
+            .iter()
+            .all(|(topic, id)| recent().any(|it| it.elects_uncleanly(*topic, *id))),
+        Proposed::Plain(change) => !matches!(
+            change,
+            Change::CreateTopic(_)
+                | Change::CreatePartitions(_)
+                | Change::UnfenceBroker(_)
+                | Change::BeginShutdown(_)
+        ),
+        Proposed::Kafka(change) => matches!(
+            change,
+            K::Enable { .. }
+                | K::Found { .. }
+                | K::Announce(_)
+                | K::Retire(_)
+                | K::SweepTokens { .. }
+                | K::Idle
+        ),
+        Proposed::Tick | Proposed::Resume => true,
+    }
+}
+
+/// Seeks the causes that no answer has shown among the `open` requests and the HTTP `exchanges`.
+/// Returns how many commands took effect although their clients never learned it.
+pub(super) fn check(
+    steps: &[Step],
+    open: &BTreeMap<u64, Call>,
+    exchanges: &[Exchange],
+) -> Result<usize, String> {
+    let (mut unknown, memory) = (0, &mut Memory::default());
+    for (at, step) in steps.iter().enumerate().filter(|(_, step)| !step.has_cause.get()) {
+        if matches!(&step.content, Proposed::Plain(change) if exchanges.iter().any(|it| asks_for(it, change)))
+        {
+            continue;
+        }
+        let is_cause = |call: &Call| {
+            let case = &mut Case { seeks_cause: true, ..Case::new(call, &steps[..=at], memory) };
+            dispatch::judge(case, &call.frame, call.answer.as_deref()).is_ok()
+                && step.has_cause.get()
+        };
+        if !open.values().rev().filter(|call| call.first < at).any(is_cause) {
+            return Err(format!(
+                "a command has no cause\nat index {}: {:?}",
+                step.index, step.content
+            ));
+        }
+        unknown += 1;
+    }
+    Ok(unknown)
+}

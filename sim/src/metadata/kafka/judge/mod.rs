@@ -1,0 +1,234 @@
+//! Judges every exchange in Kafka's protocol by the [model](crate::metadata::model).
+//!
+//! The oracle applies each committed command to the model, and this judge keeps the model's states.
+//! Two rules then tie requests to them:
+//!
+//! - An answer is the model's, in one of the states during its request.
+//! - A command that writes records has a cause: a request that may have succeeded, or a timer.
+//!
+//! | module | content |
+//! |---|---|
+//! | `case` | one request, its caller's rights, and the states during it |
+//! | `dispatch` | envelopes, and the rule for each key |
+//! | `writes` | how the items of a request become commands, and get their answers |
+//! | `topics`, `partitions`, `brokers`, `settings`, `access`, `tokens`, `log`, `cluster` | the rules of the requests |
+//! | `causes` | the second rule |
+//! | `points` | the requests and errors that a sweep must reach |
+//!
+//! The first contradiction is reported at the end of the run, unless the nodes have lost
+//! acknowledged entries by then.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use yakt::machine::Inspect;
+use yakt::metadata::State;
+use yakt::raft::{LogEntry, NodeId, Reply};
+
+use self::case::{Call, Case, Memory, Step};
+pub(super) use self::case::{Caller, Sasl};
+pub(super) use self::dispatch::is_forwardable;
+pub(super) use self::points::due as points_due;
+use super::image::Image;
+use crate::check::facts::Facts;
+use crate::check::judge::{Judge, machine};
+use crate::check::nanos;
+use crate::metadata::oracle::Oracle;
+use crate::record::Violation;
+use crate::record::exchanges::Exchange;
+
+mod access;
+mod brokers;
+mod case;
+mod causes;
+mod cluster;
+mod dispatch;
+mod log;
+mod partitions;
+mod points;
+mod settings;
+#[cfg(test)]
+mod tests;
+mod tokens;
+mod topics;
+mod writes;
+
+#[derive(Debug)]
+pub(super) struct KafkaJudge {
+    oracle: Oracle,
+    /// The model at the start, and after each command that wrote a record or activated a version.
+    steps: Vec<Step>,
+    /// The nodes' newest state, and the index of its last entry.
+    latest: Option<(u64, State)>,
+    /// The requests that may still take effect, by their numbers.
+    open: BTreeMap<u64, Call>,
+    calls: u64,
+    memory: Memory,
+    producer_ids: Vec<Range<i64>>,
+    points: BTreeSet<String>,
+    contradiction: Option<String>,
+}
+
+impl Default for KafkaJudge {
+    fn default() -> Self {
+        let (oracle, latest, open, calls, memory, producer_ids, points, contradiction) =
+            Default::default();
+        Self {
+            oracle,
+            steps: vec![Step::first()],
+            latest,
+            open,
+            calls,
+            memory,
+            producer_ids,
+            points,
+            contradiction,
+        }
+    }
+}
+
+impl KafkaJudge {
+    /// Notes a contradiction unless `holds`.
+    pub(super) fn demand(&mut self, holds: bool, what: impl FnOnce() -> String) {
+        if !holds {
+            self.contradiction.get_or_insert_with(what);
+        }
+    }
+
+    pub(super) fn verdict(&self) -> Result<(), Violation> {
+        self.contradiction
+            .as_ref()
+            .map_or(Ok(()), |what| Err(Violation::safety(format!("kafka: {what}"))))
+    }
+
+    /// The nodes' newest state in Kafka mode, and its next offset.
+    pub(super) fn latest(&self) -> Option<(i64, &State)> {
+        let (_, state) = self.latest.as_ref().filter(|(_, state)| state.kafka().is_some())?;
+        Some((state.next_offset().get().cast_signed(), state))
+    }
+
+    /// The model's newest metadata in Kafka mode.
+    pub(super) fn image(&self) -> Option<&Image> {
+        self.latest().and(self.steps.last()).map(|step| &step.image)
+    }
+
+    /// The model's first offset since the last restore, and its next offset.
+    pub(super) fn offsets(&self) -> (i64, i64) {
+        let kafka = self.steps.last().and_then(|step| step.model.kafka.as_ref());
+        (
+            kafka.map_or(0, |it| it.first_offset.cast_signed()),
+            self.steps.last().map_or(0, Step::end),
+        )
+    }
+
+    /// A broker has replayed the records before `offset`, and now has `image`.
+    pub(super) fn replayed(&mut self, offset: i64, image: &Image) {
+        let step = self.steps.iter().rfind(|step| step.end() == offset);
+        if let Some(Step { image: expected, .. }) = step.filter(|step| step.image != *image) {
+            let what = format!(
+                "a broker has other metadata than the model\nat {offset}: {image:?}\nnot {expected:?}"
+            );
+            self.contradiction.get_or_insert(what);
+        }
+    }
+
+    /// The newest epoch whose leader an answer has named.
+    pub(super) fn epoch(&self) -> i32 {
+        self.memory.leaders.last_key_value().map_or(0, |(epoch, _)| *epoch)
+    }
+
+    /// The nodes are about to start from a backup that ends at `index`.
+    pub(super) fn restored(&mut self, index: u64) {
+        self.oracle.restored(index);
+        self.steps.retain(|step| step.index <= index);
+        self.steps.iter().for_each(|step| step.has_cause.set(true));
+        (self.latest, self.open, self.memory) = Default::default();
+    }
+
+    /// A broker has got these producer ids. They must be new even after a restore.
+    pub(super) fn issued(&mut self, ids: Range<i64>) {
+        let is_new = self.producer_ids.iter().all(|it| it.end <= ids.start || ids.end <= it.start);
+        self.demand(is_new && !ids.is_empty(), || format!("the producer ids {ids:?} are not new"));
+        self.producer_ids.push(ids);
+    }
+
+    /// `caller` sends `frame` to `node`, which has `applied` the log up to that index. Returns the
+    /// number of the request.
+    pub(super) fn sent(
+        &mut self,
+        caller: &Caller,
+        node: NodeId,
+        applied: u64,
+        frame: &[u8],
+    ) -> u64 {
+        let own = self.steps.partition_point(|step| step.index <= applied).saturating_sub(1);
+        self.calls += 1;
+        let (caller, frame, first) = (caller.clone(), frame.to_vec(), self.steps.len() - 1);
+        self.open.insert(
+            self.calls,
+            Call { caller, node, frame, nanos: nanos(), own, first, answer: None },
+        );
+        self.calls
+    }
+
+    /// The request with this `number` gets `answer`, which may sign its `caller` in. Returns the
+    /// points of coverage that the run has not reached before.
+    pub(super) fn received(
+        &mut self,
+        number: u64,
+        caller: &mut Caller,
+        answer: &[u8],
+    ) -> Vec<String> {
+        let Some(mut call) = self.open.remove(&number) else { return vec![] };
+        call.answer = Some(answer.to_vec());
+        let mut case = Case::new(&call, &self.steps, &mut self.memory);
+        let judged = dispatch::judge(&mut case, &call.frame, Some(answer));
+        let Case { caller: after, is_open, mut points, .. } = case;
+        if !after.is_forwarded {
+            *caller = after;
+        }
+        self.contradiction = self.contradiction.take().or(judged.err());
+        self.open.extend(is_open.then_some((number, call)));
+        points.retain(|point| self.points.insert(point.clone()));
+        points
+    }
+
+    /// Keeps the model's state, if the oracle's last command has changed it.
+    fn note_step(&mut self, nanos: u64) -> Result<(), String> {
+        let version = self.steps.last().map(|step| step.model.version);
+        let Some((logged, model)) = self.oracle.newest() else { return Ok(()) };
+        let is_known = self.steps.last().is_some_and(|step| step.index >= logged.index);
+        if is_known || (logged.fetched.is_empty() && version == Some(model.version)) {
+            return Ok(());
+        }
+        let step = Step::after(logged, model.copy())?;
+        step.has_cause.set(causes::needs_no_request(&step, &self.steps, &self.memory, nanos));
+        self.steps.push(step);
+        Ok(())
+    }
+}
+
+impl Judge for KafkaJudge {
+    fn answered(
+        &mut self,
+        nanos: u64,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &dyn Inspect,
+    ) -> Result<(), String> {
+        let (index, state) = (entry.log_id.index, machine::<State>(state));
+        if self.latest.as_ref().is_some_and(|(latest, _)| *latest >= index) {
+            return Ok(());
+        }
+        self.latest = Some((index, State::clone(state)));
+        self.oracle.applied(nanos, entry, reply, state)?;
+        self.note_step(nanos)
+    }
+
+    fn finish(&self, exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
+        self.verdict()?;
+        self.oracle.check(exchanges, &[]).map_err(|blame| Violation::blaming("model", blame))?;
+        causes::check(&self.steps, &self.open, exchanges)
+            .map_err(|what| Violation::safety(format!("kafka: {what}")))
+    }
+}

@@ -1,0 +1,159 @@
+//! HTTP in Kafka mode. The [oracle](crate::metadata::oracle) judges the answers.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use yakt::env::rt;
+use yakt::kraft::kafka::protocol::resource::{BROKER, TOPIC};
+use yakt::raft::NodeId;
+
+use super::Tool;
+use super::draw::{Draw, TOPICS};
+use super::puppets::PUPPETS;
+use crate::check::nanos;
+use crate::record::hosts;
+use crate::record::request::{Answer, NoAnswer, Request};
+use crate::world::env::SimEnv;
+
+/// The time for which a tool reads a watch.
+const WATCH_TIME: Duration = Duration::from_millis(300);
+
+impl Draw {
+    fn http_read(&mut self) -> Request {
+        let (topic, id) = (self.pick(&TOPICS), self.pick(&PUPPETS));
+        Request::get(self.pick(&[
+            "/get_partitions",
+            "/get_reassignments",
+            "/get_brokers",
+            "/get_features",
+            "/describe_brokers",
+            "/describe_kafka",
+            "/get_scram_users",
+            "/get_delegation_tokens",
+            "/broker_mgmt/0",
+            "/describe_configs?resourceType=BROKER",
+            &format!("/describe_configs?resourceType=TOPIC&resourceName={topic}"),
+            &format!("/describe_topic/{topic}"),
+            &format!("/get_broker_by_id/{id}"),
+        ]))
+    }
+
+    /// `None` if the drawn change has no form in HTTP.
+    fn http_configs(&mut self) -> Option<Request> {
+        let it = self.edited_resource();
+        let resource_type = match (it.kind, it.name.as_str()) {
+            (TOPIC, name) if TOPICS.contains(&name) => "TOPIC",
+            (BROKER, name) if name != "one" => "BROKER",
+            _ => return None,
+        };
+        let edit = it.configs.first()?;
+        let operation =
+            ["SET", "DELETE", "APPEND", "SUBTRACT"].get(usize::try_from(edit.operation).ok()?)?;
+        let value = if edit.operation == 1 { None } else { Some(edit.value.as_ref()?) };
+        let configs = json!([{ "name": edit.name, "operation": operation, "value": value }]);
+        Some(Request::post(
+            "/alter_configs",
+            json!({ "resourceType": resource_type, "resourceName": it.name, "configs": configs }),
+        ))
+    }
+
+    /// A change that Kafka mode accepts, or one that would harm its brokers.
+    fn http_write(&mut self) -> Request {
+        let (id, name, replicas) =
+            (self.pick(&PUPPETS), self.pick(&TOPICS), self.some(&PUPPETS, 1..=3));
+        let epoch = self.healthy_heartbeat(id).broker_epoch.max(0);
+        let ((_, it), update) = (self.partition(|_| true), self.feature_update());
+        let partition = |step: i32, mut fields: Value| {
+            (fields["topicUUID"], fields["partitionId"]) =
+                (json!(it.topic), json!(it.index.clamp(0, 2) + step));
+            fields
+        };
+        let isr = json!({ "brokerId": id, "brokerEpoch": epoch, "leaderEpoch": 0, "partitionEpoch": 0, "ISR": [id] });
+        let level = json!({
+            "name": update.name, "featureLevel": update.level.max(0), "allowDowngrade": update.allows_downgrade,
+        });
+        let (unregister, delete) =
+            (format!("/unregister_broker/{id}"), format!("/delete_topic/{name}"));
+        let choices = [
+            ("/register_broker", json!({ "brokerId": 9, "brokerHost": "h", "brokerPort": 1 })),
+            (
+                "/update_broker",
+                json!({ "brokerId": id, "brokerStatus": self.pick(&["ALIVE", "CLOSED"]) }),
+            ),
+            ("/broker_heartbeat", json!({ "brokerId": id, "brokerEpoch": epoch })),
+            ("/alter_partition", partition(0, isr)),
+            ("/create_topic", json!({ "name": name })),
+            (
+                "/create_topic",
+                json!({ "name": self.pick(&[name, "__cluster_metadata"]), "assignments": [replicas] }),
+            ),
+            ("/create_partition", partition(self.pick(&[1, 2]), json!({ "replicas": replicas }))),
+            (
+                "/create_partition",
+                partition(
+                    1,
+                    self.pick(&[json!({}), json!({ "replicas": replicas, "leader": "" })]),
+                ),
+            ),
+            ("/reassign_partition", partition(0, json!({ "replicas": replicas }))),
+            (
+                "/elect_leaders",
+                json!({ "electionType": "UNCLEAN", "partitions": [partition(0, json!({}))] }),
+            ),
+            (
+                "/register_producer",
+                json!({ "brokerId": id, "producerId": self.image.next_producer_id + self.pick(&[1, 999, 1_000]) }),
+            ),
+            ("/update_feature", level),
+            ("/enable_kafka", json!({})),
+            (&unregister, json!({})),
+            (&delete, json!({})),
+        ];
+        let (path, body) = self.pick(&choices);
+        Request::post(path, body)
+    }
+}
+
+impl Tool {
+    pub(super) async fn ask_by_http(&mut self, node: NodeId, draw: &mut Draw) {
+        let request = match draw.pick(&["read", "configs", "write"]) {
+            "read" => Some(draw.http_read()),
+            "configs" => draw.http_configs(),
+            _ => None,
+        };
+        let request = request.unwrap_or_else(|| draw.http_write());
+        // The client records the exchange, with or without an answer.
+        drop(self.client.send(&hosts::http(node), &request).await);
+    }
+
+    /// Reads a watch for a while. In HTTP/1.0, its events come without the frames of chunks.
+    pub(super) async fn watch(&self, node: NodeId, draw: &mut Draw) {
+        let offset = draw.pick(&[0, draw.end, draw.end]);
+        let request = Request::get(format!("/watch/{offset}?complete={}", !draw.one_in(4)));
+        let (env, addr, exchanges) =
+            (self.client.env(), hosts::http(node), self.site.cluster.exchanges());
+        let (number, mut bytes) = (exchanges.begin(env.host(), &addr, &request, nanos()), vec![]);
+        let reading = async {
+            let mut stream = rt::dial(env, &addr).await?;
+            stream
+                .write_all(
+                    format!("GET {} HTTP/1.0\r\nhost: {addr}\r\n\r\n", request.path).as_bytes(),
+                )
+                .await?;
+            stream.read_to_end(&mut bytes).await
+        };
+        // The events so far count, however the stream ends.
+        drop(rt::timeout::<SimEnv, _>(WATCH_TIME, reading).await);
+        let text = String::from_utf8_lossy(&bytes);
+        let events =
+            text.split_once("\r\n\r\n").filter(|(head, _)| head.starts_with("HTTP/1.0 200"));
+        yakt::sometimes!(
+            "a watch shows Kafka mode",
+            events.is_some_and(|it| it.1.contains("AclRecord"))
+        );
+        let answer = events.map(|(_, events)| Answer::new(StatusCode::OK, events.into()));
+        exchanges.end(number, None, &answer.ok_or(NoAnswer::Lost), nanos());
+    }
+}
