@@ -283,7 +283,14 @@ impl Watch {
     /// `node` wrote `line` to its log.
     pub fn wrote_line(&self, node: NodeId, line: &str) {
         self.recorder.note(Some(host(node)), "log", || line.to_owned());
-        self.spun(node, Act::Line, 1, line);
+        if !self.lock().spin.takes_as_audit(node, line) {
+            self.spun(node, Act::Line, 1, line);
+        }
+    }
+
+    /// `node` gets a request in Kafka's protocol, which its audit log may name.
+    pub(crate) fn expect_audit(&self, node: NodeId) {
+        self.lock().spin.expect_audit(node);
     }
 
     /// `node` has tried to open `count` connections since the last call.

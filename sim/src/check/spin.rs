@@ -50,6 +50,10 @@ const _: () = assert!(1_000 / RECONNECT_PAUSE.as_millis() <= 20);
 /// Maximum number of log lines that a node writes per second.
 pub const LINES_MAX: u64 = 40;
 
+/// The audit log has a line for each change by a Kafka client, and for each refused item. The requests
+/// of all simulated tools have fewer items than this at the same time.
+const AUDITED_MAX: u64 = 64;
+
 /// The actions that are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Act {
@@ -109,11 +113,30 @@ struct Last {
 pub struct SpinCheck {
     acts: BTreeMap<(NodeId, Act), Window>,
     appends: BTreeMap<(NodeId, NodeId), Last>,
+    /// The audit lines that each node may still write for the requests of Kafka's clients.
+    audits: BTreeMap<NodeId, u64>,
     /// The requests of the clients.
     pub(super) clients: Exchanges,
 }
 
 impl SpinCheck {
+    /// `node` gets a request in Kafka's protocol.
+    pub(super) fn expect_audit(&mut self, node: NodeId) {
+        self.audits.insert(node, AUDITED_MAX);
+    }
+
+    /// Whether a request explains `line`, so that it is no sign of a loop.
+    pub(super) fn takes_as_audit(&mut self, node: NodeId, line: &str) -> bool {
+        let is_audit = ["request of a Kafka client", "refused a Kafka client"]
+            .iter()
+            .any(|it| line.starts_with(it));
+        self.audits
+            .get_mut(&node)
+            .filter(|left| is_audit && **left > 0)
+            .map(|left| *left -= 1)
+            .is_some()
+    }
+
     /// Counts `count` actions of the kind `act` by `node` at the virtual time `now`.
     ///
     /// # Errors
@@ -186,6 +209,15 @@ mod tests {
 
     fn append<'a>(peer: NodeId, what: &'a &'a str) -> Message<'a> {
         Message { number: 1, peer, kind: "append", what }
+    }
+
+    #[test]
+    fn a_request_explains_only_a_few_audit_lines() {
+        let (mut check, line) = (SpinCheck::default(), "refused a Kafka client");
+        check.expect_audit(1);
+        assert!(!check.takes_as_audit(2, line) && !check.takes_as_audit(1, "cannot accept"));
+        assert!((0..AUDITED_MAX).all(|_| check.takes_as_audit(1, line)));
+        assert!(!check.takes_as_audit(1, line));
     }
 
     /// Regression test: a follower had lost acknowledged entries, and the leader sent it the same

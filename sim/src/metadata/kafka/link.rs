@@ -105,6 +105,7 @@ impl Link {
         let applied =
             cluster.node(node).and_then(|node| node.applied()?.last).map_or(0, |last| last.index);
         let number = self.site.judged(|judge| judge.sent(&caller, node, applied, frame));
+        cluster.watch().expect_audit(node);
         let size = u32::try_from(frame.len()).map_err(io::Error::other)?;
         stream.write_all(&[&size.to_be_bytes(), frame].concat()).await?;
         stream.flush().await?;
