@@ -170,7 +170,7 @@ fn harmful_values_of_the_last_release_stay_and_are_named() {
     site.refuses("health", "config num.io.threads of all brokers is 32");
     site.refuses("health", "yakt configs reset brokers max.connections.per.ip.overrides");
     site.succeeds("configs reset brokers max.connections.per.ip.overrides");
-    let confirmed = forward(leader, "admin", &setting("", "num.io.threads", "32"), 1);
+    let confirmed = forward(leader, "ANONYMOUS", &setting("", "num.io.threads", "32"), 1);
     assert_eq!(confirmed.resources[0].error, code::NONE);
     assert_eq!(site.get("/describe_health").get("problems"), None);
 }

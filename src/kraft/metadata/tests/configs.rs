@@ -15,32 +15,37 @@ fn cluster(version: u32) -> Cluster {
     cluster
 }
 
-fn resource(owner: &str) -> ConfigResource {
+pub(super) fn resource(owner: &str) -> ConfigResource {
     match owner {
         "all" => ConfigResource::Broker(None),
-        "1" => ConfigResource::Broker(Some(id(1))),
+        _ if let Ok(number) = owner.parse() => ConfigResource::Broker(Some(id(number))),
         name => ConfigResource::Topic(name.parse().unwrap()),
     }
+}
+
+/// Reads changes such as `a=1;b+=x;c-=y;d`.
+pub(super) fn changes(text: &str) -> Vec<ConfigChange> {
+    let change = |text: &str| {
+        let (name, operation) = match text.split_once('=') {
+            None => (text, ConfigOperation::Delete),
+            Some((name, value)) if name.ends_with('+') => {
+                (name, ConfigOperation::Append(value.parse().unwrap()))
+            }
+            Some((name, value)) if name.ends_with('-') => {
+                (name, ConfigOperation::Subtract(value.parse().unwrap()))
+            }
+            Some((name, value)) => (name, ConfigOperation::Set(value.parse().unwrap())),
+        };
+        ConfigChange { name: name.trim_end_matches(['+', '-']).parse().unwrap(), operation }
+    };
+    text.split(';').map(change).collect()
 }
 
 impl Cluster {
     /// Whether a command such as `t a=1;b+=x;c-=y;d` is accepted. A bare name is deleted.
     fn accepts(&mut self, command: &str) -> bool {
-        let (owner, changes) = command.split_once(' ').unwrap();
-        let change = |text: &str| {
-            let (name, operation) = match text.split_once('=') {
-                None => (text, ConfigOperation::Delete),
-                Some((name, value)) if name.ends_with('+') => {
-                    (name, ConfigOperation::Append(value.parse().unwrap()))
-                }
-                Some((name, value)) if name.ends_with('-') => {
-                    (name, ConfigOperation::Subtract(value.parse().unwrap()))
-                }
-                Some((name, value)) => (name, ConfigOperation::Set(value.parse().unwrap())),
-            };
-            ConfigChange { name: name.trim_end_matches(['+', '-']).parse().unwrap(), operation }
-        };
-        let changes = changes.split(';').map(change).collect();
+        let (owner, text) = command.split_once(' ').unwrap();
+        let changes = changes(text);
         let outcome =
             self.run(Change::AlterConfigs(AlterConfigs { resource: resource(owner), changes }));
         assert!(matches!(outcome, Ok(_) | Err(RejectionCode::InvalidConfig)));

@@ -22,6 +22,7 @@ mod partitions;
 mod placement;
 mod released;
 mod replay;
+mod safe_configs;
 mod settings;
 mod snapshots;
 mod topics;
