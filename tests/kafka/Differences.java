@@ -4,6 +4,9 @@ import java.util.Set;
 import java.util.stream.IntStream;
 import org.apache.kafka.common.DirectoryId;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.message.BrokerRegistrationRequestData;
+import org.apache.kafka.common.message.UnregisterBrokerRequestData;
+import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.image.MetadataImage;
 import org.apache.kafka.metadata.PartitionRegistration;
 import org.apache.kafka.metadata.Replicas;
@@ -16,13 +19,40 @@ class Differences {
   /** The brokers that have ever lost a directory. */
   private final Set<Integer> damaged = new HashSet<>();
 
+  /** The brokers that left an ELR by a change of the minimum. */
+  private final Set<Integer> cleared = new HashSet<>();
+
   private MetadataImage before = MetadataImage.EMPTY;
   private MetadataImage after = MetadataImage.EMPTY;
 
+  /**
+   * Kafka 4.4.0 keeps a cleared ELR in an index. If that topic is deleted, the controller fails
+   * when the broker leaves or returns.
+   */
+  boolean breaksKafka(ApiMessage request) {
+    if (request instanceof BrokerRegistrationRequestData it) {
+      return cleared.contains(it.brokerId()) && after.cluster().broker(it.brokerId()) == null;
+    }
+    return request instanceof UnregisterBrokerRequestData it && cleared.contains(it.brokerId());
+  }
+
   /** Takes the metadata after the next request. */
-  void advance(MetadataImage image) {
+  void advance(ApiMessage request, MetadataImage image) {
     before = after;
     after = image;
+    if (request.getClass().getSimpleName().matches(".*(Configs|Features).*")) {
+      for (var topic : after.topics().topicsById().values()) {
+        topic
+            .partitions()
+            .forEach(
+                (index, is) -> {
+                  if (is.elr.length == 0) {
+                    cleared.addAll(
+                        Replicas.toList(before.topics().getPartition(topic.id(), index).elr));
+                  }
+                });
+      }
+    }
     for (var broker : before.cluster().brokers().values()) {
       var now = after.cluster().broker(broker.id());
       if (now != null && !now.directories().containsAll(broker.directories())) {
@@ -44,6 +74,14 @@ class Differences {
     if (!after.features().isElrEnabled() && was.elr.length + was.lastKnownElr.length > 0) {
       return Optional.of("eligible replicas remain without the feature");
     }
+    if (was.leader < 0 && was.isr.length == 1 && is.isr.length == 0) {
+      return Optional.of("a last member from before the feature leaves the ISR");
+    }
+    boolean hasAdded =
+        was.isr.length == 1 && Replicas.contains(Replicas.toList(was.isr), was.addingReplicas);
+    if (hasAdded && moves(was) && !moves(is) && is.isr.length <= 1) {
+      return Optional.of("a move ends without a report of the elected leader");
+    }
     boolean isUnclean = is.leader != was.leader && is.leaderRecoveryState.value() == 1;
     if (isUnclean && damaged.contains(is.leader) && !Replicas.contains(was.isr, is.leader)) {
       return Optional.of("a broker that lost a directory wins an unclean election");
@@ -52,6 +90,10 @@ class Differences {
       return Optional.of("a replica in a new directory keeps its place");
     }
     return Optional.empty();
+  }
+
+  private static boolean moves(PartitionRegistration it) {
+    return it.addingReplicas.length + it.removingReplicas.length > 0;
   }
 
   private boolean isEmptied(int id, PartitionRegistration was, PartitionRegistration is) {

@@ -40,6 +40,10 @@ public class Oracle {
     late.follow();
     for (int step = 0; step < Integer.parseInt(args[4]); step++) {
       long seed = seeds.nextLong();
+      var next = new SecurityRequests(seed, both.get(0).image, args[2]).draw().body();
+      if (differences.breaksKafka(next)) {
+        continue;
+      }
       var answers = new ArrayList<JsonNode>();
       // A failed test shows the end of the output, so the difference comes last.
       var story = new StringBuilder(String.join("\n", both.get(0).metadata()) + "\nstep " + step);
@@ -57,7 +61,7 @@ public class Oracle {
       if (!answers.get(0).equals(answers.get(1))) {
         throw new AssertionError(story + "\nthe answers differ");
       }
-      differences.advance(both.get(0).image);
+      differences.advance(next, both.get(0).image);
       var topics = new TreeSet<String>();
       var lines = unequal(both.get(0), both.get(1));
       for (var line : lines) {
@@ -84,8 +88,11 @@ public class Oracle {
     }
     for (var broker : List.of(late, new Controller(Integer.parseInt(args[1])))) {
       broker.follow();
-      if (!unequal(both.get(0), broker).isEmpty()) {
-        throw new AssertionError("a late broker differs: " + unequal(both.get(0), broker));
+      var lines = unequal(both.get(0), broker);
+      // Kafka's ScramDelta may drop a user if the same records remove the last other one.
+      lines.removeIf(line -> broker == late && line.startsWith("Kafka has user"));
+      if (!lines.isEmpty()) {
+        throw new AssertionError("a late broker differs: " + lines);
       }
     }
     System.out.println(

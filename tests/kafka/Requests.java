@@ -469,19 +469,23 @@ class Requests {
   record Resource(byte type, String name, Supplier<String[]> config) {}
 
   Resource brokers(boolean isForwarded) {
-    var name = any("", "", "1", "2", "9", "x");
+    // Only a broker may set or delete the configs of broker 2.
+    var name = any("", "", "1", isForwarded ? "2" : "3", "9", "x");
     boolean exists =
         name.isEmpty()
-            || !name.equals("x") && image.cluster().containsBroker(Integer.parseInt(name));
-    return new Resource((byte) 4, name, () -> brokerConfig(exists, isForwarded));
+            || !name.equals("x") && image.cluster().broker(Integer.parseInt(name)) != null;
+    return new Resource((byte) 4, name, () -> brokerConfig(exists, name.equals("2")));
   }
 
-  String[] brokerConfig(boolean exists, boolean isForwarded) {
-    if (isForwarded && oneIn(3)) {
+  String[] brokerConfig(boolean exists, boolean needsBroker) {
+    // YAKt reports an unknown broker before a forbidden value, and deletes its stored values.
+    if (!exists) {
+      return "follower.replication.throttled.rate=1000".split("=");
+    }
+    if (needsBroker && oneIn(2)) {
       return any("log.cleaner.threads=2", "listener.name.main.ssl.keystore.location=/a").split("=");
     }
-    // YAKt reports an unknown broker before a forbidden minimum.
-    return (exists && oneIn(2) ? "min.insync.replicas=2" : "leader.replication.throttled.rate=1000")
+    return (oneIn(2) ? "min.insync.replicas=2" : "leader.replication.throttled.rate=1000")
         .split("=");
   }
 

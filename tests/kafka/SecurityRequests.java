@@ -102,9 +102,12 @@ class SecurityRequests extends Requests {
 
   Request alterUsers() {
     var request = new AlterUserScramCredentialsRequestData();
-    for (var name : some(() -> oneIn(15) ? "" : any("alice", "bob", "carol"))) {
+    var names = some(() -> oneIn(15) ? "" : any("alice", "bob", "carol"));
+    // YAKt reports a repeated user before a missing credential.
+    boolean mayDelete = names.stream().distinct().count() == names.size();
+    for (var name : names) {
       byte mechanism = oneIn(15) ? code(0, 3) : code(1, 2);
-      if (oneIn(3)) {
+      if (mayDelete && oneIn(3)) {
         request
             .deletions()
             .add(
