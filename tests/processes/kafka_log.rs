@@ -316,7 +316,7 @@ fn voters_keep_the_time_at_which_they_were_current() {
         let answer = call(kafka, &DescribeQuorumRequest { topics: vec![topic] });
         let partition = &answer.topics[0].partitions[0];
         assert_eq!([answer.message.as_deref(), partition.message.as_deref()], [Some(""); 2]);
-        Vec::from_iter(partition.voters.iter().map(|it| it.caught_up_ms.min(it.fetched_ms)))
+        partition.voters.iter().map(|it| it.caught_up_ms.min(it.fetched_ms)).collect::<Vec<_>>()
     };
     let first = wait_for("all are current", || Some(times()).filter(|all| !all.contains(&-1)));
     std::thread::scope(|threads| {

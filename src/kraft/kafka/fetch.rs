@@ -272,7 +272,7 @@ fn batches<E: Env>(
     let state = &now.view.state;
     if let Some(records) = state.kafka_records_from(from) {
         return encode(now, from, records, budget, |to, record, time| {
-            to.push(&render::record(state, record), time)
+            to.push(&render::record(state, record), time);
         });
     }
     let Found::Frames(frames) = found? else { return None };

@@ -72,7 +72,7 @@ mod tests {
             assert!(!beat(2, 7, *second) && !beat(3, 7, *second));
             is_raised
         });
-        assert_eq!(Vec::from_iter(raised), [3, 9, 21, 45]);
+        assert_eq!(raised.collect::<Vec<_>>(), [3, 9, 21, 45]);
         assert!(!beat(3, 9, 100), "it may have fetched from the leader of epoch 8");
         assert!(beat(3, 9, 103));
     }

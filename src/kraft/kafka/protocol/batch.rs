@@ -90,7 +90,7 @@ impl BatchWriter {
     /// Like [`push`](Self::push), for a record that was encoded earlier.
     pub(crate) fn push_encoded(&mut self, record: &EncodedRecord, timestamp_ms: i64) {
         self.push_with(record.control, timestamp_ms, |value| {
-            value.extend_from_slice(&record.value)
+            value.extend_from_slice(&record.value);
         });
     }
 

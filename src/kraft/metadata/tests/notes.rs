@@ -39,7 +39,7 @@ fn a_noted_silence_ends_when_it_is_cleared_or_restored() {
     let (now, end) = (state.last_change(), state.next_offset());
     KafkaChange::NoteSilences(vec![(one, 5), (two, 7)]).begin(&mut state, now);
     KafkaChange::NoteSilences(vec![(one, 0)]).begin(&mut state, now);
-    assert_eq!(Vec::from_iter(state.noted_silences()), [(two, Duration::from_millis(7))]);
+    assert_eq!(state.noted_silences().collect::<Vec<_>>(), [(two, Duration::from_millis(7))]);
     assert_eq!(state.next_offset(), end);
     state.resume_after_loss(now);
     assert_eq!(state.noted_silences().count(), 0);
