@@ -274,7 +274,8 @@ fn missed_move(rng: &mut SeededRng, topic: u32, nodes: NodeId) -> Vec<Step> {
     let snapshots = (1..=nodes).map(|id| faults::Fault::Snapshot { target: Target::Node(id) });
     let loss = pick(rng, &[Loss::Nothing, Loss::Unsynced, Loss::Torn]);
     let restart = faults::Fault::CrashMany { first: 1, count: nodes, loss, down: 100 };
-    steps.extend(snapshots.chain([restart]).map(Step::Nodes));
+    // The story does not wait for the clients that write during the power loss.
+    steps.extend(snapshots.chain([faults::Fault::Meanwhile(Box::new(restart))]).map(Step::Nodes));
     steps.extend([Step::Wait(1_500), mend(leader), Step::Wait(2_500), produce(topic)]);
     steps
 }

@@ -6,8 +6,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 use yakt::env::rt;
+use yakt::sync::Mutex;
 
 use super::broker;
+use super::configs::Values;
 use super::disk::{Process, below};
 use super::ledger::{DATA, key};
 use super::plan::{Action, Fault};
@@ -34,6 +36,8 @@ pub(super) struct Crew {
     clients: AtomicU32,
     /// Whether the brokers get no faults, and start only on demand.
     is_reserved: AtomicBool,
+    /// The configs at the time when the nodes were lost.
+    lost_configs: Mutex<Values>,
 }
 
 fn name(topic: u32) -> String {
@@ -41,8 +45,13 @@ fn name(topic: u32) -> String {
 }
 
 impl Crew {
-    pub(super) const fn new(site: Arc<Site>) -> Self {
-        Self { site, clients: AtomicU32::new(0), is_reserved: AtomicBool::new(false) }
+    pub(super) fn new(site: Arc<Site>) -> Self {
+        Self {
+            site,
+            clients: AtomicU32::new(0),
+            is_reserved: AtomicBool::new(false),
+            lost_configs: Mutex::default(),
+        }
     }
 
     fn is_reserved(&self) -> bool {
@@ -185,6 +194,8 @@ impl Dependents for Crew {
 
     fn lose_nodes(&self) {
         self.reserve(true);
+        *self.lost_configs.lock() =
+            self.site.look(|image| Some(image.configs.clone())).unwrap_or_default();
         for id in 1..=BROKERS {
             // A broker that is still starting gives up without its controllers.
             if !self.site.disk(id).lock().process.is_serving {

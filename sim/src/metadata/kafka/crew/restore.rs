@@ -6,6 +6,8 @@ use std::time::Duration;
 use yakt::env::rt;
 
 use super::super::broker;
+use super::super::configs::RETENTION;
+use super::super::ledger::DATA;
 use super::super::site::BROKERS;
 use super::{Crew, RETURN_LIMIT};
 use crate::record::Violation;
@@ -15,8 +17,8 @@ use crate::world::env::SimEnv;
 const OVERLAP: Duration = Duration::from_secs(1);
 
 impl Crew {
-    /// Kills all brokers, and takes their metadata away. Then starts one after the other, those that
-    /// are behind first.
+    /// Kills all brokers, takes their metadata away, and corrects the retentions. Then starts one
+    /// broker after the other, those that are behind first.
     pub(super) async fn follow_manual(&self) -> Result<(), Violation> {
         let site = &self.site;
         rt::sleep::<SimEnv>(OVERLAP).await;
@@ -34,6 +36,12 @@ impl Crew {
                     .map(|it| it.log.clone())
             });
         });
+        let lost = std::mem::take(&mut *self.lost_configs.lock());
+        for ((_, topic, name), value) in lost {
+            if topic.starts_with(DATA) && name == RETENTION {
+                self.configure(Some(topic), name, value).await;
+            }
+        }
         order.sort_by_cached_key(|id| Reverse(self.partitions_behind(*id)));
         for id in &order {
             self.start_and_wait(*id, 0).await?;

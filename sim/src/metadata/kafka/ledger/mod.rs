@@ -171,6 +171,10 @@ impl Ledger {
         let mut places = record.replicas.iter().zip(&record.directories);
         let may_lead =
             loss == Loss::Directory && places.any(|(id, it)| *id == broker && intact.contains(it));
+        yakt::sometimes!(
+            "the last replica in sync loses its directory",
+            loss == Loss::Directory && record.isr == [broker] && record.replicas.len() > 1
+        );
         let new = Damage { loss, offset: self.end, may_lead };
         let known = account.damaged.entry(broker).or_insert(new);
         *known = if known.loss < loss { new } else { Damage { offset: self.end, ..*known } };
@@ -268,6 +272,14 @@ impl Account {
             is_elected && record.isr == [leader] && damage.is_some_and(|it| it.may_lead);
         if (is_unclean && is_allowed) || is_last_member {
             self.excuses.entry(epoch).or_default();
+        }
+        if is_elected {
+            let is_eligible = before.elr.iter().flatten().any(|id| *id == leader);
+            yakt::sometimes!("an eligible leader replica takes over messages", is_eligible);
+            yakt::sometimes!(
+                "a last known leader takes over messages",
+                is_unclean && is_last_resort
+            );
         }
         if leader >= 0 {
             self.leaders.insert(epoch, leader);
