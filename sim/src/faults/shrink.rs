@@ -186,7 +186,7 @@ fn minimal<T: Clone, R: FullTrial>(
 mod tests {
     use std::time::Duration;
 
-    use super::{Fault, Schedule, Trial, shrink, size};
+    use super::*;
     use crate::faults::draw::{Family, Theme};
     use crate::metadata::SYSTEM;
     use crate::record::hosts::NODES;

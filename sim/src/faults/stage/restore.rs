@@ -35,7 +35,7 @@ impl Stage {
         match downloaded.await.ok().flatten().map(Backup::read) {
             Some(Ok(backup)) => *self.backup.lock() = Some(backup),
             Some(Err(error)) => {
-                self.cluster.watch().report(Violation::safety(format!("backups: {error}")))
+                self.cluster.watch().report(Violation::safety(format!("backups: {error}")));
             }
             None => {}
         }

@@ -5,7 +5,8 @@
 //!   KIP-966). So the cluster never adds a replica to the ISR. The exception is a scenario whose
 //!   brokers manage ISRs: there, the partition's leader or an unclean election may add a replica.
 //!   The last member of an ISR stays in the ISR, even if this broker is fenced.
-//! - An ISR never becomes empty, because no replica outside of it may lead.
+//! - An ISR becomes empty only if its last member returns with other directories, and the
+//!   partition has another replica.
 //! - The epoch of a partition increases with every change.
 //! - The leader epoch increases by one if the leader changes or a replica is removed, and only
 //!   then. Followers compare their logs by leader epochs (KIP-101).
@@ -29,6 +30,8 @@ pub struct FailoverCheck {
     leaders_change_isrs: bool,
     index: u64,
     partitions: BTreeMap<Key, Stamped<PartitionRecord>>,
+    /// The directories in the last registration of each broker.
+    directories: BTreeMap<BrokerId, Vec<Uuid>>,
 }
 
 type Checked = Result<(), String>;
@@ -53,6 +56,13 @@ impl FailoverCheck {
         // is nothing to compare.
         let follows = index == self.index + 1;
         self.index = index;
+        let mut emptied = Vec::new();
+        for broker in state.brokers().map(|it| &it.fields) {
+            let before = self.directories.insert(broker.broker_id, broker.log_dirs.clone());
+            if before.is_some_and(|before| before != broker.log_dirs) {
+                emptied.push(broker.broker_id);
+            }
+        }
         for partition in state.partitions() {
             let key = (partition.fields.topic, partition.fields.partition_id);
             let before = self.partitions.get(&key);
@@ -65,7 +75,11 @@ impl FailoverCheck {
                 };
                 let is_led = before.fields.leader.is_some();
                 let may_grow = self.leaders_change_isrs && (is_led || partition.fields.recovering);
-                step(&before.fields, &partition.fields, may_grow, is_active)
+                let mut intact = before.fields.clone();
+                if partition.fields.isr.is_empty() && intact.replicas.len() > 1 {
+                    intact.isr.retain(|id| !emptied.contains(id));
+                }
+                step(&intact, &partition.fields, may_grow, is_active)
                     .and_then(|()| check_leadership(&before.fields, &partition.fields, is_active))
                     .map_err(|what| format!("partition {key:?} at index {index}: {what}"))?;
             }

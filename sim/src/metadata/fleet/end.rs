@@ -14,6 +14,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use yakt::api::{ElectLeadersRequest, ElectionType, PartitionName};
+use yakt::client::Client;
 use yakt::env::rt;
 use yakt::metadata::{
     BrokerStatus, ConfigResource, PartitionRecord, RegisterBrokerRecord, State, Uuid,
@@ -29,7 +31,7 @@ use super::{BROKERS, Fleet, Seen};
 use crate::check::judge::machine;
 use crate::record::Violation;
 use crate::record::exchanges::Exchange;
-use crate::record::hosts::host;
+use crate::record::hosts::{host, http};
 use crate::record::request::Answer;
 use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
@@ -98,7 +100,35 @@ pub(super) async fn check_balance(fleet: &Fleet) -> Checked {
 /// Starts all brokers, and waits until every replica is in sync. Returns the partitions.
 async fn recover(fleet: &Fleet) -> Result<Vec<PartitionRecord>, Violation> {
     (1..=BROKERS).for_each(|id| fleet.start(id));
-    fleet.cluster.wait_for(RECOVERY, || look(fleet, |state| recovered(fleet, state))).await
+    fleet
+        .cluster
+        .wait_for(RECOVERY, || {
+            look(fleet, |state| {
+                force_elections(fleet, state);
+                recovered(fleet, state)
+            })
+        })
+        .await
+}
+
+/// Asks for an unclean election in the partitions whose last in-sync replica has lost its disk.
+fn force_elections(fleet: &Fleet, state: &State) {
+    const HOST: &str = "elector";
+    let orphans = state.partitions().map(|it| it.fields).filter(|it| it.isr.is_empty());
+    let partitions: Vec<_> = orphans
+        .map(|it| PartitionName { topic: it.topic, partition_id: it.partition_id })
+        .collect();
+    if partitions.is_empty() || fleet.cluster.world().is_running(HOST) {
+        return;
+    }
+    let keys = partitions.iter().map(|it| (it.topic, it.partition_id.get()));
+    fleet.cluster.watch().with_judge(|judge: &mut FleetJudge| judge.forced.extend(keys));
+    let nodes = (1..=fleet.cluster.size()).map(http);
+    let request = ElectLeadersRequest { election_type: ElectionType::Unclean, partitions };
+    // After an error, the next look asks again.
+    drop(fleet.cluster.world().start(HOST, move |env| async move {
+        Client::new(env, nodes).elect_leaders(&request).await
+    }));
 }
 
 /// The partitions, if every broker is active and every replica is in sync.

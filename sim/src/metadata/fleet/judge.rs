@@ -14,6 +14,7 @@ use super::polls::Versions;
 use super::promise::Promises;
 use super::replay::ReplayCheck;
 use super::tap;
+use super::wire::Key;
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
 use crate::metadata::check::MetadataJudge;
@@ -33,6 +34,8 @@ pub(super) struct FleetJudge {
     pub(super) versions: Versions,
     pub(super) promises: Promises,
     pub(super) departures: Departures,
+    /// The partitions for which the operator has asked for an unclean election.
+    pub(super) forced: BTreeSet<Key>,
 }
 
 impl Default for FleetJudge {
@@ -45,6 +48,7 @@ impl Default for FleetJudge {
             versions: Versions::default(),
             promises: Promises::default(),
             departures: Departures::default(),
+            forced: BTreeSet::new(),
         }
     }
 }
@@ -59,7 +63,7 @@ impl Judge for FleetJudge {
             self.index = index;
             let state = machine::<State>(state);
             self.replay.applied(index, state)?;
-            check_clean(state)?;
+            check_clean(state, &self.forced)?;
             self.topics.applied(state)?;
             self.versions.applied(state);
             self.promises.applied(state);
@@ -97,12 +101,13 @@ impl Judge for FleetJudge {
     }
 }
 
-/// Checks that only scratch topics have unclean leaders. All other topics forbid unclean elections.
-fn check_clean(state: &State) -> Result<(), String> {
+/// Checks that only scratch topics and the `forced` partitions have unclean leaders.
+fn check_clean(state: &State, forced: &BTreeSet<Key>) -> Result<(), String> {
     let mut recovering = state.partitions().filter(|partition| partition.fields.recovering);
     let unclean = recovering.find(|partition| {
         let topic = state.topic(&partition.fields.topic);
         topic.is_some_and(|topic| !is_scratch(topic.fields.name.as_str()))
+            && !forced.contains(&(partition.fields.topic, partition.fields.partition_id.get()))
     });
     unclean.map_or(Ok(()), |partition| {
         Err(format!("elections: {partition:?} has an unclean leader, which its topic forbids"))

@@ -1,7 +1,7 @@
 //! Tracks the promise to producers that acknowledged records are not lost.
 //!
 //! An acknowledged record is in the logs of all ISR members. So it survives as long as one of them
-//! keeps its disk. If all members lose their disks, the next leader has an empty log, and earlier
+//! keeps its disk. If all members lose their disks, the next leader is not in sync, and earlier
 //! records may be lost. The promise then *lapses* for all leader epochs so far, but holds again for
 //! later epochs.
 //!

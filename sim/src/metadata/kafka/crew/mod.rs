@@ -104,14 +104,14 @@ impl Crew {
             }
             Action::Mend { broker } => self.mend(broker, 1),
             Action::Create { topic, replicas, configs } => {
-                self.create(name(topic), replicas, configs).await
+                self.create(name(topic), replicas, configs).await;
             }
             Action::Delete { topic } => self.delete(name(topic)).await,
             Action::Move { topic, partition, replicas } => {
-                self.reassign(name(topic), partition, replicas).await
+                self.reassign(name(topic), partition, replicas).await;
             }
             Action::Configure { topic, name: config, value } => {
-                self.configure(topic.map(name), config, value).await
+                self.configure(topic.map(name), config, value).await;
             }
             // The end of the run asks again, and demands a success.
             Action::RaiseLevels => drop(self.raise_levels().await),
@@ -142,7 +142,7 @@ impl Crew {
             Fault::LosePower => site.with_judges(|it| disk.lose_unsynced(&mut it.ledger)),
             Fault::LoseDirectory => site.with_judges(|it| disk.lose_directories(1, &mut it.ledger)),
             Fault::LoseDisk => {
-                site.with_judges(|it| disk.lose_directories(usize::MAX, &mut it.ledger))
+                site.with_judges(|it| disk.lose_directories(usize::MAX, &mut it.ledger));
             }
             Fault::Stop => disk.process.wants_to_stop = true,
             Fault::Pause => {
@@ -158,7 +158,7 @@ impl Crew {
             Fault::Isolate => disk.process.is_alone = true,
             Fault::FailDirectory => disk.process.failed = disk.directories.get(1).copied(),
             Fault::Cordon => {
-                disk.process.cordoned = disk.directories[below(disk.directories.len())..].to_vec()
+                disk.process.cordoned = disk.directories[below(disk.directories.len())..].to_vec();
             }
         }
     }
