@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Mutex, mpsc};
+use yakt::access::Secret;
 use yakt::env::rt;
 use yakt::http::Node;
 use yakt::kraft::kafka::protocol::batch::Batch;
@@ -46,6 +47,7 @@ fn listener_options() -> KafkaOptions {
         (KafkaOptions::new("127.0.0.1:5012"), Authorizer::default());
     authorizer.super_users.insert("User:ANONYMOUS".to_owned());
     options.authorizer = Some(authorizer);
+    options.token_secret = Some(Secret::new("the key of the tokens".to_owned()));
     options.cluster_id = CLUSTER_ID.parse().ok();
     options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");
     options

@@ -47,10 +47,10 @@ pub(crate) fn command(kind: &str, number: u64, model: &Model) -> Command {
     for record in model.snapshot() {
         match record {
             LogRecord::RegisterBroker(it) | LogRecord::BrokerWithCordons(it) => {
-                draw.brokers.push(it)
+                draw.brokers.push(it);
             }
             LogRecord::Partition(it) | LogRecord::PartitionWithoutElr(it) => {
-                draw.partitions.push(it)
+                draw.partitions.push(it);
             }
             _ => {}
         }
