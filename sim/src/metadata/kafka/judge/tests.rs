@@ -39,6 +39,8 @@ impl History {
     fn new() -> Self {
         let voter = json!({ "node": 1, "id": 3001, "listenerName": "C", "host": "h", "port": "1" });
         let mut history = Self::default();
+        // No log has a command at index 0.
+        history.commit(&Proposed::Tick);
         history.given(KafkaChange::Found {
             cluster_id: "id".into(),
             level: Some(33),
