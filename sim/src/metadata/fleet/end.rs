@@ -111,10 +111,10 @@ async fn recover(fleet: &Fleet) -> Result<Vec<PartitionRecord>, Violation> {
         .await
 }
 
-/// Asks for an unclean election in the partitions whose last in-sync replica has lost its disk.
+/// Asks for an unclean election in one partition whose last in-sync replica has lost its disk.
 fn force_elections(fleet: &Fleet, state: &State) {
     const HOST: &str = "elector";
-    let orphans = state.partitions().map(|it| it.fields).filter(|it| it.isr.is_empty());
+    let orphans = state.partitions().map(|it| it.fields).filter(|it| it.isr.is_empty()).take(1);
     let partitions: Vec<_> = orphans
         .map(|it| PartitionName { topic: it.topic, partition_id: it.partition_id })
         .collect();
