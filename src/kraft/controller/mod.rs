@@ -194,7 +194,9 @@ async fn ask<E: Env>(
 }
 
 /// The controller of one node. It works while the node leads.
-pub struct Controller<E: Env> {
+pub struct Controller<E: Env>(Parts<E>);
+
+struct Parts<E: Env> {
     memory: Mutex<Memory<rt::Instant<E>>>,
     /// Held alone to note silences, and shared to clear one. Otherwise a note could enter the log
     /// after the command that should clear it.
@@ -210,7 +212,7 @@ struct Memory<I> {
 impl<E: Env> Default for Controller<E> {
     fn default() -> Self {
         let memory = Mutex::new(Memory { term: 0, sessions: Sessions::default() });
-        Self { memory, noting: AssertUnwindSafe::default() }
+        Self(Parts { memory, noting: AssertUnwindSafe::default() })
     }
 }
 
@@ -265,7 +267,7 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
 impl<E: Env> Controller<E> {
     /// Calls `work` with the sessions of `term`.
     fn sessions<T>(&self, term: Term, work: impl FnOnce(&mut Sessions<rt::Instant<E>>) -> T) -> T {
-        let mut memory = self.memory.lock();
+        let mut memory = self.0.memory.lock();
         if term < memory.term {
             // A late request of an earlier term must not replace the current sessions.
             return work(&mut Sessions::default());

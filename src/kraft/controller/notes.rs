@@ -25,7 +25,7 @@ impl<E: Env> Controller<E> {
     pub(super) async fn keep_notes(&self, node: &Node<E, State>, term: Term) {
         loop {
             rt::sleep::<E>(SEARCH_INTERVAL).await;
-            let _turn = self.noting.write().await;
+            let _turn = self.0.noting.write().await;
             let image = node.image().filter(|image| image.state.keeps_leader_notes());
             let notes = image.map(|image| {
                 self.sessions(term, |all| {
@@ -46,7 +46,7 @@ impl<E: Env> Controller<E> {
         term: Term,
         broker: Incarnation,
     ) -> bool {
-        let _turn = self.noting.read().await;
+        let _turn = self.0.noting.read().await;
         let is_cleared = propose(node, term, &[(broker, Duration::ZERO)]).await;
         sometimes!("a heartbeat ends a noted silence", is_cleared);
         if is_cleared {
