@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::{self, Proposed};
 use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::machine::Outcome;
-use yakt::metadata::{Audience, Batch, RecordOffset, SnapshotKind, State};
+use yakt::metadata::{Audience, Batch, Change, RecordOffset, SnapshotKind, State};
 use yakt::raft::{LogEntry, Payload, Reply};
 
 pub(super) use self::beliefs::Belief;
@@ -28,7 +28,7 @@ pub(super) use self::intent::is_meant;
 pub(super) use self::writes::{asks_for, placement_by_proposer};
 use super::Metadata;
 use super::model::kafka::records::same_records;
-use super::model::{Answer, Command, Model, Placed, placed};
+use super::model::{Answer, Command, Model, Placed, change_in, placed};
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
 use crate::record::Blame;
@@ -175,6 +175,13 @@ impl Oracle {
     /// Compares the nodes' `output` and `state` with the model after its last command.
     fn compare(&mut self, output: &Answer, state: &Metadata) -> Checked {
         let (Some(last), model) = (self.log.last_mut(), &self.model) else { return Ok(()) };
+        // An election answers with its first record, and the model does not know their order.
+        if let (Some(Change::ElectLeaders(_)), Ok(Some(record))) =
+            (change_in(&last.command.content), output)
+            && last.records.contains(record)
+        {
+            last.answer.clone_from(output);
+        }
         let is_unread = matches!(
             (&last.command.content, &last.answer, output),
             (Proposed::Kafka(_), Ok(None), Ok(_))

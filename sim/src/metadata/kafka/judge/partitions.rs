@@ -222,6 +222,11 @@ impl Write for ElectLeadersRequest {
         by_name(outcome)
     }
 
+    /// An election in all topics lists each of them, even one without results.
+    fn hides_refusal(&self, answer: &Self::Response, version: i16) -> bool {
+        version == 0 && self.topics.is_none() && answer.topics.is_empty()
+    }
+
     fn omitted(&self) -> Option<i16> {
         self.topics.is_none().then_some(error::ELECTION_NOT_NEEDED)
     }

@@ -58,6 +58,11 @@ pub(super) trait Write: Request<Response: Debug> + Debug {
         None
     }
 
+    /// Whether `answer` may be a refusal for whose error this `version` has no field.
+    fn hides_refusal(&self, _answer: &Self::Response, _version: i16) -> bool {
+        false
+    }
+
     /// Judges the other fields of the successful item at `place`. The model is `after` its command.
     fn shows(
         &self,
@@ -171,7 +176,8 @@ pub(super) fn judge<R: Write>(
             .check_item(place, key, *code)
             .map_err(|what| format!("the item {key:?} has the error {code}, but {what}"))?;
     }
-    let has_failed = errors.iter().any(|(key, code)| key.is_empty() && *code != error::NONE);
+    let has_failed = request.hides_refusal(answer, case.version)
+        || errors.iter().any(|(key, code)| key.is_empty() && *code != error::NONE);
     ensure(
         case.is_open || has_failed || hearing.is_complete(&errors),
         "it lacks an item, or repeats one",
