@@ -4,8 +4,8 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use yakt::kraft::kafka::protocol::admin::{
-    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, EditedResource, Growth,
-    IncrementalAlterConfigsRequest, NewTopic,
+    ConfigEdit, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, EditedResource,
+    Growth, IncrementalAlterConfigsRequest, NewTopic,
 };
 use yakt::kraft::kafka::protocol::quorum::EnvelopeRequest;
 use yakt::kraft::kafka::protocol::records::TokenRecord;
@@ -44,6 +44,9 @@ const HOSTS: [&str; 9] = [
 
 /// The periods of tokens in milliseconds. Some end during a run.
 const PERIODS: [i64; 6] = [-1, 0, 1, 3_000, 100_000_000, i64::MAX];
+
+/// A `controller_mutation_rate` that saves up less than one partition.
+const TINY_RATE: f64 = 0.0625;
 
 impl Draw {
     pub(super) fn user(&mut self) -> &'static str {
@@ -121,6 +124,44 @@ impl Draw {
             .iter()
             .map(|it| encode_request(&self.envelope(it), 0, 0))
             .collect()
+    }
+
+    /// An operator forbids deletions or sets a tiny quota, changes topics, and lifts the restriction.
+    pub(super) fn restricted(&mut self) -> Vec<Vec<u8>> {
+        let forbids = self.one_in(2);
+        let restriction = |removes: bool| {
+            if forbids {
+                let (name, value) = ("delete.topic.enable".to_owned(), Some("false".to_owned()));
+                let configs = vec![ConfigEdit { name, operation: removes.into(), value }];
+                let resources =
+                    vec![EditedResource { kind: resource::BROKER, name: String::new(), configs }];
+                return encode_request(
+                    &IncrementalAlterConfigsRequest { resources, validate_only: false },
+                    1,
+                    0,
+                );
+            }
+            let (name, value_bits) =
+                ("controller_mutation_rate".to_owned(), TINY_RATE.to_bits().cast_signed());
+            let entity =
+                vec![EntityPart { kind: "user".to_owned(), name: Some("root".to_owned()) }];
+            let entries = vec![QuotaEntry {
+                entity,
+                changes: vec![QuotaChange { name, value_bits, removes }],
+            }];
+            encode_request(&AlterClientQuotasRequest { entries, validate_only: false }, 1, 0)
+        };
+        let (deletion, growth, creation) =
+            (self.delete_topics(), self.create_partitions(), self.create_topics());
+        let frames = [
+            restriction(false),
+            self.frame(&growth),
+            self.frame(&deletion),
+            self.frame(&creation),
+            restriction(true),
+        ];
+        self.suited = Some("root".to_owned());
+        frames.iter().map(|it| encode_request(&self.envelope(it), 0, 0)).collect()
     }
 
     fn binding(&mut self) -> AclBinding {
@@ -220,7 +261,7 @@ impl Draw {
         let change = |draw: &mut Self| {
             let name =
                 draw.among(names, &["consumer_byte_rate", "connection_creation_rate", "speed"]);
-            let low = if is_personal && name.starts_with("controller") { 0.0625 } else { 2.0 };
+            let low = if is_personal && name.starts_with("controller") { TINY_RATE } else { 2.0 };
             let value: f64 = draw.among(&[low, 1_000.0], &[0.0, -1.0, 1.5, 3e9]);
             QuotaChange {
                 name: name.to_owned(),

@@ -48,6 +48,7 @@ const OF_OPERATORS: &[(&str, u32)] = &[
     ("DescribeConfigs", 1), ("UpdateFeatures", 2), ("CreateAcls", 5), ("AlterClientQuotas", 1),
     ("AlterUserScramCredentials", 1), ("CreateDelegationToken", 1), ("RenewDelegationToken", 1),
     ("ExpireDelegationToken", 1), ("trespass", 5), ("sign-in", 1), ("http", 8), ("watch", 1),
+    ("ApiVersions", 1), ("ControllerRegistration", 1), ("UnregisterController", 1), ("restricted", 2),
 ];
 
 /// The kinds of the client that plays the puppets.
@@ -55,6 +56,7 @@ const OF_OPERATORS: &[(&str, u32)] = &[
 const OF_PUPPETS: &[(&str, u32)] = &[
     ("revive", 12), ("restart", 2), ("BrokerHeartbeat", 4), ("AlterPartition", 7),
     ("AssignReplicasToDirs", 3), ("ElectLeaders", 1), ("AlterPartitionReassignments", 2),
+    ("BrokerRegistration", 3),
 ];
 
 /// The operations in the schedules of release 0.3.0, and their kinds.
@@ -138,6 +140,20 @@ impl Tool {
                 for frame in draw.trespass() {
                     self.link.send(addr, &frame).await;
                 }
+            }
+            "restricted" => {
+                for frame in draw.restricted() {
+                    self.link.send(addr, &frame).await;
+                }
+            }
+            "ApiVersions" if draw.one_in(5) => {
+                let newer = quorum::ApiVersionsRequest::API.versions.end() + 1;
+                self.send(
+                    addr,
+                    &encode_request(&quorum::ApiVersionsRequest::default(), newer, 0),
+                    draw,
+                )
+                .await;
             }
             "FetchSnapshot" => {
                 let offered = self.link.call(addr, &draw.first_fetch()).await;
