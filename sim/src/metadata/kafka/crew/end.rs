@@ -4,6 +4,7 @@
 //! 2. After an upgrade, the cluster rises to the levels of the newest release.
 //! 3. Every partition with messages gets all replicas in sync, and acknowledges another message.
 //! 4. Every replica has all messages that must survive.
+//! 5. Without brokers, the log gets a no-op. One run in four waits for it.
 
 use std::time::Duration;
 
@@ -32,6 +33,9 @@ impl Crew {
         }
         self.reserve(true);
         (1..=BROKERS).for_each(|id| self.kill(id));
+        if !cluster.is_unrecoverable() && cluster.world().draw().is_multiple_of(4) {
+            cluster.wait_for(RETURN_LIMIT, || self.site.judged(|judge| judge.check_idle())).await?;
+        }
         Ok(())
     }
 

@@ -21,8 +21,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use yakt::kraft::kafka::inspect::Proposed;
 use yakt::machine::Inspect;
-use yakt::metadata::State;
+use yakt::metadata::{KafkaChange, State};
 use yakt::raft::{LogEntry, NodeId, Reply};
 
 use self::case::{Call, Case, Memory, Step};
@@ -130,6 +131,15 @@ impl KafkaJudge {
             );
             self.contradiction.get_or_insert(what);
         }
+    }
+
+    /// Checks that the last record is a no-op, if the active version writes them.
+    pub(super) fn check_idle(&self) -> Result<(), String> {
+        let last = self.steps.last().filter(|step| step.model.is_guarded());
+        case::ensure(
+            last.is_none_or(|step| step.content == Proposed::Kafka(KafkaChange::Idle)),
+            "a silent log gets no no-op",
+        )
     }
 
     /// The newest epoch whose leader an answer has named.
