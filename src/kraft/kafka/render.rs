@@ -17,7 +17,7 @@ use crate::kraft::metadata::{
     Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, DelegationToken,
     Entry, FeatureName, FeatureRange, KRAFT_VERSION, KafkaController, Listener, PartitionEntry,
     Record, RegisterBrokerRecord, ResourceName, ResourceType, ScramMechanism, SecurityRecord,
-    State, level,
+    State,
 };
 
 /// A feature's level for Kafka.
@@ -119,11 +119,8 @@ pub(super) fn record(state: &State, record: Entry) -> LogRecord {
 
 fn partition(state: &State, entry: &PartitionEntry) -> LogRecord {
     let (row, lists) = (&entry.row, entry.row.lists());
-    let versioned = if state.has_level(level::ELR) {
-        LogRecord::Partition
-    } else {
-        LogRecord::PartitionWithoutElr
-    };
+    let versioned =
+        if entry.has_elr_fields { LogRecord::Partition } else { LogRecord::PartitionWithoutElr };
     versioned(records::PartitionRecord {
         index: int(row.partition_id()),
         topic: entry.topic.fields.uuid,

@@ -101,6 +101,11 @@ impl Pair {
         if !self.is_followed() {
             let first = self.model.records - self.model.fetched.len() as u64;
             let fetched = inspect::records(&self.state, first).unwrap();
+            let [old, new] = [&before, &self.state].map(|it| inspect::records(it, first - 1));
+            assert!(
+                old.zip(new).is_none_or(|(old, new)| new.starts_with(&old)),
+                "a record has changed"
+            );
             if let Err(what) = same_records(&fetched, &self.model.fetched) {
                 panic!("{what}\nafter {command:?}");
             }

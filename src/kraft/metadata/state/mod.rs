@@ -259,7 +259,8 @@ impl State {
     pub(super) fn partition_entry(&self, row: Row) -> Entry {
         let (topic, leader) = (self.topics[row.topic()].clone(), self.leader_of(&row).cloned());
         let moved = self.kafka().and_then(|kafka| kafka.directories.moved(&row));
-        Entry::Partition(PartitionEntry { row, topic, leader, moved })
+        let has_elr_fields = self.kafka.is_some() && self.has_level(super::level::ELR);
+        Entry::Partition(PartitionEntry { row, topic, leader, moved, has_elr_fields })
     }
 
     /// The entry of a registered broker, which keeps its cordoned directories while it is live.

@@ -36,6 +36,8 @@ impl Case<'_> {
     fn check_epoch(&mut self, code: i16, epoch: i32, leader: &Leader) -> Checked {
         let is_right = match (epoch.cmp(&leader.epoch), code) {
             (Ordering::Equal, error::NONE) => leader.id == self.node,
+            // A starting node repeats the epoch of the request, but names no negative one.
+            (Ordering::Less, error::NOT_LEADER_OR_FOLLOWER) => (leader.id, leader.epoch) == (-1, 0),
             (Ordering::Equal, error::NOT_LEADER_OR_FOLLOWER)
             | (Ordering::Less, error::FENCED_LEADER_EPOCH)
             | (Ordering::Greater, error::UNKNOWN_LEADER_EPOCH) => true,
