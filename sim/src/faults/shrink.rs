@@ -228,10 +228,10 @@ mod tests {
         let mut trial = PauseAndRead { runs: 0 };
         let failing = (0..1_000)
             .map(|seed| theme.draw(SYSTEM, seed))
-            .find(|schedule| trial.fails(schedule))
+            .find(|schedule| Trial::fails(&mut trial, schedule))
             .unwrap();
         let smallest = shrink(&failing, &mut trial);
-        assert!(trial.fails(&smallest));
+        assert!(Trial::fails(&mut trial, &smallest));
         let (faults, operations, duration) = size(&smallest);
         assert_eq!((faults, operations), (1, 1));
         assert!(duration <= 100, "{duration}");
@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn backups_restores_and_upgrades_lose_the_steps_that_a_failure_does_not_need() {
         for (name, words) in [("kafka", &["backup", "restore"][..]), ("upgrade", &["activate"])] {
-            let scenario = crate::play::find(crate::metadata::SYSTEM, name).unwrap();
+            let scenario = crate::play::find(SYSTEM, name).unwrap();
             let mut drawn = (0..100).filter_map(|seed| scenario.draw_full(seed));
             let failing = drawn.find(|it| Words(words).fails(it)).unwrap();
             assert_eq!(size_full(&shrink_full(&failing, &mut Words(words))).0, words.len());
