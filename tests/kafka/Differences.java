@@ -1,9 +1,12 @@
 import java.util.HashSet;
+import java.util.List;
 import java.util.Optional;
 import java.util.Set;
 import java.util.stream.IntStream;
 import org.apache.kafka.common.DirectoryId;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.Uuid;
+import org.apache.kafka.common.message.BrokerHeartbeatRequestData;
 import org.apache.kafka.common.message.BrokerRegistrationRequestData;
 import org.apache.kafka.common.message.UnregisterBrokerRequestData;
 import org.apache.kafka.common.protocol.ApiMessage;
@@ -22,14 +25,20 @@ class Differences {
   /** The brokers that left an ELR by a change of the minimum. */
   private final Set<Integer> cleared = new HashSet<>();
 
+  /** The directories of the partitions that were deleted with an empty ISR. */
+  private final Set<Uuid> orphaned = new HashSet<>();
+
   private MetadataImage before = MetadataImage.EMPTY;
   private MetadataImage after = MetadataImage.EMPTY;
 
   /**
    * Kafka 4.4.0 keeps a cleared ELR in an index. If that topic is deleted, the controller fails
-   * when the broker leaves or returns.
+   * when the broker leaves or returns. It fails likewise when an orphaned directory goes offline.
    */
   boolean breaksKafka(ApiMessage request) {
+    if (request instanceof BrokerHeartbeatRequestData it) {
+      return it.offlineLogDirs().stream().anyMatch(orphaned::contains);
+    }
     if (request instanceof BrokerRegistrationRequestData it) {
       return cleared.contains(it.brokerId()) && after.cluster().broker(it.brokerId()) == null;
     }
@@ -51,6 +60,13 @@ class Differences {
                         Replicas.toList(before.topics().getPartition(topic.id(), index).elr));
                   }
                 });
+      }
+    }
+    for (var topic : before.topics().topicsById().values()) {
+      for (var was : topic.partitions().values()) {
+        if (was.isr.length == 0 && after.topics().getTopic(topic.id()) == null) {
+          orphaned.addAll(List.of(was.directories));
+        }
       }
     }
     for (var broker : before.cluster().brokers().values()) {

@@ -79,11 +79,13 @@ public class Oracle {
         }
       }
       // After an intended difference, both continue without that topic.
-      for (var controller : topics.isEmpty() ? List.<Controller>of() : both) {
-        controller.call(
-            new DeleteTopicsRequestData().setTimeoutMs(60_000).setTopicNames(List.copyOf(topics)),
-            5);
-        controller.follow();
+      if (!topics.isEmpty()) {
+        var deletion = new DeleteTopicsRequestData().setTopicNames(List.copyOf(topics));
+        for (var controller : both) {
+          controller.call(deletion.setTimeoutMs(60_000), 5);
+          controller.follow();
+        }
+        differences.advance(deletion, both.get(0).image);
       }
     }
     for (var broker : List.of(late, new Controller(Integer.parseInt(args[1])))) {
