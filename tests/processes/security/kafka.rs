@@ -8,7 +8,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::TokioEnv;
 use yakt::kraft::kafka::protocol::security::{self, acl};
 use yakt::kraft::kafka::protocol::{
-    APIS, Request, admin, brokers, decode_response, encode_request, quorum, resource,
+    APIS, Request, admin, brokers, controllers, decode_response, encode_request, quorum, resource,
+    tokens,
 };
 use yakt::transport::Transport;
 
@@ -58,8 +59,9 @@ fn send(cluster: &Cluster, transport: &Transport, call: &Call) -> (Outcome, Stri
     let Ok(answer) = block_on(exchange).map(|answer| (call.print)(&answer)) else {
         return (Outcome::Closed, String::new());
     };
-    let is_forbidden =
-        ["error: 29", "error: 30", "error: 31"].iter().any(|error| answer.contains(error));
+    let is_forbidden = ["error: 29", "error: 30", "error: 31", "error: 65"]
+        .iter()
+        .any(|error| answer.contains(error));
     (if is_forbidden { Outcome::Forbidden } else { Outcome::Served }, answer)
 }
 
@@ -180,12 +182,33 @@ fn calls() -> Vec<(Call, i8)> {
     ]
 }
 
+/// Like [`calls`]. `ANY` stands for a caller that is known, and needs no ACL.
+fn calls_of_controllers_and_tokens() -> [(Call, i8); 7] {
+    let (owner_kind, owner_name) = (Some("User".to_owned()), Some("other".to_owned()));
+    [
+        (call(&controllers::ControllerRegistrationRequest::default()), acl::CLUSTER_ACTION),
+        (call(&controllers::UnregisterControllerRequest::default()), acl::ALTER),
+        (call(&controllers::AddRaftVoterRequest::default()), acl::ALTER),
+        (call(&controllers::RemoveRaftVoterRequest::default()), acl::ALTER),
+        (
+            call(&tokens::CreateDelegationTokenRequest {
+                owner_kind,
+                owner_name,
+                ..Default::default()
+            }),
+            acl::CREATE_TOKENS,
+        ),
+        (call(&tokens::RenewDelegationTokenRequest::default()), acl::ANY),
+        (call(&tokens::ExpireDelegationTokenRequest::default()), acl::ANY),
+    ]
+}
+
 #[test]
 fn every_request_needs_its_acl() {
     let cluster = single(&words(
         "--kafka-authorizer --kafka-super-users=User:root --kafka-ssl-principal-mapping-rules=RULE:^CN=([^,]+),.*$/$1/",
     ));
-    let calls = calls();
+    let calls: Vec<_> = calls().into_iter().chain(calls_of_controllers_and_tokens()).collect();
     assert_eq!(
         calls.iter().map(|(call, _)| call.key).collect::<BTreeSet<_>>(),
         APIS.iter().map(|api| api.key).collect()
@@ -226,7 +249,8 @@ fn every_request_needs_its_acl() {
             call.key
         );
         for (name, operations) in &users {
-            let is_allowed = *need == 0 || operations.as_ref().is_none_or(|it| it.contains(need));
+            let is_allowed =
+                *need <= acl::ANY || operations.as_ref().is_none_or(|it| it.contains(need));
             let (outcome, answer) = send(&cluster, &transport(&cluster, Some(name)), call);
             assert_eq!(
                 outcome,
