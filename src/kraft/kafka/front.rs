@@ -9,9 +9,9 @@ use tokio::sync::Semaphore;
 
 use super::KafkaOptions;
 use super::archive::Archive;
+use super::buckets::Buckets;
 use super::fault::Fault;
 use super::leadership::Leadership;
-use super::mutations::Buckets;
 use super::observers::Observers;
 use super::snapshots::Snapshots;
 use super::strays::Strays;

@@ -14,7 +14,7 @@
 //! | `session`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
 //! | `chores` | no-ops, and the removal of expired tokens |
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
-//! | `front`, `leadership`, `mutations`, `observers`, `snapshots` | the state that all connections share |
+//! | `front`, `leadership`, `buckets`, `mutations`, `observers`, `snapshots` | the state that all connections share |
 //! | `archive` | the records on the disk |
 //! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
@@ -36,6 +36,7 @@ mod acls;
 mod archive;
 mod authorizer;
 mod brokers;
+mod buckets;
 mod chores;
 mod clients;
 mod configs;

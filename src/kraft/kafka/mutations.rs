@@ -4,11 +4,11 @@
 //! Each client has a token bucket. An item is admitted unless the bucket is in debt, however large
 //! the item is. As in Kafka, the buckets are in the leader's memory, and begin full.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::buckets::{Buckets, Owner};
 use super::fault::Fault;
 use super::protocol::code;
 use super::session::Call;
@@ -20,12 +20,6 @@ const QUOTA: &str = "controller_mutation_rate";
 
 /// Largest number of buckets. Beyond it, the one that was unused for the longest time is dropped.
 const BUCKETS_MAX: usize = 10_000;
-
-/// The hashes of the user and the client id that share a bucket. Each may have 32 KiB.
-type Owner = [Option<u128>; 2];
-
-/// The tokens of each owner, and the time of their last change.
-pub(super) type Buckets<E> = Mutex<BTreeMap<Owner, (f64, rt::Instant<E>)>>;
 
 #[derive(Clone, Copy)]
 struct Quota {

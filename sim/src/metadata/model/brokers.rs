@@ -6,8 +6,7 @@ use yakt::metadata::{
     Uuid,
 };
 
-use super::kafka::records::NO_OP;
-use super::{Answer, Model, envelope};
+use super::{Answer, Model, NO_OP, envelope};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Broker {

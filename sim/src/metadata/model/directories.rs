@@ -2,8 +2,8 @@
 
 use yakt::metadata::{Incarnation, ReplicaDirectory, Session, Uuid};
 
+use super::ballot::Ballot;
 use super::brokers::Broker;
-use super::elections::Ballot;
 use super::partitions::Partition;
 use super::{Answer, Model};
 

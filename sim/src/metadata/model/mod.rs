@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::kraft::kafka::protocol::records::LogRecord;
+use yakt::kraft::kafka::protocol::records::{LogRecord, NoOpRecord};
 use yakt::machine::{IdempotencyKey, Timestamp};
 use yakt::metadata::{BrokerRef, Change, KafkaChange, Uuid};
 
@@ -21,6 +21,7 @@ use self::partitions::Partition;
 pub(crate) use self::placement::{Placed, placed};
 use self::settings::Config;
 
+mod ballot;
 mod brokers;
 mod diff;
 mod directories;
@@ -47,6 +48,18 @@ const KAFKA_CONFIGS_SINCE: u32 = 2;
 
 /// The first version of the machine with the rules of Kafka 4.4, and those for lost directories.
 const GUARDED_SINCE: u32 = 3;
+
+pub(crate) const NO_OP: LogRecord = LogRecord::NoOp(NoOpRecord {});
+
+/// The way by which a change has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Route {
+    Http,
+    /// Kafka's protocol, without a broker in between.
+    Direct,
+    /// A broker has checked the change.
+    Forwarded,
+}
 
 /// A command with all its values.
 #[derive(Clone, Debug)]

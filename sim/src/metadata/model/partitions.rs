@@ -8,7 +8,7 @@ use yakt::metadata::{
     ReassignPartition, Uuid,
 };
 
-use super::elections::Ballot;
+use super::ballot::Ballot;
 use super::{Answer, Model, envelope};
 
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -9,9 +9,7 @@ use yakt::metadata::{
     Incarnation, RegisterProducer, ResourceName, Uuid,
 };
 
-use super::kafka::configs::Route;
-use super::kafka::records::NO_OP;
-use super::{Answer, Model, envelope};
+use super::{Answer, Model, NO_OP, Route, envelope};
 
 const BLOCK: u64 = 1_000;
 

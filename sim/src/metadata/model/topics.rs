@@ -8,9 +8,8 @@ use yakt::metadata::{
     Layout, Uuid,
 };
 
-use super::kafka::configs::Route;
 use super::kafka::records;
-use super::{Answer, Model, Placed, envelope};
+use super::{Answer, Model, Placed, Route, envelope};
 
 pub(super) fn record((uuid, name, stamp): &(Uuid, String, u64)) -> Value {
     envelope("TopicRecord", &json!({"topicUUID": uuid, "name": name}), *stamp)

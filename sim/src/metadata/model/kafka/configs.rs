@@ -5,7 +5,7 @@ use yakt::metadata::{
 };
 
 use super::super::settings::{CLUSTER_WIDE, allows, edited, has_effect, is_in_files, items};
-use super::super::{Answer, Model};
+use super::super::{Answer, Model, Route};
 use super::records::{config, key};
 
 const INVALID: &str = "invalid_config";
@@ -16,16 +16,6 @@ const TIERED: &str = "remote.log.storage.system.enable";
 const CORDONED: &str = "cordoned.log.dirs";
 const LAGS: [&str; 2] = ["min.compaction.lag.ms", "max.compaction.lag.ms"];
 const SIZES: [&str; 2] = ["log.local.retention.bytes", "log.retention.bytes"];
-
-/// The way by which a change has come.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Route {
-    Http,
-    /// Kafka's protocol, without a broker in between.
-    Direct,
-    /// A broker has checked the change.
-    Forwarded,
-}
 
 /// The name and the new value of each changed config.
 type Values = Vec<(String, Option<String>)>;

@@ -14,13 +14,11 @@ use yakt::metadata::{
     ReassignPartition, RecordOffset, RegisteredController, UnregisterBroker, UpdateBroker, Uuid,
 };
 
-use self::configs::Route;
-use self::records::NO_OP;
 use self::security::Security;
 use super::brokers::Broker;
 use super::features::{ELR, Feature, KRAFT, first_level};
 use super::partitions::Partition;
-use super::{Answer, Model, Placed};
+use super::{Answer, Model, NO_OP, Placed, Route};
 
 pub(super) mod configs;
 pub(crate) mod known_configs;

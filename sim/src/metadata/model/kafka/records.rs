@@ -13,13 +13,11 @@ use yakt::metadata::{
     Uuid,
 };
 
-use super::super::Model;
 use super::super::brokers::Broker;
 use super::super::features::{Feature, KRAFT, METADATA};
 use super::super::partitions::Partition;
 use super::super::settings::Config;
-
-pub(crate) const NO_OP: LogRecord = LogRecord::NoOp(wire::NoOpRecord {});
+use super::super::{Model, NO_OP};
 
 /// Kafka's security protocols, by id.
 pub(crate) const PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
