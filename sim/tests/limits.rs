@@ -205,6 +205,22 @@ fn a_clean_stop_leaves_no_outcome_unknown() {
 }
 
 #[test]
+fn a_write_waits_for_the_late_answer_of_a_stopping_leader() {
+    for seed in 1..=8 {
+        let (shelf, answers) = run(seed, false, |world, nodes| async move {
+            // Node 3 hears of the successor before it gets the leader's last answers.
+            assert_eq!(nodes[2].status().leader, Some(1));
+            world.net().set_latency("n3", "n1", SECOND / 12..SECOND / 11);
+            rt::sleep::<SimEnv>(SECOND / 2).await;
+            nodes[0].stop();
+            rt::sleep::<SimEnv>(SECOND).await;
+        });
+        assert_eq!(check(&shelf, &answers), Ok(()), "seed {seed}");
+        assert_eq!(count(&answers, |r| *r == Err(ProposeError::Unknown)), 0, "seed {seed}");
+    }
+}
+
+#[test]
 fn the_checker_finds_a_large_state_and_a_wrong_answer() {
     let (mut shelf, store) = (Shelf::default(), Command::Store { parcel: 1, bytes: QUOTA });
     assert!(check(&shelf, &[(store, Ok(()))]).is_err());

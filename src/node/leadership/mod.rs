@@ -115,7 +115,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             let member = metrics.membership_config.membership().get_node(&leader);
             self.network.control(leader, member.ok_or_else(not_sent)?)
         };
-        let began = rt::now::<E>();
+        let (began, heard) = (rt::now::<E>(), self.heard.of(self.term()));
         let mut deposed = Box::pin(self.leader_is_not(leader));
         match rt::race::<E, _, _>(channel.connect(limit), deposed.as_mut()).await {
             Select2::First(connected) => connected?,
@@ -124,11 +124,17 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
         let left = limit.saturating_sub(rt::now::<E>() - began);
         // A leader that has handed over still answers. A write without a key cannot be repeated, so
-        // it waits for that answer.
-        let is_single = matches!(request, Request::Propose { command: Some(_), key: None });
+        // it always waits for that answer. A write with a key needs it if the next leader refuses
+        // the repetition. It waits unless the leader may have been replaced for its silence.
+        let has_key = match &request {
+            Request::Propose { command: Some(_), key } => Some(key.is_some()),
+            _ => None,
+        };
         let deposed = async {
             deposed.await;
-            if is_single {
+            let timeout = self.setup.options.raft.election_timeout_min;
+            let is_handover = heard.is_some_and(|at| rt::now::<E>() < at + timeout);
+            if has_key.is_some_and(|has_key| is_handover || !has_key) {
                 rt::sleep::<E>(self.stretch(FORMER_LEADER_LIMIT)).await;
             }
         };
