@@ -28,6 +28,9 @@ class Differences {
   /** The directories of the partitions that were deleted with an empty ISR. */
   private final Set<Uuid> orphaned = new HashSet<>();
 
+  /** Whether the last request could change the minimum ISR. */
+  private boolean isSetting;
+
   private MetadataImage before = MetadataImage.EMPTY;
   private MetadataImage after = MetadataImage.EMPTY;
 
@@ -49,7 +52,8 @@ class Differences {
   void advance(ApiMessage request, MetadataImage image) {
     before = after;
     after = image;
-    if (request.getClass().getSimpleName().matches(".*(Configs|Features).*")) {
+    isSetting = request.getClass().getSimpleName().matches(".*(Configs|Features).*");
+    if (isSetting) {
       for (var topic : after.topics().topicsById().values()) {
         topic
             .partitions()
@@ -89,6 +93,13 @@ class Differences {
     }
     if (!after.features().isElrEnabled() && was.elr.length + was.lastKnownElr.length > 0) {
       return Optional.of("eligible replicas remain without the feature");
+    }
+    if (isSetting && is.isr.length == 0 && is.elr.length + is.lastKnownElr.length == 0) {
+      return Optional.of("a new minimum ends the claims to a partition without an ISR");
+    }
+    boolean commitsAlone = find(after, new TopicPartition(name.topic(), 0)).replicas.length == 1;
+    if (commitsAlone && is.elr.length > 0 && Replicas.contains(was.elr, is.leader)) {
+      return Optional.of("replicas stay eligible beside an elected one that reaches the minimum");
     }
     if (was.leader < 0 && was.isr.length == 1 && is.isr.length == 0) {
       return Optional.of("a last member from before the feature leaves the ISR");

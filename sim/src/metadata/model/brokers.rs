@@ -188,7 +188,9 @@ impl Model {
         let amended = Broker { host, port, protocol, rack, session, ..known.clone() };
         if self.is_revised() && amended != *known {
             self.check_session(change)?;
-            if known.status == "FENCED" && self.has_other_disks(known, &amended) {
+            if (known.status == "FENCED" || self.kafka.is_none())
+                && self.has_other_disks(known, &amended)
+            {
                 self.store(amended);
                 self.distrust(known.id, true, true);
             } else {

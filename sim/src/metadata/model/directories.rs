@@ -99,7 +99,7 @@ impl Model {
                 && (it.isr.contains(&id) || it.last_leader == Some(id))
             {
                 self.note_empty(at, it, id);
-            } else if it.elr.contains(&id) && (is_empty || (!is_clean && self.keeps_elr())) {
+            } else if it.elr.contains(&id) && (is_empty || !is_clean) {
                 self.hold(at, it, Ballot::suspecting(id));
             }
         }

@@ -22,6 +22,9 @@ impl Model {
             next.elr.clear();
         }
         self.choose(before, &mut next, ballot);
+        if !next.elr.is_empty() && next.isr.len() >= self.isr_min(next.topic) {
+            next.elr.clear();
+        }
         if next.isr.is_empty() {
             next.isr.extend(ballot.leaving.filter(|id| !keeps_elr || self.is_awaited(*id)));
         }
@@ -43,8 +46,7 @@ impl Model {
         let first = next.replicas.first().filter(|_| ballot.prefers_first);
         let mut order = first.into_iter().chain(&next.leader).chain(&next.replicas).copied();
         let clean = order.find(|id| candidates.contains(id) && may_lead(id));
-        let last =
-            next.last_leader.filter(|id| candidates.is_empty() && self.keeps_elr() && may_lead(id));
+        let last = next.last_leader.filter(|id| candidates.is_empty() && may_lead(id));
         let known = before.isr.iter().chain(&before.elr).chain(&before.last_leader);
         let allows_any = ballot.is_unclean.unwrap_or_else(|| self.allows_any(next.topic, known));
         let any = self
@@ -110,7 +112,7 @@ impl Model {
     pub(super) fn clear_elr(&mut self, topic: Option<Uuid>) {
         for at in 0..self.partitions.len() {
             let it = self.partitions[at].clone();
-            if topic.is_none_or(|topic| topic == it.topic) {
+            if topic.is_none_or(|topic| topic == it.topic) && !it.isr.is_empty() {
                 self.put(at, Partition { elr: vec![], last_leader: None, ..it });
             }
         }

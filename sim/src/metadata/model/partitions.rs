@@ -181,6 +181,9 @@ impl Model {
             return Err("duplicate_partition");
         }
         let replicas = self.ids(&change.replicas, None, "invalid_replicas")?;
+        if replicas.iter().any(|id| self.is_cordoned(*id)) {
+            return Err("invalid_assignment");
+        }
         let is_active = |id: &u32| self.is_active(*id);
         let isr = match &change.isr {
             None => {

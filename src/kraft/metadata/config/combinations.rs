@@ -200,8 +200,24 @@ impl<'a> Proposed<'a> {
             {
                 return Err(format!("{}, or set {total} as well", only_through_broker(changed)));
             }
+            // With tiered storage, the broker's file may have a local retention above the new total.
+            if self.state.is_tiered()
+                && self.may_shorten(total)
+                && owners.iter().all(|owner| self.stored(owner, local).is_none())
+            {
+                return Err(format!("{}, or set {local} as well", only_through_broker(total)));
+            }
         }
         Ok(())
+    }
+
+    /// Whether the command sets the retention `name` to a limit that may be below the present one.
+    fn may_shorten(&self, name: &str) -> bool {
+        let Some(Some(after)) = self.changes.get(name) else { return false };
+        let owners = [self.resource, &ConfigResource::Broker(None)];
+        let before = owners.iter().find_map(|owner| self.state.configs.value(owner, name));
+        let after = number(after.as_str());
+        after >= 0 && !before.is_some_and(|before| (0..=after).contains(&number(before)))
     }
 
     /// A broker without tiered storage ignores all configs of a topic that asks for it.

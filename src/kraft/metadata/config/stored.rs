@@ -15,6 +15,9 @@ use crate::kraft::metadata::{
 };
 use crate::quote::quoted;
 
+/// The most connections that a broker opens to its controller.
+const CONNECTIONS_PER_BROKER: usize = 6;
+
 impl State {
     /// Each harmful value, with its remedy. The texts contain no secret. Costs O(configs).
     pub(crate) fn harmful_configs(&self) -> impl Iterator<Item = String> {
@@ -49,6 +52,13 @@ impl State {
                 let is_size = matches!(name, "segment.bytes" | "segment.index.bytes");
                 let harm = is_size.then(|| self.illegal(ResourceType::Topic, name, value));
                 (harm.flatten()?, format!("topic:{topic}"))
+            }
+            ConfigResource::Broker(Some(id))
+                if name == "max.connections" && self.is_controller(*id) =>
+            {
+                let needed = CONNECTIONS_PER_BROKER * self.brokers().count();
+                value.parse().ok().filter(|max: &usize| *max < needed)?;
+                (format!("may lock out brokers, which open up to {needed}"), format!("broker:{id}"))
             }
             ConfigResource::Broker(id) => {
                 let harm = (self.ignored(resource, name, value))

@@ -127,7 +127,8 @@ impl Decider<'_> {
                 Some(_) => after.has_lost_directory(before) || before.has_lost_directory(after),
                 None => after.has_lost_directory(before),
             };
-        let is_unclean = !is_clean && self.state.keeps_elr();
+        // Eligible replicas may outlast their feature.
+        let is_unclean = !is_clean && self.state.has_kafka_levels();
         (is_unclean || has_other_disks).then(|| {
             let mut slots: Vec<_> =
                 partitions.with_eligible().chain(partitions.in_sync(broker, Slot::MIN)).collect();
@@ -156,7 +157,9 @@ impl Decider<'_> {
         self.check_session(change.broker_id, session)?;
         let next = RegisterBrokerRecord { epoch: before.epoch.next(), ..amended };
         let is_fenced = before.broker_status == BrokerStatus::Fenced;
-        let restart = self.restart(before, &next, true).filter(|_| is_fenced);
+        // Kafka mode knows the directory of each replica, and takes only the lost ones offline.
+        let restart =
+            self.restart(before, &next, true).filter(|_| is_fenced || self.state.kafka.is_none());
         Ok(match restart {
             Some(restart) => {
                 let mut decision = Decision::records(records_of(self.state, next, self.now));

@@ -86,7 +86,7 @@ impl Decider<'_> {
         let keeps_elr = self.state.keeps_elr();
         next.elect(&can_lead);
         if next.leader.is_none() {
-            let is_last_hope = keeps_elr && next.isr.is_empty() && next.elr.is_empty();
+            let is_last_hope = next.isr.is_empty() && next.elr.is_empty();
             let last = next.last_leader.filter(|id| is_last_hope && can_lead(*id));
             let is_allowed = match unclean {
                 Unclean::Never => false,
@@ -97,6 +97,10 @@ impl Decider<'_> {
             if let Some(id) = last.or_else(|| self.fullest(others)) {
                 next.elect_uncleanly(id);
             }
+        }
+        // The minimum may have fallen, so that the elected replica commits alone.
+        if !next.elr.is_empty() && next.isr.len() >= self.minimum(row) {
+            next.elr.clear();
         }
         // Without the feature, the lists last only while they are all that the partition has.
         if !keeps_elr && (!next.isr.is_empty() || !row.lists().isr.is_empty()) {

@@ -13,7 +13,7 @@ const MINIMUM: &str = "min.insync.replicas";
 
 impl Decider<'_> {
     /// The size of the ISR from which a partition commits messages.
-    fn minimum(&self, row: &Row) -> usize {
+    pub(super) fn minimum(&self, row: &Row) -> usize {
         let (state, topic) = (self.state, row.topic());
         let own = ConfigResource::Topic(state.topics[topic].fields.name.clone());
         let owners = [own, ConfigResource::Broker(None)];
@@ -78,8 +78,10 @@ impl Decider<'_> {
         decision
     }
 
+    /// An empty ISR commits nothing under any minimum, so its partition keeps the lists.
     pub(super) fn partition_without_eligible(&self, slot: Slot) -> Option<Row> {
-        let row = self.state.partitions.row(slot);
+        let row =
+            Some(self.state.partitions.row(slot)).filter(|row| !row.lists().isr.is_empty())?;
         self.next_row(
             row,
             &Replicas { elr: Vec::new(), last_leader: None, ..row.lists().to_replicas() },

@@ -25,6 +25,7 @@ impl Decider<'_> {
         }
         let replicas =
             self.distinct(&change.replicas, RejectionCode::InvalidReplicas, "replicas")?;
+        replicas.iter().try_for_each(|id| self.check_cordon(*id))?;
         let isr = match &change.isr {
             Some(isr) => self.given_isr(isr, &replicas)?,
             None => self.first_isr(&replicas),
@@ -43,6 +44,15 @@ impl Decider<'_> {
         };
         let row = self.state.row_of(&Stamped { timestamp: self.now, fields });
         Ok(Decision::record(self.state.partition_entry(row)))
+    }
+
+    /// Refuses a new replica on a broker that has no open directory.
+    pub(super) fn check_cordon(&self, id: BrokerId) -> Result<(), Rejection> {
+        if self.state.is_cordoned(id) {
+            let message = format!("all log directories of broker {id} are cordoned");
+            return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+        }
+        Ok(())
     }
 
     /// The ids of `brokers`, which must be live and distinct.

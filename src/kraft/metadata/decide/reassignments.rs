@@ -109,9 +109,7 @@ impl Decider<'_> {
         for broker in brokers {
             let registered = self.live_broker(broker).map_err(|error| invalid(error.message))?;
             let id = registered.fields.broker_id;
-            if self.state.is_cordoned(id) {
-                return Err(invalid(format!("all log directories of broker {id} are cordoned")));
-            }
+            self.check_cordon(id)?;
             if ids.contains(&id) {
                 return Err(invalid(format!("an assignment contains broker {broker} twice")));
             }

@@ -10,7 +10,7 @@ use crate::kraft::metadata::{
 };
 
 impl Cluster {
-    fn set_levels(&mut self, levels: &[(&str, u16)]) -> Result<(), RejectionCode> {
+    pub(super) fn set_levels(&mut self, levels: &[(&str, u16)]) -> Result<(), RejectionCode> {
         let updates = levels.iter().map(|&(name, level)| UpdateFeature {
             name: name.parse().unwrap(),
             level,

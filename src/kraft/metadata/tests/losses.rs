@@ -46,7 +46,7 @@ impl Cluster {
         }
     }
 
-    fn enrol(&mut self, broker: u32, start: Start) {
+    fn enrolment(&self, broker: u32, start: Start) -> RegisterBroker {
         let any = FeatureRange::new(0, 33).unwrap();
         let features = self.state.known_features().iter().map(|it| (it.name.parse().unwrap(), any));
         let replaces = self.state.broker(&id(broker).into()).map(|last| last.fields.broker_epoch);
@@ -57,11 +57,13 @@ impl Cluster {
             features: features.collect(),
             replaces,
         };
-        let broker = RegisterBroker {
-            session: Some(session),
-            ..registration(broker, (self.clock + 1).into())
-        };
-        let previous_epoch = replaces.filter(|_| start == Start::Clean);
+        RegisterBroker { session: Some(session), ..registration(broker, (self.clock + 1).into()) }
+    }
+
+    fn enrol(&mut self, broker: u32, start: Start) {
+        let broker = self.enrolment(broker, start);
+        let previous_epoch =
+            broker.session.as_ref().unwrap().replaces.filter(|_| start == Start::Clean);
         match self.state.kafka() {
             Some(_) => self.extend(&KafkaChange::Register { broker, previous_epoch }).unwrap(),
             None => self.run(Change::RegisterBroker(broker)).unwrap(),
@@ -131,6 +133,45 @@ fn the_elr_outlasts_isr_changes_below_the_minimum_but_no_other_minimum() {
     assert_eq!(cluster.claims(), "[1] [2, 3] []");
     cluster.set_config("min.insync.replicas", "1");
     assert_eq!(cluster.claims(), "[1] [] []");
+}
+
+#[test]
+fn a_partition_without_an_isr_keeps_its_candidates_under_another_minimum() {
+    for (minimum, claims) in [("1", "[2] [] []"), ("3", "[2] [1] []")] {
+        let mut cluster = Cluster::founded(33, &[3, 1, 2]);
+        cluster.stop(&[3, 2, 1]);
+        cluster.set_config("min.insync.replicas", minimum);
+        cluster.start(3, Start::Clean);
+        assert_eq!(cluster.claims(), "[] [1, 2] [1]");
+        cluster.start(2, Start::Clean);
+        assert_eq!(cluster.claims(), claims);
+    }
+}
+
+#[test]
+fn a_crash_ends_an_eligibility_that_has_outlasted_its_feature() {
+    for start in [Start::Clean, Start::Unclean] {
+        let mut cluster = Cluster::founded(33, &[1, 2]);
+        cluster.stop(&[2, 1]);
+        cluster.set_levels(&[("eligible.leader.replicas.version", 0)]).unwrap();
+        cluster.start(2, Start::Unclean);
+        assert_eq!(cluster.claims(), "[] [1] [1]");
+        cluster.start(1, start);
+        assert_eq!(cluster.leader(), Some(1));
+    }
+}
+
+#[test]
+fn an_active_broker_that_names_a_new_disk_over_http_loses_the_lead_from_version_3() {
+    for (version, leader) in [(2, 1), (3, 2)] {
+        let mut cluster = Cluster::default().at_version(version);
+        (1..=2).for_each(|broker| cluster.start(broker, Start::Unclean));
+        cluster.topic("t", &[&[1, 2]]);
+        let uuid = cluster.state.broker(&id(1).into()).unwrap().fields.uuid;
+        let again = RegisterBroker { uuid, ..cluster.enrolment(1, Start::NewDisk) };
+        cluster.run(Change::RegisterBroker(again)).unwrap();
+        assert_eq!(cluster.leader(), Some(leader));
+    }
 }
 
 #[test]

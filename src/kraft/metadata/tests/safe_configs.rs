@@ -115,6 +115,27 @@ fn values_that_only_a_broker_can_check_need_a_broker() {
 }
 
 #[test]
+fn a_shorter_total_retention_of_tiered_brokers_needs_their_local_one() {
+    for route in DIRECT {
+        let mut cluster = cluster(Some(25));
+        cluster.send(
+            route,
+            &[
+                "all log.retention.ms=500",
+                "all remote.log.storage.system.enable=true",
+                "!all log.retention.bytes=1000",
+                "!1 log.retention.ms=499",
+                "all log.retention.ms=501",
+                "all log.retention.ms=-1",
+                "!all log.retention.ms=502",
+                "all log.retention.ms=5;log.local.retention.ms=-2",
+            ],
+        );
+        cluster.send("forward", &["all log.retention.bytes=1000"]);
+    }
+}
+
+#[test]
 fn a_deletion_that_a_running_broker_may_refuse_waits_until_it_stops() {
     for route in DIRECT {
         let mut cluster = cluster(Some(25));

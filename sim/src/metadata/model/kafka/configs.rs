@@ -244,13 +244,21 @@ impl Model {
         let is_on =
             |model: &Self, resource: &ConfigResource, name| model.text(resource, name) == "true";
         let ends = |name| is_on(self, resource, name) && !is_on(after, resource, name);
-        // A broker compares a local retention with the total one in its own file.
+        // A broker compares the local and the total retention. Its own file may have one of them.
+        let is_in_file =
+            |name| [resource, &DEFAULTS].iter().all(|it| after.value(it, name).is_none());
+        let total = |model: &Self| model.text(resource, SIZES[1]).parse().unwrap_or(u64::MAX);
+        let may_exceed = SIZES.iter().any(|name| written(name).is_some())
+            && after.text(resource, SIZES[0]) != "-2"
+            && is_in_file(SIZES[1]);
+        let may_undercut = is_on(self, &DEFAULTS, TIERED)
+            && written(&SIZES[1]).is_some_and(|it| it.1.is_some())
+            && total(after) < total(self)
+            && is_in_file(SIZES[0]);
         let is_unsure = self.is_guarded()
             && route != Route::Forwarded
             && !self.brokers.is_empty()
-            && SIZES.iter().any(|name| written(name).is_some())
-            && after.text(resource, SIZES[0]) != "-2"
-            && [resource, &DEFAULTS].iter().all(|it| after.value(it, SIZES[1]).is_none());
+            && (may_exceed || may_undercut);
         !(is_harmed(resource)
             || heirs.any(is_harmed)
             || is_unsure
