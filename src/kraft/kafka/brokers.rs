@@ -159,9 +159,18 @@ impl<E: Env> Front<E> {
             Err(fault) => {
                 if fault.code == code::STALE_BROKER_EPOCH {
                     let id = request.broker_id;
-                    let text = format_args!(
-                        "broker {id} runs, but its registration has ended; restart it"
-                    );
+                    let first = self
+                        .service
+                        .node()
+                        .image()
+                        .and_then(|view| Some(view.state.kafka()?.first_offset()));
+                    let remedy = if offset(request.broker_epoch) < first {
+                        "follow docs/kafka/restore.md"
+                    } else {
+                        "restart it"
+                    };
+                    let text =
+                        format_args!("broker {id} runs, but its registration has ended; {remedy}");
                     self.warn(Trouble::Heartbeat, text);
                 }
                 BrokerHeartbeatResponse { error: fault.code, ..Default::default() }

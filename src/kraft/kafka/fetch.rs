@@ -31,7 +31,7 @@ use crate::raft::AppliedState;
 const WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// A waiting fetch looks for a change of the leader this often.
-const LOOK_INTERVAL: Duration = Duration::from_millis(25);
+pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// An answer ends with the command that reaches this size, or the size that the request names.
 const ANSWER_BYTES: usize = 1 << 20;
@@ -194,7 +194,8 @@ impl<E: Env> Front<E> {
                 sometimes!("a running Kafka broker gets a snapshot", from > RecordOffset::ZERO);
                 (FetchedPartition { snapshot: self.snapshots.offer(now), ..answer }, Next::Send)
             }
-            (None, Some(_)) => (answer, Next::Wait),
+            // With a high watermark, a starting broker would take its outdated log for current.
+            (None, Some(_)) => (FetchedPartition { high_watermark: -1, ..answer }, Next::Wait),
         }
     }
 

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::fault::Fault;
+use super::fetch::LOOK_INTERVAL;
 use super::front::Front;
 use super::leadership::Leadership;
 use super::number::{int, long};
@@ -19,6 +20,7 @@ use super::render;
 use super::session::Call;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{KafkaMode, METADATA_VERSION};
+use crate::node::REQUEST_DEADLINE;
 
 /// Longest wait of `DescribeQuorum` for the times of healthy followers, at a new leader.
 const FIRST_LOOK_LIMIT: Duration = Duration::from_millis(100);
@@ -62,12 +64,19 @@ impl<E: Env> Front<E> {
         response
     }
 
-    #[expect(clippy::unused_async, reason = "every handler has this signature")]
+    /// Waits for an election, because Java's admin client does not ask again after an answer
+    /// without a controller.
     pub(super) async fn describe_cluster(
         &self,
         request: DescribeClusterRequest,
         call: &Call<'_>,
     ) -> DescribeClusterResponse {
+        let elected = async {
+            while self.leadership().is_some_and(|now| now.leader.is_none()) {
+                rt::sleep::<E>(LOOK_INTERVAL).await;
+            }
+        };
+        rt::timeout::<E, _>(REQUEST_DEADLINE, elected).await;
         let allowed = self.authorize_here(call, acl::ALTER);
         allowed.and_then(|()| self.described_cluster(request.endpoint_type)).unwrap_or_else(
             |fault| DescribeClusterResponse {

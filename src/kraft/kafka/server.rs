@@ -144,7 +144,7 @@ async fn answer_all<E: Env>(
         if size > SMALL_FRAME_BYTES {
             front.principal(&session).map_err(Closed::Unknown)?;
         }
-        let _permit = if size > SMALL_FRAME_BYTES { Some(large.acquire().await) } else { None };
+        let permit = if size > SMALL_FRAME_BYTES { Some(large.acquire().await) } else { None };
         // The buffer grows with the bytes that arrive.
         let mut frame = Vec::new();
         in_time::<E, _>((&mut stream).take(size.into()).read_to_end(&mut frame)).await?;
@@ -160,6 +160,8 @@ async fn answer_all<E: Env>(
         answer[..size_of::<u32>()].copy_from_slice(&size.to_be_bytes());
         in_time::<E, _>(stream.write_all(&answer)).await?;
         in_time::<E, _>(stream.flush()).await?;
+        // A throttled client must not hold up the large requests of brokers.
+        drop((permit, frame, answer));
         let pause = std::mem::take(&mut *session.pause.lock());
         if !pause.is_zero() {
             rt::sleep::<E>(pause.min(IDLE_LIMIT)).await;

@@ -105,6 +105,10 @@ impl Follower<'_> {
             self.check_offer(addr);
             return Ok(self.download(addr, &answer.snapshot).await?.and(leader));
         }
+        // The node still looks for the records.
+        if answer.high_watermark < 0 {
+            return Ok(leader);
+        }
         let disk = &mut *disk.lock();
         let batches = Batch::read_all(answer.records.as_deref().unwrap_or_default());
         let before = disk.end;

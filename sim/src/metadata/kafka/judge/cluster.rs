@@ -9,10 +9,12 @@ use yakt::kraft::kafka::protocol::quorum::{
 };
 use yakt::kraft::kafka::protocol::security::acl;
 use yakt::kraft::kafka::protocol::{APIS, Request};
+use yakt::node::REQUEST_DEADLINE;
 
 use super::case::{Case, Checked, Read, ensure};
 use super::points::error;
 use super::writes::require;
+use crate::check::nanos;
 
 impl Read for ApiVersionsRequest {
     fn judge(&self, answer: &Self::Response, case: &mut Case<'_>) -> Result<Vec<i16>, String> {
@@ -63,6 +65,12 @@ impl Read for DescribeClusterRequest {
         ensure(
             answer.controller_id == -1 || nodes.contains_key(&answer.controller_id),
             "its controller is no node",
+        )?;
+        // Java's admin client does not ask again after such an answer.
+        let has_waited = || u128::from(nanos() - case.nanos) >= REQUEST_DEADLINE.as_nanos();
+        ensure(
+            answer.error != error::NONE || answer.controller_id >= 0 || has_waited(),
+            "it does not wait for a controller",
         )?;
         let told = (answer.endpoint_type, answer.cluster_id.clone(), nodes);
         case.expect_local(

@@ -95,6 +95,13 @@ impl Case<'_> {
             )?;
             self.ending_at(snapshot)?;
         }
+        if offset == from && snapshot < 0 {
+            // A broker takes its log for current as soon as it knows any high watermark.
+            return ensure(
+                [-1, from].contains(&told.high_watermark),
+                "it lacks records below its high watermark",
+            );
+        }
         ensure(offset.max(snapshot) <= told.high_watermark, "it goes beyond its high watermark")
     }
 
@@ -160,7 +167,11 @@ impl Read for FetchRequest {
         if told.error == error::NONE {
             // The ACLs may change while a fetch waits.
             let shown = Ok((told.log_start_offset, told.high_watermark));
-            case.expect_local(&shown, |at| at.may(acl::CLUSTER_ACTION).and(served(at)))?;
+            case.expect_local(&shown, |at| {
+                let (first, end) = at.may(acl::CLUSTER_ACTION).and(served(at))?;
+                let is_searching = told.high_watermark < 0 && asked.offset < end;
+                Ok::<_, i16>((first, if is_searching { -1 } else { end }))
+            })?;
             case.check_records(asked.offset, told)?;
         }
         Ok(vec![told.error])
