@@ -42,6 +42,8 @@ pub(in super::super) struct Caller {
     pub(in super::super) address: Option<IpAddr>,
     pub(in super::super) is_forwarded: bool,
     pub(in super::super) has_token: bool,
+    /// The client id of its last request.
+    pub(in super::super) client_id: String,
 }
 
 /// A state of the model, and the command that led to it.

@@ -19,6 +19,9 @@ use super::{access, writes};
 /// The error codes of an answer, or the rule that it breaks.
 type Judged = Result<Vec<i16>, String>;
 
+/// The position of the client id in the frame of a request.
+pub(in super::super) const CLIENT_ID_AT: usize = 8;
+
 /// The requests that Kafka's `ApiKeys` calls forwardable.
 pub(in super::super) const fn is_forwardable(key: i16) -> bool {
     matches!(key, 19 | 20 | 30 | 31 | 33 | 37..=40 | 43..=46 | 49 | 51 | 55 | 57 | 64 | 67 | 80 | 81 | 94)
@@ -32,6 +35,8 @@ fn is_served(header: Header) -> bool {
 pub(super) fn judge(case: &mut Case<'_>, frame: &[u8], answer: Option<&[u8]>) -> Checked {
     let (header, _) = Header::read(frame).map_err(|_| "a frame without a header gets an answer")?;
     case.version = header.version;
+    let rest = &mut Reader::new(&frame[CLIENT_ID_AT..], Form { version: 0, is_flexible: false });
+    case.caller.client_id = Option::read(rest).map_err(|it| it.to_string())?.unwrap_or_default();
     let needs_user = !matches!(header.key, 17 | 18 | 36);
     let is_admitted = match case.caller.sasl {
         Sasl::Failed => false,

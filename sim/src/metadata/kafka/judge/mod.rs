@@ -28,7 +28,7 @@ use yakt::raft::{LogEntry, NodeId, Reply};
 
 use self::case::{Call, Case, Memory, Step};
 pub(super) use self::case::{Caller, Sasl};
-pub(super) use self::dispatch::is_forwardable;
+pub(super) use self::dispatch::{CLIENT_ID_AT, is_forwardable};
 pub(super) use self::points::due as points_due;
 use super::image::Image;
 use crate::check::facts::Facts;

@@ -41,16 +41,20 @@ fn as_logged(wish: &Proposed, next: Option<&Step>, case: &Case<'_>) -> Vec<Propo
     logged.into_iter().chain([wish]).cloned().collect()
 }
 
-/// The most specific `controller_mutation_rate` of the caller, which sends no client id.
+/// The most specific `controller_mutation_rate` of the caller.
 fn mutation_rate(at: &Scene<'_>) -> Option<f64> {
     let user = at.caller.principal.split_once(':').map(|it| it.1.to_owned());
     let [own, any] = [user, None].map(|name| ("user".to_owned(), name));
-    let client = ("client-id".to_owned(), None);
+    let [named, client] =
+        [Some(at.caller.client_id.clone()), None].map(|id| ("client-id".to_owned(), id));
     let entities = [
+        vec![named.clone(), own.clone()],
         vec![client.clone(), own.clone()],
         vec![own],
+        vec![named.clone(), any.clone()],
         vec![client.clone(), any.clone()],
         vec![any],
+        vec![named],
         vec![client],
     ];
     let bits = entities

@@ -3,10 +3,6 @@
 use std::net::IpAddr;
 
 use bytes::Bytes;
-use yakt::kraft::kafka::protocol::admin::{
-    ConfigEdit, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, EditedResource,
-    Growth, IncrementalAlterConfigsRequest, NewTopic,
-};
 use yakt::kraft::kafka::protocol::quorum::EnvelopeRequest;
 use yakt::kraft::kafka::protocol::records::TokenRecord;
 use yakt::kraft::kafka::protocol::security::{
@@ -18,19 +14,18 @@ use yakt::kraft::kafka::protocol::tokens::{
     CreateDelegationTokenRequest, ExpireDelegationTokenRequest, RenewDelegationTokenRequest,
     Renewer,
 };
-use yakt::kraft::kafka::protocol::{encode_request, resource};
 
 use super::super::security::{PASSWORD, known_credential, token_password};
-use super::draw::{Draw, TOPICS};
+use super::draw::Draw;
 
 /// The users whose rights depend on ACLs.
-const USERS: [&str; 2] = ["alice", "guest"];
+pub(super) const USERS: [&str; 2] = ["alice", "guest"];
 
 /// The addresses of clients. They lie at both sides of the borders of [`HOSTS`].
 const ADDRESSES: [&str; 7] =
     ["10.0.0.9", "10.0.0.9", "10.0.0.10", "11.0.0.9", "::ffff:10.0.0.9", "fd00::9", "fe00::9"];
 
-const HOSTS: [&str; 9] = [
+pub(super) const HOSTS: [&str; 9] = [
     "10.0.0.9",
     "fd00:0:0:0:0:0:0:9",
     "fd00::9",
@@ -46,7 +41,7 @@ const HOSTS: [&str; 9] = [
 const PERIODS: [i64; 6] = [-1, 0, 1, 3_000, 100_000_000, i64::MAX];
 
 /// A `controller_mutation_rate` that saves up less than one partition.
-const TINY_RATE: f64 = 0.0625;
+pub(super) const TINY_RATE: f64 = 0.0625;
 
 impl Draw {
     pub(super) fn user(&mut self) -> &'static str {
@@ -71,100 +66,7 @@ impl Draw {
         }
     }
 
-    /// Envelopes in which a user asks for several rights on many names. They change nothing.
-    pub(super) fn trespass(&mut self) -> Vec<Vec<u8>> {
-        let (names, validate_only, timeout_ms) =
-            (|| TOPICS.into_iter().map(str::to_owned), true, 0);
-        let created = names().map(|name| NewTopic {
-            name: name + "3",
-            partitions: 1,
-            replication_factor: 1,
-            ..Default::default()
-        });
-        let grown = names().map(|name| Growth { name, ..Default::default() });
-        let edited = names().flat_map(|name| {
-            [resource::TOPIC, resource::GROUP].map(|kind| EditedResource {
-                kind,
-                name: name.clone(),
-                configs: vec![],
-            })
-        });
-        let frames = [
-            encode_request(
-                &CreateTopicsRequest {
-                    topics: created.skip(3).collect(),
-                    timeout_ms,
-                    validate_only,
-                },
-                7,
-                0,
-            ),
-            encode_request(
-                &CreatePartitionsRequest { topics: grown.collect(), timeout_ms, validate_only },
-                3,
-                0,
-            ),
-            encode_request(
-                &IncrementalAlterConfigsRequest { resources: edited.collect(), validate_only },
-                1,
-                0,
-            ),
-            encode_request(
-                &DeleteTopicsRequest {
-                    names: names().map(|it| it + "3").collect(),
-                    ..Default::default()
-                },
-                5,
-                0,
-            ),
-            encode_request(&self.list_moves(), 0, 0),
-        ];
-        self.suited = Some(self.pick(&USERS).to_owned());
-        self.some(&frames, 2..=2)
-            .iter()
-            .map(|it| encode_request(&self.envelope(it), 0, 0))
-            .collect()
-    }
-
-    /// An operator forbids deletions or sets a tiny quota, changes topics, and lifts the restriction.
-    pub(super) fn restricted(&mut self) -> Vec<Vec<u8>> {
-        let forbids = self.one_in(2);
-        let restriction = |removes: bool| {
-            if forbids {
-                let (name, value) = ("delete.topic.enable".to_owned(), Some("false".to_owned()));
-                let configs = vec![ConfigEdit { name, operation: removes.into(), value }];
-                let resources =
-                    vec![EditedResource { kind: resource::BROKER, name: String::new(), configs }];
-                return encode_request(
-                    &IncrementalAlterConfigsRequest { resources, validate_only: false },
-                    1,
-                    0,
-                );
-            }
-            let (name, value_bits) =
-                ("controller_mutation_rate".to_owned(), TINY_RATE.to_bits().cast_signed());
-            let entity =
-                vec![EntityPart { kind: "user".to_owned(), name: Some("root".to_owned()) }];
-            let entries = vec![QuotaEntry {
-                entity,
-                changes: vec![QuotaChange { name, value_bits, removes }],
-            }];
-            encode_request(&AlterClientQuotasRequest { entries, validate_only: false }, 1, 0)
-        };
-        let (deletion, growth, creation) =
-            (self.delete_topics(), self.create_partitions(), self.create_topics());
-        let frames = [
-            restriction(false),
-            self.frame(&growth),
-            self.frame(&deletion),
-            self.frame(&creation),
-            restriction(true),
-        ];
-        self.suited = Some("root".to_owned());
-        frames.iter().map(|it| encode_request(&self.envelope(it), 0, 0)).collect()
-    }
-
-    fn binding(&mut self) -> AclBinding {
+    pub(super) fn binding(&mut self) -> AclBinding {
         let resource_type = self.pick(&[
             acl::TOPIC,
             acl::TOPIC,

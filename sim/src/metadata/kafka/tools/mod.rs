@@ -10,6 +10,7 @@
 //! | `admin` | topics, partitions, configs and features |
 //! | `access` | ACLs, quotas, SCRAM users, delegation tokens, SASL and envelopes |
 //! | `puppets` | those of brokers and controllers that have no process |
+//! | `drills` | several that try one rule |
 //! | `http` | HTTP in Kafka mode |
 
 use std::sync::Arc;
@@ -37,6 +38,7 @@ use crate::world::rng::SeededRng;
 mod access;
 mod admin;
 mod draw;
+mod drills;
 mod http;
 mod puppets;
 
@@ -47,8 +49,9 @@ const OF_OPERATORS: &[(&str, u32)] = &[
     ("AlterPartitionReassignments", 3), ("IncrementalAlterConfigs", 9), ("AlterConfigs", 1),
     ("DescribeConfigs", 1), ("UpdateFeatures", 2), ("CreateAcls", 5), ("AlterClientQuotas", 1),
     ("AlterUserScramCredentials", 1), ("CreateDelegationToken", 1), ("RenewDelegationToken", 1),
-    ("ExpireDelegationToken", 1), ("trespass", 5), ("sign-in", 1), ("http", 8), ("watch", 1),
+    ("ExpireDelegationToken", 1), ("trespass", 3), ("sign-in", 1), ("http", 8), ("watch", 1),
     ("ApiVersions", 1), ("ControllerRegistration", 1), ("UnregisterController", 1), ("restricted", 2),
+    ("rights", 2), ("levels", 1),
 ];
 
 /// The kinds of the client that plays the puppets.
@@ -57,6 +60,7 @@ const OF_PUPPETS: &[(&str, u32)] = &[
     ("revive", 12), ("restart", 2), ("BrokerHeartbeat", 4), ("AlterPartition", 7),
     ("AssignReplicasToDirs", 3), ("ElectLeaders", 1), ("AlterPartitionReassignments", 2),
     ("BrokerRegistration", 3),
+    ("cordon", 1),
 ];
 
 /// The operations in the schedules of release 0.3.0, and their kinds.
@@ -124,6 +128,12 @@ impl Tool {
     async fn act(&mut self, node: NodeId, kind: &str, number: u64) {
         let (draw, addr) =
             (&mut self.site.judged(|judge| Draw::new(number, judge)), &listener(node));
+        if let Some(frames) = draw.drill(kind) {
+            for frame in frames {
+                self.link.send(addr, &frame).await;
+            }
+            return;
+        }
         match kind {
             "revive" => {
                 for id in PUPPETS {
@@ -136,16 +146,6 @@ impl Tool {
             "http" | "watch" if draw.image.voters.is_empty() => {}
             "http" => self.ask_by_http(node, draw).await,
             "watch" => self.watch(node, draw).await,
-            "trespass" => {
-                for frame in draw.trespass() {
-                    self.link.send(addr, &frame).await;
-                }
-            }
-            "restricted" => {
-                for frame in draw.restricted() {
-                    self.link.send(addr, &frame).await;
-                }
-            }
             "ApiVersions" if draw.one_in(5) => {
                 let newer = quorum::ApiVersionsRequest::API.versions.end() + 1;
                 self.send(

@@ -52,7 +52,7 @@ impl Draw {
         self.mostly(epoch, &[epoch - 1, epoch + 1, -1])
     }
 
-    fn log_dirs(&self, id: i32) -> Vec<Uuid> {
+    pub(super) fn log_dirs(&self, id: i32) -> Vec<Uuid> {
         self.image.brokers.get(&id).map(|it| it.log_dirs.clone()).unwrap_or_default()
     }
 
