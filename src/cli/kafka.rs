@@ -108,6 +108,10 @@ fn cluster_id(text: &str) -> Result<String, String> {
             "expected 1 to {CLUSTER_ID_BYTES_MAX} bytes without control characters"
         ));
     }
+    // Kafka's own ids may begin with hyphens, so the parser takes even the next option for an id.
+    if id.starts_with("--") && id.parse::<yakt::metadata::KafkaClusterId>().is_err() {
+        return Err("this looks like an option; is the id missing?".to_owned());
+    }
     Ok(id.to_owned())
 }
 

@@ -181,6 +181,9 @@ fn a_node_with_another_cluster_id_or_kafka_id_stops() {
         assert_eq!(cluster.wait(1).code(), Some(1));
         assert!(cluster.node(1).log().contains(reason), "{}", cluster.node(1).log());
     }
+    start(&mut cluster, &["--cluster-id", "--kafka-authorizer"]);
+    assert_eq!(cluster.wait(1).code(), Some(2));
+    assert!(cluster.node(1).log().contains("is the id missing?"));
 }
 
 #[test]

@@ -14,7 +14,10 @@ pub(crate) fn listener(node: &Node) -> SocketAddr {
 
 /// The response to the newest version of `request`.
 pub(crate) fn call<R: Request>(addr: SocketAddr, request: &R) -> R::Response {
-    let version = *R::API.versions.end();
+    call_in(addr, request, *R::API.versions.end())
+}
+
+pub(crate) fn call_in<R: Request>(addr: SocketAddr, request: &R, version: i16) -> R::Response {
     let mut frame = encode_request(request, version, 0);
     let mut size = u32::try_from(frame.len()).expect("a short frame").to_be_bytes();
     let mut stream = TcpStream::connect(addr).expect("a connection");

@@ -10,7 +10,7 @@ use yakt::metadata::Uuid;
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
-use crate::kafka_client::{call, listener};
+use crate::kafka_client::{call, call_in, listener};
 use crate::procedure::{refuses, succeeds};
 use crate::recorded::Recording;
 use crate::{scratch_dir, yakt};
@@ -138,12 +138,16 @@ pub(crate) fn setting(
 #[test]
 fn a_restored_cluster_is_not_healthy_until_its_brokers_return() {
     let mut site = Site::new(&[]);
-    (1..=2).for_each(|id| drop(site.join(id, 1)));
+    let beats = [1, 2].map(|id| site.join(id, 1));
     assert!(site.succeeds("health").contains("2 of 2 active"));
     site.succeeds("backup monday");
     site.0.kill(1);
-    succeeds(&site.0, &["restore", "monday", "--data=restored"]);
+    assert!(succeeds(&site.0, &["restore", "monday", "--data=restored"]).contains("restore.md"));
     site.start(&["--data=restored"]);
+    assert_eq!(call(site.addr(), &beats[0]).error, code::STALE_BROKER_EPOCH);
+    wait_for("the advice", || {
+        site.0.node(1).log().contains("has ended; follow docs/").then_some(())
+    });
     let has_metric = |count: u32| {
         let text = Request::get("/metrics").ask(site.0.node(1).http).text();
         text.contains(&format!("yakt_kafka_problems{{kind=\"awaited_broker\"}} {count}\n"))
@@ -187,9 +191,23 @@ fn only_a_broker_passes_on_a_number_of_threads() {
 }
 
 #[test]
+fn commands_name_the_config_that_was_meant_and_the_one_that_a_feature_sets() {
+    let site = Site::new(&[]);
+    site.refuses("configs set brokers min.insync.replica=2", "did you mean min.insync.replicas?");
+    for name in ["retention.ms", "log.retention.hours"] {
+        site.refuses(&format!("configs set brokers {name}=1"), "did you mean log.retention.ms?");
+    }
+    let warns =
+        |()| site.succeeds("features set eligible.leader.replicas.version 1").contains("overrides");
+    assert_eq!([(); 2].map(warns), [true, false]);
+}
+
+#[test]
 fn a_controller_obeys_the_connection_limit_of_its_id() {
     let site = Site::new(&[]);
+    site.join(1, 1);
     site.succeeds("configs set broker:3001 max.connections=2");
+    assert!(site.get("/describe_health")["problems"].to_string().contains("may lock out brokers"));
     let keys = Some(vec!["max.connections".into(), "log.segment.bytes".into()]);
     let resources = vec![admin::ConfigQuery { kind: resource::BROKER, name: "3001".into(), keys }];
     let described =
@@ -243,6 +261,26 @@ fn each_user_has_its_own_budget_of_partitions() {
     };
     assert_eq!(["a", "b"].map(delete), [0, THROTTLED]);
     site.get("/get_topic_by_name/b");
+
+    // The connections of old clients now pause for minutes. Large requests still get their turn.
+    for number in 0..6 {
+        let mut large = creation(&format!("large-{number}"), 1);
+        large
+            .topics
+            .extend((0..4).flat_map(|it| creation(&it.to_string().repeat(30_000), 1).topics));
+        assert!(call_in(site.addr(), &large, 4).throttle_ms > 600_000);
+    }
+}
+
+#[test]
+fn a_cordoned_broker_gets_no_partition_over_http() {
+    let site = Site::new(&["--kafka-release=4.4"]);
+    let (mut beat, topic) = (site.join(1, 1), site.create("t", &[1]));
+    beat.cordoned_dirs = Some(vec![Uuid::from_u64_pair(1, 0)]);
+    call(site.addr(), &beat);
+    let partition = serde_json::json!({ "topicUUID": topic, "partitionId": 1, "replicas": [1] });
+    let answer = Request::post("/create_partition", &partition).ask(site.0.node(1).http).json();
+    assert!(answer.to_string().contains("broker 1 are cordoned"), "{answer}");
 }
 
 #[test]

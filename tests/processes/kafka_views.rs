@@ -34,6 +34,7 @@ fn a_partition_with_an_empty_isr_shows_its_eligible_leaders() {
     }
     site.refuses("health", "1 partition offline");
     site.refuses("partitions elect t", "start broker 1,2,");
+    assert!(site.succeeds("partitions elect t --unclean --dry-run").contains("are on broker 1,2."));
     site.refuses("brokers drain 1 --dry-run", "it has no leader");
     assert!(site.succeeds("brokers remove 2 --dry-run").contains("1 partition will be offline"));
 }

@@ -6,7 +6,10 @@ use yakt::api::{AlterConfigsRequest, ConfigAlteration, ConfigOperationType};
 use yakt::config::{parse_duration, parse_size};
 use yakt::metadata::{ConfigName, ConfigResource, ConfigValue, ResourceName, ResourceType};
 
-use super::{Args, Failure, counted};
+use super::{Args, Failure, counted, print};
+
+/// Largest number of wrong letters in a name that gets a hint.
+const TYPOS_MAX: usize = 2;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -94,6 +97,17 @@ fn readable(name: &str, value: &str) -> Option<String> {
     Some(format!("{}{unit}", number / size))
 }
 
+/// The config that an unknown `name` may mean: with a typo, in another unit, or of another owner.
+fn resembling<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+    let stem = |name: &str| {
+        name.trim_start_matches("log.").replace(".hours", ".ms").replace(".minutes", ".ms")
+    };
+    let distances =
+        known.iter().map(|it| (strsim::damerau_levenshtein(&stem(name), &stem(it)), *it));
+    let (distance, nearest) = distances.min()?;
+    (distance <= TYPOS_MAX && !known.contains(&name)).then_some(nearest)
+}
+
 /// Reads `NAME=VALUE`.
 pub(super) fn setting(text: &str) -> Result<(ConfigName, ConfigValue), String> {
     let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
@@ -133,6 +147,17 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         }
     };
     let (shown, count) = (owner.to_string(), alterations.len());
-    let record = client.alter_configs(&AlterConfigsRequest::new(owner, alterations)).await?;
+    let names: Vec<_> = alterations.iter().map(|it| it.name.to_string()).collect();
+    let changed = client.alter_configs(&AlterConfigsRequest::new(owner.clone(), alterations)).await;
+    // If the list cannot be read, the refusal stands without a hint.
+    if changed.as_ref().is_err_and(|error| error.code() == Some("invalid_config"))
+        && let Ok(known) = client.describe_configs(owner).await
+    {
+        let known: Vec<_> = known.iter().filter_map(|it| it["name"].as_str()).collect();
+        for (name, meant) in names.iter().filter_map(|it| Some((it, resembling(it, &known)?))) {
+            print::notice(format_args!("{name} is not listed; did you mean {meant}?\n"));
+        }
+    }
+    let record = changed?;
     common.print_change(&record, format_args!("changed {} of {shown}", counted(count, "config")))
 }

@@ -1,6 +1,6 @@
 //! `yakt partitions elect`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use yakt::api::{ELECTIONS_MAX, ElectLeadersRequest, ElectionType, PartitionName};
 use yakt::client::{Client, ClientError};
@@ -121,6 +121,16 @@ pub(super) async fn run(
         .filter(|it| candidate(&before, it, args.unclean).is_ok());
     let possible: Vec<_> = possible.map(name_of).collect();
     if args.unclean && !possible.is_empty() {
+        let complete: BTreeSet<_> =
+            needed.iter().flat_map(|(_, it)| before.complete(&it.fields)).collect();
+        let absent: Vec<_> = complete.into_iter().filter(|id| !before.is_active(*id)).collect();
+        if !absent.is_empty() {
+            print::notice(format_args!(
+                "The last complete replicas are on broker {}. After this election, they drop every \
+                 record that the new leader lacks.\n",
+                ids(&absent)
+            ));
+        }
         common.confirm(format_args!(
             "{} may lose records. Elect?",
             counted(possible.len(), "partition")

@@ -2,9 +2,9 @@
 
 use clap::Subcommand;
 use yakt::api::UpdateFeatureRequest;
-use yakt::metadata::FeatureName;
+use yakt::metadata::{ConfigResource, FeatureName};
 
-use super::{Args, Failure};
+use super::{Args, Failure, print};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -36,7 +36,17 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Set { feature, level, allow_downgrade } => {
             let mut request = UpdateFeatureRequest::new(feature.clone(), level);
             request.allow_downgrade = Some(allow_downgrade);
+            let sets_minimum = feature.as_str() == "eligible.leader.replicas.version"
+                && level > 0
+                && (client.describe_configs(ConfigResource::Broker(None)).await?.iter())
+                    .any(|it| it["name"] == "min.insync.replicas" && it["source"] == "BUILT_IN");
             let record = client.update_feature(&request).await?;
+            if sets_minimum {
+                print::notice(format_args!(
+                    "This also sets min.insync.replicas=1, which overrides the brokers' files. Set \
+                     their value with `yakt configs set brokers min.insync.replicas=N`.\n"
+                ));
+            }
             common.print_change(&record, format_args!("{feature} is at level {level}"))
         }
     }

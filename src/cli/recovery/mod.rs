@@ -19,6 +19,10 @@ mod target;
 /// In place of a file, this name means standard input or standard output.
 const STANDARD_STREAM: &str = "-";
 
+/// The advice for a new cluster that serves Kafka's brokers.
+const KAFKA_ADVICE: &str = "give the nodes their former --kafka flags, and follow \
+    docs/kafka/restore.md before any broker restarts: old configs can delete messages.";
+
 /// The name of `file` in messages. It is `stream` for [`STANDARD_STREAM`].
 fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
     if file.as_os_str() == STANDARD_STREAM { Path::new(stream) } else { file }

@@ -10,7 +10,7 @@ use yakt::env::TokioEnv;
 use yakt::node::ClusterStatus;
 use yakt::recovery::{SummaryMember, Survivor};
 
-use super::{date, describe, explain, read_survivor};
+use super::{KAFKA_ADVICE, date, describe, explain, read_survivor};
 use crate::cli::remote::{self, Remote};
 use crate::cli::{Failure, print, table};
 
@@ -86,7 +86,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     survivor.recover(&TokioEnv).await.map_err(|error| explain(dir, error))?;
     print::result(format_args!(
         "Node {node} is now the only voter of a new cluster. Start it as before.\n\
-         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`. Do not recover them."
+         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`. Do not recover them.\n\
+         If it serves Kafka, {KAFKA_ADVICE}"
     ))
 }
 

@@ -6,7 +6,7 @@ use yakt::env::TokioEnv;
 use yakt::metadata::State;
 use yakt::raft::NodeId;
 
-use super::{about, date, explain, read_backup};
+use super::{KAFKA_ADVICE, about, date, explain, read_backup};
 use crate::cli::{Failure, print};
 
 /// Write the first node of a new cluster from a backup.
@@ -41,11 +41,17 @@ pub(crate) async fn run(Args { file, id, data }: Args) -> Result<(), Failure> {
         date(summary.time)
     ))?;
     match backup.state::<State>() {
-        Ok(_) => print::result(format_args!(
-            "Start it with `yakt node -i {id} -a HOST:PORT --data {}`.\n\
+        Ok(state) => {
+            print::result(format_args!(
+                "Start it with `yakt node -i {id} -a HOST:PORT --data {}`.\n\
              Then start the other nodes with empty directories and `-e {id}/HOST:PORT`. Do not restore them.",
-            print::word(&data.to_string())
-        )),
+                print::word(&data.to_string())
+            ))?;
+            match state.kafka() {
+                Some(_) => print::result(format_args!("Kafka mode is on, so {KAFKA_ADVICE}")),
+                None => Ok(()),
+            }
+        }
         Err(reason) => print::result(format_args!(
             "Start it with the program of its service. `yakt node` cannot run it: {reason}."
         )),
