@@ -60,8 +60,6 @@ pub(super) struct Process {
     pub(super) roles: Roles,
     /// The partitions that it still leads, because it has missed their move in a snapshot.
     pub(super) missed: BTreeSet<Key>,
-    /// Whether it has loaded a snapshot, and the cluster has not asked for its restart.
-    pub(super) is_overlooked: bool,
     pub(super) needs_restart: bool,
     pub(super) failed: Option<Uuid>,
     pub(super) cordoned: Vec<Uuid>,

@@ -174,7 +174,9 @@ impl Follower<'_> {
         disk.process.needs_restart |= is_named;
         disk.configs.load_snapshot();
         self.site.audit(|ledger| {
-            disk.process.is_overlooked |= is_running && !is_named && ledger.is_promised(offset);
+            if is_running && !is_named && ledger.is_promised(offset) {
+                return Err(format!("the running broker {} gets a snapshot, but the cluster does not ask for its restart", self.id));
+            }
             disk.publish(true, ledger)
         });
     }

@@ -47,19 +47,10 @@ impl Site {
                 Some((offset, log.get(offset)?))
             });
             if let Some((offset, entry)) = appended {
-                self.check_aware(id, key);
                 return self.await_commit(id, key, offset, entry).await;
             }
         }
         false
-    }
-
-    /// Broker `id` has appended a message, and would acknowledge it with `acks=1`.
-    fn check_aware(&self, id: i32, key: Key) {
-        let process = &self.disk(id).lock().process;
-        if process.is_overlooked && process.missed.contains(&key) {
-            self.audit(|_| Err(format!("broker {id} has missed a move in a snapshot and takes messages, but the cluster does not ask for its restart")));
-        }
     }
 
     async fn await_commit(&self, id: i32, key: Key, offset: usize, entry: Entry) -> bool {

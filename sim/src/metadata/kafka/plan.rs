@@ -311,7 +311,8 @@ fn misread_configs(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
 fn backup(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
     let brokers = shuffled(rng)[..pick(rng, &[2, 3])].to_vec();
     let behind = pick(rng, &brokers);
-    let isr_min = (ISR_MIN, if brokers.len() > 2 { pick(rng, &["1", "2"]) } else { "1" });
+    // With the highest minimum, the backup may have an eligible leader replica.
+    let isr_min = (ISR_MIN, pick(rng, &["1", "2", "3"][..brokers.len()]));
     let configs = [(RETENTION, "-1"), (UNCLEAN, pick(rng, &["true", "true", "false"])), isr_min];
     let mut steps = vec![
         create(topic, vec![brokers], &configs),

@@ -69,7 +69,7 @@ pub(super) struct Logged {
     pub(super) index: u64,
     /// The virtual time at which the first node applied it.
     nanos: u64,
-    term: u64,
+    pub(super) term: u64,
     version: u32,
     stamp: u64,
     pub(super) command: Command,

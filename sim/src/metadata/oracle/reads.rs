@@ -89,6 +89,7 @@ fn read_of(endpoint: &str) -> Option<Read> {
         "get_topics" => |model, asked| Ok(get_topics(model, asked)),
         "get_partitions" => |model, asked| Ok(get_partitions(model, asked)),
         "get_producers" => |model, asked| Ok(get_producers(model, asked)),
+        "describe_health" => |model, _| Ok(json!({ "problems": model.problems() })),
         "describe_topic" => describe_topic,
         "describe_configs" => describe_configs,
         "describe_kafka" | "get_scram_users" | "get_delegation_tokens" => {
@@ -107,6 +108,12 @@ fn check_read(endpoint: &str, answer: &Answer, expected: Expected) -> Checked {
     if endpoint == "get_reassignments" && answer.status.is_success() {
         let (found, expected) = (flatten(&answer.body["records"]), flatten(&expected["records"]));
         return same_items("the moving partitions", &found, &expected);
+    }
+    // The fleet checks the counts, and the model does not know every harmful config.
+    if endpoint == "describe_health" {
+        let kinds = items(&answer.body["problems"]).iter().map(|it| it["kind"].clone());
+        let kinds = kinds.filter(|kind| kind != "harmful_config").collect();
+        return same("the problems", &kinds, &expected["problems"]);
     }
     let mut found = answer.body.clone();
     forget(&mut found, &["offset", "obstacles"]);

@@ -54,6 +54,8 @@ pub(super) struct Step {
     pub(super) placed: Placed,
     /// The command's records for brokers, in the order of their offsets.
     pub(super) records: Vec<LogRecord>,
+    /// The epoch of these records, if they keep it.
+    pub(super) epoch: Option<i32>,
     pub(super) has_cause: Cell<bool>,
     pub(super) model: Model,
     pub(super) image: Image,
@@ -67,6 +69,7 @@ impl Step {
             content: Proposed::Tick,
             placed,
             records,
+            epoch: None,
             has_cause: true.into(),
             model,
             image,
@@ -83,6 +86,7 @@ impl Step {
             content,
             placed,
             records,
+            epoch: model.log_epoch(logged.term),
             has_cause: false.into(),
             model,
             image,

@@ -62,6 +62,11 @@ impl Case<'_> {
         self.writer(end - 1).filter(|step| step.end() == end).ok_or("it ends inside a command")
     }
 
+    fn check_epoch_at(&self, offset: i64, epoch: i32) -> Checked {
+        let written = self.writer(offset).and_then(|step| step.epoch);
+        ensure(written.is_none_or(|it| it == epoch), "an offset lacks the epoch that wrote it")
+    }
+
     fn check_records(&self, from: i64, told: &FetchedPartition) -> Checked {
         let mut offset = from;
         for batch in Batch::read_all(told.records.as_deref().unwrap_or_default())
@@ -80,6 +85,7 @@ impl Case<'_> {
                         "offset {offset} has {record:?}\nand must have {expected:?}"
                     ));
                 }
+                self.check_epoch_at(offset, batch.epoch)?;
                 offset += 1;
             }
         }
@@ -94,6 +100,7 @@ impl Case<'_> {
                 "it has no snapshot that is ahead of the broker",
             )?;
             self.ending_at(snapshot)?;
+            self.check_epoch_at(snapshot - 1, told.snapshot.epoch)?;
         }
         if offset == from && snapshot < 0 {
             // A broker takes its log for current as soon as it knows any high watermark.

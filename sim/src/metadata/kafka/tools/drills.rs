@@ -7,6 +7,8 @@ use yakt::kraft::kafka::protocol::admin::{
     ConfigEdit, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, EditedResource,
     FeatureUpdate, Growth, IncrementalAlterConfigsRequest, NewTopic, UpdateFeaturesRequest,
 };
+use yakt::kraft::kafka::protocol::brokers::BrokerRegistrationRequest;
+use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
 use yakt::kraft::kafka::protocol::security::{
     AclBinding, AlterClientQuotasRequest, CreateAclsRequest, DeleteAclsRequest,
     DescribeAclsRequest, EntityPart, QuotaChange, QuotaEntry, acl,
@@ -14,6 +16,7 @@ use yakt::kraft::kafka::protocol::security::{
 use yakt::kraft::kafka::protocol::{Request, encode_request, resource};
 
 use super::super::judge::CLIENT_ID_AT;
+use super::super::release::Release;
 use super::access::{HOSTS, TINY_RATE, USERS};
 use super::draw::{Draw, TOPICS};
 use super::puppets::{PUPPETS, modern_controller};
@@ -192,7 +195,7 @@ impl Draw {
         self.forwarded("root", &frames.map(|it| with_client_id(&it, id)))
     }
 
-    /// Validates the nearby levels of a feature. A controller may support only some of them.
+    /// Validates the nearby levels of a feature. A controller or a puppet may support only some.
     fn levels(&mut self) -> Vec<Frame> {
         let name = self.feature_update().name;
         let present = self.image.features.get(&name).copied().unwrap_or_default();
@@ -203,15 +206,40 @@ impl Draw {
                 vec![FeatureUpdate { name, level, allows_downgrade: step < 0, upgrade_type }];
             newest(&UpdateFeaturesRequest { updates, validate_only: true, timeout_ms: 0 })
         });
-        if !self.one_in(3) {
-            return trials.into();
-        }
-        let mut limited = modern_controller(101);
-        let lifted = newest(&limited);
-        for it in limited.features.iter_mut().filter(|it| it.name == name) {
+        let mut features = Release::NEWEST.features();
+        for it in features.iter_mut().filter(|it| it.name == name) {
             (it.min, it.max) = (self.pick(&[0, present]), present + self.pick(&[0, 1]));
         }
-        [vec![newest(&limited)], trials.into(), vec![lifted]].concat()
+        let (limited, lifted) = match self.pick(&["nobody", "controller", "puppet"]) {
+            "controller" => {
+                let all = modern_controller(101);
+                (
+                    vec![newest(&ControllerRegistrationRequest { features, ..all.clone() })],
+                    newest(&all),
+                )
+            }
+            "puppet" => {
+                let (beat, all) = self.repetition();
+                (
+                    vec![beat, newest(&BrokerRegistrationRequest { features, ..all.clone() })],
+                    newest(&all),
+                )
+            }
+            _ => return trials.into(),
+        };
+        [limited, trials.into(), vec![lifted]].concat()
+    }
+
+    /// A heartbeat that gives a puppet any status, and another registration of the same process.
+    fn repetition(&mut self) -> (Frame, BrokerRegistrationRequest) {
+        let id = self.pick(&PUPPETS);
+        let (mut beat, mut again) = (self.healthy_heartbeat(id), self.new_incarnation(id));
+        (beat.want_fence, beat.want_shut_down) =
+            self.pick(&[(false, false), (true, false), (false, true)]);
+        again.incarnation =
+            self.image.brokers.get(&id).map_or(again.incarnation, |it| it.incarnation);
+        again.features = Release::NEWEST.features();
+        (newest(&beat), again)
     }
 
     /// Places replicas while some or all directories of a puppet are cordoned.

@@ -30,6 +30,8 @@ impl Draw {
             "/get_features",
             "/describe_brokers",
             "/describe_kafka",
+            "/describe_health",
+            "/describe_health",
             "/get_scram_users",
             "/get_delegation_tokens",
             "/broker_mgmt/0",

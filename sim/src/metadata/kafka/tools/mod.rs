@@ -51,7 +51,7 @@ const OF_OPERATORS: &[(&str, u32)] = &[
     ("AlterUserScramCredentials", 1), ("CreateDelegationToken", 1), ("RenewDelegationToken", 1),
     ("ExpireDelegationToken", 1), ("trespass", 3), ("sign-in", 1), ("http", 8), ("watch", 1),
     ("ApiVersions", 1), ("ControllerRegistration", 1), ("UnregisterController", 1), ("restricted", 2),
-    ("rights", 2), ("levels", 1),
+    ("rights", 2), ("levels", 1), ("history", 1),
 ];
 
 /// The kinds of the client that plays the puppets.
@@ -142,6 +142,7 @@ impl Tool {
             }
             "restart" => drop(self.restart(addr, draw).await),
             "sign-in" => self.sign_in(addr, draw).await,
+            "history" => self.read_history(node, draw).await,
             // Before Kafka mode, a request could succeed and keep the mode from starting.
             "http" | "watch" if draw.image.voters.is_empty() => {}
             "http" => self.ask_by_http(node, draw).await,
@@ -190,6 +191,24 @@ impl Tool {
                 if draw.slips() { draw.pick(&["SaslHandshake", "DescribeCluster"]) } else { kind };
             self.signed.send(addr, &frame(kind, draw)).await;
         }
+    }
+
+    /// A new observer asks for the oldest records. A member that is down may have them, so the first
+    /// answer must not be a snapshot.
+    async fn read_history(&mut self, node: NodeId, draw: &mut Draw) {
+        let cluster = &self.site.cluster;
+        let absent = || {
+            let (lives, members) = (cluster.lives(), cluster.node(node)?.status().nodes);
+            Some((members.iter().map(|it| it.id).find(|id| !lives.contains_key(id))?, lives))
+        };
+        let (before, request) = (absent(), draw.oldest_fetch());
+        let answer = self.link.call(&listener(node), &request).await;
+        let told = answer.and_then(|mut it| it.topics.pop()?.partitions.pop());
+        let is_hasty = told.is_some_and(|it| it.snapshot.end_offset >= 0)
+            && before.is_some()
+            && before == absent();
+        let what = || "a broker gets a snapshot without a wait for an absent member".to_owned();
+        self.site.judged(|judge| judge.demand(!is_hasty, what));
     }
 
     /// Makes a puppet active, and registers it if that is needed.

@@ -243,6 +243,12 @@ impl Draw {
         self.fetch_from(OBSERVER, 0)
     }
 
+    /// The first fetch of an observer with a new id, from the oldest offset that may get records.
+    pub(super) fn oldest_fetch(&mut self) -> FetchRequest {
+        let id = (self.uuid().as_fields().0 >> 1 | 1 << 30).cast_signed();
+        self.fetch_from(id, self.start + 1)
+    }
+
     pub(super) fn last_fetch(&self, id: i32) -> FetchRequest {
         self.fetch_from(id, self.end)
     }

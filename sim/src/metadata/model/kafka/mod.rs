@@ -28,6 +28,9 @@ mod security;
 /// The name under which brokers fetch the metadata.
 const RESERVED: &str = "__cluster_metadata";
 
+/// The base of the epochs after their first raise.
+const RAISED_BASE_MIN: u64 = 1 << 20;
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Kafka {
     pub(crate) cluster_id: String,
@@ -37,6 +40,10 @@ pub(crate) struct Kafka {
     pub(crate) voters: BTreeMap<u64, KafkaController>,
     /// Kafka's own controllers.
     pub(crate) controllers: BTreeMap<u32, RegisteredController>,
+    /// The difference between the epoch of the log and its Raft term.
+    epoch_base: u64,
+    /// The incarnations that got a snapshot while they ran.
+    outdated: BTreeSet<Uuid>,
     /// The brokers that have not been active since a restore.
     awaited: BTreeSet<u32>,
     /// The configs that only brokers get, by the kind of their owner, its name, and their own name.
@@ -54,6 +61,25 @@ impl Model {
     /// Whether Kafka mode has the rules of version 3.
     pub(super) fn guards_kafka(&self) -> bool {
         self.kafka.is_some() && self.is_guarded()
+    }
+
+    /// The epoch that a record gets in `term`. `None` if the active version does not keep it.
+    pub(crate) fn log_epoch(&self, term: u64) -> Option<i32> {
+        (term + self.kafka.as_ref().filter(|_| self.is_guarded())?.epoch_base).try_into().ok()
+    }
+
+    /// The kind of each problem that `yakt health` must name, apart from harmful configs.
+    pub(crate) fn problems(&self) -> Vec<&'static str> {
+        let Some(kafka) = &self.kafka else { return vec![] };
+        let live = || self.brokers.iter().filter(|it| it.status != "CLOSED");
+        let awaited = live().filter(|it| it.registered_at < kafka.first_offset);
+        let outdated = live().filter(|it| kafka.outdated.contains(&it.uuid));
+        let is_range = |it| matches!(it, LogRecord::Acl(it) if it.host.contains('/'));
+        let is_ignored = !self.has_level(32) && kafka.security.records().any(is_range);
+        (awaited.map(|_| "awaited_broker"))
+            .chain(is_ignored.then_some("ignored_acl"))
+            .chain(outdated.map(|_| "outdated_broker"))
+            .collect()
     }
 
     /// Whether a node has the Kafka id `id`.
@@ -104,7 +130,14 @@ impl Model {
             }
             K::NoteSilences(_) => Ok(None),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
-            K::RaiseEpoch | K::NoteSnapshot(_) => Ok(None),
+            K::RaiseEpoch => {
+                self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
+                Ok(None)
+            }
+            K::NoteSnapshot(incarnation) => {
+                self.mode().outdated.insert(*incarnation);
+                Ok(None)
+            }
             K::Announce(voter) => self.set_voter(voter.node, Some(voter)),
             K::Retire(node) => self.set_voter(*node, None),
             K::Trusted(change) => self.change(change, placed),
