@@ -313,6 +313,9 @@ const POSTS: &[(&str, &str, &str)] = &[
         "/update_feature",
         r#"{"name":"transaction.version","featureLevel":1,"allowDowngrade":true}"#,
     ),
+    ("create-token", "/cluster/tokens", r#"{"name":"reader","role":"read"}"#),
+    ("enable-kafka", "/enable_kafka", "{}"),
+    ("alter-scram-user", "/alter_scram_user", r#"{"name":"alice","password":"sesame"}"#),
     ("allocate-producer-ids", "/allocate_producer_ids", r#"{"brokerId":1,"brokerEpoch":0}"#),
 ];
 
@@ -348,6 +351,16 @@ const REQUESTS: &[(&str, &str)] = &[
     ("origin-foreign", "POST /delete_topic/topic\norigin: http://a\nsec-fetch-site: cross-site"),
     ("host-illegal", "HEAD /cluster\nhost: a b"),
     ("healthy", "GET /healthz"),
+    ("caller", "GET /cluster/caller"),
+    ("elections", "GET /cluster/elections"),
+    ("tokens", "GET /cluster/tokens"),
+    ("revoke-token", "DELETE /cluster/tokens/reader"),
+    ("describe-health", "GET /describe_health"),
+    ("describe-kafka", "GET /describe_kafka"),
+    ("delegation-tokens", "GET /get_delegation_tokens"),
+    ("scram-users", "GET /get_scram_users"),
+    ("plan-moves", "GET /plan_moves?drain=1"),
+    ("watch-complete", "GET /watch/0?complete=true"),
 ];
 
 fn router() {
