@@ -210,7 +210,7 @@ fn a_write_waits_for_the_late_answer_of_a_stopping_leader() {
         let (shelf, answers) = run(seed, false, |world, nodes| async move {
             // Node 3 hears of the successor before it gets the leader's last answers.
             assert_eq!(nodes[2].status().leader, Some(1));
-            world.net().set_latency("n3", "n1", SECOND / 12..SECOND / 11);
+            world.net().set_latency("n3", "n1", SECOND / 35..SECOND / 34);
             rt::sleep::<SimEnv>(SECOND / 2).await;
             nodes[0].stop();
             rt::sleep::<SimEnv>(SECOND).await;
