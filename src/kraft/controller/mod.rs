@@ -167,8 +167,7 @@ pub async fn expired_session<E: Env>(
 
 /// The time since the last heartbeat of each live broker with a session. A new leader counts from
 /// when it first saw the broker, and adds the silence that earlier leaders have noted.
-/// A fenced broker is
-/// omitted unless it has sent a heartbeat to this leader.
+/// A fenced broker is omitted unless it has sent a heartbeat to this leader.
 ///
 /// # Errors
 ///
@@ -380,11 +379,12 @@ impl<E: Env> Controller<E> {
             let is_caught_up =
                 heartbeat.metadata_offset.is_none_or(|applied| applied > broker.broker_epoch);
             let is_fenced = registered.broker_status == BrokerStatus::Fenced;
+            let stays_fenced = self.sessions(term, |all| all.stays_fenced(broker, is_fenced, now));
+            let dismiss = || dismiss(node, term, broker, stays_fenced, is_caught_up);
             if self.sessions(term, |sessions| sessions.was_ended(broker)) {
                 // The broker was already told to stop. Either that answer was lost, or this is a
                 // delayed heartbeat. Unfencing could give partitions to a stopped broker.
-                let answer = HeartbeatAnswer { is_caught_up, is_fenced, should_shut_down: true };
-                return Answer::Heartbeat(answer);
+                return dismiss().await;
             }
             self.sessions(term, |sessions| sessions.renew(broker, now, heartbeat.metadata_offset));
             if self.sessions(term, |sessions| sessions.is_noted(broker, now)) {
@@ -409,12 +409,13 @@ impl<E: Env> Controller<E> {
                 }
                 Step::Stop if is_fenced => {
                     self.sessions(term, |sessions| sessions.end(broker, now));
-                    let answer =
-                        HeartbeatAnswer { is_caught_up, is_fenced, should_shut_down: true };
-                    return Answer::Heartbeat(answer);
+                    return dismiss().await;
                 }
                 Step::Fence | Step::Stop => Change::FenceBroker(broker),
-                Step::Unfence => Change::UnfenceBroker(broker),
+                Step::Unfence => {
+                    self.sessions(term, |sessions| sessions.begin_unfencing(broker, now));
+                    Change::UnfenceBroker(broker)
+                }
                 Step::BeginShutdown => {
                     self.sessions(term, |sessions| sessions.begin_shutdown(broker, now));
                     Change::BeginShutdown(broker)
@@ -443,6 +444,25 @@ impl<E: Env> Controller<E> {
                 && reporting.all(|other| sessions.has_applied(other.fields.broker_id, offset))
         })
     }
+}
+
+/// Tells a broker to stop. An unfencing that is under way would follow this answer, so a fencing
+/// undoes it first.
+async fn dismiss<E: Env>(
+    node: &Node<E, State>,
+    term: Term,
+    broker: Incarnation,
+    stays_fenced: bool,
+    is_caught_up: bool,
+) -> Answer {
+    if !stays_fenced {
+        match node.propose_in(term, &Change::FenceBroker(broker), CHANGE_LIMIT).await {
+            Ok(Ok(_)) => {}
+            Ok(Err(rejection)) => return Answer::Refused(rejection),
+            Err(_) => return Answer::Failed,
+        }
+    }
+    Answer::Heartbeat(HeartbeatAnswer { is_caught_up, is_fenced: true, should_shut_down: true })
 }
 
 /// The brokers that silence would fence, each with its timeout.

@@ -55,6 +55,9 @@ struct Session<I> {
     /// Whether the leader has proposed to fence the broker for its silence, and no heartbeat has
     /// found it fenced since.
     is_lapsed: bool,
+    /// Whether the leader has proposed to unfence the broker, and no heartbeat has found it
+    /// unfenced since.
+    is_returning: bool,
     /// The offset after the last record that the broker has applied, if its last heartbeat
     /// reported one.
     applied: Option<RecordOffset>,
@@ -135,6 +138,7 @@ impl<I: openraft::Instant> Sessions<I> {
             noted: inherited,
             has_beaten: false,
             is_lapsed: false,
+            is_returning: false,
             applied: None,
             leaves_at: None,
         };
@@ -173,6 +177,18 @@ impl<I: openraft::Instant> Sessions<I> {
         let session = self.session(broker, now);
         session.is_lapsed &= !is_fenced;
         session.is_lapsed
+    }
+
+    /// Records that the caller proposes to unfence the broker.
+    pub(super) fn begin_unfencing(&mut self, broker: Incarnation, now: I) {
+        self.session(broker, now).is_returning = true;
+    }
+
+    /// Whether the broker `is_fenced`, and no proposed unfencing may still take effect.
+    pub(super) fn stays_fenced(&mut self, broker: Incarnation, is_fenced: bool, now: I) -> bool {
+        let session = self.session(broker, now);
+        session.is_returning &= is_fenced;
+        is_fenced && !session.is_returning
     }
 
     /// Returns the `brokers` whose sessions are over, with their timeouts. `brokers` comes from
@@ -401,6 +417,16 @@ mod tests {
         sessions.renew(one, late, None);
         let awaits = [false, true, false].map(|fenced| sessions.awaits_fencing(one, fenced, late));
         assert_eq!(awaits, [true, false, false]);
+    }
+
+    #[tokio::test]
+    async fn a_proposed_unfencing_counts_until_a_heartbeat_has_seen_it() {
+        let (now, one) = (rt::now::<TokioEnv>(), broker(1, 5));
+        let mut sessions = Sessions::default();
+        assert!(sessions.stays_fenced(one, true, now));
+        sessions.begin_unfencing(one, now);
+        let stays = [true, false, true].map(|fenced| sessions.stays_fenced(one, fenced, now));
+        assert_eq!(stays, [false, false, true]);
     }
 
     #[tokio::test]

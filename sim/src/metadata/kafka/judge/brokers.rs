@@ -167,7 +167,7 @@ impl Write for BrokerHeartbeatRequest {
             "it misreads the offset",
         )?;
         let is_settled = match (answer.should_shut_down, answer.is_fenced) {
-            (true, is_fenced) => is_fenced || !self.want_shut_down,
+            (true, is_fenced) => is_fenced,
             (false, true) => !self.want_shut_down && (self.want_fence || !answer.is_caught_up),
             (false, false) => !self.want_fence,
         };
