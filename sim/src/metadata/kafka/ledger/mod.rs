@@ -12,6 +12,7 @@
 //!
 //! After such an event, the messages that the next leader has must still survive.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
 use yakt::kraft::kafka::protocol::records::{PartitionRecord, RegisterBrokerRecord};
@@ -80,6 +81,8 @@ struct Damage {
     loss: Loss,
     /// The next offset of the metadata at that time. Later processes have no lower broker epoch.
     offset: i64,
+    /// The same for its latest loss, which may be a smaller one.
+    latest: i64,
     /// Whether the rules let the replica lead, as the last member of its ISR.
     may_lead: bool,
 }
@@ -131,10 +134,14 @@ impl Ledger {
             account.tolerate(record, self.has_elr, self.activation.is_some());
             let allows_unclean = allows_unclean(&image.configs, name);
             account.change(record, &Occasion { replaced, is_by_operator, allows_unclean });
-            let is_back = |id: &i32, it: &Damage| {
-                record.isr.len() > 1 && record.isr.contains(id) && epoch(id) >= Some(it.offset)
+            let is_back = |id: &i32, since: i64| {
+                record.isr.len() > 1 && record.isr.contains(id) && epoch(id) >= Some(since)
             };
-            account.damaged.retain(|id, it| !is_back(id, it));
+            account.damaged.retain(|id, it| !is_back(id, it.latest));
+            // The process that filled a new directory may have lost power before it joined the ISR.
+            for (_, it) in account.damaged.iter_mut().filter(|(id, it)| is_back(id, it.offset)) {
+                (it.loss, it.offset, it.may_lead) = (Loss::Unsynced, it.latest, false);
+            }
             if account.heirs.keys().any(|id| epoch(id).is_none()) {
                 account.heirs.clear();
             }
@@ -175,9 +182,13 @@ impl Ledger {
             "the last replica in sync loses its directory",
             loss == Loss::Directory && record.isr == [broker] && record.replicas.len() > 1
         );
-        let new = Damage { loss, offset: self.end, may_lead };
+        let new = Damage { loss, offset: self.end, latest: self.end, may_lead };
         let known = account.damaged.entry(broker).or_insert(new);
-        *known = if known.loss < loss { new } else { Damage { offset: self.end, ..*known } };
+        *known = match known.loss.cmp(&loss) {
+            Ordering::Less => new,
+            Ordering::Equal => Damage { may_lead: known.may_lead, ..new },
+            Ordering::Greater => Damage { latest: self.end, ..*known },
+        };
         account.tolerate(&record, self.has_elr, self.activation.is_some());
     }
 

@@ -82,6 +82,22 @@ fn a_damaged_replica_leads_only_under_the_rules_that_cannot_prevent_it() {
 }
 
 #[test]
+fn a_new_directory_counts_as_filled_once_its_process_joins_the_isr() {
+    for (isr, has_elr, is_excused) in
+        [(&[2, 1][..], false, true), (&[2, 1], true, false), (&[2], false, false)]
+    {
+        let mut history = History::new(3, has_elr, false);
+        history.ledger.damaged(KEY, 1, Loss::Directory, &[]);
+        history.returns(1, &[2], &[]);
+        history.returns(3, &[2], &[]);
+        history.ledger.damaged(KEY, 1, Loss::Unsynced, &[]);
+        history.returns(3, isr, &[]);
+        history.returns(1, &[1], &[]);
+        assert_eq!(history.may_lead_with(&Log::default()), is_excused, "{isr:?} {has_elr}");
+    }
+}
+
+#[test]
 fn the_last_known_leader_needs_its_directory_and_an_empty_elr() {
     for (loss, elr, is_excused) in [
         (Loss::Unsynced, &[][..], true),
