@@ -267,8 +267,8 @@ fn missed_move(rng: &mut SeededRng, topic: u32, nodes: NodeId) -> Vec<Step> {
         create(topic, vec![brokers], &[(RETENTION, "-1")]),
         produce(topic),
         begin(leader, Fault::Pause),
-        // Its last fetch must end first.
-        Step::Wait(600),
+        // Its last fetch must end first. The longer wait also ends its session.
+        Step::Wait(pick(rng, &[600, 3_500])),
         Action::Move { topic, partition: 0, replicas }.into(),
     ];
     let snapshots = (1..=nodes).map(|id| faults::Fault::Snapshot { target: Target::Node(id) });
