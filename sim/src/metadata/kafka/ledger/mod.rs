@@ -89,7 +89,7 @@ struct Damage {
 
 /// The circumstances of a change of a partition.
 struct Occasion<'a> {
-    /// The brokers whose registration the command has replaced or removed.
+    /// The brokers whose registration the command has added, replaced or removed.
     replaced: &'a BTreeSet<i32>,
     /// Whether the command has changed no broker.
     is_by_operator: bool,
@@ -112,7 +112,9 @@ impl Ledger {
         let before = std::mem::replace(&mut self.brokers, image.brokers.clone());
         let epoch = |id: &i32| image.brokers.get(id).map(|it| it.broker_epoch);
         let replaced = before.iter().filter(|(id, it)| epoch(id) != Some(it.broker_epoch));
-        let replaced = &replaced.map(|(id, _)| *id).collect();
+        // An unregistered broker stays in the ELR until it returns, and that return is never clean.
+        let added = image.brokers.iter().filter(|(id, _)| !before.contains_key(id));
+        let replaced = &replaced.chain(added).map(|(id, _)| *id).collect();
         let is_by_operator = before == image.brokers;
         self.accounts.retain(|key, _| image.partitions.contains_key(&(key.0, key.1.cast_signed())));
         for record in image.partitions.values() {

@@ -113,6 +113,19 @@ fn the_last_known_leader_needs_its_directory_and_an_empty_elr() {
 }
 
 #[test]
+fn an_unregistered_replica_stays_eligible_until_it_returns() {
+    for returns in [false, true] {
+        let mut history = History::new(3, true, false);
+        history.ledger.damaged(KEY, 1, Loss::Unsynced, &[]);
+        let unregistered = history.image.brokers.remove_entry(&2);
+        history.returns(1, &[], &[2]);
+        history.image.brokers.extend(unregistered.filter(|_| returns));
+        history.returns(3, &[1], &[]);
+        assert_eq!(history.may_lead_with(&Log::default()), returns);
+    }
+}
+
+#[test]
 fn an_unclean_election_must_be_allowed() {
     for is_allowed in [false, true] {
         let mut history = History::new(3, false, is_allowed);
