@@ -13,6 +13,7 @@ use yakt::env::rt;
 use yakt::transport::Transport;
 
 use super::visits::{Pass, Visitor};
+use crate::check::spin::LINES_MAX;
 use crate::record::Violation;
 use crate::record::hosts::http;
 use crate::world::env::SimEnv;
@@ -20,6 +21,10 @@ use crate::world::rng::SeededRng;
 
 /// The id in the role `broker`.
 const OWN: u32 = 7;
+
+/// Pause before each call. Every refusal has its line in the audit log, and the API has more
+/// operations than a node may log in a second.
+const PACE: Duration = Duration::from_millis(4_000 / LINES_MAX);
 
 /// Longest wait for the head of an answer.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -148,6 +153,7 @@ impl Visitor {
         let visit = self.cluster.world().start("visitor", move |env| async move {
             let transport = Transport::of_client(&env, tls);
             for call in calls {
+                rt::sleep::<SimEnv>(PACE).await;
                 let status =
                     rt::timeout::<SimEnv, _>(PATIENCE, call.status(&env, &transport, &addr)).await;
                 if !matches!(status, Some(Ok(status)) if call.is_right(role, status)) {
