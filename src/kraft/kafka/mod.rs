@@ -52,6 +52,7 @@ mod grants;
 pub mod inspect;
 mod leadership;
 mod mapping;
+mod migration;
 mod mutations;
 mod number;
 mod observers;
@@ -116,6 +117,8 @@ pub struct KafkaOptions {
     /// With an authorizer, ACLs decide about each request. Without one, every caller may do
     /// everything.
     pub authorizer: Option<Authorizer>,
+    /// The `HOST:PORT` of Kafka's controllers. A new cluster then becomes their shadow.
+    pub shadow: Vec<String>,
 }
 
 impl KafkaOptions {
@@ -135,6 +138,7 @@ impl KafkaOptions {
             tls_mode: None,
             principal_rules: PrincipalRules::default(),
             authorizer: None,
+            shadow: Vec::new(),
         }
     }
 
