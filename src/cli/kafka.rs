@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::ArgAction;
 use clap::builder::BoolishValueParser;
-use yakt::config::{ConfigError, read_secret};
+use yakt::config::{Addr, ConfigError, read_secret};
 use yakt::kraft::kafka::{
     Authorizer, CONNECTIONS_MAX, ID_OFFSET, KafkaOptions, KafkaRelease, PrincipalRules,
 };
@@ -37,6 +37,10 @@ pub(super) struct Flags {
     /// Connections of brokers and tools to accept; a broker opens up to six
     #[arg(long, value_name = "N", requires = "kafka", default_value_t = CONNECTIONS_MAX)]
     kafka_connections: usize,
+
+    /// Kafka's controllers, also as ID@HOST:PORT; a new cluster follows them as their shadow
+    #[arg(long, value_name = "HOST:PORT,…", requires = "kafka", value_delimiter = ',', value_parser = controller)]
+    kafka_shadow: Vec<Addr>,
 }
 
 /// The flags about the callers of the listener.
@@ -115,6 +119,15 @@ fn cluster_id(text: &str) -> Result<String, String> {
     Ok(id.to_owned())
 }
 
+/// An entry of `controller.quorum.bootstrap.servers`, or of `controller.quorum.voters`.
+fn controller(text: &str) -> Result<Addr, String> {
+    let text = text.trim();
+    let voter = text.split_once('@').filter(|(id, _)| id.parse::<u32>().is_ok());
+    let addr = voter.map_or(text, |(_, addr)| addr);
+    // Kafka ignores a listener's name before the host.
+    addr.split_once("://").map_or(addr, |(_, addr)| addr).parse()
+}
+
 fn timeout(text: &str) -> Result<SessionTimeout, String> {
     let millis: u32 =
         text.parse().map_err(|_| "expected a number of milliseconds, such as 9000")?;
@@ -131,6 +144,7 @@ impl Flags {
         options.listener_name = self.kafka_listener_name;
         options.session_timeout = self.kafka_session_timeout;
         options.connections = self.kafka_connections;
+        options.shadow = self.kafka_shadow.iter().map(Addr::to_string).collect();
         options
     }
 
@@ -144,6 +158,7 @@ impl Flags {
                 format!("--kafka-listener-name={}", options.listener_name),
                 format!("--kafka-session-timeout={}", u32::from(options.session_timeout)),
                 format!("--kafka-connections={}", options.connections),
+                format!("--kafka-shadow={}", options.shadow.join(",")),
             ]
         };
         let defaults = words(KafkaOptions::new(""));

@@ -20,6 +20,7 @@
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
 //! | `protocol` | the bytes |
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::http;
@@ -67,6 +68,7 @@ mod quorum;
 mod release;
 mod render;
 mod rights;
+mod security;
 mod server;
 mod session;
 mod snapshots;
@@ -79,6 +81,7 @@ pub use self::authorizer::Authorizer;
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
 pub use self::release::KafkaRelease;
+pub use self::security::{ClientAuth, SaslMechanism, SecurityProtocol};
 
 /// Default of [`KafkaOptions::id_offset`].
 pub const ID_OFFSET: u32 = 3_000;
@@ -119,6 +122,12 @@ pub struct KafkaOptions {
     pub authorizer: Option<Authorizer>,
     /// The `HOST:PORT` of Kafka's controllers. A new cluster then becomes their shadow.
     pub shadow: Vec<String>,
+    /// The settings in the file of one of Kafka's controllers, without secrets. A takeover takes the
+    /// topic defaults from them.
+    pub properties: BTreeMap<String, String>,
+    /// The settings of that file that YAKt cannot honour, each with its reason and its repair. They
+    /// prevent a takeover.
+    pub unhonoured: BTreeMap<String, String>,
 }
 
 impl KafkaOptions {
@@ -139,6 +148,8 @@ impl KafkaOptions {
             principal_rules: PrincipalRules::default(),
             authorizer: None,
             shadow: Vec::new(),
+            properties: BTreeMap::new(),
+            unhonoured: BTreeMap::new(),
         }
     }
 

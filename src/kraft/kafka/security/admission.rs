@@ -1,0 +1,30 @@
+//! The callers that a listener admits.
+
+use super::{ClientAuth, SaslMechanism, SecurityProtocol};
+use crate::env::Env;
+use crate::kraft::kafka::front::Front;
+use crate::transport::TlsMode;
+
+/// The security of a listener in Kafka's terms.
+pub(in crate::kraft::kafka) struct Admission {
+    /// Every protocol that the listener serves. A listener of Kafka has exactly one.
+    pub(in crate::kraft::kafka) protocols: Vec<SecurityProtocol>,
+    /// Empty without SASL.
+    pub(in crate::kraft::kafka) mechanisms: Vec<SaslMechanism>,
+    pub(in crate::kraft::kafka) client_auth: ClientAuth,
+}
+
+impl<E: Env> Front<E> {
+    pub(in crate::kraft::kafka) fn admission(&self) -> Admission {
+        use SecurityProtocol::{Plaintext, SaslSsl, Ssl};
+        let mode = self.service.node().transport().mode();
+        let protocols = match mode.map(|mode| self.options.tls_mode.unwrap_or(mode)) {
+            None => vec![Plaintext],
+            Some(TlsMode::Require) => vec![Ssl, SaslSsl],
+            Some(_) => vec![Plaintext, Ssl, SaslSsl],
+        };
+        let mechanisms = Vec::from_iter(mode.map(|_| SaslMechanism::Plain));
+        let client_auth = mode.map_or(ClientAuth::None, |_| ClientAuth::Requested);
+        Admission { protocols, mechanisms, client_auth }
+    }
+}
