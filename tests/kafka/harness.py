@@ -78,6 +78,11 @@ def until(what, condition, seconds=90):
     raise AssertionError(f"it never happened that {what}")
 
 
+def new_id():
+    """A random id whose text does not begin with a dash."""
+    return base64.urlsafe_b64encode(b"\x42" + os.urandom(15)).decode().rstrip("=")
+
+
 class Process:
     def __init__(self, case, name, command):
         self.command, self.log, self.child = command, case.folder / f"{name}.log", None
@@ -97,6 +102,20 @@ class Process:
     def runs(self):
         return self.child is not None and self.child.poll() is None
 
+    def tell(self, line):
+        self.child.stdin.write(f"{line}\n".encode())
+        self.child.stdin.flush()
+
+    def wait_for(self, pattern, begin=0):
+        """The first match in the output after its first `begin` characters."""
+
+        def search():
+            return re.search(pattern, self.output()[begin:])
+
+        until(f"{self.log.stem} prints {pattern}", lambda: search() or not self.runs(), 180)
+        assert search(), f"{self.log.stem} has exited:\n{self.output()[-3000:]}"
+        return search()
+
     def stop(self):
         self.child.terminate()
         self.child.wait(60)
@@ -109,44 +128,30 @@ class Process:
             self.child.stdin.close()
 
 
-class Broker(Process):
-    def __init__(self, case, number, release, settings, directories=1):
-        self.number, self.cluster_id = number, case.cluster_id
-        self.release, self.addr = release, f"127.0.0.1:{case.port + 80 + number}"
-        self.directories = [case.folder / f"broker-{number}-{n}" for n in range(directories)]
-        self.file = case.folder / f"broker-{number}.properties"
-        self.file.write_text(f"""{settings}
-            listeners=PLAINTEXT://{self.addr}
-            log.dirs={",".join(map(str, self.directories))}
+class Server(Process):
+    """A process of `kafka.Kafka`."""
+
+    def __init__(self, case, name, number, release):
+        super().__init__(case, name, None)
+        self.number, self.release, self.addr = number, release, f"127.0.0.1:{case.port + 80 + number}"
+        self.file = case.folder / f"{name}.properties"
+
+    def write(self, settings):
+        self.file.write_text(f"""
             broker.heartbeat.interval.ms=500
-            replica.high.watermark.checkpoint.interval.ms=1000
             offsets.topic.num.partitions=1
-            offsets.topic.replication.factor=2
             transaction.state.log.num.partitions=1
-            transaction.state.log.replication.factor=2
             group.initial.rebalance.delay.ms=0
             log.cleaner.dedupe.buffer.size=4000000
-            # A starting broker must read the dynamic defaults before it applies a retention.
-            log.initial.task.delay.ms=10000
-            log.retention.check.interval.ms=500
+            {settings}
         """)
-        self.format()
-        super().__init__(case, f"broker-{number}", None)
-
-    def format(self):
-        """Does the work of kafka-storage.sh without the start of a JVM. The manual's tests use the tool."""
-        for directory in self.directories:
-            directory.mkdir()
-            own = base64.urlsafe_b64encode(os.urandom(16)).decode().rstrip("=")
-            lines = ["version=1", f"cluster.id={self.cluster_id}", f"node.id={self.number}", f"directory.id={own}"]
-            (directory / "meta.properties").write_text("\n".join(lines))
 
     def start(self):
         self.command = [*java(self.release, "info"), "kafka.Kafka", self.file]
         return super().start()
 
     def wait(self):
-        until(f"{self.log.stem} starts", lambda: "Kafka Server started" in self.output() or not self.runs())
+        self.wait_for("Kafka Server started")
         assert self.runs(), self.output()[-2000:]
 
     def offsets(self, topic):
@@ -162,6 +167,31 @@ class Broker(Process):
 
         self.offsets(topic)
         until(f"{topic} has enough replicas", is_stored)
+
+
+class Broker(Server):
+    def __init__(self, case, number, release, settings, directories=1):
+        super().__init__(case, f"broker-{number}", number, release)
+        self.cluster_id = case.cluster_id
+        self.directories = [case.folder / f"broker-{number}-{n}" for n in range(directories)]
+        self.write(f"""{settings}
+            listeners=PLAINTEXT://{self.addr}
+            log.dirs={",".join(map(str, self.directories))}
+            replica.high.watermark.checkpoint.interval.ms=1000
+            offsets.topic.replication.factor=2
+            transaction.state.log.replication.factor=2
+            # A starting broker must read the dynamic defaults before it applies a retention.
+            log.initial.task.delay.ms=10000
+            log.retention.check.interval.ms=500
+        """)
+        self.format()
+
+    def format(self):
+        """Does the work of kafka-storage.sh without the start of a JVM. The manual's tests use the tool."""
+        for directory in self.directories:
+            directory.mkdir()
+            lines = ["version=1", f"cluster.id={self.cluster_id}", f"node.id={self.number}", f"directory.id={new_id()}"]
+            (directory / "meta.properties").write_text("\n".join(lines))
 
 
 class Case(unittest.TestCase):
@@ -311,13 +341,11 @@ class Traffic:
         assert self.process.runs(), self.process.output()[-2000:]
 
     def order_to(self, order, confirmation):
-        self.process.child.stdin.write(order + b"\n")
-        self.process.child.stdin.flush()
-        until(confirmation, lambda: confirmation in self.process.output() or not self.process.runs())
-        assert confirmation in self.process.output(), self.process.output()[-2000:]
+        self.process.tell(order)
+        self.process.wait_for(confirmation)
 
     def pause(self):
-        self.order_to(b"pause", "paused")
+        self.order_to("pause", "paused")
 
     def finish(self):
-        self.order_to(b"finish", "every message was read once")
+        self.order_to("finish", "every message was read once")
