@@ -43,7 +43,10 @@ fn unclean_interval(state: &State) -> Option<Duration> {
 async fn wait<E: Env>(node: &Node<E, State>, interval: fn(&State) -> Option<Duration>) {
     let begun = rt::now::<E>();
     loop {
-        let interval = node.image().and_then(|image| interval(&image.state));
+        let interval = node
+            .image()
+            .filter(|it| it.state.check_control().is_ok())
+            .and_then(|image| interval(&image.state));
         let left = interval.unwrap_or(Duration::MAX).saturating_sub(rt::now::<E>() - begun);
         if left.is_zero() {
             return;

@@ -131,6 +131,7 @@ pub(crate) async fn kafka_heartbeat<E: Env>(
 
 /// Refuses other heartbeats in Kafka mode. They could keep a dead broker in the ISRs.
 pub(crate) fn check_http_heartbeat(state: &State) -> Result<(), Rejection> {
+    state.check_control()?;
     let message = "the cluster serves Kafka's brokers: only a broker itself may send its heartbeat, \
                    through Kafka's protocol";
     state.kafka().map_or(Ok(()), |_| Err(Rejection::new(RejectionCode::HarmsKafka, message)))
@@ -315,6 +316,13 @@ impl<E: Env> Controller<E> {
     fn silent_brokers(&self, node: &Node<E, State>, term: Term) -> Vec<(Incarnation, Duration)> {
         let Some(image) = node.image() else { return Vec::new() };
         let now = rt::now::<E>();
+        if image.state.check_control().is_err() {
+            // The heartbeats go elsewhere. Each broker gets a whole session when YAKt leads again.
+            self.sessions(term, |sessions| {
+                *sessions = Sessions::default();
+                sessions.inherit(std::iter::empty());
+            });
+        }
         let unfenced = expiring(&image.state);
         self.sessions(term, |sessions| sessions.expired(image.state.next_offset(), unfenced, now))
     }
@@ -471,8 +479,10 @@ fn expiring(state: &State) -> impl Iterator<Item = (Incarnation, Duration)> {
         let broker = &broker.fields;
         let timeout = broker.session_timeout_ms?.get();
         // After a restore, the order in which brokers return decides which of them stay in sync.
-        let is_awaited = state.kafka().is_some_and(|it| broker.broker_epoch < it.first_offset());
-        let may_expire = broker.broker_status != BrokerStatus::Fenced && !is_awaited;
+        let is_awaited = state.kafka().is_some_and(|it| it.is_lost(broker.broker_epoch));
+        let may_expire = broker.broker_status != BrokerStatus::Fenced
+            && !is_awaited
+            && state.check_control().is_ok();
         may_expire.then(|| (session_of(broker), timeout))
     })
 }

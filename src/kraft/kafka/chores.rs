@@ -1,11 +1,15 @@
 //! The changes that the leader makes as time passes: no-ops, and the removal of expired tokens.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
+
+use tokio::sync::oneshot;
 
 use super::front::Front;
 use super::observers::wall_clock_ms;
 use crate::env::{Env, rt};
+use crate::http::sharing::Sharing;
 use crate::kraft::metadata::{KafkaChange, KafkaMode};
 
 /// The log gets a no-op after this time without a record. A broker takes a snapshot only when a
@@ -19,8 +23,18 @@ const INTERVAL: Duration = Duration::from_millis(250);
 const SWEEP_INTERVAL: &str = "delegation.token.expiry.check.interval.ms";
 
 impl<E: Env> Front<E> {
+    /// The work beside the answers to requests.
+    pub(super) async fn do_duties(self: &Arc<Self>) -> Infallible {
+        let (front, (_running, stopped)) = (Arc::clone(self), oneshot::channel::<Infallible>());
+        // As a shared task, it can read large answers on another thread.
+        Sharing::new().spawn::<E>(async move {
+            rt::race::<E, _, _>(stopped, front.migrate()).await;
+        });
+        self.do_chores().await
+    }
+
     /// Followers keep the times too, so that changes of the leader delay nothing.
-    pub(super) async fn do_chores(&self) -> Infallible {
+    async fn do_chores(&self) -> Infallible {
         let (mut end, mut grown, mut swept) = (None, rt::now::<E>(), rt::now::<E>());
         loop {
             rt::sleep::<E>(INTERVAL).await;
@@ -31,7 +45,7 @@ impl<E: Env> Front<E> {
             if end.replace(view.state.next_offset()) != Some(view.state.next_offset()) {
                 grown = now;
             }
-            if node.leading_term().is_none() {
+            if node.leading_term().is_none() || view.state.check_control().is_err() {
                 continue;
             }
             let mut change = (now - grown >= SILENCE_MAX).then_some(KafkaChange::Idle);

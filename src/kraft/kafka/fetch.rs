@@ -1,19 +1,20 @@
 //! `Fetch`: the records of `__cluster_metadata` (KIP-595).
 //!
 //! Records come from the state's log in memory, or from the [archive](super::archive). Applied
-//! records never diverge, so the last epoch of a request is not checked. Logs of another history
-//! are recognised by their offsets instead: see [`KafkaMode::first_offset`].
+//! records never diverge, so only the epochs of Kafka's own leaders are checked. Logs of another
+//! history are recognised by their offsets instead: see [`KafkaMode::first_offset`].
 
 use std::time::Duration;
 
 use super::archive::{Budget, Found};
 use super::front::{Front, Trouble};
 use super::leadership::Leadership;
+use super::migration::{Fit, fit, is_rescued};
 use super::number::{checked, int, long, millis, offset};
-use super::protocol::batch::BatchWriter;
+use super::protocol::batch::{BatchWriter, EncodedRecord};
 use super::protocol::quorum::{
-    BrokerEndpoint, FetchPartition, FetchRequest, FetchResponse, FetchedPartition, FetchedTopic,
-    Leader,
+    BrokerEndpoint, EpochEnd, FetchPartition, FetchRequest, FetchResponse, FetchedPartition,
+    FetchedTopic, Leader,
 };
 use super::protocol::security::acl;
 use super::protocol::{METADATA_TOPIC_ID, code};
@@ -21,8 +22,9 @@ use super::render;
 use super::session::Call;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, KafkaChange, KafkaMode, RecordOffset, State, Timestamp,
+    BrokerId, BrokerStatus, KafkaChange, KafkaMode, Phase, RecordOffset, State, Timestamp,
 };
+use crate::kraft::service::WriteOptions;
 use crate::probe::{buggify, sometimes};
 use crate::quote::quoted;
 use crate::raft::AppliedState;
@@ -51,6 +53,8 @@ enum Next {
     Wait,
     /// It lacks the records from this offset on, which are not in memory.
     Search(RecordOffset),
+    /// No records continue the log that ends at this offset.
+    Replace(RecordOffset),
 }
 
 impl Next {
@@ -64,7 +68,8 @@ impl<E: Env> Front<E> {
     pub(super) fn is_foreign(&self, broker: i32, claimed: Option<&str>) -> bool {
         let view = self.service.node().image();
         let actual = view.as_ref().and_then(|it| it.state.kafka().map(KafkaMode::cluster_id_text));
-        let Some((actual, claimed)) = actual.zip(claimed).filter(|(a, b)| a != b) else {
+        let Some((actual, claimed)) = actual.zip(claimed).filter(|(a, b)| a != b && !a.is_empty())
+        else {
             return false;
         };
         let claimed = quoted(claimed);
@@ -100,14 +105,14 @@ impl<E: Env> Front<E> {
             if let Err(fault) = self.authorize_here(call, acl::CLUSTER_ACTION) {
                 return refused(fault.code);
             }
-            let leadership = self.leadership();
+            let leadership = self.leadership().map(|now| now.told_to(request.replica.id));
             let (partition, next) = match &leadership {
                 Some(leadership) => self.verdict(leadership, &request, asked, found.as_ref()),
                 None => (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait),
             };
-            if let Next::Search(from) = next {
+            if let Next::Search(from) | Next::Replace(from) = next {
                 drop(leadership);
-                found = Some(self.search(&request, from).await);
+                found = Some(self.search(&request, from, matches!(next, Next::Replace(_))).await);
                 continue;
             }
             let left = deadline - rt::now::<E>().min(deadline);
@@ -163,9 +168,13 @@ impl<E: Env> Front<E> {
             return (leaderless(code::INVALID_REGISTRATION, asked), Next::Wait);
         }
         let first = state.kafka().map_or(end, KafkaMode::first_offset);
-        let from = offset(asked.offset).filter(|from| *from == RecordOffset::ZERO || *from > first);
-        let is_ahead =
-            |from: &RecordOffset| *from > end && now.refusal(asked.leader_epoch).is_none();
+        let from = offset(asked.offset).filter(|from| {
+            *from == RecordOffset::ZERO || *from > first || is_rescued(state, asked)
+        });
+        let fit = fit(state, asked);
+        let is_ahead = |from: &RecordOffset| {
+            *from > end && fit == Fit::Continues && now.refusal(asked.leader_epoch).is_none()
+        };
         let Some(from) = from.filter(|from| !is_ahead(from)) else {
             // A snapshot would make this broker delete the topics that only its own history has.
             let text = format_args!(
@@ -175,18 +184,34 @@ impl<E: Env> Front<E> {
             self.warn(Trouble::Fetch, text);
             return (leaderless(code::OFFSET_OUT_OF_RANGE, asked), Next::Wait);
         };
-        let mut answer = FetchedPartition { leader: now.current(), ..FetchedPartition::default() };
+        let answer = FetchedPartition { leader: now.current(), ..FetchedPartition::default() };
         if let Some(error) = now.refusal(asked.leader_epoch) {
             let is_other = now.leader.as_ref().is_some_and(|leader| leader.node != self.own.node);
-            let is_news = asked.leader_epoch <= now.epoch && (is_other || now.is_own);
+            let is_news = asked.leader_epoch <= now.epoch && (is_other || now.serves);
             return (FetchedPartition { error, ..answer }, Next::send_if(is_news));
         }
         self.observers.note(self.service.node().env(), broker, asked, long(end));
-        (answer.high_watermark, answer.log_start_offset) = (long(end), long(first));
         self.strays.fetched(broker);
-        match (batches(now, from, found, budget(request)), found) {
+        if !self.admits(now, broker, asked, &fit) {
+            return (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait);
+        }
+        // Kafka's last leader may have told a voter a higher one.
+        let high_watermark =
+            if matches!(state.phase(), Phase::Sealing(_)) { -1 } else { long(end) };
+        let answer = FetchedPartition { high_watermark, log_start_offset: long(first), ..answer };
+        let records = match fit {
+            Fit::Continues => batches(now, from, found, budget(request)),
+            Fit::InTail => super::migration::tail_from(state, from.get()),
+            Fit::TooOld if found.is_none() => return (answer, Next::Replace(from)),
+            Fit::TooOld => None,
+            Fit::Diverges(at) => {
+                let diverging = EpochEnd { epoch: at.epoch, end_offset: long(at.end) };
+                return (FetchedPartition { diverging, ..answer }, Next::Send);
+            }
+        };
+        match (records, found) {
             (Some(bytes), _) => {
-                let is_news = !bytes.is_empty() || asked.high_watermark < long(end);
+                let is_news = !bytes.is_empty() || asked.high_watermark < high_watermark;
                 (FetchedPartition { records: Some(bytes.into()), ..answer }, Next::send_if(is_news))
             }
             (None, None) if from > RecordOffset::ZERO => (answer, Next::Search(from)),
@@ -200,10 +225,10 @@ impl<E: Env> Front<E> {
     }
 
     /// Looks for the records from `from` on. After [`Found::Nothing`], the broker may get a snapshot.
-    async fn search(&self, request: &FetchRequest, from: RecordOffset) -> Found {
+    async fn search(&self, request: &FetchRequest, from: RecordOffset, is_hopeless: bool) -> Found {
         let broker = request.replica.id;
         let is_forgotten = self.leadership().is_some_and(|now| now.epoch_at(from.get()).is_none());
-        let found = if is_forgotten {
+        let found = if is_hopeless || is_forgotten {
             Found::Nothing
         } else {
             self.archive.find(from, budget(request)).await
@@ -220,7 +245,13 @@ impl<E: Env> Front<E> {
     /// Stores that `broker` misses the records from `from` on, if it may lead a partition. Returns
     /// false if that has failed.
     async fn note_snapshot(&self, broker: i32, from: RecordOffset) -> bool {
-        let Ok(view) = self.lead() else { return false };
+        let Some(Leadership { view, serves: true, .. }) = self.leadership() else { return false };
+        // After a rescue, every broker gets a snapshot. It can miss only a change of replicas.
+        if view.state.kafka().is_some_and(|it| {
+            it.succession.has_inherited && it.succession.settled_from <= from.get()
+        }) {
+            return true;
+        }
         let known = checked::<BrokerId>(broker).and_then(|id| view.state.broker(&id.into()));
         let running = known.map(|it| &it.fields).filter(|it| {
             !it.is_closed() && (from > it.broker_epoch || it.broker_status != BrokerStatus::Fenced)
@@ -230,7 +261,11 @@ impl<E: Env> Front<E> {
         self.warn(Trouble::Snapshot, format_args!("broker {broker} {text}"));
         !view.state.keeps_leader_notes()
             || view.state.brokers_to_restart().any(|id| id == running.broker_id)
-            || self.write(KafkaChange::NoteSnapshot(running.uuid), false).await.is_ok()
+            || self
+                .service
+                .write_for_kafka(&KafkaChange::NoteSnapshot(running.uuid), WriteOptions::default())
+                .await
+                .is_ok()
     }
 
     /// Notes an accepted heartbeat, and raises the epoch if `broker` no longer fetches.
@@ -259,7 +294,7 @@ fn leaderless(error: i16, asked: &FetchPartition) -> FetchedPartition {
 fn budget(request: &FetchRequest) -> Budget {
     let soft = usize::try_from(request.max_bytes).unwrap_or(0).min(ANSWER_BYTES);
     let hard =
-        if buggify!("a Kafka broker gets one record at a time") { 1 } else { ANSWER_BYTES_MAX };
+        if buggify!("a Kafka broker gets one batch at a time") { 1 } else { ANSWER_BYTES_MAX };
     Budget { soft, hard }
 }
 
@@ -270,33 +305,31 @@ fn batches<E: Env>(
     found: Option<&Found>,
     budget: Budget,
 ) -> Option<Vec<u8>> {
-    let state = &now.view.state;
-    if let Some(records) = state.kafka_records_from(from) {
-        return encode(now, from, records, budget, |to, record, time| {
-            to.push(&render::record(state, record), time);
-        });
+    if let Some(records) = render::log(&now.view.state, from) {
+        return encode(now, from, records, budget);
     }
     let Found::Frames(frames) = found? else { return None };
-    let earlier = usize::try_from(from.get().checked_sub(frames.first()?.first)?).ok()?;
     let records = frames.iter().flat_map(|frame| frame.records.iter().map(|it| (frame.stamp, it)));
-    encode(now, from, records.skip(earlier), budget, BatchWriter::push_encoded)
+    let whole = records.clone().count() - records.clone().rev().position(|it| it.1.ends_batch)?;
+    encode(now, from, records.take(whole).map(|(stamp, it)| (stamp, it.clone())), budget)
 }
 
-fn encode<E: Env, R>(
+/// Writes whole batches. A leader of Kafka could not continue a log that ends inside one.
+fn encode<E: Env>(
     now: &Leadership<E>,
     from: RecordOffset,
-    records: impl Iterator<Item = (Timestamp, R)>,
+    records: impl Iterator<Item = (Timestamp, EncodedRecord)>,
     budget: Budget,
-    push: impl Fn(&mut BatchWriter, R, i64),
 ) -> Option<Vec<u8>> {
-    let (mut writer, mut last) = (BatchWriter::new(long(from), now.epoch), None);
+    let (mut writer, mut closed) = (BatchWriter::new(long(from), now.epoch), None);
     // An archive may be ahead of this view.
     for (offset, (stamp, record)) in (from.get()..now.view.state.next_offset().get()).zip(records) {
-        if budget.is_spent(writer.size(), last.replace(stamp).is_some_and(|last| last != stamp)) {
+        if closed.is_some_and(|last| budget.is_spent(writer.size(), last != stamp)) {
             break;
         }
         writer.enter_epoch(now.epoch_at(offset)?);
-        push(&mut writer, record, millis(stamp));
+        writer.push_encoded(&record, millis(stamp));
+        closed = record.ends_batch.then_some(stamp);
     }
     Some(writer.finish())
 }

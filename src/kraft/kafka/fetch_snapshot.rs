@@ -33,14 +33,15 @@ impl<E: Env> Front<E> {
         }
         let [topic] = &request.topics[..] else { return refused(code::INVALID_REQUEST) };
         let [asked] = &topic.partitions[..] else { return refused(code::INVALID_REQUEST) };
-        let (refusal, current, leader) = match self.leadership() {
-            Some(now) => (now.refusal(asked.leader_epoch), now.current(), now.leader),
-            None => (
-                Some(code::NOT_LEADER_OR_FOLLOWER),
-                Leader { id: -1, epoch: asked.leader_epoch },
-                None,
-            ),
-        };
+        let (refusal, current, leader) =
+            match self.leadership().map(|now| now.told_to(request.replica_id)) {
+                Some(now) => (now.refusal(asked.leader_epoch), now.current(), now.leader),
+                None => (
+                    Some(code::NOT_LEADER_OR_FOLLOWER),
+                    Leader { id: -1, epoch: asked.leader_epoch },
+                    None,
+                ),
+            };
         let chunk = match refusal {
             _ if topic.name != METADATA_TOPIC || asked.index != 0 => {
                 Err(code::UNKNOWN_TOPIC_OR_PARTITION)

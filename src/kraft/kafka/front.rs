@@ -13,6 +13,7 @@ use super::buckets::Buckets;
 use super::fault::Fault;
 use super::leadership::Leadership;
 use super::observers::Observers;
+use super::sight::Sight;
 use super::snapshots::Snapshots;
 use super::strays::Strays;
 use super::voters::Voters;
@@ -42,6 +43,7 @@ pub(super) enum Trouble {
     Heartbeat,
     Snapshot,
     Stray,
+    Migration,
 }
 
 /// The listener of one node. Each file of this folder adds the methods for one subject.
@@ -56,6 +58,7 @@ pub(super) struct Front<E: Env> {
     pub(super) archive: Archive<E>,
     pub(super) snapshots: Snapshots<E>,
     pub(super) buckets: Buckets<E>,
+    pub(super) sight: Mutex<Sight<rt::Instant<E>>>,
     /// One permit for each password that may be checked at the same time.
     pub(super) hashing: Semaphore,
     /// The time of requests, by their name.
@@ -80,6 +83,7 @@ impl<E: Env> Front<E> {
             archive: Archive::of(service.node()),
             voters: Voters::default(),
             strays: Strays::default(),
+            sight: Mutex::default(),
             service,
             options,
             own,

@@ -6,8 +6,22 @@ use super::number::int;
 use super::protocol::code;
 use super::protocol::quorum::Leader;
 use crate::env::Env;
-use crate::kraft::metadata::KafkaController;
+use crate::kraft::metadata::{Claim, KafkaController, KafkaVoter, Phase, Succession};
 use crate::kraft::service::{Node, View};
+
+/// The `node` of one of Kafka's own controllers.
+const NO_NODE: u64 = u64::MAX;
+
+/// One of Kafka's voters, in the form in which brokers are told about a node.
+pub(super) fn as_controller(voter: &KafkaVoter) -> KafkaController {
+    let KafkaVoter { id, listener_name, host, port, .. } = voter.clone();
+    KafkaController { node: NO_NODE, id, listener_name, host, port }
+}
+
+fn leader_of_kafka(succession: &Succession) -> Option<KafkaController> {
+    let (id, _) = succession.leader?;
+    succession.voters.iter().find(|voter| voter.id == id).map(as_controller)
+}
 
 /// The leader that brokers should know.
 pub(super) struct Leadership<E: Env> {
@@ -19,6 +33,8 @@ pub(super) struct Leadership<E: Env> {
     pub(super) leader: Option<KafkaController>,
     /// Whether this node leads, and `view` has every record that a broker can have.
     pub(super) is_own: bool,
+    /// Whether this node answers fetches. It also does in some phases that allow no change.
+    pub(super) serves: bool,
 }
 
 impl<E: Env> Leadership<E> {
@@ -29,6 +45,21 @@ impl<E: Env> Leadership<E> {
         let view = node.image()?;
         let known = led.map(|term| (node.id(), term)).or_else(|| node.known_leader());
         let (kafka, applied) = (view.state.kafka()?, view.last_applied()?.term);
+        match kafka.succession.phase {
+            Phase::Leading | Phase::Frozen(_) => {}
+            Phase::Sealing(Claim { epoch, node: id })
+            | Phase::Returning(Claim { epoch, node: id }) => {
+                let leader = kafka.controllers().find(|it| it.node == id).cloned();
+                let serves = led.is_some() && id == node.id() && leader.is_some();
+                return Some(Self { view, epoch, leader, is_own: false, serves });
+            }
+            Phase::Shadow | Phase::Standing | Phase::Rescuing(_) => {
+                let epoch =
+                    kafka.succession.leader.map_or(view.state.kafka_position().epoch, |it| it.1);
+                let leader = leader_of_kafka(&kafka.succession);
+                return Some(Self { view, epoch, leader, is_own: false, serves: false });
+            }
+        }
         // An earlier term may have raised the epoch again, in an entry that this node lacks. The
         // epoch that this node computes for a later term could then belong to another leader.
         let known = known
@@ -36,7 +67,21 @@ impl<E: Env> Leadership<E> {
         let epoch = kafka.epochs.of_term(known.map_or(applied, |(_, term)| term))?;
         let is_leader = |it: &&KafkaController| known.is_some_and(|(id, _)| id == it.node);
         let leader = kafka.controllers().find(is_leader).cloned();
-        Some(Self { epoch, is_own: led.is_some() && leader.is_some(), leader, view })
+        let serves = led.is_some() && leader.is_some();
+        Some(Self {
+            epoch,
+            is_own: serves && view.state.phase() == Phase::Leading,
+            serves,
+            leader,
+            view,
+        })
+    }
+
+    /// The same for `replica`. One of Kafka's controllers exits if it hears that it leads, but no
+    /// longer does.
+    pub(super) fn told_to(mut self, replica: i32) -> Self {
+        self.leader.take_if(|it| it.node == NO_NODE && int(it.id) == replica);
+        self
     }
 
     /// The epoch of the record at `offset`. `None` if it is forgotten.
@@ -54,7 +99,7 @@ impl<E: Env> Leadership<E> {
         match epoch.cmp(&self.epoch) {
             Ordering::Less => Some(code::FENCED_LEADER_EPOCH),
             Ordering::Greater => Some(code::UNKNOWN_LEADER_EPOCH),
-            Ordering::Equal => (!self.is_own).then_some(code::NOT_LEADER_OR_FOLLOWER),
+            Ordering::Equal => (!self.serves).then_some(code::NOT_LEADER_OR_FOLLOWER),
         }
     }
 }

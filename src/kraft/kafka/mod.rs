@@ -15,6 +15,7 @@
 //! | `chores` | no-ops, and the removal of expired tokens |
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `buckets`, `mutations`, `observers`, `snapshots` | the state that all connections share |
+//! | `migration`, `sight` | the move from and to Kafka's controllers; the leader's news of them |
 //! | `archive` | the records on the disk |
 //! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
@@ -71,6 +72,7 @@ mod rights;
 mod security;
 mod server;
 mod session;
+mod sight;
 mod snapshots;
 mod strays;
 mod tokens;
@@ -215,7 +217,7 @@ pub async fn run<E: Env>(
     );
     let mut running = Box::pin(run_router(node.clone(), http, http::router_of(&service)));
     let front = Arc::new(Front::new(service, options, own));
-    let working = rt::race::<E, _, _>(server::serve(&front, kafka), front.do_chores());
+    let working = rt::race::<E, _, _>(server::serve(&front, kafka), front.do_duties());
     let serving = rt::race::<E, _, _>(front.attend(), working);
     match rt::race::<E, _, _>(running.as_mut(), serving).await {
         Select2::First(result) => result,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::front::{Front, Trouble};
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{KafkaChange, KafkaMode, State};
+use crate::kraft::metadata::{KafkaChange, KafkaMode, RecordOffset, RejectionCode, State, Switch};
 use crate::kraft::service::{ServiceError, WriteOptions};
 
 /// Pause between two looks at the cluster.
@@ -30,11 +30,18 @@ impl<E: Env> Front<E> {
             self.voters.look(node);
             self.watch_leader(&mut reachable);
             let Some(view) = node.image().filter(|_| node.is_ready()) else { continue };
+            if !self.options.shadow.is_empty()
+                && !view.state.has_inherited()
+                && view.state.next_offset() > RecordOffset::ZERO
+            {
+                return "it has metadata of its own, so it cannot be a shadow; start all nodes with --kafka-shadow \
+                        and empty directories".to_owned();
+            }
             let change = match view.state.kafka() {
                 Some(kafka) => match self
                     .options
                     .chosen_cluster_id()
-                    .filter(|id| id != kafka.cluster_id_text())
+                    .filter(|id| !["", id].contains(&kafka.cluster_id_text()))
                 {
                     Some(id) => {
                         let actual = kafka.cluster_id_text();
@@ -51,7 +58,9 @@ impl<E: Env> Front<E> {
             let Some(change) = change else { continue };
             match (self.service.write_for_kafka(&change, WriteOptions::default()).await, change) {
                 (Ok(_), _) => pause = FIRST_INTERVAL,
-                (Err(ServiceError::Rejected(refusal)), KafkaChange::Announce(_)) => {
+                (Err(ServiceError::Rejected(refusal)), KafkaChange::Announce(_))
+                    if refusal.code != RejectionCode::NotInControl =>
+                {
                     return format!("{refusal}; check --kafka-id-offset");
                 }
                 (Err(error), _) => {
@@ -67,7 +76,10 @@ impl<E: Env> Front<E> {
     /// Warns of a leader without a listener. `reachable` is the last time that there was none such.
     fn watch_leader(&self, reachable: &mut rt::Instant<E>) {
         let (node, now) = (self.service.node(), rt::now::<E>());
-        let is_unknown = node.is_ready() && self.leadership().is_some_and(|it| it.leader.is_none());
+        let is_unknown = node.is_ready()
+            && self
+                .leadership()
+                .is_some_and(|it| it.leader.is_none() && it.view.state.check_control().is_ok());
         match node.known_leader().filter(|_| is_unknown) {
             None => *reachable = now,
             Some(_) if now - *reachable < ANNOUNCEMENT_LIMIT => {}
@@ -82,6 +94,9 @@ impl<E: Env> Front<E> {
 
     /// The change that turns Kafka mode on, if a node may do that by itself.
     fn first_change(&self, state: &State) -> Option<KafkaChange> {
+        if !self.options.shadow.is_empty() {
+            return Some(KafkaChange::Switch { turn: 0, step: Switch::Shadow });
+        }
         if !state.is_unused() || state.kafka_obstacles().next().is_some() {
             let text = "this cluster has metadata from before --kafka; it serves Kafka's \
                         brokers after `yakt kafka enable`";

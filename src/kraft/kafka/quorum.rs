@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::fault::Fault;
 use super::fetch::LOOK_INTERVAL;
 use super::front::Front;
-use super::leadership::Leadership;
+use super::leadership::{Leadership, as_controller};
 use super::number::{int, long};
 use super::observers::wall_clock_ms;
 use super::protocol::quorum::{
@@ -19,7 +19,7 @@ use super::protocol::{APIS, METADATA_TOPIC, code};
 use super::render;
 use super::session::Call;
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{KafkaMode, METADATA_VERSION};
+use crate::kraft::metadata::{KafkaMode, METADATA_VERSION, Phase};
 use crate::node::REQUEST_DEADLINE;
 
 /// Longest wait of `DescribeQuorum` for the times of healthy followers, at a new leader.
@@ -105,7 +105,13 @@ impl<E: Env> Front<E> {
             || Fault::new(code::NOT_CONTROLLER, "this node is starting, or Kafka mode is off");
         let now = self.leadership().ok_or_else(off)?;
         let kafka = now.view.state.kafka().ok_or_else(off)?;
-        let nodes = kafka.controllers().map(|controller| ClusterNode {
+        let controllers: Vec<_> = match kafka.succession.phase {
+            Phase::Shadow | Phase::Standing => {
+                kafka.succession.voters.iter().map(as_controller).collect()
+            }
+            _ => kafka.controllers().cloned().collect(),
+        };
+        let nodes = controllers.iter().map(|controller| ClusterNode {
             id: int(controller.id),
             host: controller.host.to_string(),
             port: controller.port.get().into(),

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use super::number::{int, ints, long};
+use super::protocol::batch::EncodedRecord;
 use super::protocol::brokers::BrokerListener;
 use super::protocol::quorum::{Endpoint, FeatureLevels};
 use super::protocol::records::{self, Levels, LogRecord, NoOpRecord, Voter, VotersRecord};
@@ -15,10 +16,44 @@ use super::protocol::security::{AclBinding, EntityPart, acl};
 use super::protocol::{SECURITY_PROTOCOLS, resource};
 use crate::kraft::metadata::{
     Acl, BrokerStatus, ClientConfig, ClientResource, ConfigRecord, ConfigSource, DelegationToken,
-    Entry, FeatureName, FeatureRange, KRAFT_VERSION, KafkaController, Listener, PartitionEntry,
-    Record, RegisterBrokerRecord, ResourceName, ResourceType, ScramMechanism, SecurityRecord,
-    State,
+    Entry, FeatureName, FeatureRange, KRAFT_VERSION, KafkaController, KafkaVoter, Listener,
+    Original, PartitionEntry, Record, RecordOffset, RegisterBrokerRecord, ResourceName,
+    ResourceType, ScramMechanism, SecurityRecord, State, Timestamp,
 };
+use crate::probe::buggify;
+
+/// A batch ends with its command, or before an offset that is a multiple of this. So all readers get
+/// the same batches.
+const BATCH_RECORDS: u64 = 64;
+
+const _: () = assert!(
+    BATCH_RECORDS * crate::machine::COMMAND_BYTES_MAX as u64 <= 8 << 20,
+    "Kafka reads batches of at most 8 MiB"
+);
+
+/// The records in memory from `from` on, each with the stamp of its command.
+pub(super) fn log(
+    state: &State,
+    from: RecordOffset,
+) -> Option<impl Iterator<Item = (Timestamp, EncodedRecord)>> {
+    let (mut entries, mut end) = (state.kafka_records_from(from)?.peekable(), from.get());
+    let size = if buggify!("always: a batch for Kafka has one record") { 1 } else { BATCH_RECORDS };
+    Some(std::iter::from_fn(move || {
+        let (stamp, entry) = entries.next()?;
+        end += 1;
+        if let Entry::Inherited(it) = &entry {
+            return Some((stamp, original(&it.1)));
+        }
+        let ends_batch =
+            end.is_multiple_of(size) || entries.peek().is_none_or(|next| next.0 != stamp);
+        Some((stamp, EncodedRecord { ends_batch, ..EncodedRecord::of(&record(state, entry)) }))
+    }))
+}
+
+pub(super) fn original(record: &Original) -> EncodedRecord {
+    let Original { control, ends_batch, .. } = *record;
+    EncodedRecord { control, value: record.value.expose().clone(), ends_batch }
+}
 
 /// A feature's level for Kafka.
 pub(super) fn level(level: u16) -> i16 {
@@ -58,6 +93,26 @@ pub(super) fn voters<'a>(controllers: impl Iterator<Item = &'a KafkaController>)
     LogRecord::Voters(VotersRecord { version: 0, voters: voters.collect() })
 }
 
+pub(super) fn kafka_voters(all: &[KafkaVoter]) -> LogRecord {
+    let voters = all.iter().map(|it| Voter {
+        id: int(it.id),
+        directory: it.directory,
+        endpoints: vec![Endpoint {
+            name: it.listener_name.to_string(),
+            host: it.host.to_string(),
+            port: it.port.get(),
+        }],
+        kraft_levels: Levels { min: 0, max: 1 },
+    });
+    LogRecord::Voters(VotersRecord { version: 0, voters: voters.collect() })
+}
+
+/// The control records that make a quorum dynamic, with these `voters`.
+pub(super) fn dynamic_quorum(voters: &LogRecord) -> [EncodedRecord; 2] {
+    [&LogRecord::KRaftVersion(records::KRaftVersionRecord { version: 0, level: 1 }), voters]
+        .map(EncodedRecord::of)
+}
+
 /// Kafka's form of `record`. `state` is from the same time or later.
 pub(super) fn record(state: &State, record: Entry) -> LogRecord {
     match record {
@@ -65,6 +120,8 @@ pub(super) fn record(state: &State, record: Entry) -> LogRecord {
         Entry::Partition(entry) => partition(state, &entry),
         Entry::Broker(record, cordoned) => broker(&record.fields, cordoned.as_deref()),
         Entry::Idle => LogRecord::NoOp(NoOpRecord {}),
+        Entry::Voters(all) => kafka_voters(&all),
+        Entry::Inherited(it) => self::record(state, it.0.clone()),
         Entry::Token(it, false) => {
             LogRecord::RemoveToken(records::RemoveTokenRecord { id: it.id.clone() })
         }

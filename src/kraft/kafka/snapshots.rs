@@ -11,14 +11,12 @@ use tokio::sync::OnceCell;
 
 use super::leadership::Leadership;
 use super::number::{long, millis};
-use super::protocol::batch::BatchWriter;
+use super::protocol::batch::{BatchWriter, EncodedRecord};
 use super::protocol::quorum::SnapshotId;
-use super::protocol::records::{
-    KRaftVersionRecord, LogRecord, SnapshotFooterRecord, SnapshotHeaderRecord,
-};
+use super::protocol::records::{LogRecord, SnapshotFooterRecord, SnapshotHeaderRecord};
 use super::render;
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{KafkaMode, State};
+use crate::kraft::metadata::{Entry, Phase, State, Succession};
 use crate::sync::Mutex;
 
 /// Largest number of snapshots in memory. A broker whose snapshot is dropped begins again.
@@ -84,16 +82,35 @@ impl<E: Env> Snapshots<E> {
 }
 
 pub(super) fn encode(state: &State, epoch: i32) -> Bytes {
+    // A snapshot counts as committed, so it never has a seal that may be cut off.
+    let voters = state.kafka().and_then(|kafka| match &kafka.succession {
+        Succession { phase: Phase::Leading | Phase::Frozen(_), .. } => {
+            Some(render::voters(kafka.controllers()))
+        }
+        old => old.is_dynamic.then(|| render::kafka_voters(&old.voters)),
+    });
+    let head: Vec<_> = voters.iter().flat_map(render::dynamic_quorum).collect();
+    encode_with(state, epoch, &head, |_| true)
+}
+
+/// A snapshot with the control records `head`, and the entries that `keep` accepts.
+pub(super) fn encode_with(
+    state: &State,
+    epoch: i32,
+    head: &[EncodedRecord],
+    keep: impl Fn(&Entry) -> bool,
+) -> Bytes {
     let (mut writer, time) = (BatchWriter::new(0, epoch), millis(state.last_change()));
-    let head = [
-        LogRecord::SnapshotHeader(SnapshotHeaderRecord { version: 0, last_timestamp_ms: time }),
-        LogRecord::KRaftVersion(KRaftVersionRecord { version: 0, level: 1 }),
-        render::voters(state.kafka().into_iter().flat_map(KafkaMode::controllers)),
-    ];
-    let body = state.kafka_snapshot().map(|record| render::record(state, record));
-    let foot = LogRecord::SnapshotFooter(SnapshotFooterRecord { version: 0 });
-    for record in head.into_iter().chain(body).chain([foot]) {
-        writer.push(&record, time);
+    writer.push(
+        &LogRecord::SnapshotHeader(SnapshotHeaderRecord { version: 0, last_timestamp_ms: time }),
+        time,
+    );
+    for record in head {
+        writer.push_encoded(record, time);
     }
+    for entry in state.kafka_snapshot().filter(keep) {
+        writer.push(&render::record(state, entry), time);
+    }
+    writer.push(&LogRecord::SnapshotFooter(SnapshotFooterRecord { version: 0 }), time);
     writer.finish().into()
 }

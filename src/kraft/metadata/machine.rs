@@ -1,11 +1,11 @@
 //! The metadata as a replicated state machine.
 
-use super::decide::{PART_PARTITIONS, Reply, decide, decide_after_search};
+use super::decide::{PART_PARTITIONS, Reply, decide, decide_after_search, mend};
 use super::rules::{Rules, VERSION};
 use super::state::{State, kraft_version};
 use super::{
-    Change, ClientResource, Founding, KafkaChange, KafkaResource, Layout, Op, Order, Record,
-    Rejection, ScramMechanism, Timestamp,
+    Change, ClientResource, Founding, KafkaChange, KafkaResource, Layout, Op, Order, Parcel, Phase,
+    Position, Record, Rejection, RejectionCode, ScramMechanism, Switch, Timestamp,
 };
 use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
@@ -58,6 +58,27 @@ impl State {
         part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
     }
 
+    /// Begins to apply a parcel, one piece in each part. A bad record undoes all of them.
+    fn begin_inheriting(
+        &mut self,
+        now: Timestamp,
+        snapshot: Option<Position>,
+        parcel: &Parcel,
+    ) -> Progress<Self> {
+        let (before, mut pieces) = (self.clone(), self.take_pieces(parcel));
+        if let Some(end) = snapshot {
+            self.clear_for_snapshot(now, end);
+        }
+        let mut part = move |state: &mut Self| {
+            if let Some(Err(reason)) = pieces.pop_front().map(|it| state.inherit_piece(now, &it)) {
+                *state = before.clone();
+                return Some(Err(Rejection::new(RejectionCode::HarmsKafka, reason)));
+            }
+            pieces.is_empty().then(|| Ok(released(None, now)))
+        };
+        part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
+    }
+
     /// Applies the first part of a command.
     fn carry_out(&mut self, now: Timestamp, order: Order<'_>) -> Progress<Self> {
         if let Op::Enable(founding) = &order.op
@@ -66,10 +87,14 @@ impl State {
         {
             return self.begin_enabling(now, founding.clone());
         }
+        let switch = if let Op::Switch(_, step) = order.op { Some(step) } else { None };
         let mut decision = match decide(self, now, order) {
             Ok(decision) => decision,
             Err(rejection) => return Progress::Done(Err(rejection)),
         };
+        if let Some(Switch::Inherit { snapshot, parcel, .. }) = switch {
+            return self.begin_inheriting(now, *snapshot, parcel);
+        }
         // Simulated commands are small, so only a tiny part splits them. Each node may choose its
         // own size, because the size must not change the result.
         let part = if buggify!("a command is applied in tiny parts") { 1 } else { PART_PARTITIONS };
@@ -122,7 +147,8 @@ impl Extension<State> for KafkaChange {
             | Self::Idle
             | Self::RaiseEpoch
             | Self::NoteSnapshot(_)
-            | Self::NoteSilences(_) => 3,
+            | Self::NoteSilences(_)
+            | Self::Switch { .. } => 3,
         }
     }
 
@@ -190,9 +216,17 @@ impl Machine for State {
     }
 
     fn resume_after_loss(&mut self, now: Timestamp) {
-        self.skip_offsets(now);
-        self.forget_silences();
-        self.resume_kafka(now);
+        let is_rescue = matches!(self.phase(), Phase::Rescuing(_));
+        self.resume_succession();
+        // A shadow has lost nothing that it cannot fetch again.
+        if self.phase() != Phase::Shadow {
+            self.skip_offsets(now);
+            self.forget_silences();
+            self.resume_kafka(now);
+        }
+        if is_rescue {
+            mend(self, now);
+        }
     }
 
     fn predecessor(snapshot: Option<&[u8]>) -> Result<Box<dyn Predecessor>, DecodeError> {

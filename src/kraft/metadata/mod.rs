@@ -89,16 +89,15 @@ pub use self::command::{
     Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
     RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
+pub(crate) use self::command::{
+    BrokerChange, Fact, Inherited, Original, Parcel, PartitionChange, Piece,
+};
 use self::command::{Founding, Note, Op, Order};
-#[cfg(feature = "inspect")]
-pub use self::command::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
-#[cfg(not(feature = "inspect"))]
-pub(crate) use self::command::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
-pub(crate) use self::config::check_metrics_request;
 pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
     config_definitions,
 };
+pub(crate) use self::config::{check_metrics_request, is_secret};
 pub(crate) use self::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::feature::{FEATURES, Feature};
 pub use self::machine::Outcome;
@@ -111,7 +110,7 @@ pub use self::record::{
     Stamped, TopicRecord,
 };
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
-pub(crate) use self::state::{Entry, PartitionEntry};
+pub(crate) use self::state::{Entry, PartitionEntry, Succession};
 pub use self::state::{KafkaMode, PartitionTroubles, State};
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
@@ -122,6 +121,22 @@ pub use self::value::{
 pub use self::view::{
     Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
     Diff, EligibleLeaders, Image, ListedPartition, PartitionHealth, Records,
+};
+#[cfg(feature = "inspect")]
+pub use self::{
+    command::{
+        Claim, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch,
+        TokenPeriod,
+    },
+    state::Phase,
+};
+#[cfg(not(feature = "inspect"))]
+pub(crate) use self::{
+    command::{
+        Claim, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch,
+        TokenPeriod,
+    },
+    state::Phase,
 };
 #[doc(hidden)]
 pub use crate::compat::metadata::*;

@@ -170,6 +170,8 @@ codes! {
     ExpiredDelegationToken = "expired_delegation_token", Conflict, 66;
     /// No controller of Kafka has registered with that id. Version 3.
     UnknownController = "unknown_controller", NotFound, 136;
+    /// Kafka's own controllers lead the cluster, or it is being handed to or from them. Version 3.
+    NotInControl = "not_in_control", Conflict, 41;
 }
 
 impl fmt::Display for RejectionCode {

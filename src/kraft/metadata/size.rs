@@ -177,6 +177,7 @@ impl State {
             | Op::SweepTokens(_)
             | Op::Idle
             | Op::Note(_)
+            | Op::Switch(..)
             | Op::Enable(_)
             | Op::Announce(_)
             | Op::Retire(_)

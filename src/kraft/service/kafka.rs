@@ -18,7 +18,7 @@ const OBSTACLES_MAX: usize = 100;
 /// Whether `broker` registered before the last restore or recovery. Such a process may know records
 /// that are lost.
 fn is_from_lost_history(state: &State, broker: Incarnation) -> bool {
-    state.kafka().is_some_and(|kafka| broker.broker_epoch < kafka.first_offset())
+    state.kafka().is_some_and(|kafka| kafka.is_lost(broker.broker_epoch))
 }
 
 impl<E: Env> Service<E> {

@@ -28,6 +28,13 @@ impl Frame {
         self.first + self.records.len() as u64
     }
 
+    /// Drops the records before `offset`.
+    pub(super) fn begin_at(&mut self, offset: u64) {
+        let earlier = (self.first..offset.min(self.end())).count();
+        self.records.drain(..earlier);
+        self.first += earlier as u64;
+    }
+
     /// Appends the stored form to `bytes`.
     pub(super) fn write(&self, seed: u64, bytes: &mut Vec<u8>) {
         let body = encode_versioned(self);

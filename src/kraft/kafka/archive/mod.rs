@@ -23,7 +23,7 @@ pub(super) use self::frame::Frame;
 pub(super) use self::ring::Budget;
 use self::ring::Ring;
 use self::segment::Segment;
-use super::protocol::batch::EncodedRecord;
+
 use super::render;
 use crate::codec::{decode_versioned, encode_versioned, encoded_len};
 use crate::env::{Env, rt};
@@ -96,14 +96,13 @@ struct Store<E> {
 
 /// The frames for the records of `state` from `from` on, which are those of its last command.
 fn frames(state: &State, from: RecordOffset) -> impl Iterator<Item = Frame> {
-    let mut records = state.kafka_records_from(from).into_iter().flatten().peekable();
+    let mut records = render::log(state, from).into_iter().flatten().peekable();
     let limit = if buggify!("an archived frame has one record") { 1 } else { FRAME_BYTES };
     let mut first = from.get();
     std::iter::from_fn(move || {
         let (mut frame, mut bytes) =
             (Frame { first, stamp: records.peek()?.0, records: Vec::new() }, 0);
         while let Some((_, record)) = records.next_if(|_| bytes < limit) {
-            let record = EncodedRecord::of(&render::record(state, record));
             bytes += encoded_len(&record);
             frame.records.push(record);
         }
@@ -190,7 +189,7 @@ impl<E: Env> Companion<State> for Store<E> {
 
 /// The result of a search in the archives of all members.
 pub(super) enum Found {
-    /// Frames without a gap. The first one contains the offset.
+    /// Frames without a gap. The first one begins at the offset.
     Frames(Vec<Frame>),
     Nothing,
     /// A member that did not answer may have the offset.
@@ -225,17 +224,37 @@ impl<E: Env> Archive<E> {
         archive
     }
 
-    /// Looks for the records from `from` on.
+    /// Looks for the records from `from` on, at least up to the end of a batch.
     pub(super) async fn find(&self, from: RecordOffset, budget: Budget) -> Found {
+        let mut all = Vec::<Frame>::new();
+        loop {
+            let next = all.last().map_or(from.get(), Frame::end);
+            let mut more = match self.find_some(next, budget).await {
+                Found::Frames(more) => more,
+                other => return other,
+            };
+            // Each node cuts its own frames.
+            if let Some(frame) = more.first_mut() {
+                frame.begin_at(next);
+            }
+            let is_enough = more.iter().flat_map(|it| &it.records).any(|it| it.ends_batch);
+            all.append(&mut more);
+            if is_enough {
+                return Found::Frames(all);
+            }
+        }
+    }
+
+    async fn find_some(&self, from: u64, budget: Budget) -> Found {
         let Some(store) = self.own.get().and_then(Weak::upgrade) else { return Found::Unknown };
-        let reading = store.with_files(move |ring| ring.read(from.get(), budget));
+        let reading = store.with_files(move |ring| ring.read(from, budget));
         let mut found = match rt::timeout::<E, _>(DISK_LIMIT, reading).await {
             Some(Ok(frames)) if frames.is_empty() => Found::Nothing,
             Some(Ok(frames)) => return Found::Frames(frames),
             // An error stops the node at its next entry.
             Some(Err(_)) | None => Found::Unknown,
         };
-        let calls = self.node.ask_companions(&encode_versioned(&from.get()), PEER_LIMIT);
+        let calls = self.node.ask_companions(&encode_versioned(&from), PEER_LIMIT);
         let mut answers = FuturesUnordered::from_iter(calls);
         while let Some(answer) = answers.next().await {
             match answer.map(|bytes| decode_versioned::<Vec<Frame>>(&bytes)) {

@@ -106,7 +106,8 @@ mod tests {
 
     /// Frames of two records and 10 kB. A command has ten records.
     fn frames(offsets: Range<u64>, byte: u8) -> impl Iterator<Item = Frame> {
-        let record = EncodedRecord { control: None, value: vec![byte; 5_000].into() };
+        let record =
+            EncodedRecord { control: None, value: vec![byte; 5_000].into(), ends_batch: true };
         offsets.step_by(2).map(move |first| Frame {
             first,
             stamp: Timestamp::from_micros(first / 10),

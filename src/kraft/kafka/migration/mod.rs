@@ -3,3 +3,16 @@
 //! `docs/decisions/0014-one-log-two-quorums.md` has the phases and their argument.
 
 pub(super) mod link;
+
+mod announce;
+mod calls;
+mod drive;
+mod election;
+mod fold;
+mod parse;
+mod pending;
+mod serve;
+mod shadow;
+mod turn;
+
+pub(super) use self::serve::{Fit, fit, is_rescued, tail_from};

@@ -1,4 +1,4 @@
-//! Record batches of version 2, without compression, timestamps of records, and headers.
+//! Record batches of version 2, without compression and headers. Timestamps of records are not kept.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -23,6 +23,12 @@ const MAGIC: i8 = 2;
 /// The attribute of a batch of control records.
 const CONTROL: i16 = 0x20;
 
+/// The attributes that name a compression.
+const COMPRESSION: i16 = 0x07;
+
+/// Largest size of a batch that is read. Kafka writes at most 8 MiB.
+const BATCH_BYTES_MAX: usize = 16 << 20;
+
 /// A batch takes no further record from this size on. Brokers accept 8 MiB.
 const BATCH_BYTES: usize = 4 << 20;
 
@@ -32,13 +38,19 @@ pub(crate) struct EncodedRecord {
     /// The type, if it is a control record.
     pub(crate) control: Option<i16>,
     pub(crate) value: Bytes,
+    /// Whether it is the last record of its batch.
+    pub(crate) ends_batch: bool,
 }
 
 impl EncodedRecord {
     pub(crate) fn of(record: &LogRecord) -> Self {
         let mut value = Vec::new();
         record.write_value(&mut value);
-        Self { control: record.control_type(), value: value.into() }
+        Self { control: record.control_type(), value: value.into(), ends_batch: false }
+    }
+
+    pub(crate) fn decode(&self) -> Result<LogRecord, Malformed> {
+        LogRecord::read_value(self.control, &self.value)
     }
 }
 
@@ -84,14 +96,20 @@ impl BatchWriter {
 
     /// Appends a record. A batch has the timestamp of its last record.
     pub fn push(&mut self, record: &LogRecord, timestamp_ms: i64) {
+        if self.bytes.len() - self.start.1 >= BATCH_BYTES {
+            self.close();
+        }
         self.push_with(record.control_type(), timestamp_ms, |value| record.write_value(value));
     }
 
-    /// Like [`push`](Self::push), for a record that was encoded earlier.
+    /// Like [`push`](Self::push), for a record that was encoded earlier, and says where its batch ends.
     pub(crate) fn push_encoded(&mut self, record: &EncodedRecord, timestamp_ms: i64) {
         self.push_with(record.control, timestamp_ms, |value| {
             value.extend_from_slice(&record.value);
         });
+        if record.ends_batch {
+            self.close();
+        }
     }
 
     /// Gives the following records this epoch.
@@ -108,7 +126,7 @@ impl BatchWriter {
         timestamp_ms: i64,
         write_value: impl FnOnce(&mut Vec<u8>),
     ) {
-        if control.is_some() != self.is_control || self.bytes.len() - self.start.1 >= BATCH_BYTES {
+        if control.is_some() != self.is_control {
             self.close();
         }
         if self.count == 0 {
@@ -181,33 +199,72 @@ pub struct Batch {
 impl Batch {
     /// Reads the batches that a [`BatchWriter`] wrote, as a broker does.
     pub fn read_all(bytes: &[u8]) -> Result<Vec<Self>, Malformed> {
-        let (mut all, from) = (Vec::new(), &mut Reader::new(bytes, FIXED));
-        while !from.rest.is_empty() {
-            let (offset, length) = (i64::read(from)?, u32::read(from)?);
-            all.push(Self::read(offset, &mut Reader::new(from.take(length as usize)?, FIXED))?);
+        let (mut all, mut rest) = (Vec::new(), Bytes::copy_from_slice(bytes));
+        while let Some(RawBatch { offset, epoch, records }) = RawBatch::split(&mut rest)? {
+            let records = records.iter().map(EncodedRecord::decode).collect::<Result<_, _>>()?;
+            all.push(Self { offset, epoch, records });
         }
-        Ok(all)
+        if rest.is_empty() { Ok(all) } else { Err(Malformed("it ends inside a field")) }
+    }
+}
+
+/// A batch with a correct checksum, whose records are not decoded. It has at least one.
+pub(crate) struct RawBatch {
+    pub(crate) offset: i64,
+    pub(crate) epoch: i32,
+    pub(crate) records: Vec<EncodedRecord>,
+}
+
+impl RawBatch {
+    /// Takes the first batch from `bytes`. `None` if they end before or inside it.
+    pub(crate) fn split(bytes: &mut Bytes) -> Result<Option<Self>, Malformed> {
+        let from = &mut Reader::new(bytes, FIXED);
+        let Ok((offset, length)) =
+            i64::read(from).and_then(|it| Ok((it, u32::read(from)? as usize)))
+        else {
+            return Ok(None);
+        };
+        if !(HEADER_BYTES - LENGTH_END..=BATCH_BYTES_MAX).contains(&length) {
+            return Err(Malformed("a batch has an impossible length"));
+        }
+        let Ok(body) = from.take(length) else { return Ok(None) };
+        let batch = Self::read(offset, &bytes.slice_ref(body))?;
+        *bytes = bytes.slice(LENGTH_END + length..);
+        Ok(Some(batch))
     }
 
-    fn read(offset: i64, from: &mut Reader<'_>) -> Result<Self, Malformed> {
+    /// The offset after the last record.
+    pub(crate) fn end(&self) -> i64 {
+        self.offset.saturating_add_unsigned(self.records.len() as u64)
+    }
+
+    fn read(offset: i64, body: &Bytes) -> Result<Self, Malformed> {
+        let from = &mut Reader::new(body, FIXED);
         let (epoch, magic, checksum) = (i32::read(from)?, i8::read(from)?, u32::read(from)?);
         if magic != MAGIC || checksum != crc32c::crc32c(from.rest) {
             return Err(Malformed("a batch has a wrong version or checksum"));
         }
-        let (is_control, last) = (i16::read(from)? == CONTROL, u32::read(from)?);
+        let (attributes, last) = (i16::read(from)?, u32::read(from)?);
+        if attributes & COMPRESSION != 0 {
+            return Err(Malformed("a batch is compressed"));
+        }
         from.take(8 + 8 + 8 + 2 + 4)?;
-        let mut records = Vec::new();
+        let (mut records, is_control) = (Vec::new(), attributes & CONTROL != 0);
         for place in 0..u32::read(from)? {
             let length = from.varint()? / 2;
             let record = &mut Reader::new(from.take(length as usize)?, FIXED);
-            record.take(2)?;
+            // The attributes, and a timestamp of up to 64 bits.
+            record.take(1)?;
+            while i8::read(record)? < 0 {}
             let (delta, key_length) = (record.varint()? / 2, record.varint()?);
             if delta != place || key_length != if is_control { 8 } else { 1 } {
                 return Err(Malformed("a record has a wrong offset or key"));
             }
-            let key = is_control.then(|| record.take(2).and_then(|_| i16::read(record)));
+            let control =
+                is_control.then(|| record.take(2).and_then(|_| i16::read(record))).transpose()?;
             let length = record.varint()? / 2;
-            records.push(LogRecord::read_value(key.transpose()?, record.take(length as usize)?)?);
+            let value = body.slice_ref(record.take(length as usize)?);
+            records.push(EncodedRecord { control, value, ends_batch: place == last });
         }
         if !from.rest.is_empty() || records.len().checked_sub(1) != Some(last as usize) {
             return Err(Malformed("a batch has a wrong number of records"));

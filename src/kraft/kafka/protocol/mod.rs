@@ -19,6 +19,7 @@ pub mod batch;
 pub mod brokers;
 pub mod code;
 pub mod controllers;
+pub mod election;
 pub mod quorum;
 pub mod records;
 pub mod security;

@@ -62,12 +62,14 @@ messages! {
         high_watermark: i64 = -1,
         last_stable_offset: i64 = -1,
         log_start_offset: i64 = -1,
+        diverging: EpochEnd {0},
         leader: Leader {1},
         snapshot: SnapshotId {2},
         aborted: Option<Vec<AbortedTransaction>>,
         preferred_replica: i32 = -1,
         records: Option<Bytes> = Some(Bytes::new()),
     }
+    EpochEnd { epoch: i32 = -1, end_offset: i64 = -1 }
     Leader { id: i32 = -1, epoch: i32 = -1 }
     SnapshotId { end_offset: i64 = -1, epoch: i32 = -1 }
     AbortedTransaction { producer_id: i64, first_offset: i64 }

@@ -83,11 +83,13 @@ pub struct Reader<'a> {
     pub rest: &'a [u8],
     pub form: Form,
     items_left: usize,
+    /// Whether a structure had a tagged field that its declaration lacks.
+    pub(super) has_skipped: bool,
 }
 
 impl<'a> Reader<'a> {
     pub const fn new(bytes: &'a [u8], form: Form) -> Self {
-        Self { rest: bytes, form, items_left: ITEMS_MAX }
+        Self { rest: bytes, form, items_left: ITEMS_MAX, has_skipped: false }
     }
 
     pub fn take(&mut self, length: usize) -> Result<&'a [u8], Malformed> {
@@ -325,7 +327,9 @@ macro_rules! messages {
                     from.tags(|tag, from| {
                         $(if messages!(@has form $(, $versions)?) && messages!(@tag $($tag)?) == Some(tag) {
                             this.$name = Field::read(from)?;
+                            return Ok(());
                         })*
+                        from.has_skipped = true;
                         Ok(())
                     })?;
                 }

@@ -7,7 +7,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Change, ConfigChange, Incarnation, ReassignPartition, RegisterBroker, UpdateFeature};
+use super::{
+    Change, ConfigChange, Incarnation, ReassignPartition, RegisterBroker, Switch, UpdateFeature,
+};
 use crate::kraft::metadata::{
     Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, KafkaClusterId,
     KafkaController, PartitionId, QuotaEntity, RecordOffset, RegisteredController, ScramKeys,
@@ -79,6 +81,8 @@ pub enum KafkaChange {
     /// Notes for how many milliseconds brokers were silent. 0 clears a note. This change also works
     /// outside Kafka mode. Version 3.
     NoteSilences(Vec<(Incarnation, u32)>),
+    /// A step between two quorums. It is refused if the phase has changed since `turn`. Version 3.
+    Switch { turn: u64, step: Switch },
 }
 
 /// The milliseconds for which a delegation token is to last.

@@ -8,13 +8,16 @@
 use serde::{Deserialize, Serialize};
 
 mod broker;
+mod inherited;
 mod kafka;
 mod op;
 mod partition;
 mod setting;
+mod switch;
 mod topic;
 
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
+pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::kafka::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
 pub(crate) use self::op::{Founding, Note, Op, Order};
@@ -27,6 +30,11 @@ pub use self::setting::{
     UpdateFeature,
 };
 pub use self::topic::{CreatePartitions, CreateTopic, DeleteTopic, Layout};
+#[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
+pub use self::{
+    inherited::KafkaVoter,
+    switch::{Claim, Parcel, Position, Switch},
+};
 
 /// A change of the metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

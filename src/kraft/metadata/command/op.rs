@@ -6,7 +6,7 @@
 use super::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, CreatePartition,
     CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Incarnation, KafkaChange,
-    KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer, ReplicaDirectory,
+    KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer, ReplicaDirectory, Switch,
     TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 use crate::kraft::metadata::{
@@ -76,6 +76,7 @@ pub(crate) enum Op<'a> {
     SweepTokens(i64),
     Idle,
     Note(Note),
+    Switch(u64, &'a Switch),
 }
 
 /// A change that only leaders read. It writes no entry.
@@ -162,6 +163,7 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             }
             KafkaChange::SweepTokens { now_ms } => Op::SweepTokens(*now_ms),
             KafkaChange::Idle => Op::Idle,
+            KafkaChange::Switch { turn, step } => Op::Switch(*turn, step),
             KafkaChange::RaiseEpoch => Op::Note(Note::RaiseEpoch),
             KafkaChange::NoteSnapshot(uuid) => Op::Note(Note::Snapshot(*uuid)),
             KafkaChange::NoteSilences(all) => Op::Note(Note::Silences(all.clone())),

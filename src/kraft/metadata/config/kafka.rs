@@ -64,7 +64,7 @@ const SECRET_ENDINGS: &[&str] = &[
 ];
 
 /// Whether Kafka treats the broker config `name` as a password.
-pub(in crate::kraft::metadata) fn is_secret(name: &str) -> bool {
+pub(crate) fn is_secret(name: &str) -> bool {
     SECRET_ENDINGS.iter().any(|ending| name.ends_with(ending))
 }
 

@@ -40,9 +40,8 @@ use self::definition::items;
 pub use self::definition::{ConfigDefinition, ConfigType};
 pub use self::in_force::{ConfigDescription, ConfigSource};
 pub(crate) use self::kafka::check_metrics_request;
-pub(super) use self::kafka::{
-    check_client_configs, check_group_limits, check_readable, is_list, is_secret,
-};
+pub(crate) use self::kafka::is_secret;
+pub(super) use self::kafka::{check_client_configs, check_group_limits, check_readable, is_list};
 pub(super) use self::scope::{check_scope, is_in_file};
 pub(super) use self::values::plain_value;
 use super::ResourceType;

@@ -120,9 +120,7 @@ impl Decider<'_> {
         let has_other_disks = self.state.rules.has(Rule::LostDirectories)
             && match self.state.kafka() {
                 // The replicas of a broker from before Kafka mode have no messages.
-                Some(kafka) if before.is_closed() && before.broker_epoch < kafka.first_offset() => {
-                    false
-                }
+                Some(kafka) if before.is_closed() && kafka.is_lost(before.broker_epoch) => false,
                 // A new directory may replace one that failed earlier.
                 Some(_) => after.has_lost_directory(before) || before.has_lost_directory(after),
                 None => after.has_lost_directory(before),

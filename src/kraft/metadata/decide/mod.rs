@@ -34,7 +34,7 @@ mod step;
 mod tokens;
 mod topics;
 
-pub(super) use self::kafka::decide_after_search;
+pub(super) use self::kafka::{decide_after_search, mend};
 use self::step::Step;
 
 /// Largest number of partitions that one part of a decision changes. A part takes about 1 ms. No
@@ -118,8 +118,9 @@ pub(super) fn decide(
     order: Order<'_>,
 ) -> Result<Decision, Rejection> {
     let decider = Decider { state, now };
+    decider.check_phase(&order.op)?;
     match &order {
-        Order { op: Op::Enable(_) | Op::Note(Note::Silences(_)), .. } => {}
+        Order { op: Op::Enable(_) | Op::Switch(..) | Op::Note(Note::Silences(_)), .. } => {}
         Order { is_for_kafka: true, .. } => _ = decider.kafka()?,
         Order { op, .. } if state.kafka.is_some() => decider.check_harmless(op)?,
         _ => {}
@@ -180,6 +181,7 @@ impl Decider<'_> {
             }
             Op::SweepTokens(now_ms) => self.sweep_tokens(now_ms),
             Op::Note(note) => Ok(Decision { answer: None, steps: [Step::Note(note)].into() }),
+            Op::Switch(turn, step) => self.switch(turn, step),
             Op::Idle => Ok(Decision::record(Entry::Idle)),
         }
     }

@@ -2,13 +2,18 @@
 
 use std::iter::Peekable;
 
+use std::sync::Arc;
 use std::vec;
 
 use super::Decider;
 use super::placement::Placement;
 
-use crate::kraft::metadata::state::{Entry, Row, Slot, Slots, State, TopicNumber};
-use crate::kraft::metadata::{BrokerId, Note, PartitionId, Timestamp, Uuid};
+use crate::kraft::metadata::limits::REPLICAS_MAX;
+use crate::kraft::metadata::record::Controllers;
+use crate::kraft::metadata::state::{Entry, Row, Slot, Slots, State, Tail, TopicNumber};
+use crate::kraft::metadata::{
+    BrokerId, Note, PartitionId, SecurityRecord, Switch, Timestamp, Uuid,
+};
 
 /// Examining this many partitions takes about as long as changing one.
 const EXAMINED_PER_CHANGE: usize = 16;
@@ -43,6 +48,12 @@ pub(super) enum Step {
     /// Turns Kafka mode on.
     Enable(String),
     Note(Note),
+    /// A step between two quorums, with the tail of a seal.
+    Switch(Box<Switch>, Option<Arc<Tail>>),
+    /// Sets the controllers without an entry, while the offsets belong to Kafka.
+    Controllers(Controllers),
+    /// Repairs inherited objects. From its first part on, it has the slots that are left.
+    Mend(Option<Slots>),
     /// Creates partitions of a topic, with consecutive numbers from `next`. Each takes `cost` from
     /// the budget.
     Create {
@@ -141,6 +152,22 @@ impl Step {
                 state.take_note(note);
                 true
             }
+            Self::Switch(step, tail) => {
+                state.switch(now, step, tail.take());
+                true
+            }
+            Self::Controllers(all) => {
+                if let Some(kafka) = &mut state.kafka {
+                    kafka.controllers = Arc::clone(all);
+                }
+                true
+            }
+            Self::Mend(rest) => mend_some(
+                rest.get_or_insert_with(|| state.partitions.all_slots()),
+                state,
+                now,
+                left,
+            ),
             Self::Enable(cluster_id) => {
                 state.enable_kafka(now, cluster_id);
                 true
@@ -166,6 +193,22 @@ impl Step {
             }
         }
     }
+}
+
+/// Removes the second ids of equal ACLs, and repairs some of the partitions in `rest`.
+fn mend_some(rest: &mut Slots, state: &mut State, now: Timestamp, left: &mut usize) -> bool {
+    for (id, acl) in state.kafka().map(|it| it.security.twins.clone()).unwrap_or_default() {
+        state.replay_entry(now, Entry::Security(SecurityRecord::Acl(acl, id, false).into()));
+    }
+    for slot in rest.by_ref().take(*left) {
+        *left -= 1;
+        // One change of the lists, one for each replica that leaves, and one election.
+        for _ in 0..REPLICAS_MAX + 2 {
+            let Some(row) = (Decider { state, now }).mended(slot) else { break };
+            state.replay_row(row);
+        }
+    }
+    rest.len() == 0
 }
 
 /// The partition id after `id`, saturating at the largest id. Callers never create a partition

@@ -11,8 +11,8 @@ use super::partitions::Row;
 use super::topics::TopicEntry;
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::{
-    ClientConfig, DelegationToken, FeatureLevelRecord, KRAFT_VERSION, Record, RegisterBrokerRecord,
-    RegisteredController, SecurityRecord, Stamped, Timestamp, Uuid,
+    ClientConfig, DelegationToken, FeatureLevelRecord, KRAFT_VERSION, KafkaVoter, Original, Record,
+    RegisterBrokerRecord, RegisteredController, SecurityRecord, Stamped, Timestamp, Uuid,
 };
 
 /// The memory of an entry without its long texts and lists, roughly.
@@ -35,6 +35,10 @@ pub(crate) enum Entry {
     Registration(Arc<RegisteredController>, bool),
     /// Changes no object.
     Idle,
+    /// Makes Kafka's controllers the voters.
+    Voters(Arc<[KafkaVoter]>),
+    /// An entry with the record of Kafka from which it was made. Only the log has this form.
+    Inherited(Arc<(Self, Original)>),
 }
 
 /// A partition, with the objects to which it referred at its time.
@@ -59,9 +63,14 @@ impl<T: Into<Record>> From<T> for Entry {
 }
 
 impl Entry {
+    /// This entry without its original record.
+    pub(crate) fn content(&self) -> &Self {
+        if let Self::Inherited(it) = self { &it.0 } else { self }
+    }
+
     /// The released form of this entry, which the command with `stamp` wrote.
     pub(crate) fn to_record(&self, stamp: Timestamp) -> Record {
-        match self {
+        match self.content() {
             Self::Plain(record) => record.clone(),
             Self::Broker(broker, _) => broker.clone().into(),
             Self::Partition(PartitionEntry { row, topic, leader, .. }) => {
@@ -90,7 +99,8 @@ impl Entry {
                 Self::Security(record) => SecurityRecord::bytes_of(record),
                 Self::Token(token, _) => SecurityRecord::bytes_of(token),
                 Self::Registration(controller, _) => SecurityRecord::bytes_of(controller),
-                Self::Plain(_) | Self::Controllers(_) | Self::Idle => 0,
+                Self::Inherited(it) => FIELDS_BYTES + it.0.weight() + it.1.value.expose().len(),
+                Self::Plain(_) | Self::Controllers(_) | Self::Voters(_) | Self::Idle => 0,
             }
     }
 }

@@ -68,8 +68,13 @@ impl State {
         let brokers: Vec<_> =
             self.brokers.by_id().iter().map(|(id, it)| (*id, it.fields.is_active())).collect();
         for (_, row) in self.partitions.iter() {
-            let checked =
-                self.check_partition(row).and_then(|()| check_lists(&row.lists(), &brokers));
+            let checked = self.check_partition(row).and_then(|()| {
+                if self.follows_own_rules() {
+                    check_lists(&row.lists(), &brokers)
+                } else {
+                    check_shape(&row.lists())
+                }
+            });
             checked.map_err(|reason| {
                 format!("partition {} of {:?}: {reason}", row.partition_id(), row.topic())
             })?;
@@ -168,7 +173,12 @@ impl State {
             let same = broker.timestamp == change.timestamp
                 && broker.fields.epoch == change.fields.epoch
                 && broker.fields.broker_status == change.fields.broker_status;
-            ensure!(same, "broker {uuid} differs from its last registration change");
+            // An inherited record comes without a record of its change.
+            let is_inherited = self.has_inherited() && broker.fields.epoch > change.fields.epoch;
+            ensure!(
+                same || is_inherited,
+                "broker {uuid} differs from its last registration change"
+            );
         }
         Ok(())
     }
@@ -181,7 +191,11 @@ impl State {
         let mut last = Timestamp::ZERO;
         for removed in self.topics.removed() {
             self.check_stamp("a deletion", removed.timestamp)?;
-            ensure!(removed.timestamp > last, "the stamps of deletions do not increase");
+            let is_inherited = self.has_inherited() && removed.timestamp == last;
+            ensure!(
+                removed.timestamp > last || is_inherited,
+                "the stamps of deletions do not increase"
+            );
             last = removed.timestamp;
             let partitions = &removed.fields.partitions;
             let in_order = partitions.iter().all(|range| range.first <= range.last)
@@ -222,7 +236,7 @@ impl State {
             let resource = &config.fields.resource;
             if let ConfigResource::Topic(name) = resource {
                 ensure!(
-                    self.topics.named(name.as_str()).is_some(),
+                    self.topics.named(name.as_str()).is_some() || self.has_inherited(),
                     "{resource} has a config, but does not exist"
                 );
             }
@@ -237,8 +251,9 @@ impl State {
         };
         ensure!(row.stamp() >= topic.timestamp, "it is older than its topic");
         let (epoch, leader_epoch) = (row.partition_epoch().get(), row.leader_epoch().get());
+        // Under ZooKeeper, the two epochs were independent.
         ensure!(
-            leader_epoch <= epoch,
+            leader_epoch <= epoch || self.has_inherited(),
             "its leader epoch {leader_epoch} exceeds its partition epoch {epoch}"
         );
         Ok(())
@@ -248,19 +263,12 @@ impl State {
 /// Checks the lists of a partition. `brokers` contains the id of each broker and whether it is
 /// active, sorted by id. Searching this slice is faster than a lookup in an `imbl` map.
 fn check_lists(lists: &Lists<'_>, brokers: &[(BrokerId, bool)]) -> Check {
-    let Lists { all, isr, removing, adding, elr, last_leader, leader, recovering } = lists;
+    let Lists { all, isr, elr, last_leader, leader, recovering, .. } = lists;
     ensure!(elr.iter().all(|id| !isr.contains(id)), "its ISR contains one of the ELR {elr:?}");
     ensure!(leader.and(*last_leader).is_none(), "it has a leader and a last known leader");
-    ensure!(all.len() <= REPLICAS_MAX, "it has {} replicas, more than {REPLICAS_MAX}", all.len());
-    check_distinct(all)?;
-    for some in [&**isr, *removing, *adding, *elr, last_leader.as_slice()] {
-        ensure!(some.len() <= all.len(), "{some:?} is longer than its {} replicas", all.len());
-        check_distinct(some)?;
-        ensure!(
-            some.iter().all(|id| all.contains(id)),
-            "{some:?} contains a broker that is not a replica"
-        );
-    }
+    check_shape(lists)?;
+    check_subset(elr, all)?;
+    check_subset(last_leader.as_slice(), all)?;
     let mut is_led = leader.is_none();
     for id in *all {
         let Ok(place) = brokers.binary_search_by_key(id, |(id, _)| *id) else {
@@ -276,6 +284,28 @@ fn check_lists(lists: &Lists<'_>, brokers: &[(BrokerId, bool)]) -> Check {
     }
     ensure!(is_led, "its leader {leader:?} is not in sync, or not active");
     ensure!(!recovering || isr.len() <= 1, "it is recovering, but its ISR is {:?}", &**isr);
+    Ok(())
+}
+
+/// Checks the rules about the lists that also hold after each record of Kafka.
+pub(super) fn check_shape(lists: &Lists<'_>) -> Check {
+    let Lists { all, isr, removing, adding, leader, .. } = lists;
+    ensure!(all.len() <= REPLICAS_MAX, "it has {} replicas, more than {REPLICAS_MAX}", all.len());
+    check_distinct(all)?;
+    ensure!(
+        leader.is_none_or(|id| isr.contains(&id)),
+        "its leader {leader:?} is not in sync, or not active"
+    );
+    [&**isr, *removing, *adding].into_iter().try_for_each(|some| check_subset(some, all))
+}
+
+fn check_subset(some: &[BrokerId], all: &[BrokerId]) -> Check {
+    ensure!(some.len() <= all.len(), "{some:?} is longer than its {} replicas", all.len());
+    check_distinct(some)?;
+    ensure!(
+        some.iter().all(|id| all.contains(id)),
+        "{some:?} contains a broker that is not a replica"
+    );
     Ok(())
 }
 

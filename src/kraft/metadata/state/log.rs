@@ -36,6 +36,8 @@ pub(in crate::kraft::metadata) struct Log {
     fetched: usize,
     /// The stamp, the length and the weight of the latest batch.
     latest: (Timestamp, usize, usize),
+    /// The stamp of the last command that changed more than its entries say.
+    hidden: Option<Timestamp>,
     /// The topics whose removal is among the entries, by UUID and the stamp of the removal.
     removed: OrdMap<(Uuid, Timestamp), TopicEntry>,
 }
@@ -68,6 +70,11 @@ impl Log {
         next.filter(|(key, _)| key.0 == uuid).map(|(_, topic)| topic)
     }
 
+    /// Takes all batches up to the one with `stamp` from the watchers.
+    pub(super) const fn hide(&mut self, stamp: Timestamp) {
+        (self.hidden, self.watched) = (Some(stamp), 0);
+    }
+
     /// Appends an entry. In Kafka mode, `partitions` is the number of partitions.
     pub(super) fn push(&mut self, stamp: Timestamp, entry: Entry, partitions: Option<usize>) {
         let (_, len, bytes) = Some(self.latest).filter(|it| it.0 == stamp).unwrap_or_default();
@@ -75,7 +82,7 @@ impl Log {
         self.latest = (stamp, len + 1, bytes + weight);
         let is_too_long = len >= BATCH_KEPT_MAX || bytes + weight > BATCH_KEPT_BYTES_MAX;
         // Earlier batches are then useless too, because a watcher needs records without gaps.
-        self.watched = if is_too_long { 0 } else { self.watched + 1 };
+        self.watched = if is_too_long || self.hidden == Some(stamp) { 0 } else { self.watched + 1 };
         self.fetched = partitions.map_or(0, |partitions| {
             let is_short = buggify!("the log for Kafka's brokers is short");
             let max = if is_short { FEW_ENTRIES } else { RECORDS_KEPT_MAX + partitions };
@@ -114,7 +121,7 @@ impl Log {
         }
         let (stamp, first) = &self.entries[0];
         self.bytes -= first.weight();
-        if let Entry::Plain(Record::RemoveTopic(removal)) = first {
+        if let Entry::Plain(Record::RemoveTopic(removal)) = first.content() {
             self.removed.remove(&(removal.fields.uuid, *stamp));
         }
         self.entries.remove_first();

@@ -51,6 +51,9 @@ pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::entry::kraft_version;
 pub(crate) use self::entry::{Entry, PartitionEntry};
 pub use self::kafka::KafkaMode;
+#[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
+pub use self::kafka::Phase;
+pub(crate) use self::kafka::{Succession, Tail};
 pub(super) use self::log::Entries;
 use self::log::Log;
 use self::notes::Notes;
@@ -85,6 +88,9 @@ pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 /// - The leader of a partition is active and in the ISR.
 /// - In Kafka mode, no leader is in a failed directory, and no live broker has a controller's id.
 /// - No record has a later stamp than the last change.
+///
+/// A shadow of Kafka's controllers keeps only the shape of each partition's lists. A takeover restores
+/// the other rules about them. Configs without a topic may stay, as in Kafka.
 #[derive(Clone, Debug)]
 pub struct State {
     pub(super) rules: Rules,
@@ -163,25 +169,44 @@ impl State {
             Record::Partition(partition) => self.partition_entry(self.row_of(partition)),
             _ => record.clone().into(),
         };
-        self.replay_entry(record.timestamp(), entry);
+        self.append(record.timestamp(), entry);
     }
 
     /// Applies the next entry, which the command with the stamp `now` writes.
-    pub(super) fn replay_entry(&mut self, now: Timestamp, mut entry: Entry) {
+    pub(super) fn replay_entry(&mut self, now: Timestamp, entry: Entry) {
+        // Only the commands that apply or mend inherited records change a partition twice.
+        if let Entry::Partition(PartitionEntry { row, .. }) = &entry
+            && !self.has_inherited()
+            && let Some(slot) = self.partitions.slot(row.topic(), row.partition_id())
+        {
+            assert!(
+                self.partitions.row(slot).stamp() < now,
+                "the stamp of {row:?} did not increase"
+            );
+        }
+        self.append(now, entry);
+    }
+
+    fn append(&mut self, now: Timestamp, mut entry: Entry) {
         self.note_epoch(self.next_offset.get());
         self.advance(now);
-        self.replay_for_kafka(&mut entry);
-        match &entry {
+        self.apply_entry(now, &mut entry, false);
+        self.log.push(now, entry, self.kafka.as_ref().map(|_| self.partitions.len()));
+    }
+
+    /// Changes the object of `entry`.
+    fn apply_entry(&mut self, now: Timestamp, entry: &mut Entry, is_inherited: bool) {
+        self.replay_for_kafka(entry, is_inherited);
+        match &*entry {
             Entry::Plain(record) => self.replay_plain(record),
             Entry::Partition(partition) => {
-                self.partitions.replay(partition.row.clone(), self.rules);
+                self.partitions.replay(partition.row.clone(), self.rules, is_inherited);
             }
             Entry::Broker(broker, _) => self.brokers.replay(broker, self.rules),
             Entry::Idle => {}
             // Readers of records get this one, and their copy must equal the state.
             _ => self.features.replay(kraft_version(now).into()),
         }
-        self.log.push(now, entry, self.kafka.as_ref().map(|_| self.partitions.len()));
     }
 
     fn replay_plain(&mut self, record: &Record) {
@@ -219,8 +244,13 @@ impl State {
             let skipped = RecordOffset::try_from(now.micros()).unwrap_or(self.next_offset);
             self.next_offset = self.next_offset.max(skipped);
             // The log must end at the next offset.
-            self.log = Log::default();
+            self.forget_log();
         }
+    }
+
+    /// Frees the entries that readers could still get.
+    pub(crate) fn forget_log(&mut self) {
+        self.log = Log::default();
     }
 
     /// Advances the offset and the last stamp, and forgets old deletions.

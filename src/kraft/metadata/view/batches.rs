@@ -32,7 +32,7 @@ impl Batch {
     }
 
     pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
-        self.places.clone().map(|place| &self.kept[place].1)
+        self.places.clone().map(|place| self.kept[place].1.content())
     }
 
     /// The number of records.

@@ -56,7 +56,7 @@ pub(in crate::kraft::service) fn counts(
 pub(in crate::kraft::service) fn awaited_brokers(state: &State) -> impl Iterator<Item = BrokerId> {
     let brokers = state.brokers().map(|broker| &broker.fields);
     brokers
-        .filter(|broker| state.kafka().is_some_and(|it| broker.broker_epoch < it.first_offset()))
+        .filter(|broker| state.kafka().is_some_and(|it| it.is_lost(broker.broker_epoch)))
         .map(|broker| broker.broker_id)
 }
 

@@ -140,7 +140,7 @@ impl Decider<'_> {
     fn harm_of_closing(&self, broker: &BrokerRef) -> Option<&'static str> {
         let broker = &self.live_broker(broker).ok()?.fields;
         let may_run = broker.broker_status != BrokerStatus::Fenced
-            && broker.broker_epoch >= self.state.kafka()?.first_offset();
+            && !self.state.kafka()?.is_lost(broker.broker_epoch);
         may_run.then_some("this broker is running; stop it first")
     }
 

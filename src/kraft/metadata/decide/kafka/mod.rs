@@ -5,6 +5,7 @@
 //! | `harm` | the states and changes that Kafka's brokers cannot live with |
 //! | `directories` | log directories |
 //! | `configs` | configs as Kafka's controller takes them |
+//! | `switch` | the move between Kafka's controllers and YAKt |
 
 use std::sync::Arc;
 
@@ -14,14 +15,17 @@ use crate::kraft::metadata::feature::{ELR_VERSION, levels_at};
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{Entry, KafkaMode, State, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, FEATURES, FeatureLevelRecord, Founding, KafkaController, Rejection, RejectionCode,
-    Stamped, Timestamp, level,
+    BrokerId, FEATURES, FeatureLevelRecord, Founding, KafkaController, Phase, Rejection,
+    RejectionCode, Stamped, Timestamp, level,
 };
 use crate::raft::NodeId;
 
 mod configs;
 mod directories;
 mod harm;
+mod switch;
+
+pub(in crate::kraft::metadata) use self::switch::mend;
 
 /// Turns Kafka mode on, unless the caller's search has found an `obstacle`.
 pub(in crate::kraft::metadata) fn decide_after_search(
@@ -97,6 +101,9 @@ impl Decider<'_> {
         let KafkaController { node, id, .. } = *new;
         let refused = |message| Err(Rejection::new(RejectionCode::InvalidRegistration, message));
         match kafka.controllers.get(&node) {
+            Some(known) if known.id != id && self.state.phase() == Phase::Shadow => {
+                check_free(kafka, id)?;
+            }
             Some(known) if known.id != id => {
                 return refused(format!("brokers know node {node} as {}, not as {id}", known.id));
             }
@@ -139,6 +146,9 @@ impl Decider<'_> {
     fn set_controllers(&self, kafka: &KafkaMode, controllers: Controllers) -> Decision {
         if controllers == kafka.controllers || controllers.is_empty() {
             return Decision::default();
+        }
+        if self.state.phase() != Phase::Leading {
+            return Decision { answer: None, steps: [Step::Controllers(controllers)].into() };
         }
         Decision::records([Entry::Controllers(controllers), kraft_version(self.now).into()])
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::kraft::metadata::Position;
 use crate::raft::Term;
 
 /// The base after the first raise. A node that has not applied that raise still tells brokers bare
@@ -53,9 +54,44 @@ impl Epochs {
         self.base = self.base.saturating_add(1).clamp(LEAP, BASE_MAX);
     }
 
+    /// The last epoch up to `epoch`, and its end, in a log that ends at `end`. `None` if it is
+    /// forgotten.
+    pub(crate) fn end_of(&self, epoch: i32, end: u64) -> Option<Position> {
+        let (until, later) = self.starts.split_at(self.starts.partition_point(|it| it.1 <= epoch));
+        Some(Position { epoch: until.last()?.1, end: later.first().map_or(end, |it| it.0) })
+    }
+
+    /// Whether a takeover from `epoch`, and then an export, leave enough epochs.
+    pub(in crate::kraft::metadata) fn has_room_after(&self, epoch: i32) -> bool {
+        self.base.max(epoch.unsigned_abs()) < BASE_MAX - 4 * LEAP
+    }
+
+    pub(super) fn raise_above(&mut self, epoch: i32) {
+        self.base = self.base.max(epoch.unsigned_abs());
+        self.raise();
+    }
+
+    /// Raises the epoch so far that a voter which keeps standing from `epoch` on stays below.
+    pub(super) fn leap_over(&mut self, epoch: i32) {
+        self.raise_above(epoch.saturating_add_unsigned(LEAP));
+    }
+
+    /// An epoch that the terms after `term` do not reach, even after a first raise.
+    pub(super) fn out_of_reach(&self, term: Term) -> i32 {
+        self.of_term(term).unwrap_or(i32::MAX).saturating_add_unsigned(2 * LEAP)
+    }
+
+    /// Forgets all but the last offset of a snapshot.
+    pub(super) fn begin_at(&mut self, Position { epoch, end }: Position) {
+        self.starts = Arc::new(Vec::from_iter(end.checked_sub(1).map(|last| (last, epoch))));
+    }
+
     /// Notes that `offset` is written in `term`.
     pub(in crate::kraft::metadata) fn note(&mut self, offset: u64, term: Term) {
-        let epoch = self.of_term(term).unwrap_or(i32::MAX);
+        self.note_epoch(offset, self.of_term(term).unwrap_or(i32::MAX));
+    }
+
+    pub(super) fn note_epoch(&mut self, offset: u64, epoch: i32) {
         if self.starts.last().is_none_or(|(_, last)| *last < epoch) {
             let starts = Arc::make_mut(&mut self.starts);
             if starts.len() == EPOCHS_MAX {

@@ -23,8 +23,14 @@ use crate::machine::Since;
 mod directories;
 
 mod epochs;
+mod inherit;
 mod resume;
 mod security;
+mod succession;
+
+#[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
+pub use self::succession::Phase;
+pub(crate) use self::succession::{Succession, Tail};
 
 type ClientConfigs = OrdMap<ClientResource, BTreeMap<ConfigName, ConfigValue>>;
 
@@ -46,6 +52,7 @@ pub struct KafkaMode {
     /// The brokers that have not become active since the last restore or recovery.
     awaited: OrdSet<BrokerId>,
     pub(crate) epochs: Epochs,
+    pub(crate) succession: Succession,
 }
 
 /// The form of a [`KafkaMode`] in a snapshot.
@@ -69,9 +76,29 @@ pub(super) struct WrittenKafkaMode {
     awaited: Vec<BrokerId>,
     #[serde(with = "Since::<3>")]
     epochs: Epochs,
+    #[serde(with = "Since::<3>")]
+    succession: Succession,
 }
 
 impl KafkaMode {
+    fn new(id: &str, first_offset: RecordOffset, guarded_since: Option<Timestamp>) -> Self {
+        Self {
+            cluster_id: KafkaClusterId::standing_for(id),
+            cluster_id_text: id.into(),
+            first_offset,
+            guarded_since,
+            controllers: Controllers::default(),
+            configs: ClientConfigs::default(),
+            directories: Directories::default(),
+            security: Security::default(),
+            cordons: OrdMap::new(),
+            registered: OrdMap::new(),
+            awaited: OrdSet::new(),
+            epochs: Epochs::default(),
+            succession: Succession::default(),
+        }
+    }
+
     /// The id by which the brokers know the cluster.
     pub fn cluster_id_text(&self) -> &str {
         &self.cluster_id_text
@@ -161,6 +188,7 @@ impl KafkaMode {
             registered: self.registered.values().cloned().collect(),
             tokens: self.security.tokens.values().cloned().collect(),
             epochs: self.epochs.clone(),
+            succession: self.succession.clone(),
             awaited: self.awaited.iter().copied().collect(),
         }
     }
@@ -181,6 +209,7 @@ impl KafkaMode {
             cordons: written.cordons.into_iter().collect(),
             registered: written.registered.into_iter().map(|it| (it.id, it)).collect(),
             epochs: written.epochs,
+            succession: written.succession,
             awaited: written.awaited.into_iter().collect(),
         }
     }
@@ -196,22 +225,10 @@ impl State {
     /// cluster with the same id. Its brokers would otherwise delete the topics that this one lacks.
     pub(in crate::kraft::metadata) fn enable_kafka(&mut self, now: Timestamp, id: &str) {
         self.skip_offsets(now);
-        let mut directories = Directories::default();
-        directories.adopt(&self.brokers);
-        self.kafka = Some(KafkaMode {
-            cluster_id: KafkaClusterId::standing_for(id),
-            cluster_id_text: id.into(),
-            first_offset: self.next_offset,
-            guarded_since: self.rules.has(Rule::SafeConfigs).then_some(now),
-            controllers: Controllers::default(),
-            configs: ClientConfigs::default(),
-            directories,
-            security: Security::default(),
-            cordons: OrdMap::new(),
-            registered: OrdMap::new(),
-            awaited: OrdSet::new(),
-            epochs: Epochs::default(),
-        });
+        let mut kafka =
+            KafkaMode::new(id, self.next_offset, self.rules.has(Rule::SafeConfigs).then_some(now));
+        kafka.directories.adopt(&self.brokers);
+        self.kafka = Some(kafka);
     }
 
     /// Gives the offsets from `offset` on the epoch of the present command.
@@ -222,8 +239,8 @@ impl State {
     }
 
     /// Applies the part of `entry` that only Kafka mode stores, before the other part. New replicas
-    /// get their directories here.
-    pub(super) fn replay_for_kafka(&mut self, entry: &mut Entry) {
+    /// get their directories here, unless an inherited entry names them.
+    pub(super) fn replay_for_kafka(&mut self, entry: &mut Entry, is_inherited: bool) {
         let Some(kafka) = &mut self.kafka else { return };
         match entry {
             Entry::Broker(broker, cordoned) => {
@@ -240,15 +257,25 @@ impl State {
                     kafka.directories.remove_topic(number);
                 }
             }
-            Entry::Plain(_) | Entry::Idle => {}
+            Entry::Plain(_) | Entry::Idle | Entry::Voters(_) | Entry::Inherited(_) => {}
             Entry::Token(token, exists) => kafka.security.replay_token(Arc::clone(token), *exists),
             Entry::Registration(it, true) => _ = kafka.registered.insert(it.id, Arc::clone(it)),
             Entry::Registration(it, false) => _ = kafka.registered.remove(&it.id),
             Entry::Partition(PartitionEntry { row, moved, .. }) => {
                 let slot = self.partitions.slot(row.topic(), row.partition_id());
                 let before = slot.map_or(&[][..], |slot| self.partitions.row(slot).lists().all);
+                let named = moved.take_if(|_| is_inherited);
                 if before != row.lists().all {
                     kafka.directories.change(row, before, &self.brokers);
+                    *moved = kafka.directories.moved(row);
+                    if slot.is_some() && self.rules.has(Rule::KeptEpochs) {
+                        kafka.succession.settled_from = self.next_offset.get();
+                    }
+                }
+                if let Some(named) = named {
+                    for (broker, directory) in row.lists().all.iter().zip(&*named) {
+                        kafka.directories.set(row, *broker, *directory);
+                    }
                     *moved = kafka.directories.moved(row);
                 }
             }
@@ -298,9 +325,19 @@ impl State {
         self.brokers.is_active(broker) && self.is_online(row, broker)
     }
 
+    /// Whether the last record is YAKt's own. Kafka spreads one change over several batches.
+    pub(super) fn follows_own_rules(&self) -> bool {
+        matches!(self.phase(), Phase::Leading | Phase::Returning(_) | Phase::Frozen(_))
+    }
+
     /// Checks the invariants of Kafka mode.
     pub(super) fn check_kafka(&self) -> Result<(), String> {
         let Some(kafka) = &self.kafka else { return Ok(()) };
+        kafka.epochs.check(self.next_offset.get())?;
+        kafka.directories.check(&self.partitions)?;
+        if !self.follows_own_rules() {
+            return Ok(());
+        }
         if kafka.first_offset >= self.next_offset {
             return Err(format!("Kafka mode has no record at {}", kafka.first_offset));
         }
@@ -314,7 +351,6 @@ impl State {
         if let Some(row) = self.partitions.iter().map(|(_, row)| row).find(is_led_offline) {
             return Err(format!("the leader of {row:?} has lost its directory"));
         }
-        kafka.epochs.check(self.next_offset.get())?;
-        kafka.directories.check(&self.partitions)
+        Ok(())
     }
 }

@@ -33,9 +33,9 @@ impl State {
         else {
             return;
         };
-        let (all, first) = (self.brokers.by_id().values().map(|it| &it.fields), kafka.first_offset);
+        let all = self.brokers.by_id().values().map(|it| &it.fields);
         kafka.awaited = all
-            .filter(|it| !it.is_closed() && it.broker_epoch < first)
+            .filter(|it| !it.is_closed() && kafka.is_lost(it.broker_epoch))
             .map(|it| it.broker_id)
             .collect();
     }

@@ -15,6 +15,8 @@ use crate::kraft::metadata::{
 pub(crate) struct Security {
     /// By the type and the name of their resource.
     pub(crate) acls: OrdMap<i8, OrdMap<String, OrdMap<Acl, Uuid>>>,
+    /// Inherited rules that `acls` has under another id. A takeover removes them.
+    pub(crate) twins: OrdMap<Uuid, Acl>,
     pub(crate) scram: OrdMap<(String, ScramMechanism), ScramKeys>,
     pub(crate) quotas: OrdMap<(QuotaEntity, String), u64>,
     pub(crate) passwords: OrdMap<(Option<BrokerId>, ConfigName), Secret<ConfigValue>>,
@@ -37,12 +39,21 @@ where
 
 impl Security {
     pub(super) fn replay(&mut self, record: SecurityRecord) {
-        let Self { acls, scram, quotas, passwords, bytes, .. } = self;
+        let Self { acls, twins, scram, quotas, passwords, bytes, .. } = self;
         match record {
             SecurityRecord::Acl(acl, id, exists) => {
                 let (named, name) = (acls.entry(acl.resource_type).or_default(), acl.name.clone());
                 let mut rules = named.remove(&name).unwrap_or_default();
-                put(&mut rules, bytes, acl, exists.then_some(id));
+                if rules.get(&acl).is_some_and(|known| *known != id) {
+                    put(twins, bytes, id, exists.then_some(acl));
+                } else if let Some(twin) =
+                    twins.iter().find(|it| !exists && *it.1 == acl).map(|it| *it.0)
+                {
+                    put(twins, bytes, twin, None);
+                    put(&mut rules, bytes, acl, Some(twin));
+                } else {
+                    put(&mut rules, bytes, acl, exists.then_some(id));
+                }
                 named.extend((!rules.is_empty()).then_some((name, rules)));
             }
             SecurityRecord::Scram(user, mechanism, keys) => {
@@ -62,6 +73,14 @@ impl Security {
         self.acls.values().flat_map(OrdMap::values).flatten()
     }
 
+    fn acls_and_twins(&self) -> impl Iterator<Item = (&Acl, &Uuid)> {
+        self.acls().chain(self.twins.iter().map(|(id, acl)| (acl, id)))
+    }
+
+    pub(super) fn acl_with_id(&self, id: Uuid) -> Option<&Acl> {
+        self.acls_and_twins().find(|it| *it.1 == id).map(|it| it.0)
+    }
+
     /// The rules that have exactly this `name`.
     pub(crate) fn acls_named(&self, resource_type: i8, name: &str) -> Option<&OrdMap<Acl, Uuid>> {
         self.acls.get(&resource_type)?.get(name)
@@ -74,7 +93,8 @@ impl Security {
 
     /// The records that lead to this state.
     pub(crate) fn records(&self) -> impl Iterator<Item = SecurityRecord> {
-        let acls = self.acls().map(|(acl, id)| SecurityRecord::Acl(acl.clone(), *id, true));
+        let acls =
+            self.acls_and_twins().map(|(acl, id)| SecurityRecord::Acl(acl.clone(), *id, true));
         let scram = self.scram.clone().into_iter();
         let quotas = self.quotas.clone().into_iter();
         let passwords = self.passwords.clone().into_iter();

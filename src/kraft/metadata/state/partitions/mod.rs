@@ -109,8 +109,8 @@ impl Partitions {
         RecentChanges::of(now, self.iter().map(|(slot, row)| (row.stamp(), slot)))
     }
 
-    /// Stores the new value of a partition. The partition may be new.
-    pub(super) fn replay(&mut self, row: Row, rules: Rules) {
+    /// Stores the new value of a partition. The partition may be new. An inherited move has no origin.
+    pub(super) fn replay(&mut self, row: Row, rules: Rules, is_inherited: bool) {
         let (key, stamp) = (key(&row), row.stamp());
         let slot = self.slot(key.0, key.1).unwrap_or_else(|| self.add(key));
         let Index { roles, recent, .. } = &mut self.index;
@@ -120,12 +120,12 @@ impl Partitions {
                 let epochs = (before.partition_epoch(), before.leader_epoch());
                 let grown = epochs.0 <= row.partition_epoch() && epochs.1 <= row.leader_epoch();
                 assert!(
-                    grown && before.stamp() < stamp,
-                    "an epoch of {key:?} fell below {epochs:?}, or its stamp did not increase"
+                    grown && before.stamp() <= stamp,
+                    "an epoch of {key:?} fell below {epochs:?}, or its stamp fell"
                 );
                 let (before, after) = (before.lists(), row.lists());
                 roles.change(slot, &before, &after);
-                if after.is_reassigned() && rules.has(Rule::RestoringCancel) {
+                if after.is_reassigned() && rules.has(Rule::RestoringCancel) && !is_inherited {
                     self.origins.remember(slot, &before);
                 } else if before.is_reassigned() {
                     self.origins.forget(slot);

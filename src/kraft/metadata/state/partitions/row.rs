@@ -252,6 +252,13 @@ impl Row {
         self.packed = PackedReplicas::new(&replicas.lists());
     }
 
+    pub(crate) fn with_epochs(
+        self,
+        (partition_epoch, leader_epoch): (PartitionEpoch, LeaderEpoch),
+    ) -> Self {
+        Self { partition_epoch, leader_epoch, ..self }
+    }
+
     /// This partition at `stamp`, with both epochs `by` higher.
     pub(crate) fn with_epochs_raised(&self, stamp: Timestamp, by: u32) -> Self {
         let partition_epoch = self.partition_epoch.get().saturating_add(by).try_into();

@@ -1,0 +1,128 @@
+//! The leader's steps within one turn, and their way into the log.
+
+use std::time::Duration;
+
+use crate::codec::encoded_len;
+use crate::env::{Env, rt};
+use crate::kraft::kafka::front::{Front, Trouble};
+use crate::kraft::metadata::{
+    Inherited, KafkaChange, Parcel, Piece, Position, RejectionCode, Switch,
+};
+use crate::machine::COMMAND_BYTES_MAX;
+use crate::probe::buggify;
+use crate::raft::Term;
+
+/// Longest wait for a step. One may apply millions of partitions.
+const STEP_LIMIT: Duration = Duration::from_mins(5);
+
+/// Largest size of a piece. The rest of a command is for its other fields.
+const PIECE_BYTES_MAX: usize = COMMAND_BYTES_MAX - (1 << 10);
+
+/// The reason why some work has ended.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Halt {
+    /// Another attempt may succeed.
+    #[error("{0}")]
+    Passing(String),
+    #[error("YAKt cannot hold Kafka's metadata: {0}")]
+    Unfit(String),
+}
+
+impl From<String> for Halt {
+    fn from(reason: String) -> Self {
+        Self::Passing(reason)
+    }
+}
+
+/// This node as the leader of one Raft term, in one turn. It is dropped when either ends.
+pub(super) struct Turn<'a, E: Env> {
+    pub(super) front: &'a Front<E>,
+    pub(super) term: Term,
+    pub(super) number: u64,
+}
+
+impl<E: Env> Turn<'_, E> {
+    pub(super) async fn take(&self, step: Switch) -> Result<(), Halt> {
+        let change = KafkaChange::Switch { turn: self.number, step };
+        match self.front.service.node().propose_extension_in(self.term, &change, STEP_LIMIT).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(it)) if it.code == RejectionCode::HarmsKafka => Err(Halt::Unfit(it.message)),
+            Ok(Err(it)) => Err(it.message.into()),
+            Err(error) => Err(error.to_string().into()),
+        }
+    }
+
+    /// Stores the full pieces of `packer`.
+    pub(super) async fn send(&self, packer: &mut Packer) -> Result<(), Halt> {
+        for parcel in std::mem::take(&mut packer.full) {
+            self.take(Switch::Receive(parcel)).await?;
+        }
+        Ok(())
+    }
+
+    /// Stores all pieces of `packer`, the last one in `step`.
+    pub(super) async fn deliver(
+        &self,
+        mut packer: Packer,
+        step: impl FnOnce(Parcel) -> Switch,
+    ) -> Result<(), Halt> {
+        self.send(&mut packer).await?;
+        self.take(step(packer.close())).await
+    }
+
+    /// The end of the log, with a sealed tail.
+    pub(super) fn position(&self) -> Position {
+        let Some(view) = self.front.service.node().image() else { return Position::default() };
+        let tail = view.state.kafka().and_then(|kafka| kafka.succession.tail.as_ref());
+        tail.map_or_else(|| view.state.kafka_position(), |tail| tail.end)
+    }
+
+    /// Shows why this phase makes no progress.
+    pub(super) fn report(&self, trouble: &impl ToString) {
+        let trouble = trouble.to_string();
+        self.front.warn(Trouble::Migration, format_args!("{trouble}"));
+        self.front.sight.lock().trouble = Some(trouble);
+    }
+}
+
+/// Cuts records into the pieces of one parcel.
+pub(super) struct Packer {
+    id: u64,
+    /// The number of closed pieces.
+    count: usize,
+    full: Vec<Parcel>,
+    open: Vec<Inherited>,
+    open_bytes: usize,
+}
+
+impl Packer {
+    pub(super) fn new<E: Env>() -> Self {
+        Self { id: rt::random::<E>(), count: 0, full: Vec::new(), open: Vec::new(), open_bytes: 0 }
+    }
+
+    pub(super) fn push(&mut self, record: Inherited) -> Result<(), String> {
+        let bytes = encoded_len(&record);
+        if bytes > PIECE_BYTES_MAX {
+            return Err(format!("a record takes {bytes} bytes, more than {PIECE_BYTES_MAX}"));
+        }
+        if self.open_bytes + bytes > PIECE_BYTES_MAX || buggify!("a piece of a parcel is tiny") {
+            let parcel = self.close();
+            self.full.push(parcel);
+        }
+        self.open_bytes += bytes;
+        self.open.push(record);
+        Ok(())
+    }
+
+    pub(super) fn with(mut self, records: Vec<Inherited>) -> Result<Self, Halt> {
+        records.into_iter().try_for_each(|record| self.push(record)).map_err(Halt::Unfit)?;
+        Ok(self)
+    }
+
+    fn close(&mut self) -> Parcel {
+        let parcel = Parcel { id: self.id, index: self.count, piece: Piece::of(&self.open) };
+        self.open.clear();
+        (self.count, self.open_bytes) = (self.count + 1, 0);
+        parcel
+    }
+}

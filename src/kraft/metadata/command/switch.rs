@@ -1,0 +1,88 @@
+//! The steps by which a cluster moves between Kafka's controllers and YAKt. Version 3.
+//!
+//! `docs/decisions/0014-one-log-two-quorums.md` explains them.
+
+#![allow(missing_docs, unreachable_pub, reason = "only the feature `inspect` exports them")]
+
+use serde::{Deserialize, Serialize};
+
+use super::inherited::{KafkaVoter, Piece};
+use crate::kraft::metadata::BrokerId;
+use crate::raft::NodeId;
+
+/// The end of a copy of Kafka's log. The greater position wins an election.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Position {
+    /// The epoch of the last record.
+    pub epoch: i32,
+    /// The offset after it.
+    pub end: u64,
+}
+
+/// An epoch of Kafka's voters in which a node leads them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    pub epoch: i32,
+    pub node: NodeId,
+}
+
+/// One piece of a *parcel*: records that take effect together, in the command of their last piece.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Parcel {
+    /// A random number that all pieces share.
+    pub(crate) id: u64,
+    /// The number of earlier pieces.
+    pub(crate) index: usize,
+    pub(crate) piece: Piece,
+}
+
+/// One step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Switch {
+    /// Makes a cluster without records a shadow.
+    Shadow,
+    /// Notes Kafka's leader and its epoch. The `voters` count unless the log names them.
+    Meet {
+        cluster_id: String,
+        voters: Vec<KafkaVoter>,
+        leader: (BrokerId, i32),
+    },
+    /// Stores a piece for a later step.
+    Receive(Parcel),
+    /// Applies the committed records after `from`, or a snapshot that ends at `snapshot`.
+    Inherit {
+        from: Position,
+        snapshot: Option<Position>,
+        parcel: Parcel,
+    },
+    /// Begins a takeover.
+    Stand,
+    /// Stores a won election, and the records after `from`, which contain its seal.
+    Seal {
+        from: Position,
+        claim: Claim,
+        parcel: Parcel,
+    },
+    /// Applies the sealed records, and begins to lead.
+    Lead,
+    /// Becomes a shadow again. A takeover names its `setback`.
+    Release {
+        setback: Option<String>,
+    },
+    /// Begins a handback, which `node` serves.
+    Yield {
+        voters: Vec<KafkaVoter>,
+        node: NodeId,
+    },
+    /// Stores an election that was won during a handback.
+    Reclaim(Claim),
+    /// Stops all changes, for an export to these voters.
+    Freeze(Vec<KafkaVoter>),
+    Thaw,
+    /// Lets a restored cluster call its signposts again.
+    Confirm,
+    /// Raises the epoch above this one, which a signpost has reached.
+    Outbid(i32),
+    /// Retires signposts, and drops their registrations.
+    Forget(Vec<BrokerId>),
+}

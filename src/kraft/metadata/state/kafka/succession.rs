@@ -1,0 +1,284 @@
+//! The place of the cluster beside Kafka's own controllers.
+//!
+//! `docs/decisions/0014-one-log-two-quorums.md` explains the phases.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::KafkaMode;
+use super::epochs::Epochs;
+use crate::kraft::metadata::state::{Entry, State};
+use crate::kraft::metadata::{
+    BrokerId, Claim, KafkaClusterId, KafkaVoter, Parcel, Piece, Position, RecordOffset, Switch,
+    Timestamp,
+};
+
+/// The part that YAKt plays.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
+pub enum Phase {
+    /// It controls the cluster. Only this phase accepts changes.
+    #[default]
+    Leading,
+    /// It copies the log of Kafka's controllers.
+    Shadow,
+    /// It asks for their votes.
+    Standing,
+    /// It has won their election, and waits until they have the seal.
+    Sealing(Claim),
+    /// It waits until they have the record that makes them voters.
+    Returning(Claim),
+    /// It was exported. The elections of the export begin after this epoch.
+    Frozen(i32),
+    /// It leads from its next restore on. The lost quorum had reached this epoch.
+    Rescuing(i32),
+}
+
+/// The records that follow the state while it is sealing. Kafka may still cut them off.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Tail {
+    pub(crate) pieces: Vec<Piece>,
+    /// The epochs of the log with these records, and its end.
+    pub(crate) epochs: Epochs,
+    pub(crate) end: Position,
+}
+
+/// The phase, and the knowledge about Kafka's controllers.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Succession {
+    pub(crate) phase: Phase,
+    /// The number of changes of the phase.
+    pub(crate) turn: u64,
+    /// Kafka's voters. While YAKt leads, they are its signposts.
+    pub(crate) voters: Vec<KafkaVoter>,
+    /// Whether the log names the voters (KIP-853).
+    pub(crate) is_dynamic: bool,
+    /// The signposts, while `voters` has those of an export.
+    signposts: Vec<KafkaVoter>,
+    /// The last known leader of Kafka, and its epoch.
+    pub(crate) leader: Option<(BrokerId, i32)>,
+    /// Whether the signposts are left alone, because the cluster may be older than a handback.
+    pub(crate) is_muted: bool,
+    /// The reason why the last takeover fell back.
+    pub(crate) setback: Option<String>,
+    /// Whether the cluster has ever been a shadow, or was rescued.
+    pub(crate) has_inherited: bool,
+    /// The end of the last snapshot from Kafka. No node has the records before it.
+    pub(crate) kept_from: u64,
+    /// No record from this offset on has changed the replicas of a partition.
+    pub(crate) settled_from: u64,
+    /// The end of the last seal.
+    pub(crate) taken_at: Option<Position>,
+    /// The position from which the cluster was rescued, unless it was restored since.
+    pub(crate) rescued: Option<Position>,
+    /// The state of Kafka's migration from `ZooKeeper`.
+    pub(crate) zk_state: i8,
+    /// The id of an unfinished parcel, and its pieces.
+    inbox: (u64, Vec<Piece>),
+    pub(crate) tail: Option<Arc<Tail>>,
+}
+
+impl Succession {
+    fn enter(&mut self, phase: Phase) {
+        (self.phase, self.turn) = (phase, self.turn + 1);
+        self.has_inherited |= matches!(phase, Phase::Shadow | Phase::Rescuing(_));
+        (self.inbox, self.tail) = Default::default();
+    }
+
+    /// Whether all earlier pieces of `parcel` are here.
+    pub(in crate::kraft::metadata) fn awaits(&self, parcel: &Parcel) -> bool {
+        parcel.index == 0 || (parcel.id, parcel.index) == (self.inbox.0, self.inbox.1.len())
+    }
+
+    fn receive(&mut self, parcel: &Parcel) {
+        self.inbox.0 = parcel.id;
+        self.inbox.1.truncate(parcel.index);
+        self.inbox.1.push(parcel.piece.clone());
+    }
+}
+
+impl KafkaMode {
+    /// Whether a broker with this epoch registered before the last restore or recovery. It may know
+    /// records that are lost. A rescue judges a broker by its position instead.
+    pub(crate) fn is_lost(&self, broker_epoch: RecordOffset) -> bool {
+        broker_epoch < self.first_offset && self.succession.rescued.is_none()
+    }
+}
+
+impl State {
+    /// A shadow of the cluster `id` that has no record yet.
+    pub(crate) fn shadow_of(id: &str, now: Timestamp) -> Self {
+        let mut state = Self::new();
+        state.begin_shadow(id, now);
+        state
+    }
+
+    fn begin_shadow(&mut self, id: &str, now: Timestamp) {
+        let kafka = self.kafka.insert(KafkaMode::new(id, RecordOffset::ZERO, Some(now)));
+        kafka.succession.enter(Phase::Shadow);
+        self.clear_for_snapshot(now, Position::default());
+    }
+
+    pub(crate) fn phase(&self) -> Phase {
+        self.kafka().map_or(Phase::Leading, |kafka| kafka.succession.phase)
+    }
+
+    pub(crate) fn has_inherited(&self) -> bool {
+        self.kafka().is_some_and(|kafka| kafka.succession.has_inherited)
+    }
+
+    /// The end of the applied records.
+    pub(crate) fn kafka_position(&self) -> Position {
+        let end = self.next_offset.get();
+        Position { epoch: self.kafka().and_then(|it| it.epochs.at(end)).unwrap_or(0), end }
+    }
+
+    /// Makes the next restore of this state a rescue. `epoch` is the highest one in its sources.
+    pub(crate) fn declare_rescue(&mut self, epoch: i32) {
+        let (last, now) = (self.kafka_position().epoch, self.last_change);
+        let claimed = match self.phase() {
+            Phase::Sealing(claim) | Phase::Returning(claim) => claim.epoch,
+            Phase::Frozen(epoch) | Phase::Rescuing(epoch) => epoch,
+            Phase::Leading | Phase::Shadow | Phase::Standing => 0,
+        };
+        self.apply_tail(now);
+        if let Some(kafka) = &mut self.kafka {
+            kafka.succession.enter(Phase::Rescuing(epoch.max(last).max(claimed)));
+        }
+    }
+
+    /// Chooses the phase after a restore or a recovery, which may have lost any later step.
+    pub(in crate::kraft::metadata) fn resume_succession(&mut self) {
+        let position = self.kafka_position();
+        let Some(kafka) = &mut self.kafka else { return };
+        let own = &mut kafka.succession;
+        match own.phase {
+            Phase::Leading => (own.is_muted, own.rescued) = (!own.voters.is_empty(), None),
+            Phase::Frozen(_) => (own.is_muted, own.rescued) = (!own.signposts.is_empty(), None),
+            Phase::Rescuing(epoch) => {
+                own.enter(Phase::Leading);
+                (own.voters, own.leader, own.taken_at, own.is_muted) = Default::default();
+                (kafka.controllers, kafka.registered) = Default::default();
+                own.rescued = Some(position);
+                kafka.epochs.leap_over(epoch);
+            }
+            _ => own.enter(Phase::Shadow),
+        }
+    }
+
+    /// All pieces of the parcel whose last piece is `parcel`.
+    pub(in crate::kraft::metadata) fn take_pieces(&mut self, parcel: &Parcel) -> VecDeque<Piece> {
+        let Some(kafka) = &mut self.kafka else { return VecDeque::new() };
+        kafka.succession.receive(parcel);
+        std::mem::take(&mut kafka.succession.inbox).1.into()
+    }
+
+    /// The tail with `parcel` at its end, and the state after it.
+    pub(in crate::kraft::metadata) fn try_tail(
+        &self,
+        now: Timestamp,
+        parcel: &Parcel,
+    ) -> Result<(Tail, Self), String> {
+        let tail = self.kafka().and_then(|kafka| kafka.succession.tail.as_ref());
+        let (mut pieces, mut after) =
+            (tail.map(|it| it.pieces.clone()).unwrap_or_default(), self.clone());
+        pieces.extend(after.take_pieces(parcel));
+        pieces.iter().try_for_each(|piece| after.inherit_piece(now, piece))?;
+        let epochs = after.kafka().map(|kafka| kafka.epochs.clone()).unwrap_or_default();
+        Ok((Tail { pieces, epochs, end: after.kafka_position() }, after))
+    }
+
+    fn apply_tail(&mut self, now: Timestamp) {
+        let tail = self.kafka.as_mut().and_then(|kafka| kafka.succession.tail.take());
+        for piece in tail.iter().flat_map(|tail| &tail.pieces) {
+            self.inherit_piece(now, piece).expect("the seal has tried these records on this state");
+        }
+    }
+
+    /// Takes an accepted step. A seal comes with its `tail`.
+    pub(in crate::kraft::metadata) fn switch(
+        &mut self,
+        now: Timestamp,
+        step: &Switch,
+        tail: Option<Arc<Tail>>,
+    ) {
+        match step {
+            Switch::Shadow => self.begin_shadow("", now),
+            Switch::Lead => self.apply_tail(now),
+            _ => {}
+        }
+        // Brokers cannot send heartbeats to a cluster that does not lead.
+        if self.phase() != Phase::Leading {
+            self.forget_silences();
+        }
+        let position = self.kafka_position();
+        let Some(kafka) = &mut self.kafka else { return };
+        let own = &mut kafka.succession;
+        match step {
+            Switch::Shadow | Switch::Inherit { .. } => {}
+            Switch::Meet { cluster_id, voters, leader } => {
+                kafka.cluster_id = KafkaClusterId::standing_for(cluster_id);
+                kafka.cluster_id_text = cluster_id.as_str().into();
+                own.leader = Some(*leader);
+                if !own.is_dynamic {
+                    own.voters.clone_from(voters);
+                }
+            }
+            Switch::Receive(parcel) => own.receive(parcel),
+            Switch::Stand => {
+                own.enter(Phase::Standing);
+                own.setback = None;
+            }
+            Switch::Seal { claim, .. } => {
+                own.enter(Phase::Sealing(*claim));
+                (own.tail, own.leader) = (tail, None);
+            }
+            Switch::Lead => {
+                own.enter(Phase::Leading);
+                (own.taken_at, own.is_muted) = (Some(position), false);
+                kafka.epochs.leap_over(position.epoch);
+                kafka.guarded_since = Some(now);
+            }
+            Switch::Release { setback } => {
+                own.enter(Phase::Shadow);
+                own.setback.clone_from(setback);
+                (own.signposts, own.is_muted) = Default::default();
+            }
+            Switch::Yield { voters, node } => {
+                // Before the first raise, a lagging node names later terms as epochs. Kafka's
+                // leaders must not get the same numbers.
+                kafka.epochs.raise();
+                let epoch = kafka.epochs.of_term(self.term).unwrap_or(i32::MAX);
+                own.enter(Phase::Returning(Claim { epoch, node: *node }));
+                (own.voters, own.is_dynamic) = (voters.clone(), true);
+                self.replay_entry(now, Entry::Voters(voters.as_slice().into()));
+            }
+            Switch::Reclaim(claim) => own.enter(Phase::Returning(*claim)),
+            Switch::Freeze(voters) => {
+                let before = std::mem::replace(&mut own.voters, voters.clone());
+                if own.phase == Phase::Leading {
+                    (own.signposts, own.phase) =
+                        (before, Phase::Frozen(kafka.epochs.out_of_reach(self.term)));
+                }
+                own.enter(own.phase);
+            }
+            Switch::Thaw => {
+                own.enter(Phase::Leading);
+                own.voters = std::mem::take(&mut own.signposts);
+                // A broker whose fetches were refused may wait for a new epoch.
+                kafka.epochs.raise();
+            }
+            Switch::Confirm => own.is_muted = false,
+            Switch::Outbid(epoch) => kafka.epochs.raise_above(*epoch),
+            Switch::Forget(ids) => {
+                own.voters.retain(|voter| !ids.contains(&voter.id));
+                own.is_muted &= !own.voters.is_empty();
+                for id in ids {
+                    kafka.registered.remove(id);
+                }
+            }
+        }
+    }
+}
