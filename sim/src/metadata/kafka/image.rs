@@ -127,6 +127,7 @@ impl Image {
             | LogRecord::SnapshotHeader(_)
             | LogRecord::SnapshotFooter(_)
             | LogRecord::KRaftVersion(_) => {}
+            other => return Err(format!("only Kafka's own controllers write {other:?}")),
         }
         match self.brokers.keys().find(|id| self.voters.contains_key(id)) {
             Some(id) => Err(format!("a broker and a controller have the id {id}")),
