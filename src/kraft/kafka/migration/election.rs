@@ -130,6 +130,7 @@ impl<E: Env> Turn<'_, E> {
             voter_directory: voter.directory,
             last_epoch: end.epoch,
             end_offset: long(end.end),
+            is_pre_vote: false,
         };
         let request = VoteRequest {
             cluster_id: self.front.known_cluster_id(),

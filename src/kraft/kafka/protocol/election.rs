@@ -1,4 +1,4 @@
-//! The messages of an election among Kafka's voters, in version 1. YAKt only sends them.
+//! The messages of an election among Kafka's voters. YAKt only sends them, in version 1.
 
 use uuid::Uuid;
 
@@ -17,6 +17,7 @@ messages! {
         voter_directory: Uuid,
         last_epoch: i32,
         end_offset: i64,
+        is_pre_vote: bool [2..],
     }
     VoteResponse { error: i16, topics: Vec<VotedTopic>, endpoints: Vec<NodeEndpoint> {0} }
     VotedTopic { name: String, partitions: Vec<Voted> }
@@ -40,7 +41,7 @@ messages! {
 }
 
 impl Request for VoteRequest {
-    const API: Api = Api { key: 52, name: "VoteRequest", versions: 1..=1, first_flexible: 0 };
+    const API: Api = Api { key: 52, name: "VoteRequest", versions: 1..=2, first_flexible: 0 };
     type Response = VoteResponse;
 }
 
