@@ -114,14 +114,18 @@ impl<E: Env, M: Machine> Node<E, M> {
     fn add_process(&self, to: &mut Scrape) {
         let version = vec![("version", env!("CARGO_PKG_VERSION").to_owned())];
         to.gauges("yakt_build_info", "The release of the library", [(version, 1)].into_iter());
-        let transport = self.transport();
-        let expiries = transport.certificates().into_iter();
-        let expiries =
-            expiries.map(|(file, it)| (vec![("file", file.into())], it.not_after.as_secs()));
+        let of_kafka = self.kafka_transport().get().cloned().unwrap_or_default();
+        let transports = [("", self.transport()), ("kafka-", &of_kafka)];
+        let expiries = transports.iter().flat_map(|(port, transport)| {
+            transport.certificates().into_iter().map(move |(file, it)| {
+                (vec![("file", format!("{port}{file}"))], it.not_after.as_secs())
+            })
+        });
         let help = "End of the own certificate, and of the authority that expires first";
         to.gauges("yakt_tls_expiry_timestamp_seconds", help, expiries);
         let help = "Whether the certificates' files have changed, but cannot be used";
-        to.gauge("yakt_tls_reload_failed", help, u32::from(transport.has_failed_reload()));
+        let has_failed = transports.iter().any(|(_, it)| it.has_failed_reload());
+        to.gauge("yakt_tls_reload_failed", help, u32::from(has_failed));
         let Some(usage) = self.env().usage() else { return };
         to.gauge("process_resident_memory_bytes", "Memory in RAM", usage.resident_bytes);
         to.gauge("process_virtual_memory_bytes", "Address space", usage.virtual_bytes);

@@ -178,7 +178,9 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// Only if two calls open the data directory, which its lock prevents.
     pub async fn run(&self) -> Result<(), RunError> {
-        let reloading = self.transport().keep_current(self.env());
+        let of_kafka = self.kafka_transport().get().cloned().unwrap_or_default();
+        let [own, of_kafka] = [self.transport(), &of_kafka].map(|it| it.keep_current(self.env()));
+        let reloading = async { futures_util::future::join(own, of_kafka).await.0 };
         let result = match rt::race::<E, _, _>(self.start_and_run(), reloading).await {
             rt::Select2::First(result) => result,
             rt::Select2::Second(never) => match never {},
@@ -258,6 +260,11 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// The TLS settings of this node, for a further listener of its service.
     pub fn transport(&self) -> &crate::transport::Transport {
         &self.parts.setup.transport
+    }
+
+    /// The transport of the Kafka port, if that has its own. Set it before the node runs.
+    pub(crate) fn kafka_transport(&self) -> &OnceLock<crate::transport::Transport> {
+        &self.parts.setup.kafka_transport
     }
 
     /// The started node, or `None` before it has opened its directory.

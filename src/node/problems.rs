@@ -40,6 +40,9 @@ impl<E: Env, M: Machine> Node<E, M> {
             problems.extend(member.rivals.problem());
         }
         problems.extend(self.transport().problems());
+        if let Some(of_kafka) = self.kafka_transport().get() {
+            problems.extend(of_kafka.problems().iter().map(|it| format!("the Kafka port {it}")));
+        }
         problems.extend(self.few_descriptors());
         problems
     }

@@ -35,6 +35,7 @@ pub(super) struct Setup<E: Env> {
     /// Resolves names for every connection to another node.
     pub(super) names: Names<E>,
     pub(super) transport: Transport,
+    pub(super) kafka_transport: std::sync::OnceLock<Transport>,
     pub(super) entrance: Entrance<E>,
     pub(super) timings: Timings,
     pub(super) elections: Elections,
@@ -57,6 +58,7 @@ impl<E: Env> Setup<E> {
             names: Names::new(env.clone()).of_node(transport.clone(), options.raft.clone()),
             entrance: Entrance::new(transport.clone()),
             transport,
+            kafka_transport: std::sync::OnceLock::new(),
             timings: Timings::default(),
             elections: Elections::default(),
             env,

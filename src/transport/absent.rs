@@ -7,11 +7,17 @@ use std::io;
 use std::sync::Arc;
 
 use super::rewound::Rewound;
-use super::{Certificate, Scrutiny, TlsMode, Untrusted};
+use super::{Certificate, JavaRules, Scrutiny, TlsMode, Untrusted};
 
 /// The certificates of a node or a client. They need the feature `tls`.
 #[derive(Clone, Debug)]
 pub struct TlsOptions(Infallible);
+
+impl TlsOptions {
+    pub(super) fn required(self) -> Self {
+        self
+    }
+}
 
 pub(super) type Secured<S> = Rewound<S>;
 
@@ -32,8 +38,17 @@ impl Presented {
 pub(super) struct Tls(Infallible);
 
 impl Tls {
-    pub(super) fn new<E>(_: &E, options: TlsOptions, _: Option<String>) -> Self {
+    pub(super) fn new<E>(
+        _: &E,
+        options: TlsOptions,
+        _: Option<String>,
+        _: Option<JavaRules>,
+    ) -> Self {
         Self(options.0)
+    }
+
+    pub(super) fn options(&self) -> TlsOptions {
+        match self.0 {}
     }
 
     pub(super) fn fault(&self) -> Option<String> {

@@ -10,7 +10,7 @@
 //! |---|---|---|
 //! | Raft | required, with the unit [`NODE_UNIT`] | the answer has the reason |
 //! | HTTP | optional | each request gets 401, with the reason |
-//! | Kafka | optional | the handshake fails with the matching alert |
+//! | Kafka | optional, or as its settings say | the handshake fails with the matching alert |
 //!
 //! Certificates are checked again after a reload, and when one of them or an authority ends. So a
 //! revocation or an expiry also ends the rights of open connections. TLS sessions are never resumed.
@@ -74,6 +74,16 @@ pub enum Scrutiny {
     InHandshake,
 }
 
+/// The settings of a port that checks certificates as Java does: see `tls::java`.
+#[derive(Clone, Copy, Debug)]
+#[cfg_attr(not(feature = "tls"), allow(dead_code, reason = "only TLS reads them"))]
+pub(crate) struct JavaRules {
+    pub(crate) checks_host: bool,
+    pub(crate) allows_tls_1_2: bool,
+    /// Whether a caller must send a certificate. `None` if the port asks for none.
+    pub(crate) needs_certificate: Option<bool>,
+}
+
 /// The other end of an accepted connection. An HTTP request has it as an extension.
 #[derive(Clone, Debug)]
 pub struct Caller {
@@ -110,13 +120,28 @@ pub struct Transport(Option<Arc<Tls>>);
 impl Transport {
     /// The transport of a client. It reads the certificates now.
     pub fn of_client<E: Env>(env: &E, options: Option<TlsOptions>) -> Self {
-        Self(options.map(|options| Arc::new(Tls::new(env, options, None))))
+        Self(options.map(|options| Arc::new(Tls::new(env, options, None, None))))
     }
 
     /// The transport of the node that its peers reach at `addr`. It reads the certificates now, and
     /// checks them as those peers would: see [`fault`](Self::fault).
     pub fn of_node<E: Env>(env: &E, options: Option<TlsOptions>, addr: &str) -> Self {
-        Self(options.map(|options| Arc::new(Tls::new(env, options, Some(host_of(addr))))))
+        Self(options.map(|options| Arc::new(Tls::new(env, options, Some(host_of(addr)), None))))
+    }
+
+    /// Like [`of_node`](Self::of_node), for a port whose peers are Java programs.
+    pub(crate) fn like_java<E: Env>(
+        env: &E,
+        options: TlsOptions,
+        addr: &str,
+        rules: JavaRules,
+    ) -> Self {
+        Self(Some(Arc::new(Tls::new(env, options.required(), Some(host_of(addr)), Some(rules)))))
+    }
+
+    /// The options for another transport with the same certificates, which uses only TLS.
+    pub(crate) fn options(&self) -> Option<TlsOptions> {
+        self.0.as_ref().map(|tls| tls.options().required())
     }
 
     /// The reason why the certificates could not be loaded, if they never were.

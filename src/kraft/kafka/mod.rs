@@ -11,7 +11,7 @@
 //! | `server`, `dispatch` | connections and frames; the choice of a handler |
 //! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
 //! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients`, `tokens`, `controllers` | the other requests |
-//! | `session`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
+//! | `session`, `security`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
 //! | `chores` | no-ops, and the removal of expired tokens |
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `buckets`, `mutations`, `observers`, `snapshots` | the state that all connections share |
@@ -19,7 +19,7 @@
 //! | `archive` | the records on the disk |
 //! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
-//! | `protocol` | the bytes |
+//! | `protocol`, `properties` | the bytes of messages, and of Java's files |
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,6 +60,7 @@ mod number;
 mod observers;
 mod partitions;
 mod presence;
+mod properties;
 #[cfg(feature = "inspect")]
 pub mod protocol;
 #[cfg(not(feature = "inspect"))]
@@ -82,8 +83,11 @@ mod voters;
 pub use self::authorizer::Authorizer;
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
+pub use self::properties::parse_properties;
 pub use self::release::KafkaRelease;
-pub use self::security::{ClientAuth, SaslMechanism, SecurityProtocol};
+pub use self::security::{
+    ClientAuth, ListenerSecurity, SaslLogin, SaslMechanism, SecurityProtocol,
+};
 
 /// Default of [`KafkaOptions::id_offset`].
 pub const ID_OFFSET: u32 = 3_000;
@@ -117,6 +121,9 @@ pub struct KafkaOptions {
     pub connections: usize,
     /// The mode of this port, if it differs from that of the node's Raft port.
     pub tls_mode: Option<TlsMode>,
+    /// The protocol and the certificates of this port, if they differ from the node's. `tls_mode` then
+    /// has no effect.
+    pub security: Option<ListenerSecurity>,
     /// Kafka's `ssl.principal.mapping.rules`.
     pub principal_rules: PrincipalRules,
     /// With an authorizer, ACLs decide about each request. Without one, every caller may do
@@ -147,6 +154,7 @@ impl KafkaOptions {
             session_timeout: 9_000.try_into().expect("a legal timeout"),
             connections: CONNECTIONS_MAX,
             tls_mode: None,
+            security: None,
             principal_rules: PrincipalRules::default(),
             authorizer: None,
             shadow: Vec::new(),
@@ -209,7 +217,13 @@ pub async fn run<E: Env>(
         addr: options.addr.clone(),
         source: std::io::Error::new(std::io::ErrorKind::InvalidInput, reason),
     })?;
-    node.transport().advertise(&options.addr);
+    if let Some(security) = &options.security {
+        let transport = security.transport(node.env(), node.transport(), &options.addr);
+        let kept = node.kafka_transport().set(transport.map_err(RunError::Options)?);
+        kept.map_err(|_| RunError::Options("the node already has a Kafka port".to_owned()))?;
+    } else {
+        node.transport().advertise(&options.addr);
+    }
     let service = Service::new(node.clone());
     service.note_kafka_listener(
         options.chosen_cluster_id(),

@@ -13,10 +13,11 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::sync::{Semaphore, watch};
 
 use super::front::{Front, Trouble};
+use super::security::{ClientAuth, SecurityProtocol};
 use crate::env::{Env, Listener, rt};
 use crate::http::sharing::Sharing;
 use crate::kraft::metadata::ConfigResource;
-use crate::transport::{HANDSHAKE_LIMIT, Scrutiny, TlsMode, is_exposed};
+use crate::transport::{HANDSHAKE_LIMIT, Scrutiny, is_exposed};
 
 /// Largest size of a request. An ISR change of 100,000 partitions takes 6 MB.
 const FRAME_BYTES_MAX: u32 = 16 << 20;
@@ -50,9 +51,20 @@ enum Closed {
 
 /// Serves `listener`. Dropping the future closes all connections.
 pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) -> Infallible {
+    for (setting, reason) in &front.options.unhonoured {
+        tracing::warn!(setting, reason, "cannot honour a setting of Kafka");
+    }
     if let Ok(addr) = listener.local_addr() {
         tracing::info!(id = %front.own.id, %addr, "serving Kafka's brokers");
-        if is_exposed(&addr) && !front.requires_tls() {
+        let admission = front.admission();
+        if is_exposed(&addr) && admission.protocols == [SecurityProtocol::SaslPlaintext] {
+            tracing::warn!(%addr, "the Kafka port has no TLS, so passwords and metadata cross the network in plain text");
+        } else if is_exposed(&addr)
+            && admission.protocols == [SecurityProtocol::Ssl]
+            && admission.client_auth != ClientAuth::Required
+        {
+            tracing::warn!(%addr, "the Kafka port admits callers without a certificate as User:ANONYMOUS; see ssl.client.auth");
+        } else if is_exposed(&addr) && !front.requires_tls() {
             tracing::warn!(%addr, "the Kafka port does not require TLS, so every program that reaches it can act as a broker; see --tls-cert");
         } else if is_exposed(&addr) && front.options.authorizer.is_none() {
             tracing::warn!(%addr, "the Kafka port has no authorizer, so every certificate and user may do everything; see --kafka-authorizer");
@@ -118,7 +130,7 @@ async fn answer_all<E: Env>(
     client: &str,
     large: &Semaphore,
 ) -> Result<(), Closed> {
-    let transport = front.service.node().transport();
+    let transport = front.transport();
     let accepting =
         transport.accept::<E, _>(stream, client, Scrutiny::InHandshake, HANDSHAKE_LIMIT);
     let (stream, caller) = accepting.await?;
@@ -182,11 +194,6 @@ impl<E: Env> Front<E> {
             view.state.configs_of(&own).find(|(name, _)| name.as_str() == "max.connections");
         config?.1.as_str().parse().ok()
     }
-
-    fn requires_tls(&self) -> bool {
-        let of_node = self.service.node().transport().mode();
-        of_node.is_some_and(|mode| self.options.tls_mode.unwrap_or(mode) == TlsMode::Require)
-    }
 }
 
 async fn in_time<E: Env, T>(
@@ -200,7 +207,7 @@ async fn in_time<E: Env, T>(
 fn checked_size(size: u32) -> Result<u32, Closed> {
     let reason = match size.to_be_bytes() {
         _ if size <= FRAME_BYTES_MAX => return Ok(size),
-        [0x16, 0x03, ..] => "it speaks TLS, but this node has no --tls-cert; check \
+        [0x16, 0x03, ..] => "it speaks TLS, but this port does not; check --tls-cert and \
                              listener.security.protocol.map"
             .to_owned(),
         [b'A'..=b'Z', b'A'..=b'Z', b'A'..=b'Z', _] => {

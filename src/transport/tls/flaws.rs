@@ -12,7 +12,7 @@ use x509_cert::{TbsCertificate, Version};
 /// The sizes of the RSA keys with which ring signs.
 const RSA_BITS: [usize; 3] = [2048, 3072, 4096];
 
-fn content(der: &[u8]) -> Option<TbsCertificate> {
+pub(super) fn content(der: &[u8]) -> Option<TbsCertificate> {
     x509_cert::Certificate::from_der(der).ok().map(|it| it.tbs_certificate)
 }
 

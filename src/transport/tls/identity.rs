@@ -8,6 +8,7 @@ use x509_cert::der::{Any, AnyRef, Decode, Encode, Tag, TagNumber};
 
 use super::files::other_text;
 use super::flaws;
+use super::java::key_of_version_1;
 use super::pem::{chain, objects};
 use super::trust::provider;
 use crate::transport::Certificate;
@@ -22,7 +23,7 @@ pub(super) struct Identity {
 
 impl Identity {
     /// The objects in `pem` may have any order.
-    pub(super) fn parse(pem: &str) -> Result<Self, String> {
+    pub(super) fn parse(pem: &str, allows_version_1: bool) -> Result<Self, String> {
         let all = chain(pem).map_err(|error| format!("the own certificate: {error}"))?;
         // The file of the key follows that of the certificate, which may contain another key.
         let key = objects(pem).and_then(|mut keys| keys.pop()).ok_or_else(|| {
@@ -38,7 +39,7 @@ impl Identity {
         for (der, own) in all.iter().zip(&described) {
             let paired = match own {
                 Ok(own) if is_issuer(own) => continue,
-                Ok(own) => Self::pair(der, own, &key),
+                Ok(own) => Self::pair(der, own, &key, allows_version_1),
                 Err(damaged) => Err(damaged.to_string()),
             };
             match paired {
@@ -53,15 +54,27 @@ impl Identity {
         der: &CertificateDer<'static>,
         own: &Certificate,
         key: &PrivateKeyDer<'static>,
+        allows_version_1: bool,
     ) -> Result<Self, String> {
-        let load = |key| CertifiedKey::from_der(vec![der.clone()], key, &provider());
+        let old_key = key_of_version_1(der).filter(|_| allows_version_1);
+        let load = |key| {
+            let Some(public) = &old_key else {
+                return CertifiedKey::from_der(vec![der.clone()], key, &provider());
+            };
+            let key = provider().key_provider.load_private_key(key)?;
+            if key.public_key().is_none_or(|it| it[..] != public[..]) {
+                return Err(rustls::InconsistentKeys::KeyMismatch.into());
+            }
+            Ok(CertifiedKey::new(vec![der.clone()], key))
+        };
         let loaded = load(key.clone_key()).or_else(|error| {
             let mismatch = |_| rustls::InconsistentKeys::KeyMismatch.into();
             load(completed(key, der).ok_or(error)?).map_err(mismatch)
         });
         let key = loaded.map_err(|error: rustls::Error| {
             let name = format!("the certificate {:?}", own.subject);
-            match (flaws::of_version(der).or_else(|| flaws::of_key(der)), error) {
+            let of_version = flaws::of_version(der).filter(|_| old_key.is_none());
+            match (of_version.or_else(|| flaws::of_key(der)), error) {
                 (Some(flaw), _) => format!("{name} {flaw}"),
                 (None, rustls::Error::InconsistentKeys(_)) => {
                     format!("the key does not belong to {name}")

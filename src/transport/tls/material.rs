@@ -53,12 +53,15 @@ impl Material {
         host: Option<&str>,
     ) -> Result<Self, rustls::Error> {
         let (provider, trust) = (Arc::new(provider()), Arc::new(trust));
+        let newest = [&rustls::version::TLS13];
+        let allows_older = trust.java.is_none_or(|it| it.allows_tls_1_2);
+        let versions = if allows_older { rustls::DEFAULT_VERSIONS } else { &newest };
         let algorithms = provider.signature_verification_algorithms;
         let verifier =
             |is_lenient| Arc::new(Verifier { trust: Arc::clone(&trust), algorithms, is_lenient });
         let own = identity.as_ref().map(|it| Arc::new(SingleCertAndKey::from(Arc::clone(&it.key))));
         let client = ClientConfig::builder_with_details(provider.clone(), clock.clone())
-            .with_safe_default_protocol_versions()?
+            .with_protocol_versions(versions)?
             .dangerous()
             .with_custom_certificate_verifier(verifier(false));
         let mut client = match &own {
@@ -68,7 +71,7 @@ impl Material {
         client.resumption = Resumption::disabled();
         let server = |own: &Arc<SingleCertAndKey>, is_lenient| {
             let mut server = ServerConfig::builder_with_details(provider.clone(), clock.clone())
-                .with_safe_default_protocol_versions()?
+                .with_protocol_versions(versions)?
                 .with_client_cert_verifier(verifier(is_lenient))
                 .with_cert_resolver(own.clone());
             server.session_storage = Arc::new(NoServerSessionStorage {});
@@ -105,7 +108,8 @@ impl Material {
         let now = self.clock.0().as_secs();
         self.own_refusal.lock().at(now, || {
             let refusal = |host| self.trust.verify_chain(&own.key.cert, host, now).err();
-            (self.trust.span(&own.chain, now), refusal(Some(host)).or_else(|| refusal(None)))
+            let as_caller = || refusal(None).filter(|_| self.trust.asks_callers());
+            (self.trust.span(&own.chain, now), refusal(Some(host)).or_else(as_caller))
         })
     }
 

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use super::rewound::Rewound;
-use super::{Certificate, Scrutiny, TlsMode, Untrusted};
+use super::{Certificate, JavaRules, Scrutiny, TlsMode, Untrusted};
 use crate::env::{Env, Stream, rt};
 use crate::sync::Mutex;
 
@@ -23,6 +23,7 @@ mod describe;
 mod files;
 mod flaws;
 mod identity;
+mod java;
 mod lists;
 mod material;
 mod offer;
@@ -53,6 +54,7 @@ pub(super) struct Tls {
     options: TlsOptions,
     /// The host of the node. A client has none.
     host: Option<String>,
+    java: Option<JavaRules>,
     /// The hosts at which clients reach the node.
     advertised: Mutex<BTreeSet<String>>,
     clock: Arc<Clock>,
@@ -71,13 +73,31 @@ struct State {
 }
 
 impl Tls {
-    pub(super) fn new<E: Env>(env: &E, options: TlsOptions, host: Option<String>) -> Self {
+    pub(super) fn new<E: Env>(
+        env: &E,
+        options: TlsOptions,
+        host: Option<String>,
+        java: Option<JavaRules>,
+    ) -> Self {
         let env = env.clone();
         let clock = Arc::new(Clock(Box::new(move || env.wall_clock())));
         let tried = (options.source)();
-        let material = Offer::new(tried.clone(), &clock, host.as_deref()).whole().map(Arc::new);
+        let material =
+            Offer::new(tried.clone(), &clock, host.as_deref(), java).whole().map(Arc::new);
         let state = Mutex::new(State { material, tried, failure: None });
-        Self { options, host, advertised: Mutex::default(), clock, state, round: AtomicU64::new(0) }
+        Self {
+            options,
+            host,
+            java,
+            advertised: Mutex::default(),
+            clock,
+            state,
+            round: AtomicU64::new(0),
+        }
+    }
+
+    pub(super) fn options(&self) -> TlsOptions {
+        self.options.clone()
     }
 
     pub(super) fn fault(&self) -> Option<String> {
@@ -147,7 +167,7 @@ impl Tls {
         if !is_new && state.failure.as_ref().is_none_or(|(_, span)| span.contains(&now)) {
             return false;
         }
-        let offer = Offer::new(texts.clone(), &self.clock, self.host.as_deref());
+        let offer = Offer::new(texts.clone(), &self.clock, self.host.as_deref(), self.java);
         let (material, failure) = match offer.whole() {
             Ok(material) => (Some(material), None),
             Err(reason) => {

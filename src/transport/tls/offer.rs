@@ -14,6 +14,7 @@ use super::material::{Clock, Material};
 use super::options::Texts;
 use super::steady::span;
 use super::trust::Trust;
+use crate::transport::JavaRules;
 
 /// The content of the files.
 pub(super) struct Offer<'a> {
@@ -23,17 +24,25 @@ pub(super) struct Offer<'a> {
     clock: &'a Arc<Clock>,
     /// The host of the node. A client has none.
     host: Option<&'a str>,
+    java: Option<JavaRules>,
 }
 
 impl<'a> Offer<'a> {
-    pub(super) fn new(texts: Texts, clock: &'a Arc<Clock>, host: Option<&'a str>) -> Self {
+    pub(super) fn new(
+        texts: Texts,
+        clock: &'a Arc<Clock>,
+        host: Option<&'a str>,
+        java: Option<JavaRules>,
+    ) -> Self {
         let identity = texts.identity.and_then(|pem| {
             let is_expected = host.is_some() || !pem.expose().is_empty();
-            is_expected.then(|| Identity::parse(pem.expose()).map(Arc::new)).transpose()
+            is_expected
+                .then(|| Identity::parse(pem.expose(), java.is_some()).map(Arc::new))
+                .transpose()
         });
         let authorities = texts.ca.and_then(|it| Authorities::parse(&it)).map(Arc::new);
         let lists = texts.crl.and_then(|it| Lists::parse(&it)).map(Arc::new);
-        Self { authorities, identity, lists, clock, host }
+        Self { authorities, identity, lists, clock, host, java }
     }
 
     /// The seconds around `now` in which another attempt has the same result.
@@ -48,7 +57,7 @@ impl<'a> Offer<'a> {
         identity: Option<Arc<Identity>>,
         lists: &Arc<Lists>,
     ) -> Result<Material, String> {
-        let trust = Trust::new(authorities, lists, self.host.is_some())?;
+        let trust = Trust::new(authorities, lists, self.host.is_some(), self.java)?;
         Material::new(trust, identity, self.clock, self.host).map_err(|error| error.to_string())
     }
 

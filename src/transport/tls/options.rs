@@ -77,6 +77,10 @@ impl TlsOptions {
         Self { source: Arc::new(source), mode: TlsMode::Require, http_mode: None }
     }
 
+    pub(in crate::transport) fn required(self) -> Self {
+        Self { mode: TlsMode::Require, ..self }
+    }
+
     /// Certificates in files. The `identity` files together contain a certificate and its key.
     pub fn from_files(ca: PathBuf, identity: Vec<PathBuf>, crl: Option<PathBuf>) -> Self {
         Self::reading(move || {

@@ -12,11 +12,11 @@ use rustls::server::danger::ClientCertVerifier;
 use rustls::{CertificateError, DistinguishedName, RootCertStore};
 
 use super::authorities::Authorities;
-use super::flaws;
 use super::lists::{Lists, NUMBERED};
 use super::steady::{Steady, span};
+use super::{flaws, java};
 use crate::sync::Mutex;
-use crate::transport::{Certificate, Untrusted};
+use crate::transport::{Certificate, JavaRules, Untrusted};
 
 #[derive(Debug)]
 pub(super) struct Trust {
@@ -26,6 +26,7 @@ pub(super) struct Trust {
     pub(super) hints: Vec<DistinguishedName>,
     /// Whether a server must be a node. A broker on a node's host has the same host name.
     needs_node: bool,
+    pub(super) java: Option<JavaRules>,
     of_all: Verifiers,
     current: Mutex<Steady<Arc<Current>>>,
 }
@@ -90,7 +91,8 @@ impl Trust {
     pub(super) fn new(
         authorities: &Arc<Authorities>,
         lists: &Arc<Lists>,
-        needs_node: bool,
+        is_server: bool,
+        java: Option<JavaRules>,
     ) -> Result<Self, String> {
         let all = authorities.known.iter().map(|it| &it.der).chain(&authorities.undated);
         let of_all = Verifiers::new(all, lists)?;
@@ -98,10 +100,16 @@ impl Trust {
             authorities: Arc::clone(authorities),
             lists: Arc::clone(lists),
             hints: of_all.of_clients.root_hint_subjects().to_vec(),
-            needs_node,
+            needs_node: is_server && java.is_none(),
+            java,
             of_all,
             current: Mutex::new(Steady::UNKNOWN),
         })
+    }
+
+    /// Whether a server asks its callers for a certificate.
+    pub(super) fn asks_callers(&self) -> bool {
+        self.java.is_none_or(|it| it.needs_certificate.is_some())
     }
 
     /// The seconds around `now` in which a check of `chain` has the same result.
@@ -113,10 +121,11 @@ impl Trust {
         self.current.lock().at(now, || {
             let Authorities { known, undated } = &*self.authorities;
             let lapses = self.authorities.lapses(&self.lists, now);
-            let verifiers = if lapses.iter().all(Option::is_none) {
+            let verifiers = if self.java.is_none() && lapses.iter().all(Option::is_none) {
                 Some(self.of_all.clone())
             } else {
                 let valid = known.iter().zip(&lapses).filter(|(_, lapse)| lapse.is_none());
+                let valid = valid.filter(|(it, _)| self.java.is_none() || java::may_issue(&it.der));
                 Verifiers::new(valid.map(|(it, _)| &it.der).chain(undated), &self.lists).ok()
             };
             (self.span(&[], now), Arc::new(Current { lapses, verifiers }))
@@ -149,6 +158,7 @@ impl Trust {
                 it.of_servers.verify_server_cert(own, rest, name, &[], time).map(drop)
             }
         };
+        let verified = verified.or_else(|error| self.second_opinion(own, server, error, now));
         match verified {
             Ok(()) if self.needs_node && server.is_some() => {
                 Ok(Certificate::of(own)?.check_node()?)
@@ -161,6 +171,37 @@ impl Trust {
                 );
                 Err(self.explain(&chain, error, now))
             }
+        }
+    }
+
+    /// Accepts a certificate that rustls refuses with `error`, if Java's rules apply and allow it.
+    fn second_opinion(
+        &self,
+        own: &CertificateDer<'_>,
+        server: Option<&ServerName<'_>>,
+        error: rustls::Error,
+        now: u64,
+    ) -> Result<(), rustls::Error> {
+        use CertificateError::NotValidForNameContext;
+        let Some(rules) = self.java else { return Err(error) };
+        // rustls checks the name last.
+        let has_chain =
+            matches!(error, rustls::Error::InvalidCertificate(NotValidForNameContext { .. }));
+        if !has_chain {
+            let Ok(described) = Certificate::of(own) else { return Err(error) };
+            let (current, known) = (self.at(now), provider().signature_verification_algorithms);
+            let mut all = self.authorities.known.iter().zip(&current.lapses);
+            if described.lapse(&self.lists, now).is_some()
+                || !all.any(|(it, lapse)| lapse.is_none() && java::vouches(&it.der, own, &known))
+            {
+                return Err(error);
+            }
+        }
+        match server.filter(|name| rules.checks_host && !java::names(own, name)) {
+            Some(name) => {
+                Err(NotValidForNameContext { expected: name.to_owned(), presented: vec![] }.into())
+            }
+            None => Ok(()),
         }
     }
 
@@ -202,6 +243,10 @@ impl Trust {
                 in_chain(&|der, _| flaws::of_key(der))
                     .or_else(|| in_chain(&|der, _| flaws::of_signature(der, id)))
             }),
+            Why::Other(_) if self.java.is_some() && java::key_of_version_1(own_der).is_some() => {
+                let unknown = || own.refusal(&Why::UnknownIssuer.into());
+                Some(own.lapse(&self.lists, now).or_else(of_issuer).unwrap_or_else(unknown))
+            }
             Why::Other(_) => flaws::of_use(own_der)
                 .or_else(|| in_chain(&|der, _| flaws::of_version(der)))
                 .or_else(|| Some(own.refusal(&error))),

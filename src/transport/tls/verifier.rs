@@ -7,9 +7,9 @@ use rustls::crypto::{self, WebPkiSupportedAlgorithms};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
-use x509_cert::der::{Decode, Encode};
 
 use super::flaws;
+use super::java::key_of_version_1;
 use super::trust::{Refusal, Trust};
 use crate::transport::{Certificate, Untrusted};
 
@@ -28,13 +28,6 @@ fn explained(own: &CertificateDer<'_>, error: rustls::Error) -> rustls::Error {
     flaw.zip(Certificate::of(own).ok()).map_or(error, |(flaw, own)| {
         Refusal::from(Untrusted(format!("the certificate {:?} {flaw}", own.subject))).error
     })
-}
-
-/// The public key of a certificate of version 1, which rustls does not read.
-fn key_of_version_1(der: &[u8]) -> Option<Vec<u8>> {
-    let content = x509_cert::Certificate::from_der(der).ok()?.tbs_certificate;
-    let key = content.subject_public_key_info.to_der().ok();
-    key.filter(|_| content.version == x509_cert::Version::V1)
 }
 
 /// The checks of signatures, which both sides share.
@@ -87,8 +80,12 @@ impl ServerCertVerifier for Verifier {
 }
 
 impl ClientCertVerifier for Verifier {
+    fn offer_client_auth(&self) -> bool {
+        self.trust.asks_callers()
+    }
+
     fn client_auth_mandatory(&self) -> bool {
-        false
+        self.trust.java.is_some_and(|it| it.needs_certificate == Some(true))
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {

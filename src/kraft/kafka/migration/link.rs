@@ -7,14 +7,23 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
-use crate::kraft::kafka::protocol::{Request, decode_response, encode_request};
-use crate::transport::Wire;
+use crate::kraft::kafka::protocol::security::{SaslAuthenticateRequest, SaslHandshakeRequest};
+use crate::kraft::kafka::protocol::{Request, code, decode_response, encode_request};
+use crate::kraft::kafka::security::SaslLogin;
+use crate::kraft::kafka::security::scram::Greeting;
+use crate::quote::quoted;
+use crate::transport::{TlsMode, Transport, Wire};
 
 /// Largest size of an answer. A batch has up to 8 MiB.
 const ANSWER_BYTES_MAX: u32 = 64 << 20;
 
 /// Longest time to connect and to sign in.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
+
+const ADVICE: &str = "if its security differs, give its settings with --kafka-properties";
+
+const NO_LOGIN: &str =
+    "--kafka-properties has no user of PLAIN or SCRAM for sasl.mechanism.controller.protocol";
 
 /// Sends one request at a time. Drop it after an error, or after a call that was cancelled.
 pub(in crate::kraft::kafka) struct Link<E: Env> {
@@ -26,12 +35,41 @@ pub(in crate::kraft::kafka) struct Link<E: Env> {
 impl<E: Env> Front<E> {
     /// Connects to the controller at `addr`, with the security of this node's own listener.
     pub(in crate::kraft::kafka) async fn connect(&self, addr: &str) -> Result<Link<E>, String> {
-        let transport = crate::transport::Transport::default();
-        let dialing = transport.dial(self.service.node().env(), addr);
         let late = || format!("cannot connect to {addr} within {CONNECT_LIMIT:?}");
-        let stream = rt::timeout::<E, _>(CONNECT_LIMIT, dialing).await.ok_or_else(late)?;
-        let stream = stream.map_err(|error| format!("cannot connect to {addr}: {error}"))?;
-        Ok(Link { stream, addr: addr.to_owned(), correlation_id: 0 })
+        rt::timeout::<E, _>(CONNECT_LIMIT, Box::pin(self.open_link(addr))).await.ok_or_else(late)?
+    }
+
+    async fn open_link(&self, addr: &str) -> Result<Link<E>, String> {
+        let env = self.service.node().env();
+        let failed = |error| format!("cannot connect to {addr}: {error}");
+        let transport = self.calling_transport().await.map_err(failed)?;
+        let stream = rt::dial(env, addr).await.map_err(failed)?;
+        let stream = transport
+            .open(stream, addr)
+            .await
+            .map_err(|error| format!("TLS with {addr} failed: {error}; {ADVICE}"))?;
+        let mut link = Link { stream, addr: addr.to_owned(), correlation_id: 0 };
+        if let Some(security) = self.options.security.as_ref().filter(|it| it.protocol.has_sasl()) {
+            let lack = || format!("cannot sign in at {addr}: {NO_LOGIN}");
+            let login = security.login.as_ref().ok_or_else(lack)?;
+            link.sign_in(env, login).await.map_err(|why| {
+                format!("cannot sign in at {addr} as {}: {why}", quoted(&login.user))
+            })?;
+        }
+        Ok(link)
+    }
+
+    async fn calling_transport(&self) -> io::Result<Transport> {
+        let (own, env) = (self.transport(), self.service.node().env());
+        if self.options.security.is_some() {
+            return Ok(own.clone());
+        }
+        if own.mode().is_none_or(|it| self.options.tls_mode.unwrap_or(it) == TlsMode::Allow) {
+            return Ok(Transport::default());
+        }
+        // The node's own transport accepts only nodes as servers.
+        let (options, clock) = (own.options(), env.clone());
+        env.blocking(move || Transport::of_client(&clock, options)).await
     }
 }
 
@@ -50,12 +88,51 @@ impl<E: Env> Link<E> {
             let (addr, name) = (&self.addr, R::API.name.trim_end_matches("Request"));
             let answer = answer
                 .ok_or_else(|| format!("{addr} did not answer {name} within {limit:?}"))?
-                .map_err(|error| format!("{addr} did not answer {name}: {error}"))?;
+                .map_err(|error| match error.kind() {
+                    // A listener with SASL treats the first request of a stranger like this.
+                    io::ErrorKind::UnexpectedEof if self.correlation_id == 1 => {
+                        format!("{addr} closed the connection after {name}; {ADVICE}")
+                    }
+                    _ => format!("{addr} did not answer {name}: {error}"),
+                })?;
             match decode_response::<R>(&answer, version) {
                 Ok((id, response)) if id == self.correlation_id => Ok(response),
                 Ok(_) => Err(format!("{addr} answered another request than {name}")),
                 Err(error) => Err(format!("{addr} sent a bad answer to {name}: {error}")),
             }
+        }
+    }
+
+    async fn sign_in(&mut self, env: &E, login: &SaslLogin) -> Result<(), String> {
+        let SaslLogin { mechanism, user, password } = login.clone();
+        let request = SaslHandshakeRequest { mechanism: mechanism.to_string() };
+        let offer = self.call(&request, 1, CONNECT_LIMIT).await?;
+        if offer.error != code::NONE {
+            let offered = quoted(&offer.mechanisms.join(","));
+            return Err(format!("it refuses {mechanism}, and offers {offered}"));
+        }
+        let Some(mechanism) = mechanism.scram() else {
+            return self.authenticate(format!("\0{user}\0{}", password.expose())).await.map(drop);
+        };
+        let greeting = Greeting::new(&user, rt::random_uuid::<E>().simple().to_string());
+        let challenge = self.authenticate(greeting.text()).await?;
+        let proving =
+            env.blocking(move || greeting.prove(mechanism, password.expose(), &challenge));
+        let (proof, signature) = proving.await.map_err(|error| error.to_string())??;
+        if self.authenticate(proof).await?.split(',').next() != Some(&signature) {
+            return Err("it does not prove that it knows the user".to_owned());
+        }
+        Ok(())
+    }
+
+    async fn authenticate(&mut self, text: String) -> Result<String, String> {
+        let request = SaslAuthenticateRequest { bytes: text.into() };
+        let answer = self.call(&request, 2, CONNECT_LIMIT).await?;
+        match answer.error {
+            code::NONE => Ok(String::from_utf8_lossy(&answer.bytes).into_owned()),
+            // Kafka's own message may quote the request.
+            code::SASL_AUTHENTICATION_FAILED => Err("it refuses the user or the password".into()),
+            error => Err(format!("it answers with the error {error}")),
         }
     }
 

@@ -1,9 +1,9 @@
 //! The callers that a listener admits.
 
-use super::{ClientAuth, SaslMechanism, SecurityProtocol};
+use super::names::{ClientAuth, SaslMechanism, SecurityProtocol};
 use crate::env::Env;
 use crate::kraft::kafka::front::Front;
-use crate::transport::TlsMode;
+use crate::transport::{TlsMode, Transport};
 
 /// The security of a listener in Kafka's terms.
 pub(in crate::kraft::kafka) struct Admission {
@@ -15,8 +15,32 @@ pub(in crate::kraft::kafka) struct Admission {
 }
 
 impl<E: Env> Front<E> {
+    pub(in crate::kraft::kafka) fn transport(&self) -> &Transport {
+        let node = self.service.node();
+        node.kafka_transport().get().unwrap_or(node.transport())
+    }
+
+    pub(in crate::kraft::kafka) fn requires_tls(&self) -> bool {
+        self.admission().protocols.iter().all(|it| it.has_tls())
+    }
+
     pub(in crate::kraft::kafka) fn admission(&self) -> Admission {
         use SecurityProtocol::{Plaintext, SaslSsl, Ssl};
+        if let Some(own) = &self.options.security {
+            return Admission {
+                protocols: vec![own.protocol],
+                mechanisms: if own.protocol.has_sasl() {
+                    own.mechanisms.clone()
+                } else {
+                    Vec::new()
+                },
+                client_auth: if own.protocol.has_tls() {
+                    own.client_auth
+                } else {
+                    ClientAuth::None
+                },
+            };
+        }
         let mode = self.service.node().transport().mode();
         let protocols = match mode.map(|mode| self.options.tls_mode.unwrap_or(mode)) {
             None => vec![Plaintext],

@@ -1,5 +1,7 @@
 //! The choices of a listener's security, under Kafka's names.
 
+use crate::kraft::metadata::ScramMechanism;
+
 /// Declares an enum whose text is Kafka's name, in any case.
 macro_rules! named {
     ($(#[$meta:meta])* $type:ident { $($(#[$doc:meta])* $variant:ident = $name:literal,)* }) => {
@@ -77,5 +79,15 @@ impl SecurityProtocol {
     /// Whether callers must sign in.
     pub const fn has_sasl(self) -> bool {
         matches!(self, Self::SaslPlaintext | Self::SaslSsl)
+    }
+}
+
+impl SaslMechanism {
+    pub(crate) const fn scram(self) -> Option<ScramMechanism> {
+        match self {
+            Self::Plain => None,
+            Self::ScramSha256 => Some(ScramMechanism::Sha256),
+            Self::ScramSha512 => Some(ScramMechanism::Sha512),
+        }
     }
 }

@@ -62,15 +62,18 @@ impl ScramMechanism {
 
     /// The keys of `password`. This takes several milliseconds.
     pub fn derive(self, password: &[u8], salt: Vec<u8>, iterations: u32) -> ScramKeys {
-        let salted = match self {
+        self.keys(&self.salted(password, &salt, iterations), salt, iterations)
+    }
+
+    pub(crate) fn salted(self, password: &[u8], salt: &[u8], iterations: u32) -> Vec<u8> {
+        match self {
             Self::Sha256 => {
-                pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password, &salt, iterations).to_vec()
+                pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(password, salt, iterations).to_vec()
             }
             Self::Sha512 => {
-                pbkdf2::pbkdf2_hmac_array::<Sha512, 64>(password, &salt, iterations).to_vec()
+                pbkdf2::pbkdf2_hmac_array::<Sha512, 64>(password, salt, iterations).to_vec()
             }
-        };
-        self.keys(&salted, salt, iterations)
+        }
     }
 
     /// The keys of a password that a client has salted.
