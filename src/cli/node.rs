@@ -66,10 +66,15 @@ impl Args {
         let kafka = self.kafka.as_ref().map(|bind| {
             let advertised =
                 self.kafka_advertise.clone().unwrap_or_else(|| bind.advertised(&addr.host));
-            let kafka = self.kafka_flags.clone().options(advertised.to_string());
-            self.kafka_security.apply(kafka).map(|kafka| (bind.to_string(), kafka))
+            let kafka = self.kafka_flags.options(advertised.to_string(), &self.kafka_security);
+            kafka.map(|kafka| (bind.to_string(), kafka))
         });
-        Ok(Settings { options, http, kafka: kafka.transpose()? })
+        let kafka = kafka.transpose()?;
+        if let Some((_, KafkaOptions { security: Some(security), addr, .. })) = &kafka {
+            let of_node = Transport::of_client(&TokioEnv, options.tls.clone());
+            security.transport(&TokioEnv, &of_node, addr).map_err(ConfigError::Usage)?;
+        }
+        Ok(Settings { options, http, kafka })
     }
 }
 

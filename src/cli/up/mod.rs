@@ -100,9 +100,10 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if let Some(secrets) = &secrets {
         (remote.credentials, remote.ca) = (secrets.credentials()?, Some(secrets.ca()));
     }
+    let has_users = args.kafka && !args.kafka_flags.has_own_users();
     for node in &mut nodes {
         node.remote = remote.clone();
-        node.flags.extend(secrets.iter().flat_map(|it| it.node_flags(node.id, args.kafka)));
+        node.flags.extend(secrets.iter().flat_map(|it| it.node_flags(node.id, has_users)));
     }
     let mut brokers = Vec::new();
     let stop = super::asked_to_stop();

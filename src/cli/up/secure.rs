@@ -65,7 +65,7 @@ impl Secrets {
         [format!("--tls-ca={}", self.ca().display()), format!("--tls-cert={}", own.display())]
     }
 
-    pub(super) fn node_flags(&self, id: u16, has_kafka: bool) -> Vec<String> {
+    pub(super) fn node_flags(&self, id: u16, has_kafka_users: bool) -> Vec<String> {
         let files = [
             ("tls-cert", self.0.pem(&format!("node-{id}"))),
             ("tls-ca", self.ca()),
@@ -74,7 +74,7 @@ impl Secrets {
         ];
         let mut flags = Vec::from(files.map(|(flag, path)| format!("--{flag}={}", path.display())));
         flags.push("--auth".to_owned());
-        if has_kafka {
+        if has_kafka_users {
             let brokers =
                 (1..=BROKERS).map(|id| format!(";User:CN=broker-{id},OU=yakt-broker-{id}"));
             let users =
