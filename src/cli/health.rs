@@ -8,7 +8,7 @@ use yakt::api::Health;
 use yakt::node::{ClusterStatus, MemberStatus};
 use yakt::raft::NodeId;
 
-use super::metadata::ids;
+use super::metadata::{ids, migration};
 use super::remote::{Positional, Remote};
 use super::status::{
     Liveness, SURVEY_LIMIT, Seen, different_clusters, of_addresses, reported, survey,
@@ -89,6 +89,9 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
                 it.under_replicated,
                 it.moving
             ))?;
+            if let Some(now) = &it.migration {
+                print::result(format_args!("kafka:      {}", migration::summary(now)))?;
+            }
         }
         problems.iter().try_for_each(|problem| print::result(format_args!("- {problem}")))?;
         for (id, _) in

@@ -6,12 +6,12 @@ use clap::Subcommand;
 use yakt::api::KafkaStatus;
 use yakt::metadata::{BrokerId, KafkaController, Timestamp};
 
-use super::{Args, Failure, print, table, users};
+use super::{Args, Failure, migration, print, table, users};
 use crate::cli::recovery::date;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
-    /// Show the cluster id and the controllers, or the obstacles to Kafka mode
+    /// Show the cluster id, the controllers and the state of a migration, or the obstacles to Kafka mode
     Status,
     /// Turn Kafka mode on for good, in a cluster that has had brokers or topics
     Enable,
@@ -26,6 +26,8 @@ pub(crate) enum Command {
     Users(users::Command),
     /// List the delegation tokens, without their passwords
     Tokens,
+    #[command(flatten)]
+    Migration(migration::Command),
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
@@ -33,6 +35,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     let mut status = client.kafka_status().await?;
     match command {
         Command::Users(command) => users::run(&common, &client, command).await,
+        Command::Migration(command) => migration::run(&common, command).await,
         Command::Tokens => {
             let time = |ms: i64| {
                 date(Timestamp::from_micros(ms.max(0).unsigned_abs().saturating_mul(1_000)))
@@ -92,7 +95,10 @@ fn described(status: &KafkaStatus) -> String {
     let rows = (status.controllers.iter())
         .map(|it| [it.node.to_string(), it.id.to_string(), it.listener_name.to_string(), addr(it)]);
     // Kafka's own controllers are no nodes.
-    let rows = rows.chain(status.registered_controllers.iter().map(|it| {
+    let known = || status.migration.iter().flat_map(|it| &it.controllers);
+    let observers =
+        status.registered_controllers.iter().filter(|it| known().all(|known| known.id != it.id));
+    let rows = rows.chain(observers.map(|it| {
         let first = it
             .listeners
             .first()
@@ -100,11 +106,18 @@ fn described(status: &KafkaStatus) -> String {
         let (name, addr) = first.unwrap_or_default();
         ["observer".to_owned(), it.id.to_string(), name, addr]
     }));
-    format!("cluster id {id}\n{}", table::table(["node", "kafka id", "listener", "address"], rows))
+    let id = if id.is_empty() { "not known yet".to_owned() } else { print::line(id) };
+    let nodes = table::table(["node", "kafka id", "listener", "address"], rows);
+    let moved = status.migration.as_ref().map(|it| format!("\n\n{}", migration::described(it)));
+    format!("cluster id {id}\n{nodes}{}", moved.unwrap_or_default())
 }
 
 fn properties(status: &KafkaStatus, broker_id: u32) -> Result<String, Failure> {
-    let id = status.cluster_id_text.as_ref().ok_or_else(|| described(status))?;
+    let id = status
+        .cluster_id_text
+        .as_ref()
+        .filter(|it| !it.is_empty())
+        .ok_or_else(|| described(status))?;
     let is_word = id.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
     let id = if is_word { id.clone() } else { format!("'{}'", id.replace('\'', r"'\''")) };
     let first = status.controllers.first().ok_or("no node runs with --kafka")?;

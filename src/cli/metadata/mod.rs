@@ -16,6 +16,7 @@ pub(super) mod configs;
 mod elect;
 pub(super) mod features;
 pub(super) mod kafka;
+pub(super) mod migration;
 pub(super) mod moves;
 pub(super) mod partitions;
 pub(super) mod topics;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::KafkaMigration;
 use crate::access::Secret;
 use crate::kraft::metadata::{
     KafkaClusterId, KafkaController, RegisteredController, ScramMechanism,
@@ -34,6 +35,9 @@ pub struct KafkaStatus {
     /// Kafka's own controllers that have registered as observers. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub registered_controllers: Vec<RegisteredController>,
+    /// The move between Kafka's controllers and YAKt. Absent if there has never been one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migration: Option<KafkaMigration>,
 }
 
 /// The members of a [`KafkaStatus`] in JSON, which has the id only once.
@@ -43,6 +47,7 @@ struct ReadStatus {
     cluster_id: Option<String>,
     controllers: Vec<KafkaController>,
     obstacles: Vec<String>,
+    migration: Option<KafkaMigration>,
     #[serde(default)]
     registered_controllers: Vec<RegisteredController>,
 }
@@ -54,9 +59,17 @@ impl From<ReadStatus> for KafkaStatus {
             controllers,
             obstacles,
             registered_controllers,
+            migration,
         } = read;
         let cluster_id = cluster_id_text.as_deref().map(KafkaClusterId::standing_for);
-        Self { cluster_id_text, cluster_id, controllers, obstacles, registered_controllers }
+        Self {
+            cluster_id_text,
+            cluster_id,
+            controllers,
+            obstacles,
+            registered_controllers,
+            migration,
+        }
     }
 }
 

@@ -18,6 +18,7 @@
 
 mod broker;
 mod kafka;
+mod migration;
 mod overview;
 mod partition;
 mod replicas;
@@ -30,6 +31,7 @@ pub use self::broker::{
     HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
 };
 pub use self::kafka::{AlterScramUserRequest, KafkaStatus, ScramUser};
+pub use self::migration::{ExportedController, ForeignController, KafkaMigration, MigrationPhase};
 pub use self::overview::{
     Health, KafkaProblem, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition,
 };

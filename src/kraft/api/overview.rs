@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::KafkaMigration;
 use crate::kraft::metadata::{BrokerId, PartitionId, RackId, Timestamp, TopicName, Uuid};
 
 /// Largest number of moves, and of stuck partitions, in a [`MovePlan`].
@@ -41,6 +42,9 @@ pub struct Health {
     /// The problems of Kafka mode, at most 20 of each kind. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<KafkaProblem>,
+    /// The move between Kafka's controllers and YAKt. Absent if there has never been one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<KafkaMigration>,
 }
 
 /// A condition of Kafka mode that needs an operator.

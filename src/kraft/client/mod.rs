@@ -38,6 +38,7 @@ mod connection;
 mod credentials;
 mod error;
 mod events;
+mod migration;
 mod overview;
 mod pool;
 mod tokens;

@@ -16,6 +16,8 @@
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
 //! | `kafka` | `/describe_kafka` `/enable_kafka` `/get_delegation_tokens` |
+//! | `migration` | `/take_over_kafka` `/hand_back_kafka` `/retire_signposts` |
+//! | | `/freeze_kafka` `/thaw_kafka` |
 //! | `scram` | `/get_scram_users` `/alter_scram_user` |
 //! | `producers` | `/register_producer` `/allocate_producer_ids` `/get_producers` |
 //! | `mgmt` | `/broker_mgmt/{offset}` `/client_mgmt/{offset}` |
@@ -48,6 +50,7 @@ mod kafka;
 mod later_fields;
 mod metrics;
 mod mgmt;
+mod migration;
 mod openapi;
 mod overview;
 mod owner;
@@ -144,6 +147,11 @@ fn routes<E: Env>(
         ("/get_features", get(features::list::<E>)),
         ("/describe_kafka", get(kafka::describe::<E>)),
         ("/enable_kafka", post(kafka::enable::<E>)),
+        ("/take_over_kafka", post(migration::take_over::<E>)),
+        ("/hand_back_kafka", post(migration::hand_back::<E>)),
+        ("/retire_signposts", post(migration::retire::<E>)),
+        ("/freeze_kafka", post(migration::freeze::<E>)),
+        ("/thaw_kafka", post(migration::thaw::<E>)),
         ("/get_delegation_tokens", get(kafka::tokens::<E>)),
         ("/get_scram_users", get(scram::list::<E>)),
         ("/alter_scram_user", post(scram::alter::<E>)),

@@ -11,8 +11,9 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, kafka, later_fields, metrics, mgmt, overview,
-    partition_list, partitions, problems, producers, roles, scram, sessions, topics, watch,
+    broker_work, brokers, configs, console, features, kafka, later_fields, metrics, mgmt,
+    migration, overview, partition_list, partitions, problems, producers, roles, scram, sessions,
+    topics, watch,
 };
 use crate::http::description::{self, refusals};
 use crate::http::{Code, cluster_description};
@@ -72,6 +73,11 @@ refusals! {
         kafka::describe,
         kafka::enable,
         kafka::tokens,
+        migration::take_over,
+        migration::hand_back,
+        migration::retire,
+        migration::freeze,
+        migration::thaw,
         scram::list,
         scram::alter,
         producers::register,

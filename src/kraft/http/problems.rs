@@ -50,13 +50,17 @@ impl From<Rejection> for Problem {
 
 impl From<RejectionCode> for Code {
     fn from(code: RejectionCode) -> Self {
-        let status = match code.kind() {
-            RejectionKind::NotFound => StatusCode::NOT_FOUND,
-            RejectionKind::Conflict => StatusCode::CONFLICT,
-            RejectionKind::Invalid => StatusCode::BAD_REQUEST,
-        };
-        Self::new(code.as_str(), status, code.meaning())
+        code_of(code)
     }
+}
+
+pub(super) const fn code_of(code: RejectionCode) -> Code {
+    let status = match code.kind() {
+        RejectionKind::NotFound => StatusCode::NOT_FOUND,
+        RejectionKind::Conflict => StatusCode::CONFLICT,
+        RejectionKind::Invalid => StatusCode::BAD_REQUEST,
+    };
+    Code::new(code.as_str(), status, code.meaning())
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use utoipa::openapi::schema::{
 use utoipa::openapi::{Ref, RefOr};
 use utoipa::{PartialSchema, ToSchema};
 
+use super::problems::code_of;
 use crate::http::Code;
 use crate::kraft::metadata::{
     Audience, ConfigRecord, DeletedBroker, DeletedPartition, DeletedTopic, FeatureLevelRecord,
@@ -37,7 +38,8 @@ pub(super) type ConfigEnvelope = Stamped<ConfigRecord>;
 pub(super) type FeatureEnvelope = Stamped<FeatureLevelRecord>;
 
 /// Errors of every change of the metadata.
-pub(super) const WRITE: [Code; 9] = [
+pub(super) const WRITE: [Code; 10] = [
+    code_of(RejectionCode::NotInControl),
     Code::QUOTA_EXCEEDED,
     Code::INVALID_QUERY,
     Code::STARTING,

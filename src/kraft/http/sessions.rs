@@ -17,7 +17,7 @@ use crate::kraft::service::Service;
 
 refusals! {
     HeartbeatRefusals: BODY, [Code::INVALID_QUERY, Code::INVALID_IDEMPOTENCY_KEY, Code::INTERNAL, Code::NO_LEADER, Code::STARTING],
-        rejections([RejectionCode::StaleBrokerEpoch, RejectionCode::HarmsKafka]);
+        rejections([RejectionCode::StaleBrokerEpoch, RejectionCode::HarmsKafka, RejectionCode::NotInControl]);
 }
 
 /// Renew a broker's session

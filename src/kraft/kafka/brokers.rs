@@ -104,7 +104,8 @@ impl<E: Env> Front<E> {
                 return Err(Fault::new(code::INCONSISTENT_CLUSTER_ID, "it has another cluster id"));
             }
             let previous_epoch = offset(request.previous_epoch);
-            let broker = registration(request, self.options.session_timeout)?;
+            let timeout = self.lead()?.state.fallbacks().session_timeout();
+            let broker = registration(request, timeout.unwrap_or(self.options.session_timeout))?;
             match self.service.register_kafka_broker(broker, previous_epoch).await? {
                 Record::RegisterBroker(broker) => Ok(long(broker.fields.broker_epoch)),
                 other => Err(unexpected(&other)),

@@ -30,7 +30,7 @@ impl<E: Env> Front<E> {
         Sharing::new().spawn::<E>(async move {
             rt::race::<E, _, _>(stopped, front.migrate()).await;
         });
-        self.do_chores().await
+        match rt::race::<E, _, _>(self.do_chores(), self.serve_checks()).await {}
     }
 
     /// Followers keep the times too, so that changes of the leader delay nothing.

@@ -12,6 +12,7 @@ use super::archive::Archive;
 use super::buckets::Buckets;
 use super::fault::Fault;
 use super::leadership::Leadership;
+use super::migration::checks::Inquiry;
 use super::observers::Observers;
 use super::sight::Sight;
 use super::snapshots::Snapshots;
@@ -59,6 +60,7 @@ pub(super) struct Front<E: Env> {
     pub(super) snapshots: Snapshots<E>,
     pub(super) buckets: Buckets<E>,
     pub(super) sight: Mutex<Sight<rt::Instant<E>>>,
+    pub(super) inquiry: Mutex<Inquiry<rt::Instant<E>>>,
     /// One permit for each password that may be checked at the same time.
     pub(super) hashing: Semaphore,
     /// The time of requests, by their name.
@@ -84,6 +86,7 @@ impl<E: Env> Front<E> {
             voters: Voters::default(),
             strays: Strays::default(),
             sight: Mutex::default(),
+            inquiry: Mutex::default(),
             service,
             options,
             own,

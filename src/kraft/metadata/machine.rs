@@ -147,6 +147,7 @@ impl Extension<State> for KafkaChange {
             | Self::Idle
             | Self::RaiseEpoch
             | Self::NoteSnapshot(_)
+            | Self::NoteSettings(_)
             | Self::NoteSilences(_)
             | Self::Switch { .. } => 3,
         }

@@ -125,16 +125,16 @@ pub use self::view::{
 #[cfg(feature = "inspect")]
 pub use self::{
     command::{
-        Claim, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch,
-        TokenPeriod,
+        Claim, Fallbacks, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory,
+        Switch, TokenPeriod,
     },
     state::Phase,
 };
 #[cfg(not(feature = "inspect"))]
 pub(crate) use self::{
     command::{
-        Claim, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch,
-        TokenPeriod,
+        Claim, Fallbacks, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory,
+        Switch, TokenPeriod,
     },
     state::Phase,
 };

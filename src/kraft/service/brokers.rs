@@ -158,6 +158,8 @@ impl<E: Env> Service<E> {
         let (silences, view) = join(silences, self.read_with_time(consistency)).await;
         let silences = if is_stale { silences.unwrap_or_default() } else { silences? };
         let state = &view?.state;
+        // Otherwise the heartbeats go to Kafka's controllers.
+        let silences = if state.check_control().is_ok() { silences } else { BTreeMap::new() };
         let loads = state.brokers().map(|broker| {
             let broker_id = broker.fields.broker_id;
             BrokerLoad {

@@ -1,5 +1,6 @@
 //! The operations of Kafka mode.
 
+use super::migration::status;
 use super::write::Deadline;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
@@ -28,9 +29,13 @@ impl<E: Env> Service<E> {
     ///
     /// See [`ReadError`].
     pub async fn kafka_status(&self, consistency: Consistency) -> Result<KafkaStatus, ReadError> {
+        let deadline = Deadline::from_now();
         let state = &self.read(consistency).await?.state;
+        let migration =
+            status::migration(state, self.leaders_report(state, &deadline).await.as_ref());
         step_aside(state.kafka().is_none()).await;
         Ok(KafkaStatus {
+            migration,
             cluster_id: state.kafka().map(KafkaMode::cluster_id),
             cluster_id_text: state.kafka().map(|it| it.cluster_id_text().to_owned()),
             controllers: state.kafka().iter().flat_map(|it| it.controllers()).cloned().collect(),

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use super::migration::examiner::Report;
+use super::migration::status;
 use super::overview::problems;
 use crate::kraft::metadata::{BrokerStatus, State};
 use crate::metrics::Scrape;
@@ -9,7 +11,7 @@ use crate::metrics::Scrape;
 /// The statuses of a live broker.
 const LIVE: [BrokerStatus; 3] = [BrokerStatus::Fenced, BrokerStatus::Unfenced, BrokerStatus::Alive];
 
-pub(super) fn add(to: &mut Scrape, state: &State) {
+pub(super) fn add(to: &mut Scrape, state: &State, report: Option<&Report>) {
     let count = |status| state.brokers().filter(|it| it.fields.broker_status == status).count();
     let brokers = LIVE.map(|status| (vec![("status", status.to_string())], count(status) as u64));
     to.gauges("yakt_brokers", "Brokers that are not closed, by status", brokers.into_iter());
@@ -24,9 +26,10 @@ pub(super) fn add(to: &mut Scrape, state: &State) {
     to.counter("yakt_unclean_elections", help, elections.unclean);
     let help = "Leaderships returned to the preferred leader, in the whole cluster";
     to.counter("yakt_preferred_elections", help, elections.preferred);
-    let counts = problems::counts(state)
+    let counts = problems::counts(state, report)
         .map(|(kind, count)| (vec![("kind", kind.to_owned())], count as u64));
     to.gauges("yakt_kafka_problems", "Problems of Kafka mode that `yakt health` names", counts);
+    status::add_metrics(to, state, report);
 
     // The names that Prometheus' JMX exporter gives to the metrics of Kafka's controller.
     let awaited: BTreeSet<_> = problems::awaited_brokers(state).collect();
@@ -35,8 +38,10 @@ pub(super) fn add(to: &mut Scrape, state: &State) {
         .map(|it| &it.fields)
         .filter(|it| it.broker_status == BrokerStatus::Fenced || awaited.contains(&it.broker_id));
     let fenced = absent.count();
+    // Alerts expect one active controller among the nodes and Kafka's own controllers.
+    let is_active = to.leads() && state.check_control().is_ok();
     for (name, help, value) in [
-        ("activecontrollercount", "Whether this node leads", usize::from(to.leads())),
+        ("activecontrollercount", "Whether this node controls the cluster", usize::from(is_active)),
         ("activebrokercount", "Brokers that are not fenced", state.brokers().count() - fenced),
         ("fencedbrokercount", "Fenced brokers", fenced),
         ("globaltopiccount", "Topics", state.topic_count()),

@@ -18,6 +18,7 @@
 //! |---|---|
 //! | `brokers`, `topics`, `partitions`, `settings`, `scram` | the operations on these objects |
 //! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
+//! | `migration` | takeover, handback and freeze, and their status |
 //! | `metrics` | the numbers for `/metrics` |
 //! | `write` | the way of every change into the log |
 //! | `poll` | snapshots and diffs by cluster time |
@@ -28,9 +29,9 @@ use std::sync::Arc;
 
 use self::contact::Contact;
 use self::kafka::KafkaListener;
+use self::migration::Duties;
 use self::waiting_room::WaitingRoom;
 use crate::env::{Env, rt};
-use crate::kraft::controller::Controller;
 use crate::kraft::metadata::State;
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 use crate::raft::AppliedState;
@@ -43,6 +44,7 @@ mod feed;
 #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls most of it"))]
 mod kafka;
 mod metrics;
+mod migration;
 mod overview;
 mod partitions;
 mod poll;
@@ -58,6 +60,8 @@ pub use self::brokers::BrokerLoad;
 pub use self::error::ServiceError;
 pub(crate) use self::feed::Origin;
 pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
+#[cfg(feature = "kafka")]
+pub(crate) use self::migration::examiner;
 pub use self::partitions::{PartitionPage, PartitionQuery};
 pub use self::poll::{Poll, Polled};
 #[cfg(feature = "kafka")]
@@ -85,6 +89,7 @@ struct Parts<E: Env> {
     queue: WorkQueue,
     room: WaitingRoom,
     contact: Contact,
+    duties: Arc<Duties<E>>,
     kafka_listener: Mutex<Option<KafkaListener>>,
     planning: tokio::sync::Mutex<()>,
 }
@@ -96,16 +101,22 @@ impl<E: Env> std::fmt::Debug for Service<E> {
 }
 
 impl<E: Env> Service<E> {
-    /// The service of `node`. While `node` leads, it also does the work of a [`Controller`].
+    /// The service of `node`. While `node` leads, it also does the work of a
+    /// [`Controller`](crate::kraft::controller::Controller).
     ///
     /// # Panics
     ///
     /// When called twice for one node.
     pub fn new(node: Node<E>) -> Self {
-        node.serve_as_leader(Arc::new(Controller::default()));
-        node.add_metrics(metrics::add);
+        let duties = Duties::new();
+        node.serve_as_leader(Arc::<Duties<E>>::clone(&duties));
+        let reporter = Arc::clone(&duties);
+        node.add_metrics(move |to, state| {
+            let report = reporter.report(state).filter(|_| to.leads());
+            metrics::add(to, state, report.as_ref());
+        });
         let (queue, room, contact, kafka_listener, planning) = Default::default();
-        Self(Arc::new(Parts { node, queue, room, contact, kafka_listener, planning }))
+        Self(Arc::new(Parts { node, queue, room, contact, duties, kafka_listener, planning }))
     }
 
     /// The node.

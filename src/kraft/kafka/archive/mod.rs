@@ -68,6 +68,9 @@ const PEER_LIMIT: Duration = Duration::from_millis(1_200);
 /// Longest wait for this node's files. Fetches at a hung disk must not use up the connections.
 const DISK_LIMIT: Duration = Duration::from_secs(10);
 
+/// Asks a member for its [published](Archive::publish) options. Every other request is an offset.
+pub(super) const PROFILE_REQUEST: &[u8] = b"the profile of this node";
+
 /// The records of one command, before they are written.
 enum Waiting {
     Encoded(Vec<Frame>),
@@ -92,6 +95,7 @@ struct Store<E> {
     ring: Arc<tokio::sync::Mutex<Ring>>,
     /// The first error of the disk. The content of the files is unknown afterwards.
     failure: OnceLock<String>,
+    profile: Arc<OnceLock<Bytes>>,
 }
 
 /// The frames for the records of `state` from `from` on, which are those of its last command.
@@ -180,6 +184,9 @@ impl<E: Env> Companion<State> for Store<E> {
 
     fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
         Box::pin(async move {
+            if request == PROFILE_REQUEST {
+                return Ok(self.profile.get().cloned().unwrap_or_default());
+            }
             let from = decode_versioned(&request).map_err(io::Error::other)?;
             self.with_files(move |ring| Ok(encode_versioned(&ring.read(from, PEER_BUDGET)?).into()))
                 .await
@@ -200,12 +207,14 @@ pub(super) enum Found {
 pub(super) struct Archive<E: Env> {
     node: Node<E>,
     own: Arc<OnceLock<Weak<Store<E>>>>,
+    profile: Arc<OnceLock<Bytes>>,
 }
 
 impl<E: Env> Archive<E> {
     /// Makes `node` keep an archive, from its start on.
     pub(super) fn of(node: &Node<E>) -> Self {
-        let archive = Self { node: node.clone(), own: Arc::default() };
+        let archive = Self { node: node.clone(), own: Arc::default(), profile: Arc::default() };
+        let profile = Arc::clone(&archive.profile);
         let (env, own) = (node.env().clone(), Arc::clone(&archive.own));
         node.accompany(Box::new(move |cluster, open| {
             // A restore or a recovery changes the id, so the frames of the former history are dropped.
@@ -217,11 +226,22 @@ impl<E: Env> Archive<E> {
             let ring =
                 Arc::new(Ring::new(files.collect::<io::Result<_>>()?, kept / (FILES - 1)).into());
             let (backlog, failure) = Default::default();
-            let store = Arc::new(Store { env: env.clone(), backlog, ring, failure });
+            let store = Arc::new(Store {
+                env: env.clone(),
+                backlog,
+                ring,
+                failure,
+                profile: Arc::clone(&profile),
+            });
             own.get_or_init(|| Arc::downgrade(&store));
             Ok(store)
         }));
         archive
+    }
+
+    /// Sets the answer to [`PROFILE_REQUEST`]. The archive sends it, because a node has one companion.
+    pub(super) fn publish(&self, profile: Bytes) {
+        self.profile.get_or_init(|| profile);
     }
 
     /// Looks for the records from `from` on, at least up to the end of a batch.

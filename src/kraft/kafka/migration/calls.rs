@@ -248,10 +248,4 @@ impl<E: Env> Front<E> {
     pub(super) async fn describe_old_quorum(&self) -> Result<(Quorum, Vec<KafkaVoter>), String> {
         self.find_old_leader().await?.describe().await
     }
-
-    /// The newest leader that Kafka's voters name, unless it is a node.
-    pub(super) async fn foreign_leader(&self) -> Option<Leader> {
-        let survey = self.survey(self.old_voters().iter().map(KafkaVoter::addr).collect()).await;
-        survey.leader.map(|it| it.0).filter(|leader| !self.is_node(leader.id))
-    }
 }

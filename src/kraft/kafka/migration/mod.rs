@@ -6,6 +6,7 @@ pub(super) mod link;
 
 mod announce;
 mod calls;
+pub(super) mod checks;
 mod drive;
 mod election;
 mod fold;

@@ -5,6 +5,8 @@
 
 #![allow(missing_docs, unreachable_pub, reason = "only the feature `inspect` exports them")]
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -13,7 +15,7 @@ use super::{
 use crate::kraft::metadata::{
     Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, KafkaClusterId,
     KafkaController, PartitionId, QuotaEntity, RecordOffset, RegisteredController, ScramKeys,
-    ScramMechanism, Uuid,
+    ScramMechanism, SessionTimeout, Uuid,
 };
 use crate::raft::NodeId;
 
@@ -83,6 +85,29 @@ pub enum KafkaChange {
     NoteSilences(Vec<(Incarnation, u32)>),
     /// A step between two quorums. It is refused if the phase has changed since `turn`. Version 3.
     Switch { turn: u64, step: Switch },
+    /// Replaces the settings below the dynamic configs. Version 3.
+    NoteSettings(Fallbacks),
+}
+
+/// The plain values of the settings that Kafka's controller reads from its file, by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fallbacks {
+    /// Those of the leader's options. They have precedence.
+    pub given: BTreeMap<String, String>,
+    /// Those that Kafka's leader has shown to the shadow.
+    pub adopted: BTreeMap<String, String>,
+}
+
+impl Fallbacks {
+    pub(crate) const SESSION: &str = "broker.session.timeout.ms";
+
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        self.given.get(name).or_else(|| self.adopted.get(name)).map(String::as_str)
+    }
+
+    pub(crate) fn session_timeout(&self) -> Option<SessionTimeout> {
+        self.get(Self::SESSION)?.parse::<u32>().ok()?.try_into().ok()
+    }
 }
 
 /// The milliseconds for which a delegation token is to last.

@@ -19,7 +19,7 @@ mod topic;
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
 pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
-pub use self::kafka::{KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
+pub use self::kafka::{Fallbacks, KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
 pub(crate) use self::op::{Founding, Note, Op, Order};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,

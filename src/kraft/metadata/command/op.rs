@@ -5,7 +5,7 @@
 
 use super::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, CreatePartition,
-    CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Incarnation, KafkaChange,
+    CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Fallbacks, Incarnation, KafkaChange,
     KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer, ReplicaDirectory, Switch,
     TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
@@ -84,6 +84,7 @@ pub(crate) enum Op<'a> {
 pub(crate) enum Note {
     RaiseEpoch,
     Snapshot(Uuid),
+    Settings(Fallbacks),
     Silences(Vec<(Incarnation, u32)>),
 }
 
@@ -164,6 +165,7 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             KafkaChange::SweepTokens { now_ms } => Op::SweepTokens(*now_ms),
             KafkaChange::Idle => Op::Idle,
             KafkaChange::Switch { turn, step } => Op::Switch(*turn, step),
+            KafkaChange::NoteSettings(all) => Op::Note(Note::Settings(all.clone())),
             KafkaChange::RaiseEpoch => Op::Note(Note::RaiseEpoch),
             KafkaChange::NoteSnapshot(uuid) => Op::Note(Note::Snapshot(*uuid)),
             KafkaChange::NoteSilences(all) => Op::Note(Note::Silences(all.clone())),

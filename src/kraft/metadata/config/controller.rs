@@ -135,7 +135,7 @@ impl State {
         let definition = ConfigDefinition::find(DEFINITIONS, name)?;
         let stored = self.configs.value(&ConfigResource::Broker(None), name);
         let stored = stored.and_then(|value| plain_value(definition, value).ok());
-        stored.or_else(|| definition.default.map(str::to_owned))
+        stored.or_else(|| self.fallbacks().get(name).or(definition.default).map(str::to_owned))
     }
 
     /// The value of an integer setting. `None` if there is no such setting.
@@ -150,7 +150,7 @@ impl State {
 
     /// Whether the brokers have tiered storage, if [`TIERED`] has the value `stored`.
     pub(super) fn is_tiered_with(&self, stored: Option<&str>) -> bool {
-        match stored {
+        match stored.or_else(|| self.fallbacks().get(TIERED)) {
             Some(value) => value.trim().eq_ignore_ascii_case("true"),
             None => self.topics.named(TIERED_TOPIC).is_some(),
         }

@@ -23,7 +23,7 @@ pub enum ConfigSource {
     Broker,
     /// The defaults of all brokers.
     ClusterDefault,
-    /// The built-in default.
+    /// The built-in default, or the value in the file of Kafka's controllers.
     BuiltIn,
 }
 
@@ -115,9 +115,14 @@ impl State {
         if let Some(value) = stored(resource, definition.name) {
             return (Some(value), own);
         }
+        // A broker has its own file.
+        let is_broker =
+            matches!(resource, ConfigResource::Broker(Some(id)) if !self.is_controller(*id));
+        let fallback =
+            self.fallbacks().get(default_name.unwrap_or(definition.name)).filter(|_| !is_broker);
         match default_name.and_then(|name| stored(&all_brokers, name)) {
             Some(value) => (Some(value), ConfigSource::ClusterDefault),
-            None => (definition.default, ConfigSource::BuiltIn),
+            None => (fallback.or(definition.default), ConfigSource::BuiltIn),
         }
     }
 
@@ -133,7 +138,8 @@ impl State {
     /// Whether topics may be deleted. Always true in version 1.
     pub(crate) fn deletes_topics(&self) -> bool {
         let value = self.configs.value(&ConfigResource::Broker(None), DELETION);
-        !self.rules.has(Rule::KafkaConfigs) || value != Some("false")
+        !self.rules.has(Rule::KafkaConfigs)
+            || value.or_else(|| self.fallbacks().get(DELETION)) != Some("false")
     }
 
     /// The cluster-wide value of an integer config. Parsing it always succeeds, because a value is

@@ -13,6 +13,7 @@
 //! |---|---|
 //! | `releases`, `controller`, `tables` | further definitions, and the choice among the tables |
 //! | `guard`, `safe_values` | the changes and the values that would harm a broker |
+//! | `fallback` | the settings from the files of Kafka's controllers |
 //! | `stored` | the harmful values that are stored already |
 //!
 //! Commands are validated against the tables, and every node must reach the same decision. So
@@ -22,6 +23,7 @@ mod broker;
 mod combinations;
 mod controller;
 mod definition;
+mod fallback;
 mod guard;
 mod in_force;
 mod kafka;

@@ -18,6 +18,7 @@ impl Decider<'_> {
         let own = ConfigResource::Topic(state.topics[topic].fields.name.clone());
         let owners = [own, ConfigResource::Broker(None)];
         let set = owners.iter().find_map(|owner| state.configs.value(owner, MINIMUM)?.parse().ok());
+        let set = set.or_else(|| state.fallbacks().get(MINIMUM)?.parse().ok());
         let first = state.partitions.slot(topic, PartitionId::MIN);
         first.map_or(row, |slot| state.partitions.row(slot)).lists().all.len().min(set.unwrap_or(1))
     }
@@ -46,7 +47,7 @@ impl Decider<'_> {
         let default = Some(ConfigResource::Broker(None)).filter(|all| !has(all));
         let single = self.state.brokers.by_id().keys().map(|id| ConfigResource::Broker(Some(*id)));
         let changes = default
-            .map(|all| (all, "1".parse().ok()))
+            .map(|all| (all, self.state.fallbacks().get(MINIMUM).unwrap_or("1").parse().ok()))
             .into_iter()
             .chain(single.filter(has).map(|one| (one, None)));
         let steps = changes.filter_map(|(resource, value)| {

@@ -149,7 +149,7 @@ impl Step {
                 replicas.len() == 0
             }
             Self::Note(note) => {
-                state.take_note(note);
+                state.take_note(now, note);
                 true
             }
             Self::Switch(step, tail) => {

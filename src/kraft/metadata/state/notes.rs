@@ -9,7 +9,9 @@ use serde::{Deserialize, Serialize};
 
 use super::State;
 use crate::kraft::metadata::rules::Rule;
-use crate::kraft::metadata::{BrokerId, BrokerStatus, Incarnation, Note, RecordOffset, Uuid};
+use crate::kraft::metadata::{
+    BrokerId, BrokerStatus, Fallbacks, Incarnation, Note, RecordOffset, Timestamp, Uuid,
+};
 
 /// Each broker id has at most one note of a kind. A note ends with its incarnation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -18,12 +20,17 @@ pub(super) struct Notes {
     silences: Arc<BTreeMap<BrokerId, (RecordOffset, u32)>>,
     /// The incarnations that got a snapshot while they ran.
     outdated: Arc<BTreeMap<BrokerId, Uuid>>,
+    fallbacks: Arc<Fallbacks>,
 }
 
 impl State {
     /// Whether the active version has the commands for notes.
     pub(crate) const fn keeps_leader_notes(&self) -> bool {
         self.rules.has(Rule::LeaderNotes)
+    }
+
+    pub(crate) fn fallbacks(&self) -> &Fallbacks {
+        &self.notes.fallbacks
     }
 
     pub(crate) fn noted_silences(&self) -> impl Iterator<Item = (Incarnation, Duration)> {
@@ -41,9 +48,13 @@ impl State {
         })
     }
 
-    pub(in crate::kraft::metadata) fn take_note(&mut self, note: &Note) {
+    pub(in crate::kraft::metadata) fn take_note(&mut self, now: Timestamp, note: &Note) {
         match note {
             Note::RaiseEpoch => self.kafka.iter_mut().for_each(|kafka| kafka.epochs.raise()),
+            Note::Settings(all) => {
+                self.notes.fallbacks = all.clone().into();
+                self.renew_timeouts(now);
+            }
             Note::Snapshot(uuid) => {
                 let id = self.brokers.id_of_latest(uuid);
                 Arc::make_mut(&mut self.notes.outdated).extend(id.map(|id| (id, *uuid)));

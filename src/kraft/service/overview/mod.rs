@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use self::layout::{Broker, Layout, Partition};
+use super::migration::status;
+use super::write::Deadline;
 use super::{Service, ServiceError};
 use crate::env::Env;
 use crate::http::sharing::step_aside;
@@ -23,7 +25,9 @@ impl<E: Env> Service<E> {
     ///
     /// See [`ReadError`].
     pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
+        let deadline = Deadline::from_now();
         let state = &self.read_with_time(consistency).await?.state;
+        let report = self.leaders_report(state, &deadline).await;
         step_aside(problems::take_long(state)).await;
         let fenced = state.brokers().filter(|it| !it.fields.is_active());
         let troubles = state.partition_troubles();
@@ -38,7 +42,8 @@ impl<E: Env> Service<E> {
             unbalanced: troubles.unbalanced,
             moving: troubles.moving,
             awaited_brokers: problems::awaited_brokers(state).collect(),
-            problems: problems::all(state),
+            problems: problems::all(state, report.as_ref()),
+            migration: status::migration(state, report.as_ref()),
         })
     }
 

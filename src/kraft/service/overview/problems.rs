@@ -1,11 +1,13 @@
 //! The conditions of Kafka mode that need an operator.
 //!
-//! They follow from the replicated state, so every node reports the same ones. Each ends by itself
-//! when its cause is gone. [`KINDS`] feeds `/describe_health`, and so `yakt health` and the console.
-//! It also feeds the metric `yakt_kafka_problems`.
+//! They follow from the replicated state, and during a migration from the leader's report. Each ends
+//! by itself when its cause is gone. They feed `/describe_health`, and so `yakt health` and the
+//! console. They also feed the metric `yakt_kafka_problems`.
 
 use crate::kraft::api::KafkaProblem;
 use crate::kraft::metadata::{BrokerId, State};
+use crate::kraft::service::migration::examiner::Report;
+use crate::kraft::service::migration::status;
 
 /// Largest number of reported problems of one kind.
 const REPORTED_MAX: usize = 20;
@@ -37,9 +39,17 @@ pub(super) fn take_long(state: &State) -> bool {
         .is_some_and(|it| state.may_have_long_gaps() || it.security.bytes > BRIEF_SECURITY_BYTES)
 }
 
-pub(super) fn all(state: &State) -> Vec<KafkaProblem> {
-    let problems = KINDS.iter().flat_map(|(kind, search)| {
-        found(state, *search).map(|message| KafkaProblem { kind: (*kind).to_owned(), message })
+fn by_kind(
+    state: &State,
+    report: Option<&Report>,
+) -> impl Iterator<Item = (&'static str, Vec<String>)> {
+    let stored = KINDS.iter().map(|(kind, search)| (*kind, found(state, *search).collect()));
+    stored.chain(status::problems(state, report))
+}
+
+pub(super) fn all(state: &State, report: Option<&Report>) -> Vec<KafkaProblem> {
+    let problems = by_kind(state, report).flat_map(|(kind, all)| {
+        all.into_iter().map(|message| KafkaProblem { kind: kind.to_owned(), message })
     });
     problems.collect()
 }
@@ -47,8 +57,9 @@ pub(super) fn all(state: &State) -> Vec<KafkaProblem> {
 /// The number of reported problems of every kind.
 pub(in crate::kraft::service) fn counts(
     state: &State,
+    report: Option<&Report>,
 ) -> impl Iterator<Item = (&'static str, usize)> {
-    KINDS.iter().map(|(kind, search)| (*kind, found(state, *search).count()))
+    by_kind(state, report).map(|(kind, all)| (kind, all.len()))
 }
 
 /// The brokers that have not registered since a restore or a recovery. Their records may still say

@@ -102,6 +102,20 @@ impl State {
         Ok(())
     }
 
+    /// Gives the brokers the session timeout of the fallbacks. Inherited ones never register again.
+    pub(in crate::kraft::metadata) fn renew_timeouts(&mut self, timestamp: Timestamp) {
+        let session_timeout_ms =
+            self.fallbacks().session_timeout().filter(|_| self.has_inherited());
+        let stale = self.brokers().map(|it| &it.fields).filter(|it| {
+            session_timeout_ms.is_some() && it.session_timeout_ms != session_timeout_ms
+        });
+        for before in stale.cloned().collect::<Vec<_>>() {
+            let fields =
+                RegisterBrokerRecord { session_timeout_ms, epoch: before.epoch.next(), ..before };
+            self.apply_aside(timestamp, self.broker_entry(Stamped { timestamp, fields }.into()));
+        }
+    }
+
     fn apply_aside(&mut self, now: Timestamp, mut entry: Entry) {
         self.last_change = now;
         self.log.hide(now);
@@ -220,6 +234,8 @@ impl State {
             self.apply_aside(now, closed);
         }
         next.epoch = self.brokers.latest(id).map_or(Epoch::ZERO, |it| it.fields.epoch.next());
+        next.session_timeout_ms =
+            next.session_timeout_ms.map(|it| self.fallbacks().session_timeout().unwrap_or(it));
         next.in_controlled_shutdown &= !next.is_closed();
         if next.in_controlled_shutdown && next.broker_status == BrokerStatus::Alive {
             next.broker_status = BrokerStatus::Unfenced;

@@ -1,0 +1,70 @@
+//! The obstacles that one check has found.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::node::REQUEST_DEADLINE;
+
+/// Longest wait of a check for other processes. The rest of the request's time is for the step.
+pub(super) const ASK_LIMIT: Duration = REQUEST_DEADLINE.saturating_sub(Duration::from_secs(1));
+
+/// A replica is current if it had every record this long ago. Kafka's fetch timeout is 2 s.
+pub(super) const CURRENT: Duration = Duration::from_secs(5);
+
+/// Whether the time `then_ms` is at most [`CURRENT`] before `now_ms`.
+pub(super) fn is_recent(then_ms: i64, now_ms: i64) -> bool {
+    Duration::from_millis(now_ms.saturating_sub(then_ms).max(0).unsigned_abs()) <= CURRENT
+}
+
+/// The process that an obstacle concerns.
+#[derive(Clone, Copy)]
+pub(super) enum Culprit {
+    Cluster,
+    Node(crate::raft::NodeId),
+    Controller(crate::kraft::metadata::BrokerId),
+    Broker(crate::kraft::metadata::BrokerId),
+}
+
+#[derive(Default)]
+pub(super) struct Findings {
+    /// The ids, by the kind of their processes and the obstacle.
+    all: BTreeMap<(&'static str, String), BTreeSet<u64>>,
+    /// Whether an obstacle needs the operator, however long it waits.
+    pub(super) are_lasting: bool,
+}
+
+impl Findings {
+    /// Adds an obstacle that may end by itself.
+    pub(super) fn passing(&mut self, culprit: Culprit, text: impl Into<String>) {
+        let (kind, id) = match culprit {
+            Culprit::Cluster => ("", None),
+            Culprit::Node(id) => ("node", Some(id)),
+            Culprit::Controller(id) => ("controller", Some(id.get().into())),
+            Culprit::Broker(id) => ("broker", Some(id.get().into())),
+        };
+        self.all.entry((kind, text.into().replace('\n', " "))).or_default().extend(id);
+    }
+
+    pub(super) fn lasting(
+        &mut self,
+        culprit: Culprit,
+        texts: impl IntoIterator<Item: Into<String>>,
+    ) {
+        for text in texts {
+            self.are_lasting = true;
+            self.passing(culprit, text);
+        }
+    }
+
+    /// One line for each obstacle, such as `nodes 1,2: …`.
+    pub(super) fn lines(&self) -> Vec<String> {
+        let lines = self.all.iter().map(|((kind, text), ids)| {
+            match &ids.iter().map(u64::to_string).collect::<Vec<_>>()[..] {
+                [] => text.clone(),
+                [id] => format!("{kind} {id}: {text}"),
+                ids => format!("{kind}s {}: {text}", ids.join(",")),
+            }
+        });
+        lines.collect()
+    }
+}

@@ -1,0 +1,124 @@
+//! Chooses the voters of a handback, and checks them.
+//!
+//! Nothing undoes a handback. So each voter must be seen to work: it fetches, and its address
+//! answers. A combined node that became a mere broker still fetches, and is still registered.
+
+use std::collections::BTreeSet;
+
+use super::findings::Culprit::{Cluster, Controller};
+use super::findings::{ASK_LIMIT, Findings, is_recent};
+use super::inquiry::Process;
+use crate::env::Env;
+use crate::kraft::kafka::front::{Front, each};
+use crate::kraft::kafka::number::int;
+use crate::kraft::kafka::observers::wall_clock_ms;
+use crate::kraft::metadata::{
+    BrokerId, KRAFT_VERSION, KafkaMode, KafkaVoter, RegisteredController, State,
+};
+
+const OR_CHOOSE: &str = "or choose other voters with --controllers";
+
+impl<E: Env> Front<E> {
+    /// The voters `chosen`. By default, the former ones and all other controllers that observe.
+    pub(super) async fn check_handback(
+        &self,
+        state: &State,
+        kafka: &KafkaMode,
+        chosen: &[BrokerId],
+        found: &mut Findings,
+    ) -> Vec<KafkaVoter> {
+        let mut required: BTreeSet<_> = chosen.iter().copied().collect();
+        let mut ids = BTreeSet::new();
+        if chosen.is_empty() {
+            required.extend(kafka.succession.voters.iter().map(|it| it.id));
+            ids.extend(kafka.registered_controllers().map(|it| it.id));
+        }
+        let ids = ids.union(&required).copied().collect();
+        let mut voters = Vec::new();
+        for (id, voter) in
+            each(ids, |id: BrokerId| async move { (id, self.next_voter(kafka, id).await) }).await
+        {
+            match voter {
+                Ok(voter) => voters.push(voter),
+                // A controller that runs may not have found a new leader yet.
+                Err(why) if required.contains(&id) || !self.has_settled() => {
+                    found.passing(Controller(id), format!("{why}, {OR_CHOOSE}"));
+                }
+                Err(_) => {}
+            }
+        }
+        for it in
+            kafka.registered_controllers().filter(|it| voters.iter().any(|voter| voter.id == it.id))
+        {
+            found.lasting(Controller(it.id), unsupported(state, it));
+        }
+        if voters.is_empty() && required.is_empty() {
+            let text = "no controller of Kafka observes this cluster; format some with \
+                        --no-initial-controllers and start them, or use `yakt kafka export`";
+            found.lasting(Cluster, [text]);
+        }
+        voters
+    }
+
+    async fn next_voter(&self, kafka: &KafkaMode, id: BrokerId) -> Result<KafkaVoter, String> {
+        let now_ms = wall_clock_ms(self.service.node().env());
+        let replica = self
+            .observers
+            .recent()
+            .into_iter()
+            .find(|it| it.id == int(id) && is_recent(it.fetched_ms, now_ms));
+        let replica =
+            replica.ok_or("no recent fetch from YAKt's leader; start such a controller")?;
+        if !is_recent(replica.caught_up_ms, now_ms) {
+            return Err("lagging behind YAKt's leader; wait".to_owned());
+        }
+        let (directory, name) = (replica.directory, &self.own.listener_name);
+        let stored =
+            kafka.succession.voters.iter().filter(|it| it.id == id).map(|it| (&it.host, it.port));
+        let listeners =
+            kafka.registered_controllers().filter(|it| it.id == id).flat_map(|it| &it.listeners);
+        let registered = listeners
+            .filter(|it| it.name.as_str().eq_ignore_ascii_case(name.as_str()))
+            .map(|it| (&it.host, it.port));
+        // A node may have taken the former address.
+        let places = stored
+            .chain(registered)
+            .filter(|place| kafka.controllers().all(|it| (&it.host, it.port) != *place));
+        let mut places: Vec<_> = places
+            .map(|(host, port)| KafkaVoter {
+                id,
+                directory,
+                listener_name: name.clone(),
+                host: host.clone(),
+                port,
+            })
+            .collect();
+        places.dedup();
+        let tried = each(places, |voter: KafkaVoter| async move {
+            let process =
+                Process { id, incarnation: None, addrs: vec![voter.addr()], is_broker: false };
+            self.settings_of(&process, ASK_LIMIT)
+                .await
+                .map(|_| voter)
+                .map_err(|why| format!("{why}; check its listeners"))
+        });
+        let unknown =
+            || format!("no registration with the listener {name}; restart such a controller");
+        tried.await.into_iter().reduce(Result::or).ok_or_else(unknown)?
+    }
+}
+
+/// Names the levels that `controller` does not support.
+fn unsupported(state: &State, controller: &RegisteredController) -> Vec<String> {
+    let features = state.features().map(|it| (&it.fields.name, it.fields.feature_level));
+    let features = features.filter(|(name, level)| {
+        *level > 0
+            && name.as_str() != KRAFT_VERSION
+            && controller.features.get(*name).is_none_or(|it| !it.contains(*level))
+    });
+    features
+        .map(|(name, level)| {
+            format!("no support for level {level} of {name}; upgrade Kafka, {OR_CHOOSE}")
+        })
+        .collect()
+}

@@ -1,0 +1,113 @@
+//! The leader's checks before a step of the operator, and its report.
+//!
+//! A check sends Kafka only reads. It guards the service and the security of the cluster. The log
+//! does not depend on it: the election of a takeover proves that no record is lost.
+//!
+//! | file | job |
+//! |---|---|
+//! | `takeover`, `handback`, `rivals`, `signposts` | the checks of each step |
+//! | `inquiry`, `settings` | reads the settings of Kafka's processes, and adopts them |
+//! | `profile` | compares them with the options of a node |
+//! | `findings` | collects the obstacles |
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use self::findings::Findings;
+pub(in crate::kraft::kafka) use self::inquiry::Inquiry;
+use crate::codec::encode_versioned;
+use crate::env::{Env, rt};
+use crate::kraft::kafka::front::Front;
+use crate::kraft::metadata::{KafkaMode, Phase, State, Switch};
+use crate::kraft::service::examiner::{Examiner, Report, Verdict, Wish};
+use crate::node::ServiceFuture;
+
+mod findings;
+mod handback;
+mod inquiry;
+mod profile;
+mod rivals;
+mod settings;
+mod signposts;
+mod takeover;
+
+/// Delay before a new leader postpones its verdict, because a client asks again immediately.
+const LATER_PAUSE: Duration = Duration::from_millis(250);
+
+impl<E: Env> Front<E> {
+    /// Answers the questions of the service and of other nodes from now on.
+    pub(in crate::kraft::kafka) async fn serve_checks(self: &Arc<Self>) -> Infallible {
+        self.archive.publish(encode_versioned(&self.profile()).into());
+        self.service.examine_with(Arc::<Self>::downgrade(self));
+        Box::pin(self.keep_inquiring()).await
+    }
+
+    async fn check(
+        &self,
+        state: &State,
+        kafka: &KafkaMode,
+        wish: Wish,
+        found: &mut Findings,
+    ) -> Switch {
+        match wish {
+            Wish::TakeOver if state.phase() == Phase::Leading => {
+                self.check_unrivalled(kafka, found).await;
+                Switch::Confirm
+            }
+            Wish::TakeOver => {
+                self.check_takeover(state, kafka, found).await;
+                Switch::Stand
+            }
+            Wish::HandBack(ids) => Switch::Yield {
+                voters: self.check_handback(state, kafka, &ids, found).await,
+                node: self.own.node,
+            },
+            Wish::Thaw => {
+                self.check_unrivalled(kafka, found).await;
+                Switch::Thaw
+            }
+            Wish::Retire(ids) => {
+                self.check_retirement(state, &ids, found).await;
+                Switch::Forget(ids)
+            }
+        }
+    }
+}
+
+impl<E: Env> Examiner for Front<E> {
+    fn report(&self, state: &State) -> Report {
+        let (age, running, needs) = (self.age(), self.running_signposts(), self.needs(state));
+        let sight = self.sight.lock();
+        Report {
+            turn: state.kafka().map_or(0, |it| it.succession.turn),
+            age,
+            lag: sight.high_watermark.map(|it| it.saturating_sub(state.kafka_position().end)),
+            behind: sight.caught_up.map(|at| rt::now::<E>() - at),
+            trouble: sight.trouble.clone(),
+            running,
+            needs,
+        }
+    }
+
+    fn examine(&self, turn: u64, wish: Wish) -> ServiceFuture<'_, Verdict> {
+        Box::pin(async move {
+            let is_in_turn =
+                |state: &State| state.kafka().is_some_and(|it| it.succession.turn == turn);
+            let current = || self.service.node().image().filter(|it| is_in_turn(&it.state));
+            let (has_settled, mut found) = (self.has_settled(), Findings::default());
+            let Some(view) = current() else { return Verdict::Later };
+            let Some(kafka) = view.state.kafka() else { return Verdict::Later };
+            let step = self.check(&view.state, kafka, wish, &mut found).await;
+            let obstacles = found.lines();
+            if obstacles.is_empty() {
+                return Verdict::Take(step);
+            }
+            if (found.are_lasting || has_settled) && current().is_some() {
+                return Verdict::Obstacles(obstacles);
+            }
+            rt::sleep::<E>(LATER_PAUSE).await;
+            Verdict::Later
+        })
+    }
+}

@@ -1,0 +1,81 @@
+//! Finds the signposts that brokers need.
+//!
+//! A broker looks for a new leader only at the addresses in its file. It needs no signpost if they
+//! name a majority of the nodes, because one of these knows the leader whenever there is one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
+use super::inquiry::{ADDRESS_LISTS, addr};
+use super::settings::items;
+use crate::env::{Env, rt};
+use crate::kraft::kafka::front::Front;
+use crate::kraft::metadata::{BrokerId, KafkaMode, Phase, State};
+
+/// The form in which `[ID@]HOST:PORT` is compared.
+fn plain(item: &str) -> String {
+    let addr = item.rsplit(['@', '/']).next().unwrap_or(item).to_ascii_lowercase();
+    addr.strip_prefix("localhost:").map_or_else(|| addr.clone(), |port| format!("127.0.0.1:{port}"))
+}
+
+/// The signposts that a broker with the addresses `list` needs. `None` if the list names neither
+/// enough nodes nor a signpost, so it has other names for them.
+fn needed(kafka: &KafkaMode, list: &str) -> Option<Vec<BrokerId>> {
+    let listed: BTreeSet<_> = items(list).map(plain).collect();
+    let nodes: BTreeSet<_> =
+        kafka.controllers().map(|it| plain(&addr(&it.host, it.port))).collect();
+    if 2 * nodes.intersection(&listed).count() > nodes.len() {
+        return Some(Vec::new());
+    }
+    let others = &listed - &nodes;
+    let named = kafka.succession.voters.iter().filter(|it| others.contains(&plain(&it.addr())));
+    Some(named.map(|it| it.id).collect::<Vec<_>>())
+        .filter(|ids| !ids.is_empty() || others.is_empty())
+}
+
+impl<E: Env> Front<E> {
+    /// The signposts that each broker needs, if that is known.
+    pub(super) fn needs(&self, state: &State) -> BTreeMap<BrokerId, Vec<BrokerId>> {
+        let Some(kafka) = state.kafka().filter(|_| state.phase() == Phase::Leading) else {
+            return BTreeMap::new();
+        };
+        let needs = self.answers(state).into_iter().filter_map(|(id, answer)| {
+            let settings = answer.ok()??;
+            Some((id, needed(kafka, ADDRESS_LISTS.iter().find_map(|it| settings.get(it))?)?))
+        });
+        needs.collect()
+    }
+
+    pub(super) fn running_signposts(&self) -> Vec<BrokerId> {
+        let (sight, now) = (self.sight.lock(), rt::now::<E>());
+        sight
+            .signposts
+            .iter()
+            .filter(|(_, (at, _))| now - *at <= CURRENT)
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// A stopped signpost helps no broker, so it can always be retired.
+    pub(super) async fn check_retirement(
+        &self,
+        state: &State,
+        ids: &[BrokerId],
+        found: &mut Findings,
+    ) {
+        rt::timeout::<E, _>(ASK_LIMIT, self.inquire(self.processes(state), ASK_LIMIT)).await;
+        let running = self.running_signposts();
+        for (broker, needed) in self.needs(state) {
+            for id in needed.iter().filter(|id| ids.contains(id)) {
+                let text = format!(
+                    "controller {id} is needed to find the leader; restart with the addresses of `yakt kafka config`"
+                );
+                if running.contains(id) {
+                    found.lasting(Culprit::Broker(broker), [text]);
+                } else if !self.has_settled() {
+                    found.passing(Culprit::Broker(broker), text);
+                }
+            }
+        }
+    }
+}

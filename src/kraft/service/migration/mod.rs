@@ -1,0 +1,233 @@
+//! The operator's steps between Kafka's controllers and YAKt.
+//!
+//! The leader checks a step, and the asked node proposes it for the turn that was checked. The
+//! leader then completes the switch by itself. A step that is under way, or done, succeeds again
+//! without a change.
+
+use std::sync::Weak;
+use std::time::Duration;
+
+pub(super) use self::examiner::Duties;
+use self::examiner::{Examiner, Report, Verdict, Wish};
+use super::write::Deadline;
+use super::{Service, ServiceError, View, WriteOptions};
+use crate::env::Env;
+use crate::kraft::api::{ExportedController, KafkaMigration};
+use crate::kraft::metadata::{
+    BrokerId, KafkaChange, KafkaMode, KafkaVoter, Phase, Rejection, RejectionCode, State, Switch,
+};
+use crate::node::{Consistency, ProposeError, ReadError};
+
+pub(crate) mod examiner;
+pub(super) mod status;
+
+/// Largest number of controllers in a request.
+const CONTROLLERS_MAX: usize = 64;
+
+/// Longest wait for the leader's report. A stale read must also work without a leader.
+const REPORT_LIMIT: Duration = Duration::from_millis(500);
+
+type Outcome = Result<KafkaMigration, ServiceError>;
+
+fn mode(state: &State) -> Result<&KafkaMode, Rejection> {
+    let off =
+        "Kafka mode is off; to follow Kafka's controllers, start new nodes with --kafka-shadow";
+    state.kafka().ok_or_else(|| Rejection::new(RejectionCode::KafkaModeOff, off))
+}
+
+fn obstacle(text: impl Into<String>) -> Rejection {
+    Rejection::new(RejectionCode::HarmsKafka, text)
+}
+
+fn check_ids(ids: &[BrokerId], min: usize) -> Result<(), ServiceError> {
+    if !(min..=CONTROLLERS_MAX).contains(&ids.len())
+        || (1..ids.len()).any(|n| ids[..n].contains(&ids[n]))
+    {
+        let text = format!("controllers: expected 1 to {CONTROLLERS_MAX} different ids");
+        return Err(ServiceError::Invalid(text));
+    }
+    Ok(())
+}
+
+/// Whether `wish` needs no further step. Fails if the phase does not allow it.
+fn is_granted(state: &State, wish: &Wish) -> Result<bool, Rejection> {
+    let kafka = mode(state)?;
+    let own = &kafka.succession;
+    let is_voter = |id: &BrokerId| own.voters.iter().any(|it| it.id == *id);
+    match (wish, own.phase) {
+        (Wish::TakeOver, Phase::Leading) if !own.has_inherited => Err(obstacle(
+            "this cluster has never been a shadow; start new nodes with --kafka-shadow",
+        )),
+        (Wish::TakeOver, Phase::Leading) => Ok(!own.is_muted),
+        (Wish::HandBack(_), Phase::Leading) if own.is_muted => {
+            Err(obstacle("this cluster was restored; confirm it with `yakt kafka takeover` first"))
+        }
+        (Wish::HandBack(ids), Phase::Returning(_) | Phase::Shadow)
+            if ids.is_empty() || (ids.len() == own.voters.len() && ids.iter().all(is_voter)) =>
+        {
+            Ok(true)
+        }
+        (Wish::TakeOver, Phase::Standing | Phase::Sealing(_)) | (Wish::Thaw, Phase::Leading) => {
+            Ok(true)
+        }
+        (Wish::TakeOver, Phase::Shadow) | (Wish::Thaw, Phase::Frozen(_)) => Ok(false),
+        (Wish::Retire(ids), Phase::Leading) => Ok(!ids.iter().any(is_voter)
+            && kafka.registered_controllers().all(|it| !ids.contains(&it.id))),
+        _ => state.check_control().map(|()| false),
+    }
+}
+
+impl<E: Env> Service<E> {
+    /// Begins a takeover, or confirms a restored cluster.
+    ///
+    /// # Errors
+    ///
+    /// [`RejectionCode::HarmsKafka`] with one obstacle per line. See also [`ServiceError`].
+    pub async fn take_over_kafka(&self, options: WriteOptions) -> Outcome {
+        self.grant(Wish::TakeOver, options).await
+    }
+
+    /// Begins a handback to `controllers`. Without any, all that observe YAKt become voters.
+    ///
+    /// # Errors
+    ///
+    /// See [`take_over_kafka`](Self::take_over_kafka).
+    pub async fn hand_back_kafka(
+        &self,
+        controllers: Vec<BrokerId>,
+        options: WriteOptions,
+    ) -> Outcome {
+        check_ids(&controllers, 0)?;
+        self.grant(Wish::HandBack(controllers), options).await
+    }
+
+    /// Lifts the freeze, unless the export is seen in use.
+    ///
+    /// # Errors
+    ///
+    /// See [`take_over_kafka`](Self::take_over_kafka).
+    pub async fn thaw_kafka(&self, options: WriteOptions) -> Outcome {
+        self.grant(Wish::Thaw, options).await
+    }
+
+    /// Stops telling `controllers` who leads, and drops their registrations.
+    ///
+    /// # Errors
+    ///
+    /// See [`take_over_kafka`](Self::take_over_kafka).
+    pub async fn retire_signposts(
+        &self,
+        controllers: Vec<BrokerId>,
+        options: WriteOptions,
+    ) -> Outcome {
+        check_ids(&controllers, 1)?;
+        self.grant(Wish::Retire(controllers), options).await
+    }
+
+    /// Stops all changes durably, for an export to `controllers`.
+    ///
+    /// # Errors
+    ///
+    /// [`RejectionCode::NotInControl`] unless YAKt leads or is frozen. See also [`ServiceError`].
+    pub async fn freeze_kafka(
+        &self,
+        controllers: Vec<ExportedController>,
+        options: WriteOptions,
+    ) -> Outcome {
+        check_ids(&controllers.iter().map(|it| it.id).collect::<Vec<_>>(), 1)?;
+        let deadline = Deadline::from_now();
+        let state = &self.read_for_switch().await?.state;
+        let (kafka, is_frozen) = (mode(state)?, matches!(state.phase(), Phase::Frozen(_)));
+        if !is_frozen {
+            state.check_control()?;
+        }
+        let voters = controllers.into_iter().map(
+            |ExportedController { id, directory, host, port, listener_name }| {
+                let name = listener_name
+                    .or_else(|| Some(kafka.controllers().next()?.listener_name.clone()));
+                Some(KafkaVoter { id, directory, listener_name: name?, host, port })
+            },
+        );
+        let voters: Option<Vec<_>> = voters.collect();
+        let voters =
+            voters.ok_or_else(|| obstacle("no node runs with --kafka; give each listenerName"))?;
+        let step =
+            (!is_frozen || voters != kafka.succession.voters).then_some(Switch::Freeze(voters));
+        self.take(state, step, options, &deadline).await
+    }
+
+    async fn read_for_switch(&self) -> Result<View<E>, ServiceError> {
+        let view = self.read(Consistency::Linearizable).await?;
+        mode(&view.state)?;
+        if !view.state.keeps_leader_notes() {
+            return Err(ProposeError::TooNew { needed: 3, active: 2 }.into());
+        }
+        Ok(view)
+    }
+
+    async fn grant(&self, wish: Wish, options: WriteOptions) -> Outcome {
+        let deadline = Deadline::from_now();
+        let state = &self.read_for_switch().await?.state;
+        if is_granted(state, &wish)? {
+            return self.take(state, None, options, &deadline).await;
+        }
+        let turn = mode(state)?.succession.turn;
+        let step = match examiner::verdict(self.node(), turn, wish.clone(), deadline.left()).await?
+        {
+            Verdict::Take(step) => step,
+            Verdict::Obstacles(all) => return Err(obstacle(all.join("\n")).into()),
+            Verdict::Later => return Err(ReadError::NoLeader.into()),
+        };
+        let outcome = self.take(state, Some(step), options.clone(), &deadline).await;
+        if let Err(ServiceError::Rejected(_)) = outcome {
+            // Another request may have taken the same step during the checks.
+            let state = &self.node().read(Consistency::Linearizable, deadline.left()).await?.state;
+            if is_granted(state, &wish)? {
+                return self.take(state, None, options, &deadline).await;
+            }
+        }
+        outcome
+    }
+
+    /// Takes `step` in the turn of `state`, and describes the move afterwards.
+    async fn take(
+        &self,
+        state: &State,
+        step: Option<Switch>,
+        options: WriteOptions,
+        deadline: &Deadline<E>,
+    ) -> Outcome {
+        let (node, turn, mut after) = (self.node(), mode(state)?.succession.turn, None);
+        match &step.map(|step| KafkaChange::Switch { turn, step }) {
+            None => {}
+            Some(change) if options.validate_only => {
+                _ = state.preview_order(state.last_change(), change.into())?;
+            }
+            Some(change) => {
+                node.propose_extension(change, options.idempotency, deadline.left()).await??;
+                let view = node.read(Consistency::Linearizable, deadline.left()).await;
+                after = Some(view.map_err(|_| ProposeError::Unknown)?);
+            }
+        }
+        let state = after.as_ref().map_or(state, |view| &view.state);
+        let report = self.leaders_report(state, deadline).await;
+        Ok(status::described(state, mode(state)?, report.as_ref()))
+    }
+
+    /// `None` if the cluster has never moved, or no leader reports on the turn of `state`.
+    pub(super) async fn leaders_report(
+        &self,
+        state: &State,
+        deadline: &Deadline<E>,
+    ) -> Option<Report> {
+        let turn = Some(state.kafka()?.succession.turn).filter(|turn| *turn > 0)?;
+        let asking = examiner::report(self.node(), deadline.left().min(REPORT_LIMIT));
+        Box::pin(asking).await.filter(|it| it.turn == turn)
+    }
+
+    /// Lets `examiner` answer while this node leads.
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
+    pub(crate) fn examine_with(&self, examiner: Weak<dyn Examiner>) {
+        self.0.duties.examiner.get_or_init(|| examiner);
+    }
+}
