@@ -129,7 +129,9 @@ impl Model {
                 self.enable(cluster_id.clone(), *level, *only_if_unused)
             }
             K::NoteSilences(_) => Ok(None),
-            K::Switch { .. } => panic!("only the scenario takeover can judge a switch"),
+            K::Switch { .. } | K::NoteSettings(_) => {
+                panic!("only the scenario takeover can judge a switch")
+            }
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
             K::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
