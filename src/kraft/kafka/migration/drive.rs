@@ -100,13 +100,21 @@ impl<E: Env> Turn<'_, E> {
                 .take(if is_takeover { Switch::Lead } else { Switch::Release { setback: None } })
                 .await;
         }
-        let (voters, end, mut due) = (self.front.old_voters(), self.position(), None);
+        // Voters that cannot reach this node must get the time to elect a leader of their own.
+        let is_unheard =
+            claim.node == self.front.own.node && self.front.sight.lock().arrived.is_empty();
+        let mut due = is_unheard.then(|| rt::now::<E>() + ELECTION_PAUSE);
+        let (voters, end) = (self.front.old_voters(), self.position());
         loop {
             let survey = self.survey().await;
             if self.is_proven(&survey, claim.epoch).await {
-                let setback = "Kafka's controllers elected a leader before they had the seal";
+                let setback = format!(
+                    "Kafka's controllers elected a leader before they had the seal; check that they \
+                     can connect to {}",
+                    self.front.options.addr
+                );
                 return self
-                    .take(Switch::Release { setback: is_takeover.then(|| setback.to_owned()) })
+                    .take(Switch::Release { setback: is_takeover.then_some(setback) })
                     .await;
             }
             // A new leader of Kafka is about to commit.

@@ -126,7 +126,8 @@ impl<E: Env> Turn<'_, E> {
             index: 0,
             epoch,
             id: int(own.id),
-            directory: render::directory(own),
+            // Two shadows of one quorum may have the same ids, and must not share their votes.
+            directory: self.front.service.node().status().cluster_id.unwrap_or_default(),
             voter_directory: voter.directory,
             last_epoch: end.epoch,
             end_offset: long(end.end),
