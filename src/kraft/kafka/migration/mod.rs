@@ -14,6 +14,8 @@ mod parse;
 mod pending;
 mod serve;
 mod shadow;
+#[cfg(test)]
+mod tests;
 mod turn;
 
 pub(super) use self::serve::{Fit, fit, is_rescued, tail_from};

@@ -54,7 +54,7 @@ impl<E: Env> Turn<'_, E> {
 
     /// Stores the full pieces of `packer`.
     pub(super) async fn send(&self, packer: &mut Packer) -> Result<(), Halt> {
-        for parcel in std::mem::take(&mut packer.full) {
+        for parcel in packer.take_full() {
             self.take(Switch::Receive(parcel)).await?;
         }
         Ok(())
@@ -119,7 +119,11 @@ impl Packer {
         Ok(self)
     }
 
-    fn close(&mut self) -> Parcel {
+    pub(super) fn take_full(&mut self) -> Vec<Parcel> {
+        std::mem::take(&mut self.full)
+    }
+
+    pub(super) fn close(&mut self) -> Parcel {
         let parcel = Parcel { id: self.id, index: self.count, piece: Piece::of(&self.open) };
         self.open.clear();
         (self.count, self.open_bytes) = (self.count + 1, 0);

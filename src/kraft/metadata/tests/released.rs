@@ -45,6 +45,7 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         KafkaChange::RaiseEpoch,
         KafkaChange::NoteSnapshot(Uuid::nil()),
         KafkaChange::NoteSilences(vec![(broker, 1)]),
+        json(r#"{"Switch":[0,"Shadow"]}"#),
     ];
     (kafka, vec![])
 }

@@ -203,13 +203,18 @@ impl Decider<'_> {
         let is_gone = |id: &&BrokerId| {
             lists.leader != Some(**id) && lists.isr.len() > 1 && !self.state.brokers.is_active(**id)
         };
-        // The leader leaves last, because it has every message.
-        match lists.isr.iter().find(is_gone).copied().or(lists.leader.filter(|id| !can_lead(id))) {
-            Some(broker) => self.partition_without(slot, broker),
-            None if lists.leader.is_none() && lists.isr.iter().chain(lists.elr).any(can_lead) => {
+        match (lists.isr.iter().find(is_gone).copied(), lists.leader.filter(|id| !can_lead(id))) {
+            // The leader leaves last, because it has every message.
+            (Some(follower), Some(_)) => {
+                let mut next = lists.to_replicas();
+                next.isr.retain(|id| *id != follower);
+                Some(row.changed(self.now, row.leader_epoch(), &next))
+            }
+            (Some(broker), None) | (None, Some(broker)) => self.partition_without(slot, broker),
+            _ if lists.leader.is_none() && lists.isr.iter().chain(lists.elr).any(can_lead) => {
                 self.partition_with_leader(slot)
             }
-            None => None,
+            _ => None,
         }
     }
 }

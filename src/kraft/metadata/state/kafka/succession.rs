@@ -65,7 +65,7 @@ pub(crate) struct Succession {
     pub(crate) setback: Option<String>,
     /// Whether the cluster has ever been a shadow, or was rescued.
     pub(crate) has_inherited: bool,
-    /// The end of the last snapshot from Kafka. No node has the records before it.
+    /// The end of the last snapshot from Kafka, or of restored data. No node has the records before it.
     pub(crate) kept_from: u64,
     /// No record from this offset on has changed the replicas of a partition.
     pub(crate) settled_from: u64,
@@ -154,6 +154,9 @@ impl State {
         let position = self.kafka_position();
         let Some(kafka) = &mut self.kafka else { return };
         let own = &mut kafka.succession;
+        if own.has_inherited {
+            own.kept_from = position.end;
+        }
         match own.phase {
             Phase::Leading => (own.is_muted, own.rescued) = (!own.voters.is_empty(), None),
             Phase::Frozen(_) => (own.is_muted, own.rescued) = (!own.signposts.is_empty(), None),

@@ -1,0 +1,129 @@
+//! The steps between the phases, and the readers that each phase continues.
+
+use super::*;
+use crate::kraft::kafka::migration::{Fit, fit, is_rescued, tail_from};
+use crate::kraft::kafka::protocol::quorum::FetchPartition;
+use crate::kraft::metadata::Phase;
+
+fn at(last_epoch: i32, offset: i64) -> FetchPartition {
+    FetchPartition { offset, last_epoch, ..FetchPartition::default() }
+}
+
+fn hand_back() -> Switch {
+    Switch::Yield { voters: voters(), node: 1 }
+}
+
+#[test]
+fn only_a_leading_cluster_takes_an_offset_and_nothing_thaws_a_handback() {
+    let mut shadow = Shadow::new();
+    assert!(shadow.run(&KafkaChange::Idle).unwrap_err().contains("is a shadow"));
+    shadow.take_over();
+    shadow.step(Switch::Freeze(voters())).unwrap();
+    assert!(shadow.run(&KafkaChange::Idle).unwrap_err().contains("is frozen"));
+    shadow.step(Switch::Thaw).and_then(|()| shadow.run(&KafkaChange::Idle)).unwrap();
+    shadow.step(hand_back()).unwrap();
+    assert!(shadow.run(&KafkaChange::Idle).unwrap_err().contains("handback"));
+    for step in [Switch::Thaw, Switch::Lead, Switch::Outbid(5), Switch::Freeze(voters())] {
+        shadow.step(step).unwrap_err();
+    }
+    shadow.run(&KafkaChange::Announce(KafkaOptions::new("h:2").controller(2).unwrap())).unwrap();
+    assert_eq!(shadow.log(0).last().unwrap().decode(), Ok(render::kafka_voters(&voters())));
+}
+
+#[test]
+fn a_step_from_before_a_seal_cannot_undo_it() {
+    let mut shadow = Shadow::new();
+    shadow.step(Switch::Stand).unwrap();
+    let late =
+        KafkaChange::Switch { turn: shadow.own().turn, step: Switch::Release { setback: None } };
+    shadow.seal(2).unwrap();
+    assert!(shadow.run(&late).is_err() && shadow.seal(2).is_err());
+}
+
+#[test]
+fn an_obstacle_in_the_uncommitted_records_prevents_the_seal() {
+    for (record, named) in [
+        (level("metadata.version", 20), "Kafka 3.9"),
+        (level("metadata.version", 34), "too new"),
+        (level("future.version", 1), "too new"),
+        (LogRecord::ZkState(records::ZkStateRecord { state: 1 }), "ZooKeeper"),
+        (broker(3_001, 6), "--kafka-id-offset"),
+    ] {
+        let mut shadow = Shadow::new();
+        shadow.step(Switch::Stand).unwrap();
+        shadow.fetch(1, &[record]);
+        assert!(shadow.seal(2).unwrap_err().contains(named), "{named}");
+    }
+}
+
+#[test]
+fn diverged_readers_are_cut_back_during_and_after_a_takeover() {
+    let mut shadow = Shadow::new();
+    shadow.step(Switch::Stand).unwrap();
+    shadow.fetch(3, &[no_op(), no_op()]);
+    shadow.seal(4).and_then(|()| shadow.seal(6)).unwrap();
+    let tail = Batch::read_all(&tail_from(&shadow.state, 6).unwrap()).unwrap();
+    assert!(tail.iter().map(|it| (it.epoch, it.offset)).eq([(3, 6), (4, 8), (6, 9)]));
+    let cut = |epoch, end| Fit::Diverges(Position { epoch, end });
+    let fits = |state: &State| {
+        [at(1, 7), at(2, 7), at(5, 9), at(0, 3), at(3, 8)].map(|it| fit(state, &it))
+    };
+    assert_eq!(fits(&shadow.state), [cut(1, 6), cut(1, 6), cut(4, 9), Fit::TooOld, Fit::InTail]);
+    shadow.step(Switch::Lead).unwrap();
+    assert_eq!(fits(&shadow.state), [cut(1, 6), cut(1, 6), cut(4, 9), Fit::TooOld, Fit::Continues]);
+    assert!(shadow.state.kafka_position().epoch > 1 << 20);
+}
+
+#[test]
+fn own_batches_end_at_the_same_offsets_for_every_reader() {
+    let mut shadow = Shadow::new();
+    let more = (1..150).map(|index| {
+        LogRecord::Partition(records::PartitionRecord { index, ..partition(&[1, 2]) })
+    });
+    shadow.commit(&more.chain([fence(1, 1)]).collect::<Vec<_>>()).unwrap();
+    shadow.take_over();
+    let ends = |from| -> Vec<u64> {
+        shadow
+            .log(from)
+            .iter()
+            .zip(from + 1..)
+            .filter(|it| it.0.ends_batch)
+            .map(|it| it.1)
+            .collect()
+    };
+    assert_eq!((ends(6), ends(192)), (vec![156, 157, 192, 256, 309], vec![256, 309]));
+}
+
+#[test]
+fn a_restored_cluster_continues_no_switch_and_calls_no_signpost() {
+    let mut shadow = Shadow::new();
+    shadow.step(Switch::Stand).and_then(|()| shadow.seal(2)).unwrap();
+    shadow.restore();
+    assert_eq!(
+        (shadow.state.phase(), shadow.image(), shadow.state.next_offset().get()),
+        (Phase::Shadow, Shadow::new().image(), 6)
+    );
+
+    let mut leader = Shadow::new();
+    leader.take_over();
+    leader.restore();
+    assert!(leader.own().is_muted && leader.step(Switch::Outbid(1 << 22)).is_err());
+    leader.step(Switch::Confirm).and_then(|()| leader.step(Switch::Outbid(1 << 22))).unwrap();
+    leader.run(&KafkaChange::Idle).unwrap();
+    assert!(leader.state.kafka_position().epoch > 1 << 22);
+}
+
+#[test]
+fn a_rescue_keeps_the_registrations_and_refuses_later_logs() {
+    let mut shadow = Shadow::new();
+    shadow.state.declare_rescue(70);
+    shadow.restore();
+    let is_lost = |state: &State| state.kafka().unwrap().is_lost(1.try_into().unwrap());
+    assert!(!is_lost(&shadow.state) && shadow.partition().leader_epoch >= 1_000);
+    assert_eq!(
+        [at(1, 5), at(1, 6), at(1, 7), at(2, 3)].map(|it| is_rescued(&shadow.state, &it)),
+        [true, true, false, false]
+    );
+    shadow.restore();
+    assert!(is_lost(&shadow.state) && !is_rescued(&shadow.state, &at(1, 6)));
+}
