@@ -6,14 +6,16 @@
 //! - A certificate may have version 1. Here, its issuer must be in the truststore.
 //! - The `CN` names a server whose certificate has no DNS name.
 
+use rustls::DigitallySignedStruct;
 use rustls::client::verify_server_name;
 use rustls::crypto::WebPkiSupportedAlgorithms;
-use rustls::pki_types::{CertificateDer, ServerName};
+use rustls::pki_types::{CertificateDer, ServerName, SignatureVerificationAlgorithm};
 use rustls::server::ParsedCertificate;
 use x509_cert::der::oid::db::rfc4519::CN;
 use x509_cert::der::{Any, AnyRef, Decode, Encode};
 use x509_cert::ext::pkix::name::GeneralName;
 use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
+use x509_cert::spki::SubjectPublicKeyInfoOwned;
 use x509_cert::{Certificate, Version};
 
 use super::flaws::content;
@@ -39,17 +41,36 @@ pub(super) fn vouches(trusted: &[u8], own: &[u8], known: &WebPkiSupportedAlgorit
         if fields.version != Version::V1 || fields.issuer != issuer.subject || !may_issue(trusted) {
             return None;
         }
-        let of_key = Any::encode_from(&key.algorithm).ok()?;
-        let of_signature = Any::encode_from(&fields.signature).ok()?;
-        let algorithm = known.all.iter().find(|it| {
-            *it.public_key_alg_id() == *of_key.value()
-                && *it.signature_alg_id() == *of_signature.value()
-        })?;
+        let kind = Any::encode_from(&fields.signature).ok()?;
+        let fitting = known.all.iter().filter(|it| *it.signature_alg_id() == *kind.value());
         let signed = Vec::<AnyRef<'_>>::from_der(own).ok()?.first()?.to_der().ok()?;
-        let (key, signature) = (key.subject_public_key.as_bytes()?, issued.signature.as_bytes()?);
-        algorithm.verify_signature(key, &signed, signature).ok()
+        verify(fitting, &key, &signed, issued.signature.as_bytes()?)
     };
     trusted == own || has_issued().is_some()
+}
+
+/// Whether `own` has version 1, and its key has signed the `message` of a handshake of TLS 1.2.
+pub(super) fn has_signed(
+    own: &[u8],
+    message: &[u8],
+    signed: &DigitallySignedStruct,
+    known: &WebPkiSupportedAlgorithms,
+) -> bool {
+    let fitting = known.mapping.iter().filter(|it| it.0 == signed.scheme).flat_map(|it| it.1);
+    let key =
+        content(own).filter(|it| it.version == Version::V1).map(|it| it.subject_public_key_info);
+    key.and_then(|key| verify(fitting, &key, message, signed.signature())).is_some()
+}
+
+fn verify<'a>(
+    mut algorithms: impl Iterator<Item = &'a &'static dyn SignatureVerificationAlgorithm>,
+    key: &SubjectPublicKeyInfoOwned,
+    message: &[u8],
+    signature: &[u8],
+) -> Option<()> {
+    let kind = Any::encode_from(&key.algorithm).ok()?;
+    let algorithm = algorithms.find(|it| *it.public_key_alg_id() == *kind.value())?;
+    algorithm.verify_signature(key.subject_public_key.as_bytes()?, message, signature).ok()
 }
 
 /// Whether `own` is valid for `server` (RFC 2818 §3.1).

@@ -9,7 +9,7 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, SignatureScheme};
 
 use super::flaws;
-use super::java::key_of_version_1;
+use super::java::{has_signed, key_of_version_1};
 use super::trust::{Refusal, Trust};
 use crate::transport::{Certificate, Untrusted};
 
@@ -39,7 +39,11 @@ macro_rules! signatures {
             own: &CertificateDer<'_>,
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, rustls::Error> {
-            crypto::verify_tls12_signature(message, own, signature, &self.algorithms)
+            let known = &self.algorithms;
+            if self.trust.java.is_some() && has_signed(own, message, signature, known) {
+                return Ok(HandshakeSignatureValid::assertion());
+            }
+            crypto::verify_tls12_signature(message, own, signature, known)
                 .map_err(|error| explained(own, error))
         }
 

@@ -18,6 +18,8 @@ use crate::{scratch_dir, yakt};
 mod authorities;
 mod files;
 mod kafka;
+mod listener;
+mod properties;
 mod revocation;
 mod routes;
 
