@@ -185,3 +185,34 @@ fn a_shadow_checks_the_certificate_of_its_controller() {
     let foreign = "ssl.keystore.location=pki/p256.pem\nssl.truststore.location=pki/ca.pem";
     follow(&cluster, "SSL", &[ANY_HOST, foreign], Some("not signed by a trusted authority"));
 }
+
+#[test]
+fn the_protocol_does_not_depend_on_the_tls_of_the_node() {
+    let plain = super::single(&["--kafka-security-protocol=plaintext"]);
+    assert_eq!(ask(&plain, &Transport::default(), &[]), Some(code::NONE));
+
+    // Without a protocol, a shadow calls with the certificate of its node.
+    let cluster = super::single(&["--kafka-security-protocol=SASL_SSL"]);
+    let mut shadow = super::planned(1);
+    let both = [&cluster, &shadow].map(|it| fs::read(file(it, "ca.pem")).unwrap()).concat();
+    fs::write(file(&shadow, "ca.pem"), both).unwrap();
+    let flags = format!("--kafka={} --kafka-shadow={}", listener(&shadow), listener(&cluster));
+    super::start(&mut shadow, 1, &super::words(&flags));
+    wait_for("the shadow is refused after its handshake", || {
+        cluster.node(1).log().contains("this port needs SASL").then_some(())
+    });
+}
+
+#[test]
+fn a_jaas_file_gives_the_passwords_that_the_properties_lack() {
+    let mut cluster = planned("SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN");
+    let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
+    let jaas = format!("KafkaServer {{\n {module}\n user_ann=\"hidden\";\n}};\n");
+    fs::write(file(&cluster, "jaas"), jaas).unwrap();
+    let toml = "kafka-jaas-file = 'jaas'\nkafka-security-protocol = 'SASL_PLAINTEXT'";
+    fs::write(file(&cluster, "node.toml"), toml).unwrap();
+    start(&mut cluster, &["--config=node.toml"]);
+    cluster.wait_until_ready(1);
+    assert!(ask(&cluster, &Transport::default(), &["PLAIN", "\0ann\0hidden"]).is_some());
+    assert_eq!(ask(&cluster, &Transport::default(), &["PLAIN", "\0ann\0other"]), None);
+}
