@@ -27,3 +27,8 @@ pub(super) fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
     let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
     File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
 }
+
+/// Whether an interrupted [`save`] has left `file`.
+pub(super) fn is_partial(file: &Path) -> bool {
+    file.extension().is_some_and(|it| it.as_encoded_bytes().starts_with(b"partial-"))
+}

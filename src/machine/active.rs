@@ -135,6 +135,24 @@ impl<M: Machine> Replicated<M> {
         state
     }
 
+    /// A state at the newest version, as if the entry 1 of term 1 had produced `machine` at `stamp`.
+    /// It has the tokens of `former`, and continues its cluster time.
+    #[cfg(feature = "kafka")]
+    pub(crate) fn around(
+        machine: M,
+        stamp: Timestamp,
+        permanent_id: Uuid,
+        former: Option<&Self>,
+    ) -> Self {
+        let last_stamp = former.map_or(stamp, |it| it.last_stamp.max(stamp)).next();
+        let active = Some(Active { permanent_id, ..Active::at(Versions::of::<M>().newest) });
+        let tokens = former.map(|it| it.tokens.clone()).unwrap_or_default();
+        let mut state = Self { last_stamp, machine, tokens, active, ..Self::default() };
+        state.note_entry(1, 1);
+        state.history.note(Timestamp::ZERO, last_stamp);
+        state
+    }
+
     pub(crate) fn active(&self) -> Active {
         let newest = Versions::of::<M>().newest;
         self.active.unwrap_or(if M::VERSION == 1 { Active::FIRST } else { Active::at(newest) })

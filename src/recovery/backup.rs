@@ -41,6 +41,22 @@ impl Backup {
         Ok(Self { summary, last: header.last, state })
     }
 
+    /// The backup of a state from [`Replicated::around`], which continues the cluster `former`.
+    #[cfg(feature = "kafka")]
+    pub(crate) fn of<M: Machine>(state: &Replicated<M>, former: Option<&Summary>) -> Self {
+        let (active, last) = (state.active(), EntryId::new_term_index(1, 1));
+        let summary = Summary {
+            cluster_id: former.map_or(active.permanent_id, |it| it.cluster_id),
+            permanent_id: active.permanent_id,
+            version: active.version,
+            last: TermIndex::of(last),
+            committed: last.index,
+            time: state.last_stamp(),
+            members: former.map(|it| it.members.clone()).unwrap_or_default(),
+        };
+        Self { summary, last, state: state.encode().into() }
+    }
+
     /// The origin of the backup.
     pub const fn summary(&self) -> &Summary {
         &self.summary

@@ -30,6 +30,7 @@
 //! | `watches` | watchers of a cut-off node, and places from another history |
 //! | `replicas` | placement, moves, elections, repeated registrations and shutdowns |
 //! | `kafka` | Kafka mode, and bad frames on its listener |
+//! | `kafka_folders` | imports and exports of Kafka's folders |
 //! | `security` | certificates, tokens, and every route and Kafka request with every role |
 //! | `settings` | flags, variables and files; one command line for all nodes; JSON logs |
 //! | `tools` | the commands of operators, on the cluster of `yakt up --demo` |
@@ -63,6 +64,7 @@ mod identity;
 mod input;
 mod kafka;
 mod kafka_client;
+mod kafka_folders;
 mod kafka_log;
 mod kafka_settings;
 mod kafka_views;

@@ -69,7 +69,7 @@ pub(super) struct Flags {
     kafka_security_protocol: Option<SecurityProtocol>,
 }
 
-fn cluster_id(text: &str) -> Result<String, String> {
+pub(super) fn cluster_id(text: &str) -> Result<String, String> {
     let id = text.trim();
     if id.is_empty() || id.len() > CLUSTER_ID_BYTES_MAX || id.contains(char::is_control) {
         return Err(format!(
@@ -92,7 +92,7 @@ fn controller(text: &str) -> Result<Addr, String> {
     addr.split_once("://").map_or(addr, |(_, addr)| addr).parse()
 }
 
-fn timeout(text: &str) -> Result<SessionTimeout, String> {
+pub(super) fn timeout(text: &str) -> Result<SessionTimeout, String> {
     let millis: u32 =
         text.parse().map_err(|_| "expected a number of milliseconds, such as 9000")?;
     SessionTimeout::try_from(millis).map_err(|error| error.to_string())

@@ -4,13 +4,23 @@ use std::path::Path;
 
 use clap::Subcommand;
 use yakt::api::KafkaStatus;
+use yakt::kraft::kafka::folder::escape_property;
 use yakt::metadata::{BrokerId, KafkaController, Timestamp};
 
-use super::{Args, Failure, migration, print, table, users};
+use super::{Args, Common, Failure, folders, migration, print, table, users};
 use crate::cli::recovery::date;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
+    #[command(flatten)]
+    Online(Online),
+    Export(folders::export::Args),
+    Import(folders::import::Args),
+}
+
+/// The commands that always need a running cluster.
+#[derive(Subcommand)]
+pub(crate) enum Online {
     /// Show the cluster id, the controllers and the state of a migration, or the obstacles to Kafka mode
     Status,
     /// Turn Kafka mode on for good, in a cluster that has had brokers or topics
@@ -31,12 +41,20 @@ pub(crate) enum Command {
 }
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
+    match command {
+        Command::Online(command) => run_online(common, command).await,
+        Command::Export(args) => folders::export::run(&common, args).await,
+        Command::Import(args) => folders::import::run(&common, args).await,
+    }
+}
+
+async fn run_online(common: Common, command: Online) -> Result<(), Failure> {
     let client = common.client().await?;
     let mut status = client.kafka_status().await?;
     match command {
-        Command::Users(command) => users::run(&common, &client, command).await,
-        Command::Migration(command) => migration::run(&common, command).await,
-        Command::Tokens => {
+        Online::Users(command) => users::run(&common, &client, command).await,
+        Online::Migration(command) => migration::run(&common, command).await,
+        Online::Tokens => {
             let time = |ms: i64| {
                 date(Timestamp::from_micros(ms.max(0).unsigned_abs().saturating_mul(1_000)))
             };
@@ -51,9 +69,9 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 ]
             })
         }
-        Command::Status => common.print_answer(&status, described(&status)),
-        Command::Enable if !status.obstacles.is_empty() => Err(described(&status).into()),
-        Command::Enable => {
+        Online::Status => common.print_answer(&status, described(&status)),
+        Online::Enable if !status.obstacles.is_empty() => Err(described(&status).into()),
+        Online::Enable => {
             client.enable_kafka().await?;
             status = client.kafka_status().await?;
             common.print_change(
@@ -61,10 +79,10 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 "Kafka mode is on; `yakt kafka config` prints a broker's settings",
             )
         }
-        Command::Config { .. } if common.json => {
+        Online::Config { .. } if common.json => {
             print::result(serde_json::to_string_pretty(&status)?)
         }
-        Command::Config { broker_id } => {
+        Online::Config { broker_id } => {
             let tls = common
                 .remote
                 .open()?
@@ -144,13 +162,7 @@ fn tls_properties(status: &KafkaStatus, broker_id: u32, ca: &Path) -> Result<Str
     let listener = status.controllers.first().map_or("", |it| it.listener_name.as_str());
     let ca = std::path::absolute(ca)?;
     let own = ca.with_file_name(format!("broker-{broker_id}.pem"));
-    // Java reads this file as Latin-1, with backslashes as escapes.
-    let escape = |unit: u16| match u8::try_from(unit) {
-        Ok(byte) if byte.is_ascii_graphic() && byte != b'\\' => char::from(byte).to_string(),
-        _ => format!("\\u{unit:04x}"),
-    };
-    let [ca, own] =
-        [ca, own].map(|path| path.to_string_lossy().encode_utf16().map(escape).collect::<String>());
+    let [ca, own] = [ca, own].map(|path| escape_property(&path.to_string_lossy()));
     Ok(format!(
         "\n# `yakt cert broker {broker_id}` creates the key store.\n\
          listener.security.protocol.map={listener}:SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL\n\

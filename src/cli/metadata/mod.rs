@@ -15,6 +15,7 @@ pub(super) mod brokers;
 pub(super) mod configs;
 mod elect;
 pub(super) mod features;
+mod folders;
 pub(super) mod kafka;
 pub(super) mod migration;
 pub(super) mod moves;

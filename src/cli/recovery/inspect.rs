@@ -1,18 +1,20 @@
-//! `yakt inspect`: verifies and describes a backup, or the directory of a stopped node.
+//! `yakt inspect`: verifies and describes a backup, a stopped node, or a log directory of Kafka.
 
 use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
+use yakt::kraft::kafka::KafkaOptions;
+use yakt::kraft::kafka::folder::{Controller, Rescue};
 use yakt::machine::Replicated;
 use yakt::metadata::{Audience, SnapshotKind, State};
 use yakt::raft::{Incompatible, NodeId};
 use yakt::recovery::Summary;
 
-use super::{about, describe, named, read_backup, read_survivor};
+use super::{about, date, describe, folder, named, read_backup, read_survivor};
 use crate::cli::{Failure, print};
 
-/// Verify and describe a backup, or the directory of a stopped node.
+/// Verify and describe a backup, a stopped node, or a log directory of Kafka.
 ///
 /// Every checksum is verified, and nothing is changed. For a directory, the state includes the last
 /// entries of its log, even if they are not known to be committed.
@@ -44,6 +46,9 @@ struct Directory {
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    if folder::is_kafkas(&args.path)? {
+        return inspect_folder(&args);
+    }
     let name = named(&args.path, "standard input");
     let found = if args.path.is_dir() {
         let survivor = read_survivor(&args.path).await?;
@@ -61,17 +66,69 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     };
     if args.records {
         let state = found.state.map_err(|error| about(name, error))?;
-        return match write_records(&state) {
-            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
-                Err(format!("cannot write to standard output: {error}").into())
-            }
-            _ => Ok(()),
-        };
+        return print_records(&state);
     }
     if args.json {
         return print::result(serde_json::to_string_pretty(&found.json())?);
     }
     print::result(format_args!("{}: {}", name.display(), found.text()))
+}
+
+fn inspect_folder(args: &Args) -> Result<(), Failure> {
+    let sources = [folder::read(&args.path, &KafkaOptions::new(""))?];
+    let (source, state) = (&sources[0], &sources[0].state);
+    if args.records {
+        return print_records(state);
+    }
+    let (id, (epoch, end)) =
+        (Some(source.cluster_id()).filter(|id| !id.is_empty()), source.position());
+    let controllers: Vec<_> =
+        Controller::known_in(state).iter().map(|it| it.0.to_string()).collect();
+    let (brokers, topics, partitions) =
+        (state.brokers().count(), state.topic_count(), state.partition_count());
+    let obstacle = Rescue::of(&sources, folder::now()).err().map(|(_, why)| why);
+    if args.json {
+        return print::result(serde_json::to_string_pretty(&json!({
+            "kind": "kafka",
+            "node": source.node,
+            "clusterId": id,
+            "lastEpoch": epoch,
+            "endOffset": end,
+            "time": source.time,
+            "torn": source.torn,
+            "controllers": controllers,
+            "brokers": brokers,
+            "topics": topics,
+            "partitions": partitions,
+            "obstacle": obstacle,
+        }))?);
+    }
+    let mut lines = vec![
+        format!("{}: intact metadata of Kafka", args.path.display()),
+        format!("cluster id    {}", print::line(id.unwrap_or("unknown"))),
+        format!("node.id       {}", source.node.map_or("unknown".to_owned(), |it| it.to_string())),
+        format!("position      last epoch {epoch}, end offset {end}"),
+        format!("last record   {}", date(source.time)),
+        format!("controllers   {}", controllers.join(",")),
+        format!("metadata: {brokers} brokers, {topics} topics, {partitions} partitions"),
+    ];
+    lines.extend(
+        source
+            .torn
+            .iter()
+            .map(|file| format!("The torn last batch of {file} is ignored, as Kafka does.")),
+    );
+    lines.extend(obstacle.map(|why| format!("It cannot be imported: {why}.")));
+    print::result(lines.join("\n"))
+}
+
+fn print_records(state: &State) -> Result<(), Failure> {
+    match write_records(state) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(format!("cannot write to standard output: {error}").into())
+        }
+        _ => Ok(()),
+    }
 }
 
 fn write_records(state: &State) -> io::Result<()> {

@@ -5,12 +5,15 @@ use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
 use yakt::env::TokioEnv;
+use yakt::kraft::kafka::folder::Part;
 use yakt::machine::Timestamp;
+use yakt::metadata::State;
 use yakt::recovery::{Backup, RecoveryError, Summary, Survivor};
 
 use super::{Failure, table};
 
 pub(super) mod backup;
+pub(super) mod folder;
 pub(super) mod inspect;
 pub(super) mod recover;
 pub(super) mod restore;
@@ -19,9 +22,28 @@ mod target;
 /// In place of a file, this name means standard input or standard output.
 const STANDARD_STREAM: &str = "-";
 
-/// The advice for a new cluster that serves Kafka's brokers.
-const KAFKA_ADVICE: &str = "give the nodes their former --kafka flags, and follow \
-    docs/kafka/restore.md before any broker restarts: old configs can delete messages.";
+/// The advice for a cluster that has served Kafka's brokers, and may have lost changes.
+const KAFKA_ADVICE: &str = "This cluster serves Kafka. Prefer `yakt kafka import` with this source \
+    and the brokers' log directories: they have the newest metadata, and the brokers keep running.\n\
+    Otherwise give the nodes their former --kafka flags, and follow docs/kafka/restore.md before \
+    any broker restarts: old configs can delete messages.";
+
+/// The advice for a restore or a recovery of `state`, if it is in Kafka mode.
+fn kafka_advice(state: &State) -> Option<&'static str> {
+    Some(match Part::after_restore(state)? {
+        Part::Leader => KAFKA_ADVICE,
+        Part::Shadow => {
+            "This cluster is a shadow of Kafka's controllers, and continues as one: give the nodes \
+             their former --kafka flags.\nIf those controllers are lost, use `yakt kafka import` \
+             with this source and the brokers' log directories instead."
+        }
+        Part::Frozen => {
+            "This cluster was frozen for an export, and stays so: give the nodes their former \
+             --kafka flags.\nIf no controller has run on the export, `yakt kafka import` with this \
+             source and the brokers' log directories continues without it."
+        }
+    })
+}
 
 /// The name of `file` in messages. It is `stream` for [`STANDARD_STREAM`].
 fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
@@ -29,11 +51,11 @@ fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
 }
 
 /// An error about the file or directory `path`.
-fn about(path: &Path, error: impl Display) -> Failure {
+pub(super) fn about(path: &Path, error: impl Display) -> Failure {
     format!("{}: {error}", path.display()).into()
 }
 
-fn read_backup(file: &Path) -> Result<Backup, Failure> {
+pub(super) fn read_backup(file: &Path) -> Result<Backup, Failure> {
     let name = named(file, "standard input");
     let bytes =
         if file.as_os_str() == STANDARD_STREAM { read_input() } else { std::fs::read(file) };
@@ -51,9 +73,12 @@ fn read_input() -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
+pub(super) async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
     if !std::fs::metadata(dir).map_err(|error| about(dir, error))?.is_dir() {
         return Err(about(dir, "this is not a directory"));
+    }
+    if folder::is_kafkas(dir)? {
+        return Err(about(dir, "this directory is Kafka's; `yakt kafka import` continues from it"));
     }
     Survivor::read(&TokioEnv, dir).await.map_err(|error| match error {
         RecoveryError::Empty(_) if dir.join("node-1").is_dir() => format!(
@@ -66,7 +91,7 @@ async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
 }
 
 /// Adds `dir` to the errors that lack it.
-fn explain(dir: &Path, error: RecoveryError) -> Failure {
+pub(super) fn explain(dir: &Path, error: RecoveryError) -> Failure {
     match error {
         RecoveryError::Open(_) | RecoveryError::Incompatible(_) => about(dir, error),
         _ => error.into(),

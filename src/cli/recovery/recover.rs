@@ -7,10 +7,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use yakt::client::ClientError;
 use yakt::env::TokioEnv;
+use yakt::metadata::State;
 use yakt::node::ClusterStatus;
 use yakt::recovery::{SummaryMember, Survivor};
 
-use super::{KAFKA_ADVICE, date, describe, explain, read_survivor};
+use super::{date, describe, explain, kafka_advice, read_survivor};
 use crate::cli::remote::{self, Remote};
 use crate::cli::{Failure, print, table};
 
@@ -70,6 +71,10 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let unseen: Vec<_> =
         survivor.summary().members.iter().filter(|member| !seen.contains(&member.id)).collect();
     print::result(losses(&survivor, &unseen))?;
+    // The directory may belong to another machine.
+    if let Some(advice) = survivor.state::<State>().ok().and_then(|it| kafka_advice(&it)) {
+        print::result(advice)?;
+    }
     let asked = if args.force { &[] } else { &unseen[..] };
     let running = running(&args.remote.open()?, &survivor, asked).await?;
     if !running.is_empty() {
@@ -86,8 +91,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     survivor.recover(&TokioEnv).await.map_err(|error| explain(dir, error))?;
     print::result(format_args!(
         "Node {node} is now the only voter of a new cluster. Start it as before.\n\
-         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`. Do not recover them.\n\
-         If it serves Kafka, {KAFKA_ADVICE}"
+         Then start the other nodes with empty directories and `-e {node}/HOST:PORT`. Do not recover them."
     ))
 }
 

@@ -6,7 +6,7 @@ use yakt::env::TokioEnv;
 use yakt::metadata::State;
 use yakt::raft::NodeId;
 
-use super::{KAFKA_ADVICE, about, date, explain, read_backup};
+use super::{about, date, explain, kafka_advice, read_backup};
 use crate::cli::{Failure, print};
 
 /// Write the first node of a new cluster from a backup.
@@ -28,8 +28,8 @@ pub(crate) struct Args {
 
 pub(crate) async fn run(Args { file, id, data }: Args) -> Result<(), Failure> {
     if file.is_dir() {
-        let hint =
-            "this is a directory, not a backup; `yakt recover` continues from a node's directory";
+        let hint = "this is a directory, not a backup; `yakt recover` continues from a node's \
+            directory, and `yakt kafka import` from one of Kafka";
         return Err(about(&file, hint));
     }
     let backup = read_backup(&file)?;
@@ -47,10 +47,7 @@ pub(crate) async fn run(Args { file, id, data }: Args) -> Result<(), Failure> {
              Then start the other nodes with empty directories and `-e {id}/HOST:PORT`. Do not restore them.",
                 print::word(&data.to_string())
             ))?;
-            match state.kafka() {
-                Some(_) => print::result(format_args!("Kafka mode is on, so {KAFKA_ADVICE}")),
-                None => Ok(()),
-            }
+            kafka_advice(&state).map_or(Ok(()), print::result)
         }
         Err(reason) => print::result(format_args!(
             "Start it with the program of its service. `yakt node` cannot run it: {reason}."

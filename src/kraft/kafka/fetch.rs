@@ -177,11 +177,7 @@ impl<E: Env> Front<E> {
         };
         let Some(from) = from.filter(|from| !is_ahead(from)) else {
             // A snapshot would make this broker delete the topics that only its own history has.
-            let text = format_args!(
-                "broker {broker} has metadata from before a restore or a recovery, or from another \
-                 cluster; keep its folder __cluster_metadata-0, and follow docs/kafka/restore.md"
-            );
-            self.warn(Trouble::Fetch, text);
+            self.warn(Trouble::Fetch, format_args!("broker {broker} {}", lost_history(state)));
             return (leaderless(code::OFFSET_OUT_OF_RANGE, asked), Next::Wait);
         };
         let answer = FetchedPartition { leader: now.current(), ..FetchedPartition::default() };
@@ -280,6 +276,17 @@ impl<E: Env> Front<E> {
             );
             self.warn(Trouble::Stray, text);
         }
+    }
+}
+
+/// The trouble of a broker whose log has records that `state` lacks, and its remedy.
+fn lost_history(state: &State) -> &'static str {
+    if state.kafka().is_some_and(|kafka| kafka.succession.rescued.is_some()) {
+        "has newer metadata than the rescue had; stop the nodes, and repeat `yakt kafka import` \
+         with its folder, as docs/kafka/migration.md describes"
+    } else {
+        "has metadata from before a restore or a recovery, or from another cluster; keep its \
+         folder __cluster_metadata-0, and follow docs/kafka/restore.md"
     }
 }
 

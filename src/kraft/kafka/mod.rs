@@ -83,6 +83,8 @@ mod voters;
 pub use self::authorizer::Authorizer;
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
+#[doc(hidden)]
+pub use self::migration::folder;
 pub use self::properties::parse_properties;
 pub use self::release::KafkaRelease;
 pub use self::security::{

@@ -18,8 +18,8 @@ pub(super) struct Fold {
 
 impl Fold {
     /// All objects get the stamp `now`, which must not be zero.
-    pub(super) fn new(cluster_id: &str, now: Timestamp) -> Self {
-        let parser = Parser::new(&KafkaOptions::new(""));
+    pub(super) fn new(cluster_id: &str, options: &KafkaOptions, now: Timestamp) -> Self {
+        let parser = Parser::new(options);
         let pending = Pending::new(parser.clone(), Position::default());
         Self { state: State::shadow_of(cluster_id, now), now, parser, pending }
     }
@@ -32,11 +32,7 @@ impl Fold {
         self.state.clear_for_snapshot(self.now, end);
         self.pending = Pending::new(self.parser.clone(), end);
         let mut reader = SnapshotReader::new(self.parser.clone());
-        // At offset 0, a snapshot is only the proposal of Kafka's format command.
-        reader.feed(
-            bytes,
-            |it| if end.end == 0 { Ok(()) } else { self.state.inherit(self.now, it) },
-        )?;
+        reader.feed(bytes, |it| self.state.inherit(self.now, it))?;
         reader.finish()
     }
 
@@ -44,10 +40,6 @@ impl Fold {
         self.pending.push(batch)?;
         self.state.forget_log();
         self.pending.take(u64::MAX).into_iter().try_for_each(|it| self.state.inherit(self.now, it))
-    }
-
-    pub(super) fn position(&self) -> Position {
-        self.pending.end()
     }
 
     /// The state, without the effect of an open transaction.

@@ -2,6 +2,7 @@
 //!
 //! `docs/decisions/0014-one-log-two-quorums.md` has the phases and their argument.
 
+pub mod folder;
 pub(super) mod link;
 
 mod announce;

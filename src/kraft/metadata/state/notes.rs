@@ -33,6 +33,11 @@ impl State {
         &self.notes.fallbacks
     }
 
+    /// For a rescue: brokers have no copy of the fallbacks.
+    pub(crate) fn adopt_fallbacks(&mut self, former: &Self) {
+        self.notes.fallbacks = Arc::clone(&former.notes.fallbacks);
+    }
+
     pub(crate) fn noted_silences(&self) -> impl Iterator<Item = (Incarnation, Duration)> {
         self.notes.silences.iter().map(|(&broker_id, &(broker_epoch, millis))| {
             (Incarnation { broker_id, broker_epoch }, Duration::from_millis(millis.into()))

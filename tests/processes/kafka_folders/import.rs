@@ -1,0 +1,176 @@
+//! The choice of a source, and the cluster that continues it.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use serde_json::json;
+use yakt::kraft::kafka::protocol::brokers::BrokerHeartbeatRequest;
+
+use super::{EPOCH, INNER, Site, contents, files, topic};
+use crate::client::Request;
+use crate::cluster::wait_for;
+use crate::kafka_client::{call, listener};
+
+#[test]
+fn the_highest_position_continues_with_skipped_ids_and_running_brokers() {
+    let mut site = Site::new();
+    site.folder("all/stale").write("quorum-state", r#"{"leaderEpoch":9000000}"#);
+    site.folder("all/deposed").append(EPOCH, &[topic("a"), topic("b")].concat());
+    site.folder("all/newest").snapshot(8, EPOCH + 1, &[contents(), topic("late").into()].concat());
+    let (before, all) =
+        (files(&site.path("all")), format!("all/stale all/newest/{INNER} all/deposed"));
+    site.says(
+        "kafka import all/stale all/deposed --dry-run",
+        "all/deposed, because it has the highest offset",
+    );
+    site.says(
+        &format!("kafka import {all} --dry-run"),
+        "-0, because its last record has the highest epoch",
+    );
+    site.says(
+        &format!("kafka import {all} --dry-run"),
+        "all/deposed has 2 topics that the newest lacks",
+    );
+    site.rescue(&all);
+    assert!(files(&site.path("all")) == before, "a source was changed");
+
+    assert_eq!(site.get("/describe_kafka")["clusterId"], "Zoë's cluster");
+    let partition = &site.get("/describe_topic/late")["records"]["PartitionRecord"][0]["fields"];
+    assert!(
+        ["leaderEpoch", "partitionEpoch"].iter().all(|it| partition[it].as_u64() > Some(1_000_000))
+    );
+    let ids = Request::post("/allocate_producer_ids", &json!({ "brokerId": 1, "brokerEpoch": 1 }));
+    assert!(
+        ids.ask(site.0.node(1).http).json()["fields"]["firstProducerId"].as_u64() > Some(1 << 50)
+    );
+    let beat = BrokerHeartbeatRequest {
+        broker_id: 1,
+        broker_epoch: 1,
+        last_offset: 7,
+        ..Default::default()
+    };
+    let answer = call(listener(site.0.node(1)), &beat);
+    assert!(answer.error == 0 && !answer.is_fenced, "{answer:?}");
+
+    // Only a broker that has missed records may have missed the end of a move.
+    for (epoch, end, must_restart) in [(EPOCH + 1, 8, false), (EPOCH, 6, true), (EPOCH, 10, true)] {
+        let snapshot = site.fetch(epoch, end).snapshot;
+        assert!(snapshot.epoch > 9_000_000 && snapshot.end_offset > 1 << 50, "{snapshot:?}");
+        assert_eq!(
+            site.get("/describe_health").to_string().contains("restart broker 1"),
+            must_restart
+        );
+    }
+    site.start(2);
+    Request::get("/get_topic_by_name/late").ask(site.0.node(2).http).expect(200);
+}
+
+#[test]
+fn a_broker_beyond_the_source_learns_no_epoch_and_a_second_import_takes_it() {
+    let mut site = Site::new();
+    site.folder("stale");
+    site.folder("current").append(EPOCH, &topic("late"));
+    site.rescue("stale");
+    for (epoch, end) in [(EPOCH, 8), (EPOCH + 1, 5)] {
+        let answer = site.fetch(epoch, end);
+        assert_eq!(
+            (answer.leader.id, answer.leader.epoch, answer.snapshot.end_offset),
+            (-1, epoch, -1)
+        );
+    }
+    wait_for("the remedy", || site.0.node(1).log().contains("yakt kafka import").then_some(()));
+    site.refuses("kafka import node-1", "in use");
+    site.0.kill(1);
+    site.refuses("kafka import node-1 current", "may lack changes");
+    fs::remove_dir_all(site.path("node-1")).expect("a directory");
+    site.rescue("stale current");
+    assert!(site.fetch(EPOCH, 8).snapshot.end_offset > 0);
+}
+
+#[test]
+fn beside_a_newer_folder_a_backup_adds_only_tokens_and_the_permanent_id() {
+    let mut site = Site::new();
+    site.start(1);
+    site.run("tokens create reader --role read");
+    site.run("configs set brokers log.retention.ms=12345");
+    site.run("backup monday");
+    let (old, id, last) = (
+        site.get("/cluster"),
+        site.get("/describe_kafka")["clusterId"].clone(),
+        site.fetch(0, 0).snapshot,
+    );
+    site.0.kill(1);
+    site.says("recover node-1 --dry-run", "yakt kafka import");
+    site.says("restore monday --data restored", "yakt kafka import");
+    fs::remove_dir_all(site.path("node-1")).expect("a directory");
+
+    let broker = site.folder("broker");
+    broker.write(
+        super::META,
+        format!("version=1\nnode.id=1\ncluster.id={}", id.as_str().expect("an id")),
+    );
+    broker.snapshot(last.end_offset + 10, last.epoch, &contents());
+    site.rescue("monday broker");
+    site.says("tokens list", "reader");
+    site.says("topics list", "orders");
+    assert!(!site.run("configs describe brokers").contains("12345"));
+    let new = site.get("/cluster");
+    assert!(new["permanentId"] == old["permanentId"] && new["clusterId"] != old["clusterId"]);
+}
+
+#[test]
+fn a_restored_state_is_no_source_until_its_brokers_have_returned() {
+    let mut site = Site::new();
+    site.folder("kafka");
+    site.run("kafka import kafka --data node-1");
+    site.run("recover node-1 --yes");
+    site.refuses("kafka import node-1", "broker 1 may have newer metadata");
+    site.start(1);
+    site.refuses(
+        "kafka export out --controllers 9@h.invalid:1",
+        "broker 1 may have newer metadata",
+    );
+}
+
+#[test]
+fn the_backup_of_a_shadow_restores_as_a_shadow() {
+    let mut site = Site::new();
+    let mut command = site.0.command(1);
+    // The port of node 2 is reserved, and closed.
+    let [own, other] = [1, 2].map(|id| listener(site.0.node(id)).to_string());
+    command.args(["--kafka", &own, "--kafka-shadow", &other]);
+    site.0.run(1, command);
+    site.0.wait_until_ready(1);
+    wait_for("a shadow", || {
+        (site.get("/describe_kafka")["migration"]["phase"] == "shadow").then_some(())
+    });
+    site.run("backup monday");
+    site.says("restore monday", "is a shadow");
+    site.refuses("kafka import monday --data new", "never received metadata");
+    site.refuses("kafka export out --controllers 9@h.invalid:1", "shadow");
+    assert!(!site.path("out").exists());
+}
+
+#[test]
+fn the_folders_of_real_controllers_are_read_without_showing_a_secret() {
+    for release in ["3.9.2", "4.3.1"] {
+        let site = Site::new();
+        let written = format!(
+            "{}/tests/processes/kafka_folders/written/{release}",
+            env!("CARGO_MANIFEST_DIR")
+        );
+        symlink(written, site.path("kafka")).expect("a link");
+        let lines = [
+            "inspect kafka",
+            "inspect kafka --json",
+            "inspect kafka --records",
+            "kafka import kafka --data node",
+            "kafka export out --controllers 100@h:1 --from node",
+            "inspect out/100 --records",
+        ];
+        let said = lines.map(|line| site.run(line)).concat();
+        assert!(said.contains("orders") && !said.contains("-secret"), "{said}");
+        assert_eq!(said.contains("has ACLs"), release == "4.3.1");
+        assert!(format!("{:?}", site.checkpoint("out/100")).contains("key-secret"));
+    }
+}
