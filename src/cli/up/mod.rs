@@ -196,8 +196,8 @@ async fn kafka_line(nodes: &[Process]) -> Option<String> {
     let first = running.first()?;
     let announced = async {
         loop {
-            let status = first.get("/describe_kafka").await;
-            let status = status.and_then(|it| serde_json::from_slice::<KafkaStatus>(&it).ok());
+            let status = first.ask("/describe_kafka").await;
+            let status = status.and_then(|(_, it)| serde_json::from_slice::<KafkaStatus>(&it).ok());
             if status.is_some_and(|status| status.controllers.len() >= running.len()) {
                 return;
             }

@@ -113,7 +113,7 @@ impl Process {
 
     /// Whether the child is ready.
     pub(super) async fn is_ready(&self) -> bool {
-        self.get("/readyz").await.is_some()
+        self.ask("/readyz").await.is_some_and(|(instance, _)| instance == Some(self.instance))
     }
 
     /// The cluster status as reported by the child. After the child has exited, accepts an answer
@@ -121,23 +121,18 @@ impl Process {
     pub(super) async fn status(&self) -> Option<ClusterStatus> {
         let (instance, answer) = self.ask("/cluster").await?;
         // Another cluster may answer while the child starts.
-        let is_expected = instance == self.instance || self.child.is_none();
+        let is_expected = instance? == self.instance || self.child.is_none();
         serde_json::from_slice(&answer).ok().filter(|_| is_expected)
     }
 
-    /// The successful answer of the child to a GET request. `None` if another process answers.
-    pub(super) async fn get(&self, path: &str) -> Option<Bytes> {
-        let (instance, answer) = self.ask(path).await?;
-        (instance == self.instance).then_some(answer)
-    }
-
     /// Sends a GET request to the node's address. On success, returns the instance id of the
-    /// responding process and the body.
-    async fn ask(&self, path: &str) -> Option<(Uuid, Bytes)> {
+    /// responding process, if the route names it, and the body.
+    pub(super) async fn ask(&self, path: &str) -> Option<(Option<Uuid>, Bytes)> {
         let mut connection = self.remote.connection(&self.http).with_limit(ANSWER_LIMIT);
         let request = Request::get(path).body(Bytes::new()).ok()?;
         let answer = connection.send(request).await.ok().filter(|a| a.status().is_success())?;
-        let instance = answer.headers().get(INSTANCE_HEADER)?.to_str().ok()?.parse().ok()?;
+        let instance =
+            answer.headers().get(INSTANCE_HEADER).and_then(|it| it.to_str().ok()?.parse().ok());
         Some((instance, answer.into_body()))
     }
 
