@@ -18,6 +18,9 @@ use crate::raft::Term;
 /// Pause between two looks at the term and the turn, and at the voters of a claim.
 const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
+/// The work outlasts this much time without a majority. It may be in the middle of a large snapshot.
+const LAPSE_LIMIT: Duration = Duration::from_secs(1);
+
 /// Pause after a failure, and between two surveys.
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -60,7 +63,13 @@ impl<E: Env> Front<E> {
                 }
             };
             let ended = async {
-                while self.duty() == Some(duty) {
+                let mut seen = rt::now::<E>();
+                loop {
+                    match self.duty() {
+                        Some(now) if now == duty => seen = rt::now::<E>(),
+                        None if rt::now::<E>() - seen < LAPSE_LIMIT => {}
+                        _ => return,
+                    }
                     rt::sleep::<E>(LOOK_INTERVAL).await;
                 }
             };

@@ -9,11 +9,15 @@ use crate::kraft::metadata::{
     Inherited, KafkaChange, Parcel, Piece, Position, RejectionCode, Switch,
 };
 use crate::machine::COMMAND_BYTES_MAX;
+use crate::node::ProposeError;
 use crate::probe::buggify;
 use crate::raft::Term;
 
 /// Longest wait for a step. One may apply millions of partitions.
 const STEP_LIMIT: Duration = Duration::from_mins(5);
+
+/// Pause before a step is proposed again, until its turn is dropped.
+const REFUSAL_PAUSE: Duration = Duration::from_millis(20);
 
 /// Largest size of a piece. The rest of a command is for its other fields.
 const PIECE_BYTES_MAX: usize = COMMAND_BYTES_MAX - (1 << 10);
@@ -44,7 +48,22 @@ pub(super) struct Turn<'a, E: Env> {
 impl<E: Env> Turn<'_, E> {
     pub(super) async fn take(&self, step: Switch) -> Result<(), Halt> {
         let change = KafkaChange::Switch { turn: self.number, step };
-        match self.front.service.node().propose_extension_in(self.term, &change, STEP_LIMIT).await {
+        let proposed = loop {
+            match self
+                .front
+                .service
+                .node()
+                .propose_extension_in(self.term, &change, STEP_LIMIT)
+                .await
+            {
+                // The step was not taken. A late answer of a follower must not undo a won election.
+                Err(ProposeError::NoLeader | ProposeError::Overloaded) => {
+                    rt::sleep::<E>(REFUSAL_PAUSE).await;
+                }
+                other => break other,
+            }
+        };
+        match proposed {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(it)) if it.code == RejectionCode::HarmsKafka => Err(Halt::Unfit(it.message)),
             Ok(Err(it)) => Err(it.message.into()),
