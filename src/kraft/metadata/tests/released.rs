@@ -46,6 +46,7 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         KafkaChange::NoteSnapshot(Uuid::nil()),
         KafkaChange::NoteSilences(vec![(broker, 1)]),
         json(r#"{"Switch":[0,"Shadow"]}"#),
+        json(r#"{"NoteSettings":[{},{}]}"#),
     ];
     (kafka, vec![])
 }
