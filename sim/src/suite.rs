@@ -301,6 +301,7 @@ mod tests {
             "mixed",
             "kafka",
             "kafka_upgrade",
+            "takeover",
         ];
         names.retain(|name| !own.contains(name));
         assert_eq!(names, crate::tests!(@scenarios names));

@@ -67,12 +67,14 @@ impl Stage {
     }
 
     /// Starts a client that writes an object with a long name at node `id`. Returns whether the
-    /// write was acknowledged.
+    /// write was acknowledged, or refused because the cluster is a shadow.
     pub(super) fn write_long(&self, id: NodeId) -> JoinHandle<bool> {
         let (stage, number) = (self.clone(), self.next_client());
         self.world().start(&format!("burst{number}"), move |env| async move {
             let name = format!("{:-<LONG_NAME_BYTES$}", format!("burst{number}"));
-            write(&mut stage.client(&env), id, &stage.cluster.service().write(&name)).await
+            let answer =
+                stage.client(&env).send(&http(id), &stage.cluster.service().write(&name)).await;
+            answer.is_ok_and(|it| it.status.is_success() || it.body["code"] == "not_in_control")
         })
     }
 

@@ -22,6 +22,9 @@ const REPORT_MILLIS: u64 = 1_500;
 /// The name of the scenario whose nodes begin with the earlier program.
 pub(crate) const UPGRADE: &str = "upgrade";
 
+/// The name of the scenario whose nodes begin as a shadow of Kafka.
+pub(crate) const TAKEOVER: &str = "takeover";
+
 /// Whether the scenario `name` is [`UPGRADE`], or a variant of it.
 pub(crate) fn is_upgrade(name: &str) -> bool {
     name.ends_with(UPGRADE)

@@ -224,7 +224,7 @@ impl System for MetadataService {
         [
             &[ten_minutes, watchers, secured, slow_disks],
             &fleets[..],
-            &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO],
+            &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO, kafka::takeover::SCENARIO],
         ]
         .concat()
     }

@@ -16,7 +16,7 @@ use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
 use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
-use crate::faults::later::FullSchedule;
+use crate::faults::later::{FullSchedule, TAKEOVER};
 use crate::faults::stage::{self, upgrade};
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
@@ -251,7 +251,9 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
             let settings = &schedule.released.settings;
             let run = run.with_options(settings.raft());
             let cluster = run.cluster.knowing_founder_only(settings.founder_only);
-            let run = Run { cluster, ends_quietly: true, ..run };
+            // Those checks would double the cost of a takeover's run, and meet no switch.
+            let ends_quietly = schedule.released.scenario != TAKEOVER;
+            let run = Run { cluster, ends_quietly, ..run };
             play_schedule(run, schedule).await
         }
         (None, Script::Seed(Scenario { source: Source::Scripted(play), .. }, _)) => play(run).await,

@@ -15,16 +15,24 @@ use crate::cluster::service::{Applied, Hosted, Metrics, Pinned, Server, ServerMe
 use crate::world::env::SimEnv;
 use crate::world::net::SimListener;
 
-pub(super) struct WithKafka(Hosted<State>, Option<Release>);
+pub(super) struct WithKafka(Hosted<State>, KafkaOptions);
 
 impl WithKafka {
     pub(super) fn new(env: SimEnv, mut options: NodeOptions, release: Option<Release>) -> Self {
         let addrs = [&options.raft_addr, &options.http_addr, &listener(options.id)];
         let hosts = addrs.map(|addr| addr.split(':').next().unwrap_or_default().to_owned());
         options.tls = Setup::of_run().has_tls.then(|| tls(Some("node"), &hosts));
+        let mut kafka = KafkaOptions::new(listener(options.id));
+        kafka.cluster_id = CLUSTER_ID.parse().ok();
+        kafka.release = release.map(|it| it.name.parse().expect("a known release"));
+        Setup::of_run().configure(&mut kafka);
+        Self::with(env, options, kafka)
+    }
+
+    pub(super) fn with(env: SimEnv, options: NodeOptions, kafka: KafkaOptions) -> Self {
         Self(
             Hosted { node: Node::new(env, options), routes: Arc::new(crate::metadata::router) },
-            release,
+            kafka,
         )
     }
 }
@@ -65,14 +73,9 @@ impl Server for WithKafka {
     fn serve(&self, http: SimListener) -> Pinned<'_, Result<(), RunError>> {
         Box::pin(async move {
             let (node, addr) = (self.0.node.clone(), listener(self.id()));
-            let mut options = KafkaOptions::new(&addr);
-            options.cluster_id = CLUSTER_ID.parse().ok();
-
-            options.release = self.1.map(|it| it.name.parse().expect("a known release"));
-            Setup::of_run().configure(&mut options);
             let brokers = node.env().listen(&addr).await;
             let brokers = brokers.map_err(|source| RunError::Listen { addr, source })?;
-            kafka::run(node, http, brokers, options).await
+            kafka::run(node, http, brokers, self.1.clone()).await
         })
     }
 }

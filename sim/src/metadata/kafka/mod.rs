@@ -18,6 +18,7 @@
 //! | `ledger`, `epochs` | the promises about messages, and about epochs |
 //! | `hosted`, `site`, `link` | a node, the brokers of one run, and a connection |
 //! | `judge`, `image` | the rule of each request, and the metadata as a broker has it |
+//! | `kraft`, `takeover` | a model of Kafka's own controllers, and the scenario with them |
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,6 +56,7 @@ mod follower;
 mod hosted;
 mod image;
 mod judge;
+mod kraft;
 mod ledger;
 mod link;
 mod messages;
@@ -62,6 +64,7 @@ mod plan;
 mod release;
 mod security;
 mod site;
+pub(super) mod takeover;
 mod tools;
 
 /// The duration of a steady load, in milliseconds.

@@ -106,7 +106,7 @@ impl From<Action> for Step {
     }
 }
 
-fn pick<T: Copy>(rng: &mut SeededRng, all: &[T]) -> T {
+pub(super) fn pick<T: Copy>(rng: &mut SeededRng, all: &[T]) -> T {
     all[rng.random_range(0..all.len())]
 }
 

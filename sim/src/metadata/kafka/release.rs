@@ -4,7 +4,7 @@ use yakt::kraft::kafka::protocol::quorum::FeatureLevels;
 
 /// A release, and the highest levels that its brokers support.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Release {
+pub(crate) struct Release {
     pub(super) name: &'static str,
     /// In the order of [`FEATURES`].
     levels: [i16; 7],
@@ -13,7 +13,7 @@ pub(super) struct Release {
 const FEATURES: [&str; 7] =
     ["metadata", "kraft", "group", "transaction", "eligible.leader.replicas", "share", "streams"];
 
-const RELEASES: [Release; 6] = [
+pub(super) const RELEASES: [Release; 6] = [
     Release { name: "3.9", levels: [21, 1, 0, 0, 0, 0, 0] },
     Release { name: "4.0", levels: [25, 1, 1, 2, 1, 0, 0] },
     Release { name: "4.1", levels: [27, 1, 1, 2, 1, 1, 1] },

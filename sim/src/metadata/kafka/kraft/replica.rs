@@ -1,0 +1,328 @@
+//! The roles of a replica, and its votes. Times are Kafka's defaults, in milliseconds.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use yakt::env::rt;
+use yakt::kraft::kafka::protocol::code;
+use yakt::kraft::kafka::protocol::election::{Begin, Candidacy};
+use yakt::kraft::kafka::protocol::quorum::{Endpoint, Leader, QuorumReplica};
+use yakt::kraft::kafka::protocol::records::Voter;
+use yakt::metadata::Uuid;
+
+use super::content::Content;
+use super::log::{Log, Position};
+use super::setup::{Setup, directory, endpoint};
+use crate::world::env::SimEnv;
+
+pub(super) const FETCH_TIMEOUT: i64 = 2_000;
+
+/// An election takes one to two times this long.
+const ELECTION_TIMEOUT: u32 = 1_000;
+
+const INVALID_VOTER_KEY: i16 = 125;
+
+/// The virtual time, in milliseconds.
+pub(crate) fn now() -> i64 {
+    (crate::check::nanos() / 1_000_000).cast_signed()
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    Unattached,
+    Follower,
+    /// It asks for pre-votes.
+    Prospective,
+    Candidate,
+    Leader,
+    Resigned,
+}
+
+/// The knowledge that ends with a role.
+#[derive(Debug, Default)]
+pub(super) struct Tenure {
+    pub(super) since: i64,
+    /// The end of the log at that time.
+    pub(super) start: i64,
+    votes: BTreeMap<i32, bool>,
+    pub(super) has_fetched: bool,
+    pub(super) download: Option<(Position, Vec<u8>)>,
+    pub(super) readers: BTreeMap<i32, QuorumReplica>,
+    /// The time of each broker's last heartbeat.
+    pub(super) heartbeats: BTreeMap<i32, i64>,
+}
+
+/// A controller or a broker. `log`, `epoch`, `leader` and `voted` survive its process.
+#[derive(Debug)]
+pub(crate) struct Replica {
+    pub(crate) id: i32,
+    pub(super) setup: Setup,
+    first_voters: Arc<[Voter]>,
+    pub(crate) log: Log,
+    pub(crate) epoch: i32,
+    pub(crate) leader: Option<i32>,
+    pub(crate) voted: Option<i32>,
+    pub(crate) leader_endpoint: Option<Endpoint>,
+    pub(crate) role: Role,
+    /// The number of roles so far. An answer counts only in the role that has asked.
+    pub(crate) turn: u64,
+    pub(super) tenure: Tenure,
+    /// The time at which [`tick`](Self::tick) is due.
+    pub(crate) deadline: i64,
+    pub(crate) high_watermark: Option<i64>,
+}
+
+impl Replica {
+    pub(crate) fn new(id: i32, setup: Setup) -> Self {
+        Self {
+            id,
+            first_voters: setup.voters().into(),
+            setup,
+            log: Log::default(),
+            epoch: 0,
+            leader: None,
+            voted: None,
+            leader_endpoint: None,
+            role: Role::Unattached,
+            turn: 0,
+            tenure: Tenure::default(),
+            deadline: 0,
+            high_watermark: None,
+        }
+    }
+
+    /// Begins a process. It knows a leader's address only from the voters in its log.
+    pub(crate) fn start(&mut self) {
+        self.high_watermark = None;
+        self.leader_endpoint = self.leader.and_then(|id| self.endpoint_of(id));
+        self.enter(match () {
+            () if self.leader == Some(self.id) => Role::Resigned,
+            () if self.leader_endpoint.is_some() => Role::Follower,
+            () if self.leader.is_none() && self.voted == Some(self.id) => Role::Candidate,
+            () => Role::Unattached,
+        });
+        if self.is_voter() && self.voters().len() == 1 {
+            self.stand();
+        }
+    }
+
+    /// The voters of the latest record, committed or not.
+    pub(crate) fn voters(&self) -> &Arc<[Voter]> {
+        self.log.last().content.voters.as_ref().unwrap_or(&self.first_voters)
+    }
+
+    pub(super) fn has_voter(&self, id: i32, directory: Uuid) -> bool {
+        self.voters()
+            .iter()
+            .any(|it| it.id == id && (it.directory.is_nil() || it.directory == directory))
+    }
+
+    pub(crate) fn is_voter(&self) -> bool {
+        self.has_voter(self.id, directory(self.id))
+    }
+
+    pub(crate) fn endpoint_of(&self, voter: i32) -> Option<Endpoint> {
+        self.voters().iter().find(|it| it.id == voter)?.endpoints.first().cloned()
+    }
+
+    pub(crate) fn current(&self) -> Leader {
+        Leader { id: self.leader.unwrap_or(-1), epoch: self.epoch }
+    }
+
+    pub(crate) fn committed(&self) -> &Content {
+        self.log.content_at(self.high_watermark.unwrap_or(0))
+    }
+
+    fn enter_epoch(&mut self, epoch: i32) {
+        (self.epoch, self.leader, self.voted, self.leader_endpoint) = (epoch, None, None, None);
+    }
+
+    pub(super) fn enter(&mut self, role: Role) {
+        (self.role, self.turn) = (role, self.turn + 1);
+        self.tenure = Tenure { since: now(), start: self.log.position().end, ..Tenure::default() };
+        self.deadline = now()
+            + match role {
+                Role::Follower => FETCH_TIMEOUT,
+                Role::Leader => 0,
+                _ => {
+                    i64::from(ELECTION_TIMEOUT)
+                        + (rt::random::<SimEnv>() % u64::from(ELECTION_TIMEOUT)).cast_signed()
+                }
+            };
+        if matches!(role, Role::Prospective | Role::Candidate) {
+            self.count_vote(self.id, true);
+        }
+    }
+
+    /// Enters a later epoch without a leader. A running election timer goes on.
+    fn detach(&mut self, epoch: i32) {
+        let running =
+            (!matches!(self.role, Role::Follower | Role::Leader)).then_some(self.deadline);
+        self.enter_epoch(epoch);
+        self.enter(Role::Unattached);
+        self.deadline = running.unwrap_or(self.deadline);
+    }
+
+    fn stand(&mut self) {
+        if self.setup.has_pre_vote() && self.role != Role::Prospective {
+            return self.enter(Role::Prospective);
+        }
+        self.enter_epoch(self.epoch + 1);
+        self.voted = Some(self.id);
+        self.enter(Role::Candidate);
+    }
+
+    fn lose_pre_vote(&mut self) {
+        self.enter(if self.leader_endpoint.is_some() { Role::Follower } else { Role::Unattached });
+    }
+
+    /// Acts on an expired timer.
+    pub(crate) fn tick(&mut self) {
+        match self.role {
+            _ if now() < self.deadline || !self.is_voter() => {}
+            Role::Leader => self.lead(),
+            Role::Prospective => self.lose_pre_vote(),
+            Role::Resigned if self.setup.has_pre_vote() => self.detach(self.epoch + 1),
+            _ => self.stand(),
+        }
+    }
+
+    pub(crate) fn count_vote(&mut self, voter: i32, is_granted: bool) {
+        self.tenure.votes.insert(voter, is_granted);
+        let (alike, all) = (
+            self.tenure.votes.values().filter(|it| **it == is_granted).count(),
+            self.voters().len(),
+        );
+        match (self.role, is_granted) {
+            (Role::Prospective, true) if 2 * alike > all => self.stand(),
+            (Role::Prospective, false) if 2 * alike >= all => self.lose_pre_vote(),
+            (Role::Candidate, true) if 2 * alike > all => {
+                (self.leader, self.leader_endpoint, self.high_watermark) =
+                    (Some(self.id), Some(endpoint(self.id)), None);
+                self.enter(Role::Leader);
+                self.open_epoch();
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn candidacy(&self, voter: &Voter) -> Candidacy {
+        let Position { epoch: last_epoch, end: end_offset } = self.log.position();
+        Candidacy {
+            index: 0,
+            epoch: self.epoch,
+            id: self.id,
+            directory: directory(self.id),
+            voter_directory: voter.directory,
+            last_epoch,
+            end_offset,
+            is_pre_vote: self.role == Role::Prospective,
+        }
+    }
+
+    fn is_addressed(&self, id: i32, named: Uuid) -> bool {
+        id < 0 || (id == self.id && (named.is_nil() || named == directory(id)))
+    }
+
+    /// Answers `Vote` with an error code and the vote. Neither side has to be a voter.
+    pub(crate) fn vote(&mut self, voter: i32, asked: &Candidacy) -> (i16, bool) {
+        if !(0..asked.epoch + i32::from(asked.is_pre_vote)).contains(&asked.last_epoch) {
+            return (code::INVALID_REQUEST, false);
+        }
+        if asked.epoch < self.epoch {
+            return (code::FENCED_LEADER_EPOCH, false);
+        }
+        if asked.epoch > self.epoch {
+            self.detach(asked.epoch);
+        }
+        if !self.is_addressed(voter, asked.voter_directory) {
+            return (INVALID_VOTER_KEY, false);
+        }
+        let is_current =
+            Position { epoch: asked.last_epoch, end: asked.end_offset } >= self.log.position();
+        if asked.is_pre_vote {
+            return (
+                code::NONE,
+                is_current && self.role != Role::Leader && !self.tenure.has_fetched,
+            );
+        }
+        let may_vote = matches!(self.role, Role::Unattached | Role::Prospective);
+        if may_vote && is_current && self.voted.or(self.leader).is_none() {
+            self.voted = Some(asked.id);
+            self.enter(self.role);
+        }
+        (code::NONE, may_vote && self.voted == Some(asked.id))
+    }
+
+    /// Answers `BeginQuorumEpoch` with an error code. It obeys without proof of an election.
+    pub(crate) fn begin_epoch(
+        &mut self,
+        voter: i32,
+        asked: &Begin,
+        endpoint: Option<Endpoint>,
+    ) -> Result<i16, String> {
+        if asked.leader_epoch < self.epoch {
+            return Ok(code::FENCED_LEADER_EPOCH);
+        }
+        self.learn(&Leader { id: asked.leader_id, epoch: asked.leader_epoch }, endpoint)?;
+        Ok(if self.is_addressed(voter, asked.voter_directory) {
+            code::NONE
+        } else {
+            INVALID_VOTER_KEY
+        })
+    }
+
+    /// Takes the leader from any answer. Returns whether the rest of the answer counts.
+    pub(crate) fn hear(
+        &mut self,
+        error: i16,
+        named: &Leader,
+        endpoint: Option<Endpoint>,
+    ) -> Result<bool, String> {
+        if named.epoch < self.epoch || error == code::UNKNOWN_LEADER_EPOCH {
+            return Ok(false);
+        }
+        if named.epoch > self.epoch
+            || [code::FENCED_LEADER_EPOCH, code::NOT_LEADER_OR_FOLLOWER].contains(&error)
+        {
+            return self.learn(named, endpoint).map(|()| false);
+        }
+        if self.leader.is_none() {
+            self.learn(named, endpoint)?;
+        }
+        if error == code::INVALID_REQUEST {
+            Err("its request is called invalid".to_owned())
+        } else {
+            Ok(true)
+        }
+    }
+
+    fn learn(&mut self, named: &Leader, endpoint: Option<Endpoint>) -> Result<(), String> {
+        if named.id < 0 {
+            if named.epoch > self.epoch {
+                self.detach(named.epoch);
+            }
+            return Ok(());
+        }
+        if named.id == self.id && (self.role != Role::Leader || named.epoch > self.epoch) {
+            return Err(format!("it is wrongly named the leader of epoch {}", named.epoch));
+        }
+        if named.epoch > self.epoch {
+            self.enter_epoch(named.epoch);
+        }
+        let endpoint = endpoint.or_else(|| self.endpoint_of(named.id));
+        match self.leader {
+            Some(id) if id != named.id => {
+                return Err(format!("both {id} and {} lead epoch {}", named.id, named.epoch));
+            }
+            Some(_) if self.leader_endpoint.is_some() || endpoint.is_none() => {}
+            _ => {
+                self.leader_endpoint =
+                    Some(endpoint.ok_or_else(|| format!("{named:?} has no endpoint"))?);
+                self.leader = Some(named.id);
+                self.enter(Role::Follower);
+            }
+        }
+        Ok(())
+    }
+}

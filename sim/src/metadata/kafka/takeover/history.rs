@@ -1,0 +1,208 @@
+//! The judge: the one log that both quorums must continue.
+//!
+//! It learns the commits of Kafka from the model's high watermarks. A node that applies a further
+//! record has committed it, whatever its phase says. The disks of the model decide whether it may.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use yakt::kraft::kafka::inspect;
+use yakt::kraft::kafka::protocol::batch::Batch;
+use yakt::kraft::kafka::protocol::quorum::Leader;
+use yakt::kraft::kafka::protocol::records::Voter;
+use yakt::machine::Inspect;
+use yakt::metadata::State;
+
+use super::super::kraft::{BROKERS, Content, Key, Position, Replica, Role, Stored, is_node};
+use crate::check::judge::{Judge, machine};
+
+/// The end of a replica's log, and the voters there.
+#[derive(Debug, Default)]
+struct Disk {
+    position: Position,
+    voters: Arc<[Voter]>,
+    /// The batches before this offset are judged.
+    judged: i64,
+}
+
+impl Disk {
+    fn is_sealed(&self) -> bool {
+        self.voters.iter().any(|it| is_node(it.id))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct History {
+    disks: BTreeMap<i32, Disk>,
+    /// The newest log whose voters were Kafka's controllers, and their ids.
+    quorum: (Position, Vec<i32>),
+    leaders: BTreeMap<i32, i32>,
+    /// The committed batches, by their ends.
+    batches: BTreeMap<i64, Arc<Batch>>,
+    /// The committed metadata, by its next offset.
+    contents: BTreeMap<i64, Content>,
+    /// The last epoch and the voters at these offsets, as replicas have them.
+    marks: BTreeMap<i64, (i32, Option<Arc<[Voter]>>)>,
+    /// The last entry that any node has applied, and the next offset after it.
+    applied: (u64, i64),
+    /// The topics that must exist, and those that must not.
+    pub(super) present: BTreeSet<Key>,
+    pub(super) absent: BTreeSet<Key>,
+    producer_ids: Vec<Range<i64>>,
+    /// Whether the operator has given the nodes a reason to send more than reads.
+    pub(super) is_switching: bool,
+    /// Whether all brokers are active, and no fault is left.
+    pub(super) is_calm: bool,
+}
+
+impl History {
+    /// The end of the committed records.
+    pub(super) fn end(&self) -> i64 {
+        self.contents.last_key_value().map_or(0, |(end, _)| *end)
+    }
+
+    pub(super) fn latest(&self) -> Content {
+        self.contents.values().next_back().cloned().unwrap_or_default()
+    }
+
+    /// The controllers that vote, or have voted last.
+    pub(super) fn voters(&self) -> &[i32] {
+        &self.quorum.1
+    }
+
+    /// Whether Kafka's controllers are unable to elect a leader.
+    pub(super) fn is_sealed(&self) -> bool {
+        let sealed = self.voters().iter().filter_map(|id| self.disks.get(id));
+        2 * sealed.filter(|it| it.is_sealed() && it.position > self.quorum.0).count()
+            > self.voters().len()
+    }
+
+    /// Judges `replica` after one of its steps.
+    pub(super) fn observe(&mut self, replica: &Replica) -> Result<(), String> {
+        let (disk, log) = (self.disks.entry(replica.id).or_default(), &replica.log);
+        (disk.position, disk.voters) = (log.position(), Arc::clone(replica.voters()));
+        let until = replica.high_watermark.unwrap_or(disk.judged.min(disk.position.end));
+        let from = std::mem::replace(&mut disk.judged, until);
+        if !disk.is_sealed() && disk.position >= self.quorum.0 {
+            self.quorum = (disk.position, disk.voters.iter().map(|it| it.id).collect());
+        }
+        self.named(&replica.current())?;
+        if until > self.end() && replica.role != Role::Leader {
+            return Err(format!(
+                "one log: replica {} takes the uncommitted offset {} for committed",
+                replica.id,
+                until - 1
+            ));
+        }
+        let snapshot = Some(&log.snapshot).filter(|it| it.position.end > from);
+        let mut new = snapshot
+            .into_iter()
+            .chain(log.batches_from(from))
+            .take_while(|it| it.position.end <= until);
+        new.try_for_each(|stored| self.committed(replica.id, stored))
+    }
+
+    /// A message or a replica names `leader`.
+    pub(super) fn named(&mut self, &Leader { id, epoch }: &Leader) -> Result<(), String> {
+        match (id >= 0).then(|| *self.leaders.entry(epoch).or_insert(id)) {
+            Some(other) if other != id => {
+                Err(format!("one leader: both {other} and {id} lead epoch {epoch}"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn committed(&mut self, id: i32, stored: &Stored) -> Result<(), String> {
+        let Position { epoch, end } = stored.position;
+        if let Some(batch) = &stored.batch {
+            match self
+                .batches
+                .range(batch.offset + 1..)
+                .next()
+                .filter(|(_, known)| known.offset < end)
+            {
+                Some((_, known)) if known == batch => return Ok(()),
+                Some((_, known)) => {
+                    return Err(format!(
+                        "one log: replica {id} has {batch:?} in place of {known:?}"
+                    ));
+                }
+                None => self.batches.insert(end, Arc::clone(batch)),
+            };
+        }
+        let mark = (epoch, stored.content.voters.clone());
+        let known = self.marks.entry(end).or_insert_with(|| mark.clone());
+        if *known != mark {
+            return Err(format!(
+                "one log: before offset {end}, replica {id} has {mark:?} in place of {known:?}"
+            ));
+        }
+        self.compare(&format!("replica {id}"), end, stored.content.clone())
+    }
+
+    /// A node shows `content` as the metadata before the offset `end`.
+    pub(super) fn shown(&mut self, end: i64, content: Content) -> Result<(), String> {
+        if end > self.end() && !self.is_sealed() {
+            return Err(format!(
+                "one quorum: a node applies offset {}, which Kafka has not committed, while Kafka can still elect",
+                end - 1
+            ));
+        }
+        self.compare("a node", end, content)
+    }
+
+    fn compare(&mut self, owner: &str, end: i64, content: Content) -> Result<(), String> {
+        if let Some(known) = self.contents.get(&end) {
+            return content.difference(known).map_or(Ok(()), |it| {
+                Err(format!("one log: before offset {end}, {owner} has {it}"))
+            });
+        }
+        self.contents.insert(end, content);
+        self.check_promises()
+    }
+
+    /// Compares the newest metadata with the answers to the writers.
+    pub(super) fn check_promises(&self) -> Result<(), String> {
+        let (latest, end) = (self.latest(), self.end());
+        if let Some(lost) = self.present.iter().find(|it| latest.get(it).is_none()) {
+            return Err(format!("acknowledged changes: {lost:?} is missing before offset {end}"));
+        }
+        if let Some(back) = self.absent.iter().find(|it| latest.get(it).is_some()) {
+            return Err(format!(
+                "acknowledged changes: the deleted {back:?} exists before offset {end}"
+            ));
+        }
+        match BROKERS
+            .into_iter()
+            .find(|id| self.is_calm && latest.broker(*id).is_none_or(|it| it.is_fenced))
+        {
+            Some(id) => Err(format!("sessions: a switch without faults has fenced broker {id}")),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn issued(&mut self, ids: Range<i64>) -> Result<(), String> {
+        if self.producer_ids.iter().any(|it| it.start < ids.end && ids.start < it.end) {
+            return Err(format!("acknowledged changes: the producer ids {ids:?} are issued twice"));
+        }
+        self.producer_ids.push(ids);
+        Ok(())
+    }
+
+    /// A node has sent Kafka the request `name`, which is no read.
+    pub(super) fn disturbed(&self, name: &str) -> Result<(), String> {
+        if self.is_switching { Ok(()) } else { Err(format!("only reads: a shadow sends a {name}")) }
+    }
+}
+
+impl Judge for History {
+    fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
+        let state = machine::<State>(state);
+        let end = state.next_offset().get().cast_signed();
+        if index <= self.applied.0 || std::mem::replace(&mut self.applied, (index, end)).1 == end {
+            return Ok(());
+        }
+        self.shown(end, Content::of_snapshot(&inspect::snapshot(state))?)
+    }
+}

@@ -1,0 +1,98 @@
+//! The operator, who uses only the HTTP routes.
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+
+use super::super::disk::below;
+use super::super::kraft::{directory, endpoint, now};
+use super::estate::{Estate, pause};
+use super::plan::Action;
+use crate::load::client::Client;
+use crate::record::hosts::http;
+use crate::record::request::Request;
+use crate::world::env::SimEnv;
+
+/// The time for which the operator repeats a refused command, in milliseconds.
+const PATIENCE: i64 = 3_000;
+
+/// Pause between two attempts, in milliseconds.
+pub(super) const ATTEMPT_INTERVAL: u64 = 400;
+
+pub(super) struct Operator {
+    client: Client,
+    estate: Arc<Estate>,
+}
+
+impl Operator {
+    pub(super) fn new(env: SimEnv, estate: Arc<Estate>) -> Self {
+        Self { client: Client::new(env).noting_changes(estate.cluster.exchanges().clone()), estate }
+    }
+
+    /// Sends `request` to any running node, and returns the body of a success.
+    pub(super) async fn send(&mut self, request: &Request) -> Result<Value, String> {
+        let running = self.estate.cluster.running();
+        let node = running.get(below(running.len().max(1))).ok_or("no node runs")?;
+        match self.client.send(&http(*node), request).await {
+            Ok(answer) if answer.status.is_success() => Ok(answer.body),
+            Ok(answer) => Err(format!("{} gets {}", request.path, answer.body)),
+            Err(lost) => Err(format!("{} gets no answer: {lost:?}", request.path)),
+        }
+    }
+
+    /// The phase, unless a switch is under way.
+    pub(super) async fn phase(&mut self) -> Result<&'static str, String> {
+        let status = &self.send(&Request::get("/describe_kafka")).await?["migration"];
+        yakt::sometimes!("a takeover falls back", status["setback"].is_string());
+        ["shadow", "leading", "frozen"]
+            .into_iter()
+            .find(|it| status["phase"] == *it)
+            .ok_or_else(|| format!("the status is {status}"))
+    }
+
+    /// Begins the step out of `phase`. Without `controllers`, the cluster chooses them.
+    pub(super) async fn leave(&mut self, phase: &str, controllers: &[i32]) -> Result<(), String> {
+        self.estate.history(|it| it.is_switching = true);
+        let request = match phase {
+            "shadow" => Request::post("/take_over_kafka", json!({})),
+            "frozen" => Request::post("/thaw_kafka", json!({})),
+            _ => Request::post("/hand_back_kafka", json!({ "controllers": controllers })),
+        };
+        self.send(&request).await.map(drop)
+    }
+
+    pub(super) async fn command(&mut self, action: &Action) {
+        let deadline = now() + PATIENCE;
+        while self.attempt(action).await.is_err() && now() < deadline {
+            pause(ATTEMPT_INTERVAL).await;
+        }
+    }
+
+    async fn attempt(&mut self, action: &Action) -> Result<(), String> {
+        let controllers = self.estate.setup.controllers.clone();
+        match (self.phase().await?, action) {
+            ("leading", Action::Freeze) => {
+                let voter = |id| json!({ "id": id, "directory": directory(id), "host": endpoint(id).host, "port": endpoint(id).port });
+                let body = json!({ "controllers": controllers.map(voter).collect::<Vec<_>>() });
+                let frozen = self.send(&Request::post("/freeze_kafka", body)).await;
+                yakt::sometimes!("the operator freezes the cluster", frozen.is_ok());
+                frozen.map(drop)
+            }
+            (phase, Action::SwitchTo(count)) => {
+                self.leave(phase, &controllers.take(*count).collect::<Vec<_>>()).await
+            }
+            (phase, _) => {
+                let begun = self.leave(phase, &[]).await;
+                yakt::sometimes!(
+                    "a takeover begins among faults",
+                    begun.is_ok() && phase == "shadow"
+                );
+                yakt::sometimes!(
+                    "a handback begins among faults",
+                    begun.is_ok() && phase == "leading"
+                );
+                begun
+            }
+        }
+    }
+}

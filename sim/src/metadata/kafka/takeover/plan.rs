@@ -1,0 +1,223 @@
+//! The operator's commands and the faults of Kafka's replicas, generated from the seed.
+//!
+//! A switch takes milliseconds, so independent faults seldom meet one. Most switches therefore come
+//! with faults that wait for one of their moments.
+
+use rand::RngExt;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::super::plan::pick;
+use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
+use crate::faults::{self, Cut, Loss, Target};
+
+use crate::world::rng::{SeededRng, spread};
+
+/// The time in which Kafka starts and the shadow catches up, in milliseconds.
+const START_MILLIS: u64 = 4_000;
+
+/// The time between two commands of the operator, in milliseconds.
+const COMMAND_MILLIS: std::ops::Range<u64> = 2_000..9_000;
+
+/// Longest time that a fault lasts, in milliseconds. It outlasts a broker's session.
+const FAULT_MILLIS_MAX: u64 = 12_000;
+
+/// One change. The replica with this number names the leader, which may be a deposed one.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Write {
+    pub(super) via: usize,
+}
+
+/// A step of a schedule.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Action {
+    /// The operator takes over, hands back or thaws, whichever the phase allows.
+    Switch,
+    /// Like `Switch`, but a handback names at most this number of controllers.
+    SwitchTo(usize),
+    Freeze,
+    /// Waits a few seconds at most. The replica that reaches the moment becomes the *witness*.
+    Await(Moment),
+    /// The next step does not wait for the end of this fault.
+    Break {
+        victims: Victims,
+        fault: Fault,
+        millis: u64,
+    },
+    /// A controller loses power. It stays down after the faults, unless its quorum needs it.
+    Bury(Victims),
+    /// The replicas replace their committed records by a snapshot.
+    Compact(Victims),
+    /// Kafka's leader opens a transaction.
+    Transact,
+    /// Changes that are `gap` milliseconds apart, so that a switch meets uncommitted records.
+    Rush {
+        via: usize,
+        gap: u64,
+    },
+}
+
+/// A step of a switch, as Kafka's controllers see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Moment {
+    /// One votes for a node.
+    Vote,
+    /// One begins to follow a node.
+    Announcement,
+    /// One stores the seal, or the record of a handback.
+    Record,
+    /// A majority has the seal, or has elected one of them.
+    Decision,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Victims {
+    /// The controllers count from 0, and the brokers follow. Larger numbers wrap around.
+    Replica(usize),
+    Leader,
+    Witness,
+    /// The controllers except the witness.
+    Others,
+    Controllers,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum Fault {
+    Kill,
+    /// A broker also loses its last batches. Only controllers sync each one.
+    LosePower,
+    Pause,
+    /// The victim is cut off from the nodes.
+    Cut,
+    /// It receives nothing from the nodes.
+    Deaf,
+    /// The nodes refuse its connections, but can call it.
+    Refused,
+    /// It is cut off from Kafka's other replicas.
+    Isolate,
+    /// All its links are slow.
+    Slow,
+}
+
+impl From<Action> for Step {
+    fn from(action: Action) -> Self {
+        Self::Service(json!(action))
+    }
+}
+
+pub(super) fn extend(schedule: &mut FullSchedule) {
+    let rng = &mut SeededRng::new(schedule.released.seed ^ 0x7a4e_0fe2_0000_0000);
+    let faults::Settings { nodes, duration_millis: end, .. } = schedule.released.settings;
+    let mut add = |at, steps| {
+        schedule.later_faults.push(LaterPlanned { at, fault: LaterFault::Steps(steps) });
+    };
+    for _ in 0..end / spread(rng, 3_000, 30_000) {
+        let any = Victims::Replica(draw_replica(rng));
+        let victims = pick(rng, &[any, any, any, Victims::Leader]);
+        add(rng.random_range(0..end), vec![draw_fault(rng, victims)]);
+        add(
+            rng.random_range(0..end),
+            vec![Action::Compact(pick(rng, &[any, Victims::Controllers])).into()],
+        );
+    }
+    let mut at = START_MILLIS;
+    while at < end {
+        if rng.random_ratio(1, 4) {
+            add(at, vec![Action::Transact.into()]);
+        }
+        if rng.random_ratio(1, 6) {
+            add(at - 3_000, draw_lag(rng));
+        }
+        for _ in 0..pick(rng, &[0, 1, 1, 2]) {
+            add(at, draw_ambush(rng, nodes));
+        }
+        let command = match rng.random_range(0..10) {
+            0 => Action::Freeze,
+            1 => Action::SwitchTo(pick(rng, &[1, 2, 3, 5])),
+            _ => Action::Switch,
+        };
+        add(at, vec![command.into()]);
+        if rng.random() {
+            add(at, vec![Action::Rush { via: draw_replica(rng), gap: spread(rng, 1, 20) }.into()]);
+        }
+        at += rng.random_range(COMMAND_MILLIS);
+    }
+}
+
+/// The number of a replica. Each is equally likely among three, five or seven.
+pub(super) fn draw_replica(rng: &mut SeededRng) -> usize {
+    rng.random_range(0..3 * 5 * 7)
+}
+
+/// Most faults outlast Kafka's fetch timeout.
+fn draw_length(rng: &mut SeededRng) -> u64 {
+    let shortest = pick(rng, &[200, 2_000]);
+    spread(rng, shortest, FAULT_MILLIS_MAX)
+}
+
+fn draw_fault(rng: &mut SeededRng, victims: Victims) -> Step {
+    use Fault::{Cut, Deaf, Isolate, Kill, LosePower, Pause, Refused, Slow};
+    let fault =
+        pick(rng, &[Kill, Kill, LosePower, Pause, Cut, Cut, Deaf, Refused, Refused, Isolate, Slow]);
+    Action::Break { victims, fault, millis: draw_length(rng) }.into()
+}
+
+/// One replica falls behind, and the shadow needs a snapshot. So YAKt lacks that replica's records.
+fn draw_lag(rng: &mut SeededRng) -> Vec<Step> {
+    let any = Victims::Replica(draw_replica(rng));
+    let (victims, millis) =
+        (pick(rng, &[any, any, Victims::Leader]), rng.random_range(3_000..8_000));
+    vec![
+        Action::Break { victims, fault: Fault::Isolate, millis }.into(),
+        Action::Break { victims: Victims::Controllers, fault: Fault::Deaf, millis: 1_400 }.into(),
+        Step::Wait(1_300),
+        Action::Compact(Victims::Controllers).into(),
+    ]
+}
+
+/// Faults of either side, or of both, at a moment of the next switch.
+fn draw_ambush(rng: &mut SeededRng, nodes: u64) -> Vec<Step> {
+    use Moment::{Announcement, Decision, Record, Vote};
+    let mut steps = vec![match rng.random_range(0..6) {
+        0 => Step::Wait(spread(rng, 2, 200)),
+        _ => Action::Await(pick(
+            rng,
+            &[Vote, Announcement, Announcement, Record, Record, Record, Decision],
+        ))
+        .into(),
+    }];
+    let (target, length, sides) = (Target::Leader, draw_length(rng), rng.random_range(0..3));
+    if sides != 0 {
+        let any = Victims::Replica(draw_replica(rng));
+        let victims = pick(
+            rng,
+            &[Victims::Witness, Victims::Others, Victims::Others, Victims::Controllers, any],
+        );
+        steps.push(draw_fault(rng, victims));
+    }
+    if rng.random_ratio(1, 12) {
+        steps.push(Action::Bury(pick(rng, &[Victims::Witness, Victims::Others])).into());
+    }
+    if sides != 1 {
+        if rng.random_ratio(1, 3) {
+            steps.push(Step::Wait(spread(rng, 1, 2_000)));
+        }
+        steps.push(Step::Nodes(match rng.random_range(0..6) {
+            0 | 1 => faults::Fault::Kill { target, down: length },
+            2 => faults::Fault::Crash { target, loss: Loss::Torn, down: length },
+            3 => faults::Fault::Pause { target, length },
+            4 => faults::Fault::Cut { target, cut: Cut::Alone, length },
+            _ => faults::Fault::CrashMany {
+                first: 1,
+                count: nodes,
+                loss: Loss::Unsynced,
+                down: length,
+            },
+        }));
+    }
+    steps
+}

@@ -1,0 +1,289 @@
+//! The listener of one of Kafka's controllers.
+
+use std::io;
+use std::time::Duration;
+
+use yakt::env::{Env, Listener, rt};
+use yakt::kraft::kafka::protocol::{
+    Header, METADATA_TOPIC, METADATA_TOPIC_ID, Request, admin, brokers, code, controllers,
+    election, quorum,
+};
+
+use super::Process;
+use crate::metadata::kafka::kraft::{Replica, addr};
+use crate::metadata::kafka::site::CLUSTER_ID;
+use crate::metadata::kafka::takeover::line::{read_frame, write_frame};
+use crate::record::hosts::node_of;
+use crate::world::env::SimEnv;
+use crate::world::net::SimStream;
+
+fn error_of<T>(result: Result<T, i16>) -> i16 {
+    result.err().unwrap_or(code::NONE)
+}
+
+/// The address of the leader that an answer names.
+fn endpoints(replica: &Replica) -> Vec<quorum::NodeEndpoint> {
+    let known = replica.leader.zip(replica.leader_endpoint.clone());
+    Vec::from_iter(known.map(|(id, it)| quorum::NodeEndpoint { id, host: it.host, port: it.port }))
+}
+
+impl Process {
+    pub(super) async fn listen(&self) {
+        let listener = self.env.listen(&addr(self.id)).await.expect("the port is free");
+        while let Ok((stream, peer)) = listener.accept().await {
+            let process = self.clone();
+            // An error is the end of the connection.
+            rt::detach::<SimEnv>(async move {
+                drop(process.converse(stream, node_of(&peer).is_some()).await);
+            });
+        }
+    }
+
+    async fn converse(&self, mut stream: SimStream, is_node: bool) -> io::Result<()> {
+        loop {
+            let frame = read_frame(&mut stream).await?;
+            write_frame(&mut stream, &self.answer(&frame, is_node).await).await?;
+        }
+    }
+
+    async fn answer(&self, frame: &[u8], is_node: bool) -> Vec<u8> {
+        let ((header, body), mut bytes) =
+            (Header::read(frame).expect("a well-formed header"), Vec::new());
+        macro_rules! serve {
+            ($is_read:literal: $($kind:ty, $request:pat => $answer:expr;)*) => {$(
+                if header.key == <$kind>::API.key {
+                    if is_node && !$is_read {
+                        self.estate.judge(|history| history.disturbed(<$kind>::API.name));
+                    }
+                    let $request = header.body::<$kind>(body).expect("a well-formed request");
+                    header.respond::<$kind>(&$answer, &mut bytes);
+                    return bytes;
+                }
+            )*};
+        }
+        serve! { true:
+            quorum::FetchRequest, it => self.serve_fetch(&it).await;
+            quorum::FetchSnapshotRequest, it => self.serve_snapshot(&it);
+            quorum::DescribeQuorumRequest, _ => self.look(describe_quorum);
+            quorum::DescribeClusterRequest, _ => describe_cluster();
+            admin::DescribeConfigsRequest, it => describe_configs(it);
+        }
+        serve! { false:
+            election::VoteRequest, it => self.vote(&it);
+            election::BeginQuorumEpochRequest, it => self.begin_epoch(it);
+            brokers::BrokerRegistrationRequest, it => self.admit_broker(it).await;
+            brokers::BrokerHeartbeatRequest, it => self.beat(&it).await;
+            brokers::AllocateProducerIdsRequest, it => self.allocate(&it).await;
+            controllers::ControllerRegistrationRequest, it => self.admit_controller(it).await;
+            admin::CreateTopicsRequest, it => self.create(&it).await;
+            admin::DeleteTopicsRequest, it => self.delete(&it).await;
+        }
+        panic!("the model of Kafka does not know the request {header:?}")
+    }
+
+    async fn serve_fetch(&self, request: &quorum::FetchRequest) -> quorum::FetchResponse {
+        if request.cluster_id.as_ref().is_some_and(|id| id != CLUSTER_ID) {
+            return quorum::FetchResponse {
+                error: code::INCONSISTENT_CLUSTER_ID,
+                ..Default::default()
+            };
+        }
+        let asked = &request.topics[0].partitions[0];
+        let serve =
+            || self.estate.step(self.id, |it| (it.serve(request.replica.id, asked), endpoints(it)));
+        let (mut served, turn) = (serve(), self.look(|it| it.turn));
+        let has_news = |it: &Replica| {
+            it.turn != turn
+                || it.log.position().end != asked.offset
+                || it.high_watermark > Some(asked.high_watermark)
+        };
+        if served.0.error == code::NONE && served.0.diverging.epoch < 0 && !self.look(has_news) {
+            let wait = Duration::from_millis(request.max_wait_ms.unsigned_abs().into());
+            if rt::timeout::<SimEnv, _>(wait, self.estate.until(self.id, has_news)).await.is_some()
+            {
+                served = serve();
+            }
+        }
+        let endpoints = served.1.into_iter().map(|it| quorum::BrokerEndpoint {
+            id: it.id,
+            host: it.host,
+            port: it.port.into(),
+            rack: None,
+        });
+        let topics =
+            vec![quorum::FetchedTopic { id: METADATA_TOPIC_ID, partitions: vec![served.0] }];
+        quorum::FetchResponse { topics, endpoints: endpoints.collect(), ..Default::default() }
+    }
+
+    fn serve_snapshot(
+        &self,
+        request: &quorum::FetchSnapshotRequest,
+    ) -> quorum::FetchSnapshotResponse {
+        let chunk = self.estate.step(self.id, |it| {
+            it.serve_snapshot(request.replica_id, &request.topics[0].partitions[0])
+        });
+        let topics =
+            vec![quorum::ChunkTopic { name: METADATA_TOPIC.to_owned(), partitions: vec![chunk] }];
+        quorum::FetchSnapshotResponse {
+            topics,
+            endpoints: self.look(endpoints),
+            ..Default::default()
+        }
+    }
+
+    fn vote(&self, request: &election::VoteRequest) -> election::VoteResponse {
+        let (error, is_granted) = self
+            .estate
+            .step(self.id, |it| it.vote(request.voter_id, &request.topics[0].partitions[0]));
+        let quorum::Leader { id: leader_id, epoch: leader_epoch } = self.look(Replica::current);
+        let partitions =
+            vec![election::Voted { index: 0, error, leader_id, leader_epoch, is_granted }];
+        let topics = vec![election::VotedTopic { name: METADATA_TOPIC.to_owned(), partitions }];
+        election::VoteResponse { error: code::NONE, topics, endpoints: self.look(endpoints) }
+    }
+
+    fn begin_epoch(
+        &self,
+        mut request: election::BeginQuorumEpochRequest,
+    ) -> election::BeginQuorumEpochResponse {
+        let asked = &request.topics[0].partitions[0];
+        self.estate.judge(|it| {
+            it.named(&quorum::Leader { id: asked.leader_id, epoch: asked.leader_epoch })
+        });
+        let error = self.estate.try_step(self.id, |it| {
+            it.begin_epoch(request.voter_id, asked, request.endpoints.pop())
+        });
+        let (error, leader) =
+            (error.unwrap_or(code::UNKNOWN_SERVER_ERROR), self.look(Replica::current));
+        let partitions = vec![election::Begun {
+            index: 0,
+            error,
+            leader_id: leader.id,
+            leader_epoch: leader.epoch,
+        }];
+        let topics = vec![election::BegunTopic { name: METADATA_TOPIC.to_owned(), partitions }];
+        election::BeginQuorumEpochResponse {
+            error: code::NONE,
+            topics,
+            endpoints: self.look(endpoints),
+        }
+    }
+
+    /// Makes a decision, and returns it once the log is committed up to its records.
+    async fn decide<T>(
+        &self,
+        decide: impl FnOnce(&mut Replica) -> Result<T, i16>,
+    ) -> Result<T, i16> {
+        if !self.look(Replica::is_active) {
+            return Err(code::NOT_CONTROLLER);
+        }
+        let (decision, turn, end) =
+            self.estate.step(self.id, |it| (decide(it), it.turn, it.log.position().end));
+        self.estate.until(self.id, |it| it.turn != turn || it.high_watermark >= Some(end)).await;
+        if self.look(|it| it.turn) == turn { decision } else { Err(code::NOT_CONTROLLER) }
+    }
+
+    async fn admit_broker(
+        &self,
+        request: brokers::BrokerRegistrationRequest,
+    ) -> brokers::BrokerRegistrationResponse {
+        let epoch = self.decide(|it| it.register_broker(request)).await;
+        brokers::BrokerRegistrationResponse {
+            throttle_ms: 0,
+            error: error_of(epoch),
+            broker_epoch: epoch.unwrap_or(-1),
+        }
+    }
+
+    async fn beat(
+        &self,
+        request: &brokers::BrokerHeartbeatRequest,
+    ) -> brokers::BrokerHeartbeatResponse {
+        let error = error_of(self.decide(|it| it.beat(request)).await);
+        brokers::BrokerHeartbeatResponse { error, ..Default::default() }
+    }
+
+    async fn allocate(
+        &self,
+        request: &brokers::AllocateProducerIdsRequest,
+    ) -> brokers::AllocateProducerIdsResponse {
+        let block = self
+            .decide(|it| Ok(it.allocate_producer_ids(request.broker_id, request.broker_epoch)))
+            .await;
+        let (first, count) = block.unwrap_or_default();
+        brokers::AllocateProducerIdsResponse {
+            throttle_ms: 0,
+            error: error_of(block),
+            first,
+            count,
+        }
+    }
+
+    async fn admit_controller(
+        &self,
+        request: controllers::ControllerRegistrationRequest,
+    ) -> controllers::ControllerResponse {
+        let admit = |it: &mut Replica| {
+            it.register_controller(request);
+            Ok(())
+        };
+        controllers::ControllerResponse {
+            error: error_of(self.decide(admit).await),
+            ..Default::default()
+        }
+    }
+
+    async fn create(&self, request: &admin::CreateTopicsRequest) -> admin::CreateTopicsResponse {
+        let error = error_of(self.decide(|it| it.create_topic(&request.topics[0].name)).await);
+        admin::CreateTopicsResponse {
+            throttle_ms: 0,
+            topics: vec![admin::CreatedTopic { error, ..Default::default() }],
+        }
+    }
+
+    async fn delete(&self, request: &admin::DeleteTopicsRequest) -> admin::DeleteTopicsResponse {
+        let error = error_of(self.decide(|it| it.delete_topic(&request.names[0])).await);
+        admin::DeleteTopicsResponse {
+            throttle_ms: 0,
+            topics: vec![admin::DeletedTopic { error, ..Default::default() }],
+        }
+    }
+}
+
+fn describe_quorum(replica: &Replica) -> quorum::DescribeQuorumResponse {
+    let nodes = replica
+        .voters()
+        .iter()
+        .map(|it| quorum::QuorumNode { id: it.id, listeners: it.endpoints.clone() });
+    let topics = vec![quorum::DescribedTopic {
+        name: METADATA_TOPIC.to_owned(),
+        partitions: vec![replica.describe()],
+    }];
+    quorum::DescribeQuorumResponse { topics, nodes: nodes.collect(), ..Default::default() }
+}
+
+fn describe_cluster() -> quorum::DescribeClusterResponse {
+    quorum::DescribeClusterResponse {
+        endpoint_type: 2,
+        cluster_id: CLUSTER_ID.to_owned(),
+        ..Default::default()
+    }
+}
+
+/// The controllers' files set one default of topics.
+fn describe_configs(request: admin::DescribeConfigsRequest) -> admin::DescribeConfigsResponse {
+    const STATIC: i8 = 4;
+    let config = admin::DescribedConfig {
+        name: "num.partitions".to_owned(),
+        value: Some("2".to_owned()),
+        source: STATIC,
+        ..Default::default()
+    };
+    let resources = request.resources.into_iter().map(|it| admin::DescribedResource {
+        kind: it.kind,
+        name: it.name,
+        configs: vec![config.clone()],
+        ..Default::default()
+    });
+    admin::DescribeConfigsResponse { throttle_ms: 0, resources: resources.collect() }
+}

@@ -1,0 +1,122 @@
+//! Histories that break the rules of the judge, and answers that stop Kafka.
+
+use yakt::kraft::kafka::protocol::batch::BatchWriter;
+use yakt::kraft::kafka::protocol::code;
+use yakt::kraft::kafka::protocol::quorum::{EpochEnd, FetchedPartition, Leader};
+use yakt::kraft::kafka::protocol::records::{LogRecord, TopicRecord, Voter, VotersRecord};
+
+use super::super::kraft::{Content, Key, Replica, Role, Setup, endpoint};
+use super::history::History;
+
+const NODE: i32 = 3_001;
+
+fn topic(name: &str) -> LogRecord {
+    LogRecord::Topic(TopicRecord { name: name.to_owned(), ..Default::default() })
+}
+
+fn voters(ids: &[i32]) -> LogRecord {
+    let voters = ids.iter().map(|id| Voter { id: *id, ..Default::default() }).collect();
+    LogRecord::Voters(VotersRecord { version: 0, voters })
+}
+
+/// One of three voters, with uncommitted `records` of epoch 1.
+fn replica(id: i32, records: &[LogRecord]) -> Replica {
+    let mut setup = Setup::of_run();
+    setup.controllers = 1..4;
+    let mut replica = Replica::new(id, setup);
+    replica.log.write(1, records);
+    replica
+}
+
+fn committing(id: i32, records: &[LogRecord]) -> Replica {
+    let mut leader = replica(id, records);
+    (leader.role, leader.high_watermark) = (Role::Leader, Some(leader.log.position().end));
+    leader
+}
+
+fn history(replicas: &[Replica]) -> History {
+    let mut history = History::default();
+    replicas.iter().try_for_each(|it| history.observe(it)).expect("a legal history");
+    history
+}
+
+#[track_caller]
+fn assert_breaks<T: std::fmt::Debug>(verdict: Result<T, String>, rule: &str) {
+    assert!(verdict.as_ref().is_err_and(|it| it.contains(rule)), "{verdict:?}");
+}
+
+#[test]
+fn a_node_commits_only_between_a_sealed_majority_and_a_handback() {
+    let mut history = history(&[replica(3, &[]), replica(1, &[voters(&[NODE])])]);
+    assert_breaks(history.shown(1, Content::default()), "one quorum");
+    assert_eq!(history.observe(&replica(2, &[voters(&[NODE])])), Ok(()));
+    assert_eq!(history.shown(2, Content::default()), Ok(()));
+    assert_eq!(history.observe(&replica(3, &[voters(&[NODE]), voters(&[1, 2, 3])])), Ok(()));
+    assert_breaks(history.shown(3, Content::default()), "one quorum");
+}
+
+#[test]
+fn a_committed_offset_has_one_record_and_one_batch() {
+    let mut history = history(&[committing(1, &[topic("a")])]);
+    assert_breaks(history.observe(&committing(2, &[topic("b")])), "one log");
+    assert_breaks(history.observe(&committing(3, &[topic("a"), topic("b")])), "one log");
+    assert_breaks(history.shown(1, Content::default()), "one log");
+}
+
+#[test]
+fn a_follower_commits_nothing_before_its_leader() {
+    let mut follower = committing(1, &[topic("a")]);
+    follower.role = Role::Follower;
+    assert_breaks(history(&[]).observe(&follower), "uncommitted");
+}
+
+#[test]
+fn acknowledged_changes_stay() {
+    let mut history = history(&[committing(1, &[topic("a")])]);
+    history.is_calm = true;
+    assert_breaks(history.check_promises(), "has fenced");
+    history.absent.insert(Key::Topic("a".into()));
+    assert_breaks(history.check_promises(), "the deleted");
+    history.present.insert(Key::Topic("b".into()));
+    assert_breaks(history.check_promises(), "is missing");
+    assert_eq!(history.issued(0..10), Ok(()));
+    assert_breaks(history.issued(9..20), "twice");
+}
+
+#[test]
+fn an_epoch_has_one_leader_and_a_shadow_only_reads() {
+    let mut history = history(&[]);
+    assert_eq!(history.named(&Leader { id: 1, epoch: 2 }), Ok(()));
+    assert_breaks(history.named(&Leader { id: NODE, epoch: 2 }), "one leader");
+    assert_breaks(history.disturbed("VoteRequest"), "only reads");
+}
+
+#[test]
+fn a_replica_stops_where_kafka_does() {
+    let hear = |it: &mut Replica, id, epoch| {
+        it.hear(code::FENCED_LEADER_EPOCH, &Leader { id, epoch }, (id < NODE).then(|| endpoint(id)))
+    };
+    let follower = || {
+        let mut it = committing(1, &[topic("a"), topic("b")]);
+        assert_eq!(hear(&mut it, 2, 2), Ok(false));
+        it
+    };
+    assert_breaks(hear(&mut follower(), 3, 2), "both 2 and 3 lead");
+    assert_breaks(hear(&mut follower(), 1, 3), "wrongly named");
+    assert_breaks(hear(&mut follower(), NODE, 3), "no endpoint");
+    let (empty, mut overlap) = (FetchedPartition::default, BatchWriter::new(1, 1));
+    overlap.push(&topic("b"), 0);
+    for (answer, rule) in [
+        (FetchedPartition { high_watermark: 1, ..empty() }, "falls"),
+        (
+            FetchedPartition { diverging: EpochEnd { epoch: 1, end_offset: 1 }, ..empty() },
+            "truncate below",
+        ),
+        (
+            FetchedPartition { records: Some(overlap.finish().into()), ..empty() },
+            "does not continue",
+        ),
+    ] {
+        assert_breaks(follower().take_records(answer), rule);
+    }
+}
