@@ -2,7 +2,8 @@
 //!
 //! Up to Kafka 4.1, one fetch timeout confines a broker to the addresses in its file, until it
 //! hears of a later epoch. If the leader is not among them, the broker stays active without
-//! getting metadata. So the leader raises the epoch.
+//! getting metadata. So the leader raises the epoch. The same holds for Kafka's controllers while
+//! they observe.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -38,14 +39,21 @@ impl<I: openraft::Instant> Strays<I> {
         self.0.lock().remove(&broker);
     }
 
-    /// Notes a heartbeat while this node leads in `epoch`. Returns whether to raise the epoch.
-    pub(super) fn beat(&self, broker: i32, epoch: i32, now: I) -> bool {
+    /// The time since the first call after the last fetch of `replica`, within `epoch`.
+    pub(super) fn silence(&self, replica: i32, epoch: i32, now: I) -> Duration {
         let mut all = self.0.lock();
-        let stray = all.entry(broker).or_insert(Stray { since: now, epoch, patience: PATIENCE });
+        let stray = all.entry(replica).or_insert(Stray { since: now, epoch, patience: PATIENCE });
         if stray.epoch != epoch {
             (stray.since, stray.epoch) = (now, epoch);
         }
-        if now.saturating_duration_since(stray.since) < stray.patience {
+        now.saturating_duration_since(stray.since)
+    }
+
+    /// Notes a heartbeat while this node leads in `epoch`. Returns whether to raise the epoch.
+    pub(super) fn beat(&self, broker: i32, epoch: i32, now: I) -> bool {
+        let silence = self.silence(broker, epoch, now);
+        let mut all = self.0.lock();
+        if all.get(&broker).is_none_or(|stray| silence < stray.patience) {
             return false;
         }
         // One new epoch serves all brokers.

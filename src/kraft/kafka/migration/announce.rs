@@ -2,6 +2,7 @@
 //!
 //! They obey without a vote. So the epoch always comes from the applied state.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -10,15 +11,18 @@ use futures_util::future::join_all;
 use super::calls::Peer;
 use super::turn::{Halt, Turn};
 use crate::env::{Env, rt};
-use crate::kraft::kafka::number::int;
+use crate::kraft::kafka::number::{int, long};
 use crate::kraft::kafka::protocol::METADATA_TOPIC;
 use crate::kraft::kafka::protocol::election::{Begin, BeginQuorumEpochRequest, BeginTopic};
 use crate::kraft::kafka::protocol::quorum::Leader;
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{KafkaVoter, Switch};
+use crate::kraft::metadata::{BrokerStatus, KafkaVoter, METADATA_VERSION, State, Switch};
 
 /// Pause between two announcements to one controller.
 const INTERVAL: Duration = Duration::from_millis(500);
+
+/// From this level of `metadata.version` on, every broker has Kafka 4.2, and cannot stray.
+const STRAYLESS_LEVEL: u16 = 29;
 
 impl<E: Env> Turn<'_, E> {
     /// Keeps announcing to each voter, and notes the answers.
@@ -91,11 +95,62 @@ impl<E: Env> Turn<'_, E> {
         later.max_by_key(|it| (it.epoch, it.id)).cloned()
     }
 
-    /// Raises the epoch when a signpost has a later one. A voter of Kafka 3.9 that has missed the
-    /// seal keeps standing.
+    /// The brokers that may run without sending heartbeats. They take the leader's address for
+    /// those from the voters in their logs, which may be outdated.
+    fn unheard_brokers(&self, state: &State) -> Vec<i32> {
+        let seal = state.kafka().and_then(|kafka| kafka.succession.taken_at);
+        let Some(seal) = seal.filter(|_| state.feature_level(METADATA_VERSION) < STRAYLESS_LEVEL)
+        else {
+            return Vec::new();
+        };
+        let readers = self.front.observers.recent().into_iter();
+        let sealed: BTreeSet<_> =
+            readers.filter(|it| it.end_offset >= long(seal.end)).map(|it| it.id).collect();
+        let brokers = state
+            .brokers()
+            .map(|it| &it.fields)
+            .filter(|it| !it.is_closed() && !it.in_controlled_shutdown);
+        let unheard = brokers.filter(|it| {
+            it.broker_status == BrokerStatus::Fenced || !sealed.contains(&int(it.broker_id))
+        });
+        unheard.map(|it| int(it.broker_id)).collect()
+    }
+
+    /// The present epoch, if a [stray](crate::kraft::kafka::strays) without heartbeats may need a
+    /// later one.
+    fn epoch_with_strays(&self) -> Option<i32> {
+        let (lead, now) = (self.front.leadership().filter(|it| it.is_own)?, rt::now::<E>());
+        let signposts = self.front.sight.lock().signposts.clone();
+        let running = signposts
+            .into_iter()
+            .filter(|(_, (at, named))| named.epoch == lead.epoch && now - *at <= 2 * INTERVAL);
+        let mut replicas: Vec<_> = running.map(|(id, _)| int(id)).collect();
+        // Only a signpost can tell a broker the new epoch.
+        if !replicas.is_empty() {
+            replicas.extend(self.unheard_brokers(&lead.view.state));
+        }
+        let replica =
+            replicas.into_iter().find(|id| self.front.strays.beat(*id, lead.epoch, now))?;
+        tracing::info!(replica, "raising the epoch for a server of Kafka that fetches nothing");
+        Some(lead.epoch)
+    }
+
+    /// Whether no voter that lacks the end of the log has fetched in `epoch` for the time `span`.
+    pub(super) fn is_stalled(&self, epoch: i32, span: Duration) -> bool {
+        let (arrived, now) = (self.front.sight.lock().arrived.clone(), rt::now::<E>());
+        let awaited =
+            self.front.old_voters().into_iter().filter(|it| arrived.get(&it.id) != Some(&epoch));
+        awaited.map(|it| self.front.strays.silence(int(it.id), epoch, now)).min() >= Some(span)
+    }
+
+    /// Raises the epoch for strays, and when a signpost has a later one. A voter of Kafka 3.9 that
+    /// has missed the seal keeps standing.
     pub(super) async fn stay_ahead(&self) -> Result<(), Halt> {
         loop {
             rt::sleep::<E>(INTERVAL).await;
+            if let Some(epoch) = self.epoch_with_strays() {
+                self.take(Switch::Outbid(epoch)).await?;
+            }
             let epoch = self.front.leadership().filter(|now| now.is_own).map(|now| now.epoch);
             match epoch.and_then(|epoch| self.answer_above(epoch)) {
                 Some(Leader { id: ..0, epoch }) => self.take(Switch::Outbid(epoch)).await?,

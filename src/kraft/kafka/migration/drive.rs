@@ -31,7 +31,7 @@ const ELECTION_PAUSE: Duration = Duration::from_secs(4);
 /// A claim lasts this long after a voter has left its epoch, because the others may suffice.
 const OUTBID_PATIENCE: Duration = Duration::from_millis(500);
 
-/// A claim that has no majority after this time is reported.
+/// A claim that has no majority after this time is reported. Without fetches, it is then renewed.
 const CLAIM_PATIENCE: Duration = Duration::from_secs(3);
 
 impl<E: Env> Front<E> {
@@ -152,7 +152,7 @@ impl<E: Env> Turn<'_, E> {
     }
 
     /// Waits until a majority has the whole log in the claimed epoch. False if a later epoch comes
-    /// first.
+    /// first, or is needed.
     async fn has_majority(&self, claim: Claim) -> bool {
         let (count, begun, mut outbid) = (self.front.old_voters().len(), rt::now::<E>(), None);
         loop {
@@ -170,6 +170,10 @@ impl<E: Env> Turn<'_, E> {
             if now - begun >= CLAIM_PATIENCE {
                 self.report(&format!("only {arrived} of Kafka's {count} voters have fetched from {}; they must run, and \
                      be able to connect to it", self.front.options.addr));
+            }
+            // Up to Kafka 4.1, an observer whose fetch has timed out returns only in a later epoch.
+            if self.is_stalled(claim.epoch, CLAIM_PATIENCE) {
+                return false;
             }
             rt::sleep::<E>(LOOK_INTERVAL).await;
         }
