@@ -69,3 +69,16 @@ test("a partition with an empty ISR names the replica to bring back", async () =
   await page.getByText("bring back broker 2,").waitFor();
   await page.close();
 });
+
+test("a shadow shows its lag and Kafka's leader, which later is a signpost", async () => {
+  const controllers = [{ id: 100, address: "old:9093", running: true, neededBy: [1, 2], assumedFor: [] }];
+  const expected = { shadow: ["its lag is 3 records", "Kafka's leader", "<b>no vote"], leading: ["Signpost, needed by 2 brokers"] };
+  for (const [phase, texts] of Object.entries(expected)) {
+    const migration = { phase, endOffset: 70, lag: 3, behindMs: 400, setback: "<b>no vote", kafkaLeader: 100, controllers };
+    const page = await open("#/cluster", { "/describe_health": { migration }, "/describe_kafka": { migration } });
+    for (const text of ["The cluster is healthy", ...texts]) await page.getByText(text).waitFor();
+    await inspect(page, phase);
+    assert.deepEqual(page.problems, []);
+    await page.close();
+  }
+});

@@ -30,7 +30,7 @@ export function statusReason(broker: Broker, work?: BrokerWork): string {
   const timeout = broker.sessionTimeoutMs;
   if (broker.brokerStatus === "FENCED") {
     if (timeout === null) return "An operator fenced it. It has no session.";
-    if (silent === null) return `It sends no heartbeats. Its session lasts ${duration(timeout)}.`;
+    if (silent === null) return `It sends no heartbeats to this cluster. Its session lasts ${duration(timeout)}.`;
     if (silent >= timeout) return `No heartbeat for ${duration(silent)}. Its session lasts only ${duration(timeout)}.`;
     return "It sends heartbeats, and waits until it has caught up.";
   }

@@ -81,6 +81,17 @@ export interface ClusterHealth {
   unbalanced: number;
   moving: number;
   problems?: { kind: string; message: string }[];
+  migration?: Migration;
+}
+
+export interface Migration {
+  phase: string;
+  endOffset: number;
+  lag: number | null;
+  behindMs: number | null;
+  setback: string | null;
+  kafkaLeader: number | null;
+  controllers: { id: number; address: string; running: boolean | null; neededBy: number[]; assumedFor: number[] }[];
 }
 
 export interface Feature {
@@ -90,6 +101,7 @@ export interface Feature {
 }
 
 export interface KafkaStatus {
+  migration?: Migration;
   clusterId: string | null;
   controllers: { node: number; id: number; host: string; port: string }[];
   registeredControllers?: { id: number; listeners: { host: string; port: string }[] }[];

@@ -1,13 +1,14 @@
 // The health of the whole cluster, with links to the objects that need attention.
 
 import type { ComponentChildren, JSX } from "preact";
-import { count, list, plural } from "../../shared/format";
+import { count, duration, list, plural } from "../../shared/format";
+import { plain } from "../../shared/text";
 import { Icon, type Tone } from "../../shared/ui";
 import { get } from "../api";
 import { best, lanes, members, reign, statuses } from "../cluster";
 import { brokerPage, PartitionName } from "../links";
 import { firstPartitions } from "../partitions";
-import type { ClusterHealth, Member } from "../types";
+import type { ClusterHealth, Member, Migration } from "../types";
 import { Failure, usePolled } from "../ui";
 
 /** Objects that a tile links to. */
@@ -45,6 +46,19 @@ function problemsOf(health: ClusterHealth | undefined, down: Member[], troubled:
   ].filter(Boolean);
 }
 
+/** Says who controls the cluster, unless YAKt does. A freeze is among the problems. */
+function Phase({ phase, endOffset, lag, behindMs, setback }: Migration): JSX.Element | null {
+  if (phase === "leading" || phase === "frozen") return null;
+  if (phase !== "shadow") return <p><strong>A {phase === "returning" ? "handback" : "takeover"} is under way.</strong> Its phase is {phase}.</p>;
+  return (
+    <p>
+      <strong>This is a shadow of Kafka's controllers.</strong> It accepts no changes. It is at offset {count(endOffset)}, and its lag is{" "}
+      {lag === null ? "unknown" : plural(lag, "record")}.{behindMs !== null && ` It was last current ${duration(behindMs)} ago.`}
+      {setback && ` The last takeover fell back: ${plain(setback)}`}
+    </p>
+  );
+}
+
 export function Health(): JSX.Element {
   const { value, error } = usePolled("health", 1_000, async (stop) => {
     const health = await loadHealth(stop);
@@ -73,7 +87,8 @@ export function Health(): JSX.Element {
             {health && <>The cluster has <a href="#/brokers">{plural(health.brokers, "broker")}</a>, <a href="#/topics">{plural(health.topics, "topic")}</a> and{" "}
               <a href="#/partitions">{plural(health.partitions, "partition")}</a>.</>}
           </p>
-          {health?.problems?.map(({ message }) => <p><strong>Kafka:</strong> {message}</p>)}
+          {health?.migration && <Phase {...health.migration} />}
+          {health?.problems?.map(({ message }) => <p><strong>Kafka:</strong> {plain(message)}</p>)}
           {troubled.flatMap(({ node, problems }) => problems?.map((problem) => <p><strong>Node {node}:</strong> {problem}</p>))}
         </div>
       </header>

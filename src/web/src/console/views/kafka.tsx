@@ -1,11 +1,11 @@
 // Kafka mode: its controllers, features and delegation tokens.
 
 import type { JSX } from "preact";
-import { count, date } from "../../shared/format";
+import { count, date, plural } from "../../shared/format";
 import { plain } from "../../shared/text";
 import { get } from "../api";
 import { caller, lacking } from "../session";
-import type { DelegationToken, Feature, KafkaStatus } from "../types";
+import type { DelegationToken, Feature, KafkaStatus, Migration } from "../types";
 import { Curl, usePolled } from "../ui";
 
 /** Rows that a table shows. */
@@ -28,6 +28,15 @@ function Table({ label, head, rows }: { label: string; head: string[]; rows: (st
 
 const address = ({ host, port }: { host: string; port: string }): string => `${host}:${port}`;
 
+/** A row for each of Kafka's voters, which are signposts while YAKt leads. */
+function foreignRows({ phase, kafkaLeader, controllers }: Migration): (string | number)[][] {
+  return controllers.map(({ id, address, running, neededBy, assumedFor }) => {
+    const need = neededBy.length ? `needed by ${plural(neededBy.length, "broker")}` : assumedFor.length ? "assumed to be needed" : "not needed";
+    const signpost = `${running === false ? "Silent signpost" : "Signpost"}, ${need}`;
+    return [id, phase === "leading" ? signpost : id === kafkaLeader ? "Kafka's leader" : "Kafka's voter", address];
+  });
+}
+
 export function Kafka(): JSX.Element | null {
   const isAdmin = caller.value !== null && lacking("admin") === null;
   const { value } = usePolled(`kafka ${isAdmin}`, 10_000, async (stop) => {
@@ -38,14 +47,17 @@ export function Kafka(): JSX.Element | null {
     return { features, status, tokens: isAdmin ? await get<DelegationToken[]>("/get_delegation_tokens?consistency=stale", stop) : [] };
   });
   if (!value) return null;
-  const { features, tokens, status: { clusterId, controllers, registeredControllers = [] } } = value;
+  const { features, tokens, status: { clusterId, controllers, migration, registeredControllers = [] } } = value;
+  const foreign = migration ? foreignRows(migration) : [];
+  const observers = registeredControllers.filter((it) => foreign.every(([id]) => id !== it.id));
   return (
     <section class="kafka">
       <h2>Kafka</h2>
-      <p>Brokers know this cluster as <code>{plain(clusterId ?? "")}</code>.</p>
+      {clusterId && <p>Brokers know this cluster as <code>{plain(clusterId)}</code>.</p>}
       <Table label="Controllers" head={["Controller", "Runs as", "Address"]} rows={[
         ...controllers.map((it) => [it.id, `Node ${it.node}`, address(it)]),
-        ...registeredControllers.map((it) => [it.id, "Kafka's own, observing", it.listeners.map(address).join(", ")]),
+        ...foreign,
+        ...observers.map((it) => [it.id, "Kafka's own, observing", it.listeners.map(address).join(", ")]),
       ]} />
       <Table label="Features" head={["Feature", "Level", "Highest level"]} rows={features.map((it) => [it.name, it.featureLevel, it.max])} />
       {tokens.length > 0 && (
