@@ -36,14 +36,18 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Set { feature, level, allow_downgrade } => {
             let mut request = UpdateFeatureRequest::new(feature.clone(), level);
             request.allow_downgrade = Some(allow_downgrade);
-            let sets_minimum = feature.as_str() == "eligible.leader.replicas.version"
-                && level > 0
-                && (client.describe_configs(ConfigResource::Broker(None)).await?.iter())
-                    .any(|it| it["name"] == "min.insync.replicas" && it["source"] == "BUILT_IN");
+            let mut minimum = None;
+            if feature.as_str() == "eligible.leader.replicas.version" && level > 0 {
+                minimum = (client
+                    .describe_configs(ConfigResource::Broker(None))
+                    .await?
+                    .into_iter())
+                .find(|it| it["name"] == "min.insync.replicas" && it["source"] == "BUILT_IN");
+            }
             let record = client.update_feature(&request).await?;
-            if sets_minimum {
+            if let Some(n) = minimum.as_ref().and_then(|it| it["value"].as_str()) {
                 print::notice(format_args!(
-                    "This also sets min.insync.replicas=1, which overrides the brokers' files. Set \
+                    "This also sets min.insync.replicas={n}, which overrides the brokers' files. Set \
                      their value with `yakt configs set brokers min.insync.replicas=N`.\n"
                 ));
             }

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use super::front::{Front, Trouble};
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{KafkaChange, KafkaMode, RecordOffset, RejectionCode, State, Switch};
+use crate::kraft::metadata::{
+    Fallbacks, KafkaChange, KafkaMode, RecordOffset, RejectionCode, State, Switch,
+};
 use crate::kraft::service::{ServiceError, WriteOptions};
 
 /// Pause between two looks at the cluster.
@@ -102,6 +104,12 @@ impl<E: Env> Front<E> {
                         brokers after `yakt kafka enable`";
             self.warn(Trouble::Mode, format_args!("{text}"));
             return None;
+        }
+        // A release may begin with eligible leader replicas, and so with the minimum in the file.
+        let given = Fallbacks::choose(&self.options.properties).0;
+        if self.options.release.is_some() && state.fallbacks().given.is_empty() && !given.is_empty()
+        {
+            return Some(KafkaChange::NoteSettings(Fallbacks { given, ..Fallbacks::default() }));
         }
         self.service.founding(true).ok()
     }

@@ -120,7 +120,10 @@ pub(super) fn decide(
     let decider = Decider { state, now };
     decider.check_phase(&order.op)?;
     match &order {
-        Order { op: Op::Enable(_) | Op::Switch(..) | Op::Note(Note::Silences(_)), .. } => {}
+        Order {
+            op: Op::Enable(_) | Op::Switch(..) | Op::Note(Note::Silences(_) | Note::Settings(_)),
+            ..
+        } => {}
         Order { is_for_kafka: true, .. } => _ = decider.kafka()?,
         Order { op, .. } if state.kafka.is_some() => decider.check_harmless(op)?,
         _ => {}
