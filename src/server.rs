@@ -111,6 +111,7 @@ pub async fn run_router<E: Env, M: Machine>(
 fn warn_if_open<E: Env, M: Machine>(node: &Node<E, M>, addr: &str) {
     if is_exposed(addr) && !node.options().authenticates {
         tracing::warn!(%addr, "the HTTP port has no authentication, so every program that reaches it is an admin; see --auth");
+        node.exposures().lock().push("the HTTP port as admins; restart with --auth");
     }
     if is_exposed(addr) && node.transport().http_mode() != Some(TlsMode::Require) {
         tracing::warn!(%addr, "the HTTP port does not require TLS, so the network can read its traffic; see --tls-cert");

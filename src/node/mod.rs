@@ -267,6 +267,12 @@ impl<E: Env, M: Machine> Node<E, M> {
         &self.parts.setup.kafka_transport
     }
 
+    /// The ports through which other machines control this node, each with its remedy.
+    #[cfg(feature = "http")]
+    pub(crate) fn exposures(&self) -> &crate::sync::Mutex<Vec<&'static str>> {
+        &self.parts.setup.exposures
+    }
+
     /// The started node, or `None` before it has opened its directory.
     fn member(&self) -> Option<&Member<E, M>> {
         self.parts.member.get()

@@ -36,6 +36,7 @@ pub(super) struct Setup<E: Env> {
     pub(super) names: Names<E>,
     pub(super) transport: Transport,
     pub(super) kafka_transport: std::sync::OnceLock<Transport>,
+    pub(super) exposures: crate::sync::Mutex<Vec<&'static str>>,
     pub(super) entrance: Entrance<E>,
     pub(super) timings: Timings,
     pub(super) elections: Elections,
@@ -59,6 +60,7 @@ impl<E: Env> Setup<E> {
             entrance: Entrance::new(transport.clone()),
             transport,
             kafka_transport: std::sync::OnceLock::new(),
+            exposures: crate::sync::Mutex::default(),
             timings: Timings::default(),
             elections: Elections::default(),
             env,
@@ -91,6 +93,7 @@ impl<E: Env> Setup<E> {
         let is_open = self.transport.mode() != Some(TlsMode::Require);
         if is_open && listener.local_addr().is_ok_and(|addr| is_exposed(&addr)) {
             tracing::warn!(%addr, "the Raft port does not require TLS, so every program that reaches it controls the cluster; see --tls-cert");
+            self.exposures.lock().push("the Raft port without TLS; restart with --tls-cert");
         }
         Ok(listener)
     }

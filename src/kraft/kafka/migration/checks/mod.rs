@@ -32,14 +32,21 @@ mod settings;
 mod signposts;
 mod takeover;
 
+/// Pause between two looks at a node that starts.
+const START_INTERVAL: Duration = Duration::from_millis(20);
+
 /// Delay before a new leader postpones its verdict, because a client asks again immediately.
 const LATER_PAUSE: Duration = Duration::from_millis(250);
 
 impl<E: Env> Front<E> {
     /// Answers the questions of the service and of other nodes from now on.
     pub(in crate::kraft::kafka) async fn serve_checks(self: &Arc<Self>) -> Infallible {
-        self.archive.publish(encode_versioned(&self.profile()).into());
         self.service.examine_with(Arc::<Self>::downgrade(self));
+        // The profile depends on the addresses that the node has bound.
+        while !self.service.node().is_ready() {
+            rt::sleep::<E>(START_INTERVAL).await;
+        }
+        self.archive.publish(encode_versioned(&self.profile()).into());
         Box::pin(self.keep_inquiring()).await
     }
 

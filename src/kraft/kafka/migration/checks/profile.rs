@@ -46,9 +46,16 @@ pub(super) struct Profile {
     mechanisms: String,
     client_auth: String,
     principal_rules: String,
+    /// Whether the listener has authorities of its own, and not those of the node.
+    has_own_trust: bool,
+    allows_tls_1_2: bool,
+    /// The users of PLAIN. `None` if every user with SCRAM credentials is one.
+    plain_users: Option<BTreeSet<String>>,
     /// The super users, and whether a resource without ACLs is open.
     authorizer: Option<(BTreeSet<String>, bool)>,
     token_digest: Option<[u8; 32]>,
+    /// The other ports that have no protection.
+    exposures: Vec<String>,
     /// The settings of `--kafka-properties`, and the reasons why the node ignores some.
     file: BTreeMap<String, String>,
     unhonoured: BTreeMap<String, String>,
@@ -57,6 +64,7 @@ pub(super) struct Profile {
 impl<E: Env> Front<E> {
     pub(super) fn profile(&self) -> Profile {
         let (options, admission) = (&self.options, self.admission());
+        let security = options.security.as_ref();
         Profile {
             node: self.own.node,
             quota: self.service.node().quota(),
@@ -65,6 +73,10 @@ impl<E: Env> Front<E> {
             mechanisms: sorted(admission.mechanisms.iter()),
             client_auth: admission.client_auth.to_string(),
             principal_rules: options.principal_rules.to_string(),
+            has_own_trust: security.is_some_and(|it| it.tls.is_some()),
+            allows_tls_1_2: security.is_none_or(|it| it.allows_tls_1_2),
+            plain_users: security
+                .and_then(|it| Some(it.passwords.as_ref()?.keys().cloned().collect())),
             authorizer: options
                 .authorizer
                 .as_ref()
@@ -73,6 +85,14 @@ impl<E: Env> Front<E> {
                 .token_secret
                 .as_ref()
                 .map(|it| Sha256::digest(it.expose()).into()),
+            exposures: self
+                .service
+                .node()
+                .exposures()
+                .lock()
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             file: options.properties.clone(),
             unhonoured: options.unhonoured.clone(),
         }
@@ -150,7 +170,21 @@ impl Profile {
             self.unhonoured.iter().map(|(name, why)| format!("{}: {why}", name.escape_debug()));
         let ignored = ignored.chain(Fallbacks::choose(&self.file).1);
         let mut all: Vec<_> = ignored.map(|it| format!("--kafka-properties has {it}")).collect();
+        if self.authorizer.is_some() || self.protocols != "PLAINTEXT" {
+            all.extend(
+                self.exposures
+                    .iter()
+                    .map(|it| format!("the Kafka port is secured, but other machines reach {it}")),
+            );
+        }
         for (subject, differs) in [
+            (
+                "the users of PLAIN differ",
+                self.plain_users
+                    .as_ref()
+                    .zip(leader.plain_users.as_ref())
+                    .is_some_and(|(a, b)| a != b),
+            ),
             (
                 "the authorizer's settings differ",
                 self.authorizer
@@ -242,6 +276,17 @@ impl Profile {
                 WITH_FILE,
             );
         }
+        if protocol.ends_with("SSL")
+            && let Some(versions) = in_force("ssl.enabled.protocols")
+        {
+            let oldest = |allows_1_2| if allows_1_2 { "1.2" } else { "1.3" };
+            compare(
+                "oldest version of TLS",
+                oldest(self.allows_tls_1_2),
+                oldest(versions.contains("TLSv1.2")),
+                WITH_FILE,
+            );
+        }
         if protocol == "SSL" {
             let name = "ssl.principal.mapping.rules";
             compare(
@@ -259,11 +304,21 @@ impl Profile {
                 &sorted(items(in_force(name).unwrap_or("GSSAPI"))),
                 WITH_FILE,
             );
-            all.extend(
-                self.file.is_empty().then(|| format!("Kafka hides the users of SASL; {WITH_FILE}")),
-            );
+        }
+        if self.protocols == protocol {
+            all.extend(self.strangers());
         }
         all
+    }
+
+    /// The callers that the listener admits without any source in Kafka's settings.
+    fn strangers(&self) -> impl Iterator<Item = String> {
+        let by_password = self.mechanisms.contains("PLAIN") && self.plain_users.is_none();
+        let by_certificate = self.client_auth != "none" && !self.has_own_trust;
+        [
+        by_password.then(|| format!("Kafka hides the users of PLAIN; {WITH_FILE}")),
+        by_certificate.then(|| format!("the listener trusts the node's own authorities; {WITH_FILE}, or with --kafka-tls-ca")),
+    ].into_iter().flatten()
     }
 
     fn of_authorizer(&self, old: &Settings) -> Vec<String> {
