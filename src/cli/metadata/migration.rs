@@ -180,6 +180,9 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
             Err(error) => return Err(error.into()),
         }
     }
+    if let Command::Retire { .. } = command {
+        return common.print_change(&now, described(&now));
+    }
     let hint = if now.controllers.iter().any(ForeignController::is_needed) {
         "\nKeep the old controllers running as signposts; `yakt kafka status` says how to retire them."
     } else {
@@ -263,7 +266,7 @@ fn signposts(all: &[ForeignController]) -> Vec<String> {
         .map(|it| ids(&it))
     };
     lines.extend(chosen(true).map(|ids| format!(
-        "Keep {ids} running: brokers find a new leader only through the addresses in their files.\n\
+        "Keep the controllers {ids} running: brokers look for a new leader only where their files say.\n\
          To retire these signposts:\n\
          1. In each broker's file, remove controller.quorum.voters, and set process.roles and\n   \
          controller.quorum.bootstrap.servers as `yakt kafka config` prints them.\n\
@@ -271,7 +274,7 @@ fn signposts(all: &[ForeignController]) -> Vec<String> {
          3. Stop the old controllers, and run `yakt kafka retire {ids}`. A handback then needs new ones."
     )));
     lines.extend(chosen(false).map(|ids| format!(
-        "No broker needs {ids}. Keep them for a handback, or stop them and run `yakt kafka retire {ids}`."
+        "No broker needs the controllers {ids}. Keep them for a handback, or stop them and run `yakt kafka retire {ids}`."
     )));
     lines
 }

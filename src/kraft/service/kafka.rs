@@ -31,8 +31,10 @@ impl<E: Env> Service<E> {
     pub async fn kafka_status(&self, consistency: Consistency) -> Result<KafkaStatus, ReadError> {
         let deadline = Deadline::from_now();
         let state = &self.read(consistency).await?.state;
-        let migration =
-            status::migration(state, self.leaders_report(state, &deadline).await.as_ref());
+        let migration = status::migration(
+            state,
+            self.leaders_report(state, consistency, &deadline).await.as_ref(),
+        );
         step_aside(state.kafka().is_none()).await;
         Ok(KafkaStatus {
             migration,

@@ -11,7 +11,7 @@ use super::tables::{distant_default, kafka_definition, without_listener};
 use super::{is_in_file, items};
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
-    ConfigRecord, ConfigResource, METADATA_VERSION, ResourceType, Stamped, level,
+    ConfigRecord, ConfigResource, METADATA_VERSION, Phase, ResourceType, Stamped, level,
 };
 use crate::quote::quoted;
 
@@ -21,7 +21,12 @@ const CONNECTIONS_PER_BROKER: usize = 6;
 impl State {
     /// Each harmful value, with its remedy. The texts contain no secret. Costs O(configs).
     pub(crate) fn harmful_configs(&self) -> impl Iterator<Item = String> {
-        self.configs.all().filter_map(|config| self.harm_of_config(config))
+        let note = if self.phase() == Phase::Shadow {
+            " after a takeover, or use kafka-configs.sh now"
+        } else {
+            ""
+        };
+        self.configs.all().filter_map(move |config| Some(self.harm_of_config(config)? + note))
     }
 
     /// The problem of the ACLs for ranges of hosts, if there is one. The role `read` may not list
@@ -64,7 +69,9 @@ impl State {
                 let harm = (self.ignored(resource, name, value))
                     .or_else(|| self.illegal(ResourceType::Broker, without_listener(name), value))
                     .or_else(|| {
-                        distant_threads(name, value).filter(|_| !self.was_guarded(config.timestamp))
+                        // Under Kafka's controllers, too, a broker checks such a change.
+                        let is_checked = self.has_inherited() || self.was_guarded(config.timestamp);
+                        distant_threads(name, value).filter(|_| !is_checked)
                     });
                 (harm?, id.map_or_else(|| "brokers".to_owned(), |id| format!("broker:{id}")))
             }

@@ -24,8 +24,8 @@ pub(super) mod status;
 /// Largest number of controllers in a request.
 const CONTROLLERS_MAX: usize = 64;
 
-/// Longest wait for the leader's report. A stale read must also work without a leader.
-const REPORT_LIMIT: Duration = Duration::from_millis(500);
+/// Longest wait of a stale read for the leader's report. It must also work without a leader.
+const STALE_LIMIT: Duration = Duration::from_millis(500);
 
 type Outcome = Result<KafkaMigration, ServiceError>;
 
@@ -210,7 +210,7 @@ impl<E: Env> Service<E> {
             }
         }
         let state = after.as_ref().map_or(state, |view| &view.state);
-        let report = self.leaders_report(state, deadline).await;
+        let report = self.leaders_report(state, Consistency::Stale, deadline).await;
         Ok(status::described(state, mode(state)?, report.as_ref()))
     }
 
@@ -218,10 +218,12 @@ impl<E: Env> Service<E> {
     pub(super) async fn leaders_report(
         &self,
         state: &State,
+        consistency: Consistency,
         deadline: &Deadline<E>,
     ) -> Option<Report> {
         let turn = Some(state.kafka()?.succession.turn).filter(|turn| *turn > 0)?;
-        let asking = examiner::report(self.node(), deadline.left().min(REPORT_LIMIT));
+        let limit = if consistency == Consistency::Stale { STALE_LIMIT } else { Duration::MAX };
+        let asking = examiner::report(self.node(), deadline.left().min(limit));
         Box::pin(asking).await.filter(|it| it.turn == turn)
     }
 

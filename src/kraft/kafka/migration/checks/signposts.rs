@@ -18,8 +18,8 @@ fn plain(item: &str) -> String {
     addr.strip_prefix("localhost:").map_or_else(|| addr.clone(), |port| format!("127.0.0.1:{port}"))
 }
 
-/// The signposts that a broker with the addresses `list` needs. `None` if the list names neither
-/// enough nodes nor a signpost, so it has other names for them.
+/// The signposts that a broker with the addresses `list` needs. `None` if an unknown address
+/// may be another name of a signpost.
 fn needed(kafka: &KafkaMode, list: &str) -> Option<Vec<BrokerId>> {
     let listed: BTreeSet<_> = items(list).map(plain).collect();
     let nodes: BTreeSet<_> =
@@ -27,10 +27,12 @@ fn needed(kafka: &KafkaMode, list: &str) -> Option<Vec<BrokerId>> {
     if 2 * nodes.intersection(&listed).count() > nodes.len() {
         return Some(Vec::new());
     }
+    let voters = &kafka.succession.voters;
+    let signposts: BTreeSet<_> = voters.iter().map(|it| plain(&it.addr())).collect();
     let others = &listed - &nodes;
-    let named = kafka.succession.voters.iter().filter(|it| others.contains(&plain(&it.addr())));
-    Some(named.map(|it| it.id).collect::<Vec<_>>())
-        .filter(|ids| !ids.is_empty() || others.is_empty())
+    let named = voters.iter().filter(|it| others.contains(&plain(&it.addr())));
+    (others.is_subset(&signposts) || signposts.is_subset(&listed))
+        .then(|| named.map(|it| it.id).collect())
 }
 
 impl<E: Env> Front<E> {
