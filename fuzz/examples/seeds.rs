@@ -315,6 +315,15 @@ const POSTS: &[(&str, &str, &str)] = &[
     ),
     ("create-token", "/cluster/tokens", r#"{"name":"reader","role":"read"}"#),
     ("enable-kafka", "/enable_kafka", "{}"),
+    ("take-over-kafka", "/take_over_kafka", "{}"),
+    ("hand-back-kafka", "/hand_back_kafka", r#"{"controllers":[100]}"#),
+    ("retire-signposts", "/retire_signposts", r#"{"controllers":[100]}"#),
+    (
+        "freeze-kafka",
+        "/freeze_kafka",
+        r#"{"controllers":[{"id":100,"directory":"3f2b1c9e-9d1f-4a53-8a0b-5c1d7b9f2e10","host":"h","port":1}]}"#,
+    ),
+    ("thaw-kafka", "/thaw_kafka", "{}"),
     ("alter-scram-user", "/alter_scram_user", r#"{"name":"alice","password":"sesame"}"#),
     ("allocate-producer-ids", "/allocate_producer_ids", r#"{"brokerId":1,"brokerEpoch":0}"#),
 ];

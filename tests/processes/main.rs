@@ -31,6 +31,7 @@
 //! | `replicas` | placement, moves, elections, repeated registrations and shutdowns |
 //! | `kafka` | Kafka mode, and bad frames on its listener |
 //! | `kafka_folders` | imports and exports of Kafka's folders |
+//! | `migration` | the checks, commands and problems of a takeover, a handback and a freeze |
 //! | `security` | certificates, tokens, and every route and Kafka request with every role |
 //! | `settings` | flags, variables and files; one command line for all nodes; JSON logs |
 //! | `tools` | the commands of operators, on the cluster of `yakt up --demo` |
@@ -72,6 +73,7 @@ mod large;
 mod limits;
 mod machines;
 mod members;
+mod migration;
 mod name_server;
 mod namespaces;
 mod operation;

@@ -78,7 +78,12 @@ fn bad_ports() -> Vec<Value> {
 }
 
 pub(super) fn endpoints() -> Vec<Endpoint> {
-    record_endpoints().into_iter().chain(fleet_endpoints()).chain(setting_endpoints()).collect()
+    record_endpoints()
+        .into_iter()
+        .chain(fleet_endpoints())
+        .chain(setting_endpoints())
+        .chain(migration_endpoints())
+        .collect()
 }
 
 /// The endpoints that take a record.
@@ -302,4 +307,14 @@ fn setting_endpoints() -> Vec<Endpoint> {
             vec![("brokerId", bad_ids()), ("brokerEpoch", bad_offsets())],
         ),
     ]
+}
+
+/// The endpoints that must name Kafka's controllers.
+fn migration_endpoints() -> Vec<Endpoint> {
+    let exported = json!({"id": 1, "directory": UNKNOWN, "host": "h", "port": 1});
+    let endpoint = |path, one: Value| {
+        let bad = [bad_lists(), vec![json!([one, one])]].concat();
+        plain(path, json!({"controllers": [one]}), &["controllers"], vec![("controllers", bad)])
+    };
+    vec![endpoint("/retire_signposts", json!(1)), endpoint("/freeze_kafka", exported)]
 }
