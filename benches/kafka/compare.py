@@ -21,6 +21,7 @@ from contextlib import ExitStack, closing
 from pathlib import Path
 
 from brokers import Observer, Sessions
+from protocol import Connection
 from quorum import Kafka, Quorum, Yakt
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -114,13 +115,17 @@ def fence(quorum: Quorum, observer: Observer, epoch: int) -> None:
         quorum.at_any_node(attempt)
 
 
+def fill(leader: Connection, partitions: int) -> None:
+    for left in range(partitions, 0, -TOPIC_PARTITIONS):
+        leader.begin_topic(next(TOPIC_NUMBERS), min(left, TOPIC_PARTITIONS))
+        leader.finish_topic()
+
+
 def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
     quorum.start()
     with quorum.connect(quorum.leader(whole=True)) as leader, closing(Sessions(quorum, BROKERS)) as sessions:
         begin = time.monotonic()
-        for left in range(options.partitions, 0, -TOPIC_PARTITIONS):
-            leader.begin_topic(next(TOPIC_NUMBERS), min(left, TOPIC_PARTITIONS))
-            leader.finish_topic()
+        fill(leader, options.partitions)
         yield f"{options.partitions:,} partitions: creation, ms", milliseconds_since(begin)
         time.sleep(REST_SECONDS)
         yield "… memory, MB", quorum.megabytes()
@@ -144,45 +149,50 @@ def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
         yield "… restart to the first write, ms", milliseconds_since(begin)
 
 
-def parse_options() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
+def common_options(about: str) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(description=about, formatter_class=argparse.ArgumentDefaultsHelpFormatter)
     parser.add_argument("--yakt", metavar="PROGRAM", help="without it, the optimised program is built")
     parser.add_argument("--kafka", default="4.3.1", help="the release to fetch")
     parser.add_argument("--nodes", type=int, choices=(3, 5, 7, 9), default=3, help="the size of each quorum")
     parser.add_argument("--partitions", type=int, default=500_000, help="the size of the large cluster")
-    parser.add_argument("--failovers", type=int, default=5, help="the number of killed leaders")
-    parser.add_argument("--warm-up", type=float, default=30, help="seconds of load for the JVM")
     parser.add_argument("--heap", default="4G", help="the largest heap of each JVM, 1G or more")
     parser.add_argument("--linger", type=int, default=0, help="controller.quorum.append.linger.ms")
     parser.add_argument("--port", type=int, default=26000, help="the first of 200 free ports")
-    options = parser.parse_args()
-    if min(options.partitions, options.failovers) < 1:
-        parser.error("--partitions and --failovers must be 1 or more")
+    return parser
+
+
+def prepare(options: argparse.Namespace) -> tuple[list[str], str]:
+    """Fetches Kafka and builds YAKt. Returns the command of the JVM, and YAKt's program."""
     for program in "java", "mvn", options.yakt or "cargo":
         if not shutil.which(program):
-            parser.error(f"the program {program} was not found")
-    return options
-
-
-def main() -> None:
-    options = parse_options()
+            sys.exit(f"the program {program} was not found")
     # The nodes must also end after a SIGTERM.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     classpath = subprocess.check_output([ROOT / "examples/kafka/classpath", options.kafka], text=True)
     java = ["java", *JAVA_FLAGS.split(), f"-Xmx{options.heap}", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
     if not options.yakt:
         subprocess.run(["cargo", "build", "--locked", "--release", "-p", "yakt"], cwd=ROOT, check=True)
-    program = options.yakt or str(TARGET / "release/yakt")
-
-    rows: dict[str, dict[str, float]] = {}
-    # The system's temporary folder may be in memory, where a sync costs nothing.
+    # The data goes here. The system's temporary folder may be in memory, where a sync costs nothing.
     TARGET.mkdir(parents=True, exist_ok=True)
+    return [*java, "-cp", classpath], options.yakt or str(TARGET / "release/yakt")
+
+
+def main() -> None:
+    parser = common_options(__doc__)
+    parser.add_argument("--failovers", type=int, default=5, help="the number of killed leaders")
+    parser.add_argument("--warm-up", type=float, default=30, help="seconds of load for the JVM")
+    options = parser.parse_args()
+    if min(options.partitions, options.failovers) < 1:
+        parser.error("--partitions and --failovers must be 1 or more")
+    java, program = prepare(options)
+    settings = f"controller.quorum.append.linger.ms={options.linger}"
+    rows: dict[str, dict[str, float]] = {}
     for measure, name in itertools.product((small_cluster, large_cluster), ("YAKt", "Kafka")):
         with tempfile.TemporaryDirectory(prefix="quorum-", dir=TARGET) as folder:
             quorum = (
                 Yakt(options.nodes, options.port, Path(folder), program)
                 if name == "YAKt"
-                else Kafka(options.nodes, options.port + 100, Path(folder), [*java, "-cp", classpath], options.linger)
+                else Kafka(options.nodes, options.port + 100, Path(folder), java, settings)
             )
             try:
                 for what, value in measure(quorum, options):

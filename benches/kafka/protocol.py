@@ -1,4 +1,4 @@
-"""The six requests of Kafka's protocol that the comparison sends, each in one version.
+"""The requests of Kafka's protocol that the benchmarks send, each in one version.
 
 An answer is read only as far as it is needed. An error code in it raises `Refused`.
 """
@@ -19,6 +19,7 @@ NO_TAGS = NULL = b"\0"
 # The key and the version of each request. All except `CREATE_TOPICS` are flexible (KIP-482).
 FETCH = 1, 17
 CREATE_TOPICS = 19, 4
+DESCRIBE_CONFIGS = 32, 4
 DESCRIBE_QUORUM = 55, 1
 FETCH_SNAPSHOT = 59, 1
 BROKER_REGISTRATION = 62, 4
@@ -152,6 +153,14 @@ class Connection:
     def finish_topic(self) -> None:
         answer = self.receive()
         answer.take(20)  # The throttle time, the number of topics, and the name.
+        answer.check()
+
+    def find_topic(self, number: int) -> None:
+        """Succeeds if this controller has applied the topic's creation."""
+        resource = b"\x02" + string(f"t{number:09}") + NULL  # A topic, with all of its configs.
+        self.send(DESCRIBE_CONFIGS, NO_TAGS + structs(resource) + bytes(2) + NO_TAGS)
+        answer = self.receive()
+        answer.take(6)  # The header's tags, the throttle time, and the number of results.
         answer.check()
 
     def describe_quorum(self) -> Leadership:

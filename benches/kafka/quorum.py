@@ -12,14 +12,14 @@ from typing import TypeVar
 
 from protocol import CLUSTER_ID, Connection, Refused
 
-# Node N has the id 3000 + N in Kafka's protocol, as in YAKt by default.
-ID_BASE = 3000
-
 T = TypeVar("T")
 
 
 class Quorum(ABC):
     """Nodes 1 to `count`, with their data and logs in `folder`."""
+
+    # Node N has this id + N in Kafka's protocol.
+    id_base = 3000
 
     def __init__(self, count: int, port_base: int, folder: Path) -> None:
         self.nodes, self.port_base, self.folder = range(1, count + 1), port_base, folder
@@ -66,51 +66,56 @@ class Quorum(ABC):
         def leading(node: int) -> int:
             with self.connect(node, 2) as connection:
                 found = connection.describe_quorum()
-            if found.leader_id != ID_BASE + node or (whole and found.current_voters < len(self.nodes)):
+            if found.leader_id != self.id_base + node or (whole and found.current_voters < len(self.nodes)):
                 raise Refused(str(found))
             return node
 
         return self.at_any_node(leading, seconds)
 
-    def megabytes(self) -> float:
+    def megabytes(self, *nodes: int) -> float:
         """The largest resident size of a node."""
-        pages = [int(Path(f"/proc/{it.pid}/statm").read_text().split()[1]) for it in self.processes.values()]
+        pids = [self.processes[node].pid for node in nodes or self.processes]
+        pages = [int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids]
         return max(pages) * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
 class Kafka(Quorum):
-    def __init__(self, count: int, port_base: int, folder: Path, java: list[str], linger_ms: int) -> None:
+    id_base = 1000
+
+    def __init__(self, count: int, port_base: int, folder: Path, java: list[str], settings: str) -> None:
         super().__init__(count, port_base, folder)
-        self.java = java
-        addresses = {node: f"127.0.0.1:{self.port(node)}" for node in self.nodes}
-        voters = ",".join(f"{ID_BASE + node}@{address}:{directory_id()}" for node, address in addresses.items())
-        for node, address in addresses.items():
-            settings = folder / f"{node}.properties"
-            settings.write_text(f"""
-                process.roles=controller
-                node.id={ID_BASE + node}
-                log.dirs={folder}/{node}
-                listeners=CONTROLLER://{address}
-                controller.listener.names=CONTROLLER
-                controller.quorum.bootstrap.servers={",".join(addresses.values())}
-                controller.quorum.append.linger.ms={linger_ms}
-            """)
-            words = ["format", "-t", CLUSTER_ID, "-c", str(settings), "--initial-controllers", voters]
-            subprocess.run([*java, "kafka.tools.StorageTool", *words], stdout=subprocess.PIPE, check=True)
+        self.java, self.settings = java, settings
+        self.addresses = ",".join(f"127.0.0.1:{self.port(node)}" for node in self.nodes)
+        voters = ",".join(f"{self.id_base + node}@127.0.0.1:{self.port(node)}:{directory_id()}" for node in self.nodes)
+        for node in self.nodes:
+            self.format(node, "--initial-controllers", voters)
+
+    def format(self, node: int, *flags: str) -> None:
+        file = self.folder / f"{node}.properties"
+        file.write_text(f"""{self.settings}
+            process.roles=controller
+            node.id={self.id_base + node}
+            log.dirs={self.folder}/{node}
+            listeners=CONTROLLER://127.0.0.1:{self.port(node)}
+            controller.listener.names=CONTROLLER
+            controller.quorum.bootstrap.servers={self.addresses}
+        """)
+        words = ["format", "-t", CLUSTER_ID, "-c", str(file), *flags]
+        subprocess.run([*self.java, "kafka.tools.StorageTool", *words], stdout=subprocess.PIPE, check=True)
 
     def command(self, node: int) -> list[str]:
         return [*self.java, "kafka.Kafka", str(self.folder / f"{node}.properties")]
 
 
 class Yakt(Quorum):
-    def __init__(self, count: int, port_base: int, folder: Path, program: str) -> None:
+    def __init__(self, count: int, port_base: int, folder: Path, program: str, *flags: str) -> None:
         super().__init__(count, port_base, folder)
-        self.program = program
+        self.program, self.flags = program, flags
 
     def command(self, node: int) -> list[str]:
         earlier = ",".join(f"{it}/127.0.0.1:{self.port(it) - 2}" for it in range(1, node))
         words = [self.program, "node", "-i", str(node), "-a", f"127.0.0.1:{self.port(node) - 2}"]
-        words += ["--kafka", f"127.0.0.1:{self.port(node)}", "--cluster-id", CLUSTER_ID]
+        words += ["--kafka", f"127.0.0.1:{self.port(node)}", "--cluster-id", CLUSTER_ID, *self.flags]
         return [*words, "--data", str(self.folder / str(node)), *(["-e", earlier] if earlier else [])]
 
 
