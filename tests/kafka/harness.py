@@ -310,7 +310,7 @@ class Case(unittest.TestCase):
 
     def assert_no_faults(self, *servers):
         for server in servers:
-            self.assertEqual(re.findall(r".*Encountered .*fault.*", server.log.read_text()), [])
+            self.assertEqual(re.findall(r"Encountered .*fault.*", server.log.read_text()), [])
 
     def partitions(self, topic):
         return [it["fields"] for it in self.get(f"/describe_topic/{topic}")["records"]["PartitionRecord"]]

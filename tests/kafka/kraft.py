@@ -76,7 +76,9 @@ class KraftCase(ManualCase):
             flags = ["--initial-controllers", first] * (number in voters and not is_static)
             KraftServer(self, number, roles).format(*flags)
         self.controllers, self.brokers = ([self.servers[it] for it in ids] for ids in (voters, brokers))
-        self.start_servers(*self.servers.values())
+        # A broker that loses the first batch in an early election never learns the voters.
+        self.start_servers(*self.controllers)
+        self.start_servers(*(it for it in self.brokers if it not in self.controllers))
 
     def start_servers(self, *servers):
         for server in [it.start() for it in servers]:
@@ -197,7 +199,8 @@ class KraftCase(ManualCase):
                 "--remove --force --allow-principal User:mallory --group readers",
             ):
                 self.admin("AclCommand", change)
-            self.admin("DelegationTokenCommand", "--create --max-life-time-period -1", user="alice")
+            token = self.admin("DelegationTokenCommand", "--create --max-life-time-period -1", user="alice")
+            self.token_password = re.search(r" (\S{88}) ", token)[1]
 
 
 class Load:

@@ -31,6 +31,7 @@ class ManualCase(Case):
         """The lines of a marked block, with this test's addresses."""
         text = re.search(rf"(?s)<!-- test: {name} -->\n```\w+\n(.*?)\n```", (ROOT / f"docs/{page}.md").read_text())[1]
         text = re.sub(r"10\.0\.0\.(\d):501(\d)", lambda it: self.addr(int(it[1]), int(it[2])), text)
+        text = re.sub(r"10\.0\.0\.2(\d):9093", lambda it: f"127.0.0.1:{self.port + 60 + int(it[1])}", text)
         text = text.replace("10.0.0.11:9092", f"127.0.0.1:{self.port + 81}")
         return re.sub(r"10\.0\.0\.(\d+|\$n)", "127.0.0.1", text).splitlines()
 

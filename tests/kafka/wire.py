@@ -25,11 +25,16 @@ def crc32c(data):
     return crc ^ 0xFFFFFFFF
 
 
-def call(addr, key, version, body):
+def send(addr, key, version, body):
     host, port = addr.split(":")
     request = struct.pack(">hhi", key, version, 7) + text("test") + body
-    with socket.create_connection((host, port), timeout=60) as connection, connection.makefile("rb") as answer:
-        connection.sendall(struct.pack(">i", len(request)) + request)
+    connection = socket.create_connection((host, port), timeout=60)
+    connection.sendall(struct.pack(">i", len(request)) + request)
+    return connection
+
+
+def call(addr, key, version, body):
+    with send(addr, key, version, body) as connection, connection.makefile("rb") as answer:
         return answer.read(int.from_bytes(answer.read(4), "big"))[4:]
 
 
@@ -62,3 +67,23 @@ def offsets(addr, topic):
 
 def api_keys(addr):
     return {key for key, _, _ in struct.iter_unpack(">hhh", call(addr, 18, 0, b"")[6:])}
+
+
+def producer_id(addr):
+    """A new producer id. None while the broker waits for its next block of them."""
+    error, new = struct.unpack_from(">4xhq", call(addr, 22, 0, struct.pack(">hi", -1, 0)))
+    return None if error else new
+
+
+def move(addr, topic, broker):
+    """Moves a partition to one broker."""
+    name = bytes([len(topic) + 1]) + topic.encode()
+    answer = call(addr, 45, 0, struct.pack(">xib", 30_000, 2) + name + struct.pack(">bibi3x", 2, 0, 2, broker))
+    assert answer.partition(name)[2][5:7] == bytes(2), answer
+
+
+def begin_quotas(addr, count):
+    """Asks for `count` quotas in one change, and returns the connection without waiting for the answer."""
+    change = struct.pack(">i", 1) + text("producer_byte_rate") + struct.pack(">d?", 1e6, False)
+    items = [struct.pack(">i", 1) + text("client-id") + text(f"busy-{it}") + change for it in range(count)]
+    return send(addr, 49, 0, struct.pack(">i", count) + b"".join(items) + b"\0")
