@@ -53,7 +53,7 @@ enum Next {
     Wait,
     /// It lacks the records from this offset on, which are not in memory.
     Search(RecordOffset),
-    /// No records continue the log that ends at this offset.
+    /// No records continue the reader's log, which is right up to this offset.
     Replace(RecordOffset),
 }
 
@@ -112,7 +112,12 @@ impl<E: Env> Front<E> {
             };
             if let Next::Search(from) | Next::Replace(from) = next {
                 drop(leadership);
-                found = Some(self.search(&request, from, matches!(next, Next::Replace(_))).await);
+                let is_hopeless = matches!(next, Next::Replace(_));
+                found = Some(if is_hopeless && !self.outgrow(asked).await {
+                    Found::Unknown
+                } else {
+                    self.search(&request, from, is_hopeless).await
+                });
                 continue;
             }
             let left = deadline - rt::now::<E>().min(deadline);
@@ -186,11 +191,13 @@ impl<E: Env> Front<E> {
             let is_news = asked.leader_epoch <= now.epoch && (is_other || now.serves);
             return (FetchedPartition { error, ..answer }, Next::send_if(is_news));
         }
-        self.observers.note(self.service.node().env(), broker, asked, long(end));
-        self.strays.fetched(broker);
+        if fit == Fit::Continues {
+            self.observers.note(self.service.node().env(), broker, asked, long(end));
+        }
         if !self.admits(now, broker, asked, &fit) {
             return (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait);
         }
+        self.strays.fetched(broker);
         // Kafka's last leader may have told a voter a higher one.
         let high_watermark =
             if matches!(state.phase(), Phase::Sealing(_)) { -1 } else { long(end) };
@@ -198,8 +205,8 @@ impl<E: Env> Front<E> {
         let records = match fit {
             Fit::Continues => batches(now, from, found, budget(request)),
             Fit::InTail => super::migration::tail_from(state, from.get()),
-            Fit::TooOld if found.is_none() => return (answer, Next::Replace(from)),
-            Fit::TooOld => None,
+            Fit::Snapshot(sound) if found.is_none() => return (answer, Next::Replace(sound)),
+            Fit::Snapshot(_) => None,
             Fit::Diverges(at) => {
                 let diverging = EpochEnd { epoch: at.epoch, end_offset: long(at.end) };
                 return (FetchedPartition { diverging, ..answer }, Next::Send);
@@ -213,7 +220,10 @@ impl<E: Env> Front<E> {
             (None, None) if from > RecordOffset::ZERO => (answer, Next::Search(from)),
             (None, None | Some(Found::Nothing)) => {
                 sometimes!("a running Kafka broker gets a snapshot", from > RecordOffset::ZERO);
-                (FetchedPartition { snapshot: self.snapshots.offer(now), ..answer }, Next::Send)
+                (
+                    FetchedPartition { snapshot: self.snapshots.offer(now, from), ..answer },
+                    Next::Send,
+                )
             }
             // With a high watermark, a starting broker would take its outdated log for current.
             (None, Some(_)) => (FetchedPartition { high_watermark: -1, ..answer }, Next::Wait),

@@ -18,11 +18,13 @@ pub(super) struct Sight<I> {
     pub(super) signposts: BTreeMap<BrokerId, (I, Leader)>,
     /// The claimed epoch in which each voter last fetched at the end of the log.
     pub(super) arrived: BTreeMap<BrokerId, i32>,
+    /// The highest end of a log of Kafka that may be cut back.
+    pub(super) reach: u64,
 }
 
 impl<I> Default for Sight<I> {
     fn default() -> Self {
         let (high_watermark, caught_up, trouble, signposts, arrived) = Default::default();
-        Self { high_watermark, caught_up, trouble, signposts, arrived }
+        Self { high_watermark, caught_up, trouble, signposts, arrived, reach: 0 }
     }
 }

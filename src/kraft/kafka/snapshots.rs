@@ -16,7 +16,7 @@ use super::protocol::quorum::SnapshotId;
 use super::protocol::records::{LogRecord, SnapshotFooterRecord, SnapshotHeaderRecord};
 use super::render;
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{Entry, Phase, State, Succession};
+use crate::kraft::metadata::{Entry, Phase, RecordOffset, State, Succession};
 use crate::sync::Mutex;
 
 /// Largest number of snapshots in memory. A broker whose snapshot is dropped begins again.
@@ -42,10 +42,11 @@ impl<E: Env> Default for Snapshots<E> {
 
 impl<E: Env> Snapshots<E> {
     /// The id of a snapshot that ends inside the kept records. So it is ahead of every broker that
-    /// needs one.
-    pub(super) fn offer(&self, now: &Leadership<E>) -> SnapshotId {
+    /// needs one. It also ends after `from`.
+    pub(super) fn offer(&self, now: &Leadership<E>, from: RecordOffset) -> SnapshotId {
         let (mut all, state) = (self.0.lock(), &now.view.state);
         if let Some((last, used)) = all.last_mut()
+            && last.state.next_offset() > from
             && Some(last.id.epoch) == now.epoch_at(last.state.next_offset().get() - 1)
             && state.kafka_records_from(last.state.next_offset()).is_some()
         {

@@ -42,6 +42,15 @@ impl<'a, E: Env> Peer<'a, E> {
         Self { front, addr, link: None }
     }
 
+    /// Connects ahead of the first call, which reports a failure.
+    pub(super) async fn prepare(&mut self) {
+        self.link = Box::pin(self.front.connect(&self.addr)).await.ok();
+    }
+
+    pub(super) const fn is_connected(&self) -> bool {
+        self.link.is_some()
+    }
+
     pub(super) async fn call<R: Request<Response: Send> + Sync>(
         &mut self,
         request: &R,

@@ -132,7 +132,7 @@ impl<E: Env> Turn<'_, E> {
             if 2 * survey.answers <= voters.len() {
                 self.report(&"the switch waits for a majority of Kafka's controllers; start them");
             } else if now >= *due.get_or_insert(if is_led { now + ELECTION_PAUSE } else { now }) {
-                match self.win(&voters, epoch, end).await {
+                match self.win(self.peers(&voters), epoch, end).await {
                     Ok(granting) if is_takeover => {
                         let nothing = Pending::new(Parser::new(&self.front.options), end);
                         return self.seal(nothing, epoch, &granting).await;

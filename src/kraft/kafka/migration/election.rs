@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
-use super::calls::Peer;
+use super::calls::{CALL_LIMIT, Peer};
 use super::pending::Pending;
 use super::shadow::{Fetched, Follower};
 use super::turn::{Halt, Packer, Turn};
@@ -26,10 +27,21 @@ const ATTEMPT_PAUSE: Duration = Duration::from_secs(2);
 
 /// Longest wait for the followers' votes, and then for the leader's last records. Kafka's voters
 /// stand by themselves after a second.
-const ROUND_LIMIT: Duration = Duration::from_millis(300);
+const ROUND_LIMIT: Duration = Duration::from_millis(500);
 
 /// Largest number of fetches for the last records of a leader that keeps writing.
 const DRAINS_MAX: usize = 16;
+
+/// The records of a first seal, at least. Kafka must read it even after a cut of its log: see
+/// [`serve`](super::serve).
+const SEAL_RECORDS_MIN: u64 = 1 << 10;
+
+/// The records of a seal, at most. They take 5 MiB, and a batch holds 8.
+const SEAL_RECORDS_MAX: u64 = 1 << 18;
+
+const CHANGING: &str = "Kafka is changing its voters";
+
+type Voter<'a, E> = (KafkaVoter, Peer<'a, E>);
 
 impl<E: Env> Turn<'_, E> {
     /// Stores the first seal, or gives up. No voter has a seal before that, so a timer may decide.
@@ -55,34 +67,60 @@ impl<E: Env> Turn<'_, E> {
 
     async fn attempt(&self) -> Result<(), Halt> {
         let mut follower = Follower::meet(self).await?;
+        // The logs move on during a handshake, so all connections are opened first.
+        let voters = self.front.old_voters();
+        let mut peers = self.peers(&voters);
+        rt::timeout::<E, _>(CALL_LIMIT, join_all(peers.iter_mut().map(|it| it.1.prepare()))).await;
         while !follower.advance(1).await? {}
-        let (voters, (leader, epoch)) = (self.front.old_voters(), follower.leader);
-        let followers: Vec<_> = voters.iter().filter(|it| it.id != leader).cloned().collect();
-        let (epoch, needed) = (epoch.saturating_add(1), voters.len() / 2 + 1);
-        drain(&mut follower).await?;
+        if voters != self.front.old_voters() {
+            return Err(CHANGING.to_owned().into());
+        }
+        let (leader, epoch) = (follower.leader.0, follower.leader.1.saturating_add(1));
+        let needed = voters.len() / 2 + 1;
+        self.drain(&mut follower).await?;
         // A busy leader is always ahead. The new epoch stops the logs of its followers, even if they
         // refuse, and the leader still serves the records that they have.
-        let first = self.votes(&followers, needed, epoch, follower.pending.end());
+        let followers =
+            peers.iter_mut().filter(|it| it.0.id != leader && it.1.is_connected()).collect();
+        let first = self.votes(followers, needed, epoch, follower.pending.end());
         let mut granting = rt::timeout::<E, _>(ROUND_LIMIT, first).await.unwrap_or_default();
         if granting.len() < needed {
-            if let Err(unfit @ Halt::Unfit(_)) = drain(&mut follower).await {
+            if let Err(unfit @ Halt::Unfit(_)) = self.drain(&mut follower).await {
                 return Err(unfit);
             }
             check_voters_stay(&follower.pending)?;
-            granting = self.win(&voters, epoch, follower.pending.end()).await?;
+            granting = self.win(peers, epoch, follower.pending.end()).await?;
         }
         self.seal(follower.pending, epoch, &granting).await
+    }
+
+    /// Fetches up to the end of the leader's log.
+    async fn drain(&self, follower: &mut Follower<'_, E>) -> Result<(), Halt> {
+        let begun = rt::now::<E>();
+        for _ in 0..DRAINS_MAX {
+            if follower.fetch(0).await? != Fetched::Records || rt::now::<E>() - begun > ROUND_LIMIT
+            {
+                break;
+            }
+        }
+        let mut sight = self.front.sight.lock();
+        sight.reach = sight.reach.max(follower.pending.end().end);
+        Ok(check_voters_stay(&follower.pending)?)
+    }
+
+    pub(super) fn peers(&self, voters: &[KafkaVoter]) -> Vec<Voter<'_, E>> {
+        voters.iter().map(|it| (it.clone(), Peer::new(self.front, it.addr()))).collect()
     }
 
     /// The voters of a majority that elects this node in `epoch`, for a log that ends at `end`.
     pub(super) async fn win(
         &self,
-        voters: &[KafkaVoter],
+        mut voters: Vec<Voter<'_, E>>,
         epoch: i32,
         end: Position,
     ) -> Result<Vec<BrokerId>, String> {
         let needed = voters.len() / 2 + 1;
-        let granting = self.votes(voters, needed, epoch, end).await;
+        let granting = self.votes(voters.iter_mut().collect(), needed, epoch, end).await;
         if granting.len() < needed {
             return Err(format!(
                 "only {} of Kafka's {} voters voted for YAKt",
@@ -96,13 +134,13 @@ impl<E: Env> Turn<'_, E> {
     /// Asks `voters` until `needed` of them have voted for this node, or all have answered.
     async fn votes(
         &self,
-        voters: &[KafkaVoter],
+        voters: Vec<&mut Voter<'_, E>>,
         needed: usize,
         epoch: i32,
         end: Position,
     ) -> Vec<BrokerId> {
         let mut calls: FuturesUnordered<_> =
-            voters.iter().map(|it| self.vote(it, epoch, end)).collect();
+            voters.into_iter().map(|it| self.vote(it, epoch, end)).collect();
         let mut granting = Vec::new();
         while granting.len() < needed
             && let Some(vote) = calls.next().await
@@ -117,7 +155,7 @@ impl<E: Env> Turn<'_, E> {
 
     async fn vote(
         &self,
-        voter: &KafkaVoter,
+        (voter, peer): &mut Voter<'_, E>,
         epoch: i32,
         end: Position,
     ) -> Result<Option<BrokerId>, String> {
@@ -141,7 +179,7 @@ impl<E: Env> Turn<'_, E> {
                 partitions: vec![candidacy],
             }],
         };
-        let mut peer = Peer::new(self.front, voter.addr());
+
         let response = peer.call(&request, 1).await?;
         peer.check(response.error)?;
         let voted = peer.only(response.topics.into_iter().flat_map(|it| it.partitions))?;
@@ -162,8 +200,16 @@ impl<E: Env> Turn<'_, E> {
             voters: self.front.old_voters().iter().map(|it| key(it.id)).collect(),
             granting: granting.iter().copied().map(key).collect(),
         };
-        let mut seal = vec![EncodedRecord::of(&LogRecord::LeaderChange(change))];
-        let view = self.front.service.node().image();
+        let filler = LeaderChangeRecord { leader: change.leader, ..Default::default() };
+        let [first, filler] =
+            [change, filler].map(|it| EncodedRecord::of(&LogRecord::LeaderChange(it)));
+        let (view, start) = (self.front.service.node().image(), pending.end().end);
+        let own = view.as_ref().and_then(|it| it.state.kafka()).map(|it| &it.succession);
+        let margin = if own.is_some_and(|it| it.tail.is_some()) { 0 } else { SEAL_RECORDS_MIN };
+        let reach =
+            (self.front.sight.lock().reach.max(start) + margin).max(own.map_or(0, |it| it.reach));
+        let mut seal = vec![first];
+        seal.extend((start..reach.min(start + SEAL_RECORDS_MAX)).map(|_| filler.clone()));
         let nodes = view.iter().filter_map(|it| it.state.kafka()).flat_map(KafkaMode::controllers);
         seal.extend(render::dynamic_quorum(&render::voters(nodes)));
         drop(view);
@@ -173,18 +219,7 @@ impl<E: Env> Turn<'_, E> {
     }
 }
 
-/// Fetches up to the end of the leader's log.
-async fn drain<E: Env>(follower: &mut Follower<'_, E>) -> Result<(), Halt> {
-    let begun = rt::now::<E>();
-    for _ in 0..DRAINS_MAX {
-        if follower.fetch(0).await? != Fetched::Records || rt::now::<E>() - begun > ROUND_LIMIT {
-            break;
-        }
-    }
-    Ok(check_voters_stay(&follower.pending)?)
-}
-
 /// A majority of the stored voters proves nothing for a log that names others.
 fn check_voters_stay(pending: &Pending) -> Result<(), String> {
-    if pending.changes_voters() { Err("Kafka is changing its voters".to_owned()) } else { Ok(()) }
+    if pending.changes_voters() { Err(CHANGING.to_owned()) } else { Ok(()) }
 }

@@ -1,4 +1,7 @@
 //! The parts of `Fetch` that concern logs which Kafka's controllers have written.
+//!
+//! After a cut of its log, a running server of Kafka ignores the control batches below its former
+//! end. One that ignored a seal would stay a voter. So a log is cut only if a seal ends after it.
 
 use crate::env::Env;
 use crate::kraft::kafka::front::Front;
@@ -7,10 +10,13 @@ use crate::kraft::kafka::number::{int, long, millis};
 use crate::kraft::kafka::protocol::batch::BatchWriter;
 use crate::kraft::kafka::protocol::quorum::FetchPartition;
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{Phase, Position, State};
+use crate::kraft::metadata::{KafkaChange, Phase, Position, RecordOffset, State, Switch};
 
-/// An answer from the tail ends with the batch that reaches this size.
-const ANSWER_BYTES: usize = 1 << 20;
+/// A diverged log that is this much longer than ours belongs to another history.
+const OVERHANG_MAX: u64 = 1 << 24;
+
+/// Largest number of no-ops in one command.
+const PAD_MAX: u16 = 10_000;
 
 /// The relation of a reader's log to this one.
 #[derive(Debug, PartialEq, Eq)]
@@ -21,8 +27,8 @@ pub(in crate::kraft::kafka) enum Fit {
     InTail,
     /// Its records after this position were never committed.
     Diverges(Position),
-    /// Only a snapshot continues it.
-    TooOld,
+    /// Only a snapshot continues it. It is known to be right up to this offset.
+    Snapshot(RecordOffset),
 }
 
 fn position(asked: &FetchPartition) -> Position {
@@ -39,8 +45,11 @@ pub(in crate::kraft::kafka) fn fit(state: &State, asked: &FetchPartition) -> Fit
     let (theirs, applied) = (position(asked), state.next_offset().get());
     let Some(kafka) = state.kafka().filter(|_| theirs.end > 0) else { return Fit::Continues };
     let (tail, taken_at) = (kafka.succession.tail.as_ref(), kafka.succession.taken_at);
+    let snapshot = |sound: u64| Fit::Snapshot(sound.try_into().unwrap_or_default());
+    let sealed = tail.map(|it| it.end).or(taken_at).unwrap_or_default().end;
     let shared = match tail {
-        _ if is_rescued(state, asked) => None,
+        _ if is_rescued(state, asked) => return snapshot(theirs.end),
+        _ if theirs.end > applied + OVERHANG_MAX => return Fit::Continues,
         Some(tail) => tail.epochs.end_of(theirs.epoch, tail.end.end),
         None if taken_at.is_some_and(|it| (0..=it.epoch).contains(&theirs.epoch)) => {
             kafka.epochs.end_of(theirs.epoch, applied)
@@ -48,14 +57,21 @@ pub(in crate::kraft::kafka) fn fit(state: &State, asked: &FetchPartition) -> Fit
         None => return Fit::Continues,
     };
     match shared {
-        None => Fit::TooOld,
-        Some(ours) if ours.epoch != theirs.epoch || ours.end < theirs.end => Fit::Diverges(ours),
+        None => snapshot(0),
+        Some(ours) if ours.epoch != theirs.epoch || ours.end < theirs.end => {
+            if theirs.end < sealed {
+                Fit::Diverges(ours)
+            } else {
+                snapshot(if ours.epoch == theirs.epoch { ours.end } else { 0 })
+            }
+        }
         Some(_) if tail.is_some() && theirs.end >= applied => Fit::InTail,
         Some(_) => Fit::Continues,
     }
 }
 
-/// The batches of the sealed tail, from the offset `from` on.
+/// The batches of the sealed tail, from the offset `from` on. They come in one answer, because a
+/// voter may read only the last seal.
 pub(in crate::kraft::kafka) fn tail_from(state: &State, from: u64) -> Option<Vec<u8>> {
     let tail = state.kafka()?.succession.tail.as_ref()?;
     let (mut writer, mut offsets) = (BatchWriter::new(long(from), 0), state.next_offset().get()..);
@@ -66,15 +82,30 @@ pub(in crate::kraft::kafka) fn tail_from(state: &State, from: u64) -> Option<Vec
             let record = record.original?;
             writer.enter_epoch(record.epoch);
             writer.push_encoded(&render::original(&record), millis(state.last_change()));
-            if record.ends_batch && writer.size() >= ANSWER_BYTES {
-                return Some(writer.finish());
-            }
         }
     }
     Some(writer.finish())
 }
 
 impl<E: Env> Front<E> {
+    /// Pads the log, and returns whether it now ends after the reader's. Kafka reads the voters of a
+    /// snapshot only then.
+    pub(in crate::kraft::kafka) async fn outgrow(&self, asked: &FetchPartition) -> bool {
+        let shortfall = || {
+            let view = self.service.node().image()?;
+            let own = &view.state.kafka()?.succession;
+            let end = own.tail.as_ref().map_or(view.state.next_offset().get(), |it| it.end.end);
+            Some((own.turn, position(asked).end.checked_sub(end)? + 1))
+        };
+        while let Some((turn, count)) = shortfall() {
+            let step = Switch::Pad(count.try_into().unwrap_or(PAD_MAX).min(PAD_MAX));
+            if self.write(KafkaChange::Switch { turn, step }, false).await.is_err() {
+                return false;
+            }
+        }
+        true
+    }
+
     /// Notes a voter that has the whole log, and returns whether `reader` gets an answer.
     ///
     /// A reader that gets answers never looks for another leader. So only those that need records
@@ -100,6 +131,11 @@ impl<E: Env> Front<E> {
             self.sight.lock().arrived.insert(voter.id, now.epoch);
         }
         match own.phase {
+            _ if matches!(fit, Fit::Snapshot(_)) && position(asked).end >= end.end => {
+                let mut sight = self.sight.lock();
+                sight.reach = sight.reach.max(position(asked).end);
+                false
+            }
             Phase::Sealing(_) => voter.is_some(),
             _ => *fit != Fit::Continues || position(asked).end < end.end,
         }

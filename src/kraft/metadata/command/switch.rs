@@ -85,4 +85,6 @@ pub enum Switch {
     Outbid(i32),
     /// Retires signposts, and drops their registrations.
     Forget(Vec<BrokerId>),
+    /// Writes this many no-ops.
+    Pad(u16),
 }

@@ -64,14 +64,20 @@ fn diverged_readers_are_cut_back_during_and_after_a_takeover() {
     shadow.seal(4).and_then(|()| shadow.seal(6)).unwrap();
     let tail = Batch::read_all(&tail_from(&shadow.state, 6).unwrap()).unwrap();
     assert!(tail.iter().map(|it| (it.epoch, it.offset)).eq([(3, 6), (4, 8), (6, 9)]));
+    let snapshot = |sound: u64| Fit::Snapshot(sound.try_into().unwrap());
     let cut = |epoch, end| Fit::Diverges(Position { epoch, end });
     let fits = |state: &State| {
         [at(1, 7), at(2, 7), at(5, 9), at(0, 3), at(3, 8)].map(|it| fit(state, &it))
     };
-    assert_eq!(fits(&shadow.state), [cut(1, 6), cut(1, 6), cut(4, 9), Fit::TooOld, Fit::InTail]);
+    assert_eq!(fits(&shadow.state), [cut(1, 6), cut(1, 6), cut(4, 9), snapshot(0), Fit::InTail]);
     shadow.step(Switch::Lead).unwrap();
-    assert_eq!(fits(&shadow.state), [cut(1, 6), cut(1, 6), cut(4, 9), Fit::TooOld, Fit::Continues]);
+    assert_eq!(fits(&shadow.state), [cut(1, 6), cut(1, 6), cut(4, 9), snapshot(0), Fit::Continues]);
     assert!(shadow.state.kafka_position().epoch > 1 << 20);
+    assert_eq!(
+        fit(&shadow.state, &at(3, 10)),
+        snapshot(8),
+        "after a cut, it would ignore the seal"
+    );
 }
 
 #[test]

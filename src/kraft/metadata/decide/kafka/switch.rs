@@ -138,6 +138,9 @@ impl Decider<'_> {
             }
             decision.write(kraft_version(self.now));
         }
+        if let Switch::Pad(count) = step {
+            (0..*count).for_each(|_| decision.write(Entry::Idle));
+        }
         decision.steps.extend((*step == Switch::Lead).then_some(Step::Mend(None)));
         Ok(decision)
     }
@@ -170,7 +173,7 @@ impl Decider<'_> {
             (Shadow, Switch::Stand)
             | (Sealing(_), Switch::Lead)
             | (Standing | Sealing(_) | Returning(_) | Frozen(_), Switch::Release { .. })
-            | (Leading, Switch::Freeze(_) | Switch::Confirm | Switch::Forget(_))
+            | (Leading, Switch::Freeze(_) | Switch::Confirm | Switch::Forget(_) | Switch::Pad(_))
             | (Frozen(_), Switch::Freeze(_) | Switch::Thaw) => true,
             _ => false,
         })

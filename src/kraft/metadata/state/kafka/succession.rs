@@ -69,6 +69,8 @@ pub(crate) struct Succession {
     pub(crate) kept_from: u64,
     /// No record from this offset on has changed the replicas of a partition.
     pub(crate) settled_from: u64,
+    /// The highest end of a seal, even of one that Kafka has cut off.
+    pub(crate) reach: u64,
     /// The end of the last seal.
     pub(crate) taken_at: Option<Position>,
     /// The position from which the cluster was rescued, unless it was restored since.
@@ -220,7 +222,7 @@ impl State {
         let Some(kafka) = &mut self.kafka else { return };
         let own = &mut kafka.succession;
         match step {
-            Switch::Shadow | Switch::Inherit { .. } => {}
+            Switch::Shadow | Switch::Inherit { .. } | Switch::Pad(_) => {}
             Switch::Meet { cluster_id, voters, leader } => {
                 kafka.cluster_id = KafkaClusterId::standing_for(cluster_id);
                 kafka.cluster_id_text = cluster_id.as_str().into();
@@ -236,6 +238,7 @@ impl State {
             }
             Switch::Seal { claim, .. } => {
                 own.enter(Phase::Sealing(*claim));
+                own.reach = own.reach.max(tail.as_ref().map_or(0, |it| it.end.end));
                 (own.tail, own.leader) = (tail, None);
             }
             Switch::Lead => {
