@@ -7,7 +7,9 @@ use std::thread::{sleep, spawn};
 use std::time::Duration;
 
 use yakt::kraft::kafka::protocol::batch::{Batch, BatchWriter};
-use yakt::kraft::kafka::protocol::records::{FeatureLevelRecord, LogRecord, RegisterBrokerRecord};
+use yakt::kraft::kafka::protocol::records::{
+    FeatureLevelRecord, LogRecord, RegisterBrokerRecord, SnapshotFooterRecord, SnapshotHeaderRecord,
+};
 use yakt::kraft::kafka::protocol::{
     Header, METADATA_TOPIC_ID, Request, admin, brokers, code, decode_response, election,
     encode_request, quorum,
@@ -29,6 +31,8 @@ pub(super) struct Script {
     pub(super) is_idle: bool,
     /// Further voters, which have never fetched.
     pub(super) dead: Vec<i32>,
+    /// The number of records that the broker lacks.
+    pub(super) broker_lag: i64,
     pub(super) leader: quorum::Leader,
     /// The keys of all requests.
     pub(super) asked: std::collections::BTreeSet<i16>,
@@ -184,6 +188,7 @@ impl Script {
                 }
             }),
             55 => reply(frame, |_: quorum::DescribeQuorumRequest| self.quorum()),
+            59 => reply(frame, |_: quorum::FetchSnapshotRequest| self.snapshot()),
             60 => reply(frame, |_: quorum::DescribeClusterRequest| {
                 quorum::DescribeClusterResponse { cluster_id: "old".into(), ..Default::default() }
             }),
@@ -191,7 +196,7 @@ impl Script {
         }
     }
 
-    fn log(&self) -> Vec<u8> {
+    fn snapshot(&self) -> quorum::FetchSnapshotResponse {
         let listener = brokers::BrokerListener {
             name: "PLAINTEXT".into(),
             host: "127.0.0.1".into(),
@@ -207,6 +212,7 @@ impl Script {
             ..Default::default()
         };
         let mut writer = BatchWriter::new(0, 1);
+        writer.push(&LogRecord::SnapshotHeader(SnapshotHeaderRecord::default()), 0);
         writer.push(
             &LogRecord::FeatureLevel(FeatureLevelRecord {
                 name: "metadata.version".into(),
@@ -215,7 +221,14 @@ impl Script {
             0,
         );
         writer.push(&LogRecord::RegisterBroker(broker), 0);
-        writer.finish()
+        writer.push(&LogRecord::SnapshotFooter(SnapshotFooterRecord::default()), 0);
+        let bytes = writer.finish();
+        let size = bytes.len().try_into().expect("a small snapshot");
+        let partitions = vec![quorum::Chunk { size, bytes: bytes.into(), ..Default::default() }];
+        quorum::FetchSnapshotResponse {
+            topics: vec![quorum::ChunkTopic { name: String::new(), partitions }],
+            ..Default::default()
+        }
     }
 
     fn fetch(&self, asked: &quorum::FetchPartition) -> quorum::FetchResponse {
@@ -224,7 +237,11 @@ impl Script {
             error: if serves { code::NONE } else { code::FENCED_LEADER_EPOCH },
             leader: self.leader.clone(),
             high_watermark: self.position.1,
-            records: (serves && asked.offset == 0).then(|| self.log().into()),
+            snapshot: if serves && asked.offset == 0 {
+                quorum::SnapshotId { end_offset: 2, epoch: 1 }
+            } else {
+                quorum::SnapshotId::default()
+            },
             ..Default::default()
         };
         let leader = quorum::BrokerEndpoint {
@@ -259,6 +276,11 @@ impl Script {
             leader_id: self.leader.id,
             leader_epoch: self.leader.epoch,
             voters: ids().map(voter).collect(),
+            observers: vec![quorum::QuorumReplica {
+                id: 1,
+                end_offset: self.position.1 - self.broker_lag,
+                ..Default::default()
+            }],
             ..Default::default()
         };
         quorum::DescribeQuorumResponse {
