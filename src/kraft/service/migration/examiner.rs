@@ -46,7 +46,7 @@ pub(crate) enum Verdict {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub(crate) turn: u64,
-    /// The time for which the leader has led in this turn.
+    /// The time for which the leader has led in this phase.
     pub(crate) age: Duration,
     pub(crate) lag: Option<u64>,
     pub(crate) behind: Option<Duration>,

@@ -45,7 +45,7 @@ pub(super) struct Process {
     pub(super) is_broker: bool,
 }
 
-/// The leader's memory for one term and turn. `I` is a monotonic clock's instant.
+/// The leader's memory for one term and phase. `I` is a monotonic clock's instant.
 pub(in crate::kraft::kafka) struct Inquiry<I> {
     begun: Option<((Term, u64), I)>,
     /// Each with its time, and the pause before a failure is repeated.
@@ -81,10 +81,14 @@ impl<E: Env> Front<E> {
         never.0
     }
 
-    /// The time for which this node has led in the present turn.
+    /// The time for which this node has led in the present phase.
     pub(super) fn age(&self) -> Duration {
         let (node, now) = (self.service.node(), rt::now::<E>());
-        let turn = node.image().and_then(|it| Some(it.state.kafka()?.succession.turn));
+        let turn = node.image().and_then(|it| match it.state.phase() {
+            // A switch without progress keeps claiming new epochs, each in a new turn.
+            Phase::Sealing(_) | Phase::Returning(_) => Some(u64::MAX),
+            _ => Some(it.state.kafka()?.succession.turn),
+        });
         let (key, mut inquiry) = (node.leading_term().zip(turn), self.inquiry.lock());
         if inquiry.begun.map(|it| it.0) != key {
             *inquiry = Inquiry { begun: key.map(|key| (key, now)), ..Inquiry::default() };
