@@ -216,3 +216,21 @@ fn a_backup_and_a_restored_directory_keep_their_topics_and_tokens() {
         }
     }
 }
+
+#[test]
+fn the_nodes_and_backups_of_a_release_can_be_exported() {
+    for Recording { cluster, .. } in recordings("kafka") {
+        let records = |path: &str| {
+            let all = succeeds(&cluster, &["inspect", "--records", path]);
+            let all = all.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
+            let kept =
+                all.filter(|it| ["TopicRecord", "ConfigRecord"].contains(&text(&it["name"])));
+            kept.map(|it| it["fields"].clone()).collect::<Vec<_>>()
+        };
+        for source in ["node-1", "backup"] {
+            let dir = format!("from-{source}");
+            succeeds(&cluster, &["kafka", "export", &dir, "--controllers=9@h:1", "--from", source]);
+            assert_eq!(records(&format!("{dir}/9")), records(source));
+        }
+    }
+}

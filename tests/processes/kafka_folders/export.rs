@@ -117,6 +117,7 @@ fn a_refused_export_freezes_nothing() {
     {
         site.refuses(&format!("kafka export out --controllers {controllers}"), cause);
     }
+    site.says("kafka export both --controllers 1@h:1 --combined --from kafka", "both roles");
     site.says(&site.export("out --dry-run"), "nothing was changed");
     assert!(!site.path("out").exists() && !site.path("used/0").exists());
     site.run("topics create late");

@@ -171,6 +171,7 @@ fn the_folders_of_real_controllers_are_read_without_showing_a_secret() {
         let said = lines.map(|line| site.run(line)).concat();
         assert!(said.contains("orders") && !said.contains("-secret"), "{said}");
         assert_eq!(said.contains("has ACLs"), release == "4.3.1");
+        assert_eq!(said.contains("A combined node"), release == "3.9.2");
         assert!(format!("{:?}", site.checkpoint("out/100")).contains("key-secret"));
     }
 }

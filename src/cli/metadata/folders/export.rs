@@ -33,6 +33,9 @@ pub(crate) struct Args {
     /// Write a static quorum. Every broker's controller.quorum.voters must equal --controllers
     #[arg(long = "static")]
     is_static: bool,
+    /// Allow the id of a broker, whose node then needs both roles
+    #[arg(long = "combined")]
+    allows_combined: bool,
     /// Ask no running cluster, but rescue the newest of these: log directories of Kafka, directories
     /// of stopped nodes, or backups
     #[arg(long, value_name = "DIR|FILE", num_args = 1..)]
@@ -74,7 +77,12 @@ impl Args {
                 let files = export.of_frozen(&*download(&remote.first_node().await.0).await?);
                 target.write(&files.ok_or("another command has changed the freeze")?)
             };
-            finish.await.map_err(|error| format!("{error}\nThe cluster may be frozen. Repeat the export, or run `yakt kafka thaw`."))?;
+            finish.await.map_err(|error| {
+                format!(
+                    "{error}\nThe cluster may be frozen. \
+                 Repeat the export, or run `yakt kafka thaw`."
+                )
+            })?;
         }
         let advice = "The cluster is frozen. Start the controllers now; stop a node first if one takes \
             its id or address.\nNodes that keep running become a shadow, and lead the brokers to \
@@ -102,7 +110,22 @@ impl Args {
     }
 
     fn plan(&self, state: &State) -> Result<Export, Failure> {
+        // A plain broker exits when it hears that its own id leads.
+        let known = Controller::known_in(state);
+        let clash = self.combined(state).find(|new| known.iter().all(|old| old.0.id != new.id));
+        if let Some(Controller { id, .. }) = clash.filter(|_| !self.allows_combined) {
+            return Err(
+                format!("{id} is the id of a broker; choose another, or give --combined").into()
+            );
+        }
         Ok(Export::plan(state, &self.controllers, &self.listener(state).parse()?, self.is_static)?)
+    }
+
+    /// The controllers that have the id of a broker.
+    fn combined(&self, state: &State) -> impl Iterator<Item = &Controller> {
+        self.controllers
+            .iter()
+            .filter(|new| state.brokers().any(|it| it.fields.broker_id == new.id))
     }
 
     fn listener(&self, state: &State) -> String {
@@ -133,12 +156,11 @@ impl Args {
                     .to_owned(),
             );
         }
-        let combined = self
-            .controllers
-            .iter()
-            .filter(|it| state.broker(&it.id.into()).is_some_and(|it| !it.fields.is_closed()));
-        lines.extend(combined.map(|Controller { id, .. }| {
-            format!("Node {id} is also a broker. Stop it, set its __cluster_metadata-0 aside, and start it with both roles and the export as metadata.log.dir.")
+        lines.extend(self.combined(state).map(|Controller { id, .. }| {
+            format!(
+                "Node {id} is also a broker. Stop it, set its __cluster_metadata-0 aside, and \
+                 start it with both roles and the export as metadata.log.dir."
+            )
         }));
         lines.push(advice.to_owned());
         common.print_answer(&answer, lines.join("\n"))
@@ -156,7 +178,8 @@ impl Args {
             (self.controllers[0].id, self.controllers[0].addr(), self.listener(state));
         let folder = escape_property(&std::path::absolute(&target.folders[0])?.to_string_lossy());
         Ok(format!(
-            "Do not format them. Each controller needs the cluster's security, its topic defaults, and lines like these:\n  \
+            "Do not format them. Each controller needs the cluster's security, its topic defaults, \
+             and lines like these:\n  \
              process.roles=controller\n  \
              node.id={id}\n  \
              log.dirs={folder}\n  \

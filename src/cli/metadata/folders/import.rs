@@ -91,11 +91,24 @@ fn next_steps(state: &State, id: NodeId, data: &Path) -> Vec<String> {
     };
     let mut lines = vec![
         "Never start a former controller or node on its old folder again.".to_owned(),
-        format!("Start this one with `yakt node -i {id} -a HOST:PORT --data {data} --kafka OLD_ADDRESS{name}`."),
+        format!(
+            "Start this one with `yakt node -i {id} -a HOST:PORT --data {data} \
+             --kafka OLD_ADDRESS{name}`."
+        ),
         format!("Brokers look for it only at the controllers' addresses in their files.{addrs}"),
-        format!("Then start the other nodes with empty directories, the other old addresses, and `-e {id}/HOST:PORT`."),
-        "The controllers' settings are not in the metadata: give --kafka-properties FILE, or the former flags.".to_owned(),
+        format!(
+            "Then start the other nodes with empty directories, the other old \
+             addresses, and `-e {id}/HOST:PORT`."
+        ),
+        "The controllers' settings are not in the metadata: give --kafka-properties \
+         FILE, or the former flags."
+            .to_owned(),
     ];
+    if state.brokers().any(|broker| known.iter().any(|it| it.0.id == broker.fields.broker_id)) {
+        let advice = "A combined node stays a voter on its old __cluster_metadata-0. Set that folder \
+            aside, and start it with process.roles=broker and controller.quorum.bootstrap.servers.";
+        lines.push(advice.to_owned());
+    }
     if has_acls(state) {
         lines.push(
             "The cluster has ACLs. Without an authorizer, the nodes allow every change.".to_owned(),

@@ -49,7 +49,8 @@ impl<'a> Sources<'a> {
                 return Err(about(
                     path,
                     format_args!(
-                        "it belongs to another cluster: its {file} has the cluster id {id}, but {other} has {expected}"
+                        "it belongs to another cluster: its {file} has the cluster id \
+                         {id}, but {other} has {expected}"
                     ),
                 ));
             }
@@ -129,7 +130,10 @@ impl<'a> Sources<'a> {
                 ));
             }
             if source.position().1 > self.all[newest].position().1 {
-                lines.push(format!("{name} is longer, but ends in an earlier epoch. Its further records are dropped."));
+                lines.push(format!(
+                    "{name} is longer, but ends in an earlier epoch. Its \
+                     further records are dropped."
+                ));
             }
         }
         let unseen = self.unseen_brokers(newest);
@@ -155,7 +159,8 @@ impl<'a> Sources<'a> {
     pub(super) fn json(&self, newest: usize) -> Value {
         let (source, (epoch, end)) =
             (self.paths[newest].to_string_lossy(), self.all[newest].position());
-        json!({ "source": source, "lastEpoch": epoch, "endOffset": end, "unseenBrokers": self.unseen_brokers(newest) })
+        let unseen = self.unseen_brokers(newest);
+        json!({ "source": source, "lastEpoch": epoch, "endOffset": end, "unseenBrokers": unseen })
     }
 }
 
@@ -171,7 +176,8 @@ async fn read(path: &Path, options: &KafkaOptions) -> Result<Source, Failure> {
         return Err(about(
             path,
             format_args!(
-                "it is neither a log directory of Kafka, with a {META_PROPERTIES}, nor the directory of a node"
+                "it is neither a log directory of Kafka, with a {META_PROPERTIES}, nor \
+                 the directory of a node"
             ),
         ));
     };

@@ -61,7 +61,8 @@ impl<'a> Target<'a> {
     /// Creates the folders, and proves that they take files.
     pub(super) fn prepare(&self) -> Result<(), Failure> {
         self.folders.iter().try_for_each(|folder| {
-            let probe = folder.join("probe");
+            // With this name, a leftover does not hinder the next attempt.
+            let probe = folder.join("probe.partial-0");
             write(&probe, b"\n")
                 .and_then(|()| fs::remove_file(probe))
                 .map_err(|error| about(folder, error))

@@ -90,7 +90,7 @@ pub struct Export {
 }
 
 impl Export {
-    /// Checks `controllers` against `state`. The same arguments give a frozen state the same export.
+    /// Checks `controllers` and `state`. The same arguments give a frozen state the same export.
     pub fn plan(
         state: &State,
         controllers: &[Controller],
@@ -99,19 +99,13 @@ impl Export {
     ) -> Result<Self, String> {
         let kafka = state.kafka().ok_or("Kafka mode is off, so there is nothing to export")?;
         check_returned(state)?;
-        let (known, mut voters) = (Controller::known_in(state), Vec::<KafkaVoter>::new());
+        let mut voters = Vec::<KafkaVoter>::new();
         for controller in controllers {
             let Controller { id, host, port } = controller.clone();
             if voters.iter().any(|it| it.id == id || it.addr() == controller.addr()) {
                 return Err(format!(
                     "{controller} repeats the id or the address of another controller"
                 ));
-            }
-            // A broker exits when it hears that its own id leads, unless it is a combined node.
-            if state.brokers().any(|it| it.fields.broker_id == id)
-                && known.iter().all(|it| it.0.id != id)
-            {
-                return Err(format!("{id} is the id of a broker; give the controller another one"));
             }
             let earlier = kafka
                 .succession
