@@ -20,6 +20,7 @@ use yakt::raft::storage::Identity;
 use yakt::raft::wire::Wired;
 use yakt::raft::{Ballot, EntryId, LogEntry, Payload, Peer, SharedProposal};
 use yakt_fuzz::codec::{Kind, input};
+use yakt_fuzz::folder::{self, Files};
 use yakt_fuzz::frames::{self, Way};
 use yakt_fuzz::recovery::{STEP_BYTES, Step};
 
@@ -29,9 +30,32 @@ fn main() {
     commands_of_sessions();
     commands_of_elections();
     commands_of_settings();
+    folder();
     kafka();
     recovery();
     router();
+}
+
+/// The folders of real controllers: whole, with only the log, and with only the checkpoint.
+fn folder() {
+    let written =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/processes/kafka_folders/written");
+    for release in ["3.9.2", "4.3.1"] {
+        let (dir, mut all) = (written.join(release), Files::new());
+        let inner = std::fs::read_dir(dir.join("__cluster_metadata-0")).expect("a folder");
+        for path in inner.map(|it| it.expect("a file").path()).chain([dir.join("meta.properties")])
+        {
+            let name = path.file_name().expect("a name").to_string_lossy().into_owned();
+            all.insert(name, std::fs::read(path).expect("a file"));
+        }
+        for (kind, omitted) in
+            [("both", None), ("log", Some("checkpoint")), ("checkpoint", Some("log"))]
+        {
+            let mut files = all.clone();
+            files.retain(|name, _| name.rsplit('.').next() != omitted);
+            seed("folder", &format!("{release}-{kind}"), folder::input(&files));
+        }
+    }
 }
 
 /// For each kind of request: its header in the newest version, and a body of empty lists.
@@ -430,6 +454,7 @@ fn seed(target: &str, name: &str, bytes: Vec<u8>) {
     match target {
         "codec" => yakt_fuzz::codec::run(&bytes),
         "commands" => yakt_fuzz::commands::run(&bytes),
+        "folder" => folder::run(&bytes),
         "frames" => frames::run(&bytes),
         "kafka" => yakt_fuzz::kafka::run(&bytes),
         "recovery" => yakt_fuzz::recovery::run(&bytes),
