@@ -95,11 +95,8 @@ impl Decider<'_> {
         op: &Op<'_>,
     ) -> Result<(), Rejection> {
         match op {
-            // A broker in the sealed records could have the id of a new node.
-            Op::Announce(new)
-                if matches!(self.state.phase(), Phase::Sealing(_))
-                    && !self.kafka()?.controllers.contains_key(&new.node) =>
-            {
+            // Any other node is admitted, because it may have to complete the switch.
+            Op::Announce(new) if self.state.seal_uses(self.now, new.id) => {
                 self.state.check_control()
             }
             Op::Note(_) | Op::Switch(..) | Op::Announce(_) | Op::Retire(_) => Ok(()),

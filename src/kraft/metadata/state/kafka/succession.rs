@@ -195,6 +195,17 @@ impl State {
         Ok((Tail { pieces, epochs, end: after.kafka_position() }, after))
     }
 
+    /// Whether a voter of Kafka, or a broker after the sealed records, has this `id`.
+    pub(in crate::kraft::metadata) fn seal_uses(&self, now: Timestamp, id: BrokerId) -> bool {
+        let Some(kafka) = self.kafka().filter(|it| it.succession.tail.is_some()) else {
+            return false;
+        };
+        let mut after = self.clone();
+        after.apply_tail(now);
+        kafka.succession.voters.iter().any(|voter| voter.id == id)
+            || after.brokers.latest(id).is_some_and(|it| !it.fields.is_closed())
+    }
+
     fn apply_tail(&mut self, now: Timestamp) {
         let tail = self.kafka.as_mut().and_then(|kafka| kafka.succession.tail.take());
         for piece in tail.iter().flat_map(|tail| &tail.pieces) {
