@@ -11,6 +11,7 @@ use yakt::raft::NodeId;
 
 use super::draw::{Family, Theme};
 use super::{Fault, Loss, Schedule, Target};
+use crate::load::Clients;
 use crate::world::rng::{SeededRng, spread};
 
 /// One run in this many has slow storage.
@@ -24,6 +25,10 @@ pub(crate) const UPGRADE: &str = "upgrade";
 
 /// The name of the scenario whose nodes begin as a shadow of Kafka.
 pub(crate) const TAKEOVER: &str = "takeover";
+
+/// Its longest fault phase, and its largest number of independent faults of nodes.
+const TAKEOVER_MILLIS_MAX: u64 = 50_000;
+const TAKEOVER_FAULTS_MAX: usize = 8;
 
 /// Whether the scenario `name` is [`UPGRADE`], or a variant of it.
 pub(crate) fn is_upgrade(name: &str) -> bool {
@@ -151,6 +156,22 @@ impl From<Schedule> for FullSchedule {
         let upgrade = is_upgrade(&released.scenario).then(|| draw_upgrade(&released));
         Self { released, later_faults: Vec::new(), upgrade }
     }
+}
+
+/// Generates the released part of a takeover's schedule. Heartbeats cause most of a run's cost, and
+/// a takeover begins only while all nodes run. So it has fewer heartbeats and faults.
+pub(crate) fn draw_takeover(theme: Theme, service: &dyn Clients, seed: u64) -> Schedule {
+    let rng = &mut SeededRng::new(seed);
+    let nodes = [1, 2, 3, 3, 3, 3, 3, 5][rng.random_range(0..8)];
+    let mut schedule = Theme { nodes, ..theme }.draw(service, seed);
+    let Schedule { settings, faults, .. } = &mut schedule;
+    settings.heartbeat_millis = settings.heartbeat_millis.max(100);
+    settings.duration_millis = settings.duration_millis.min(TAKEOVER_MILLIS_MAX);
+    faults.retain(|planned| planned.at < settings.duration_millis);
+    while faults.len() > TAKEOVER_FAULTS_MAX {
+        faults.remove(rng.random_range(0..faults.len()));
+    }
+    schedule
 }
 
 /// Generates the steps of an upgrade:

@@ -12,7 +12,7 @@ use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
 use crate::faults::draw::Theme;
-use crate::faults::later::FullSchedule;
+use crate::faults::later::{FullSchedule, TAKEOVER, draw_takeover};
 use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
@@ -118,6 +118,9 @@ impl Scenario {
     pub fn draw(self, seed: u64) -> Option<Schedule> {
         match self.source {
             Source::Scripted(_) => None,
+            Source::Extended(theme, _) if theme.name == TAKEOVER => {
+                Some(draw_takeover(theme, self.system, seed))
+            }
             Source::Drawn(theme) | Source::Extended(theme, _) => {
                 let theme = Theme { nodes: self.system.nodes(), ..theme };
                 let mut schedule = theme.draw(self.system, seed);

@@ -88,6 +88,13 @@ impl Replica {
         }
     }
 
+    /// Appends `count` records at the same time, as a busy leader does.
+    pub(crate) fn burst(&mut self, count: usize) {
+        if self.is_active() {
+            self.write(&vec![LogRecord::NoOp(NoOpRecord {}); count]);
+        }
+    }
+
     fn is_unfenced(&self, id: i32) -> bool {
         self.latest().broker(id).is_some_and(|it| !it.is_fenced)
     }

@@ -6,7 +6,7 @@ use yakt::kraft::kafka::protocol::quorum::{
 };
 use yakt::sometimes;
 
-use super::log::{Log, Position};
+use super::log::Position;
 use super::replica::{FETCH_TIMEOUT, Replica, Role, now};
 use super::setup::{directory, is_node};
 
@@ -119,7 +119,7 @@ impl Replica {
                 self.log.position()
             ));
         }
-        self.log = Log::of_snapshot(id, bytes.into())?;
+        self.log.install(id, bytes.into())?;
         self.raise_high_watermark(id.end)
     }
 }

@@ -1,10 +1,13 @@
 //! A replica's snapshot, and the batches after it.
+//!
+//! Kafka's `KRaftControlRecordStateMachine` does not go back after a truncation. So a process
+//! misses the voters in batches and snapshots that end within its former log.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use yakt::kraft::kafka::protocol::batch::{Batch, BatchWriter};
-use yakt::kraft::kafka::protocol::records::LogRecord;
+use yakt::kraft::kafka::protocol::records::{LogRecord, Voter};
 
 use super::content::Content;
 
@@ -25,6 +28,8 @@ pub(crate) struct Stored {
     pub(crate) batch: Option<Arc<Batch>>,
     pub(crate) position: Position,
     pub(crate) content: Content,
+    /// The last voters that the replica has noticed up to here.
+    pub(super) noticed: Option<Arc<[Voter]>>,
     pub(super) bytes: Bytes,
 }
 
@@ -32,13 +37,44 @@ pub(crate) struct Stored {
 pub(crate) struct Log {
     pub(crate) snapshot: Stored,
     batches: Vec<Stored>,
+    /// The highest end that the log has had in this process.
+    scanned: i64,
+    /// The voters in the snapshot's file. A replica's own snapshot has those that it has noticed.
+    saved: Option<Arc<[Voter]>>,
 }
 
 impl Log {
-    pub(super) fn of_snapshot(position: Position, bytes: Bytes) -> Result<Self, String> {
-        let snapshot =
-            Stored { batch: None, position, content: Content::of_snapshot(&bytes)?, bytes };
-        Ok(Self { snapshot, batches: Vec::new() })
+    /// Replaces everything by a leader's snapshot.
+    pub(super) fn install(&mut self, position: Position, bytes: Bytes) -> Result<(), String> {
+        let content = Content::of_snapshot(&bytes)?;
+        let noticed =
+            if position.end > self.scanned { &content.voters } else { &self.last().noticed }
+                .clone();
+        self.saved.clone_from(&content.voters);
+        self.snapshot = Stored { batch: None, position, content, noticed, bytes };
+        (self.batches, self.scanned) = (Vec::new(), self.scanned.max(position.end));
+        Ok(())
+    }
+
+    fn push(&mut self, stored: Stored) {
+        let names_voters = stored
+            .batch
+            .iter()
+            .flat_map(|it| &it.records)
+            .any(|it| matches!(it, LogRecord::Voters(_)));
+        let is_noticed = names_voters && stored.position.end > self.scanned;
+        let noticed =
+            if is_noticed { &stored.content.voters } else { &self.last().noticed }.clone();
+        self.scanned = self.scanned.max(stored.position.end);
+        self.batches.push(Stored { noticed, ..stored });
+    }
+
+    /// Scans the log, as a new process does.
+    pub(super) fn reopen(&mut self) {
+        (self.scanned, self.snapshot.noticed) = (self.snapshot.position.end, self.saved.clone());
+        for stored in std::mem::take(&mut self.batches) {
+            self.push(stored);
+        }
     }
 
     pub(crate) fn last(&self) -> &Stored {
@@ -88,7 +124,13 @@ impl Log {
                 content.replay(record.clone())?;
                 position = Position { epoch: batch.epoch, end: position.end + 1 };
             }
-            self.batches.push(Stored { batch: Some(batch.into()), position, content, bytes });
+            self.push(Stored {
+                batch: Some(batch.into()),
+                position,
+                content,
+                noticed: None,
+                bytes,
+            });
         }
         Ok(())
     }
@@ -112,6 +154,7 @@ impl Log {
             .rposition(|it| !it.content.is_in_transaction());
         if let Some(last) = last.and_then(|last| self.batches.drain(..=last).next_back()) {
             let bytes = last.content.snapshot(last.position.epoch).into();
+            self.saved.clone_from(&last.noticed);
             self.snapshot = Stored { batch: None, bytes, ..last };
         }
     }

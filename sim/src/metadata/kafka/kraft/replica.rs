@@ -93,6 +93,7 @@ impl Replica {
 
     /// Begins a process. It knows a leader's address only from the voters in its log.
     pub(crate) fn start(&mut self) {
+        self.log.reopen();
         self.high_watermark = None;
         self.leader_endpoint = self.leader.and_then(|id| self.endpoint_of(id));
         self.enter(match () {
@@ -106,9 +107,9 @@ impl Replica {
         }
     }
 
-    /// The voters of the latest record, committed or not.
+    /// The voters of the latest record that it has noticed, committed or not.
     pub(crate) fn voters(&self) -> &Arc<[Voter]> {
-        self.log.last().content.voters.as_ref().unwrap_or(&self.first_voters)
+        self.log.last().noticed.as_ref().unwrap_or(&self.first_voters)
     }
 
     pub(super) fn has_voter(&self, id: i32, directory: Uuid) -> bool {

@@ -84,7 +84,11 @@ impl History {
         (disk.position, disk.voters) = (log.position(), Arc::clone(replica.voters()));
         let until = replica.high_watermark.unwrap_or(disk.judged.min(disk.position.end));
         let from = std::mem::replace(&mut disk.judged, until);
-        if !disk.is_sealed() && disk.position >= self.quorum.0 {
+        // A voter that has overlooked the seal can stand with its whole log.
+        let has_seal =
+            log.last().content.voters.iter().flat_map(|it| &**it).any(|it| is_node(it.id));
+        if !disk.is_sealed() && (replica.is_voter() || !has_seal) && disk.position >= self.quorum.0
+        {
             self.quorum = (disk.position, disk.voters.iter().map(|it| it.id).collect());
         }
         self.named(&replica.current())?;

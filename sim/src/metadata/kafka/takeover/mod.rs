@@ -56,7 +56,7 @@ pub(in crate::metadata) const SCENARIO: Scenario = Scenario::extended(
         name: TAKEOVER,
         duration: (Duration::from_secs(20), Duration::from_secs(45)),
         operations_max: 60,
-        is_varied: true,
+
         ..THEME
     },
     "the nodes shadow Kafka's controllers, take over and hand back, while both sides fail",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use super::super::disk::below;
-use super::super::kraft::{directory, endpoint, now};
+use super::super::kraft::{directory, endpoint, host, now};
 use super::estate::{Estate, pause};
 use super::plan::Action;
 use crate::load::client::Client;
@@ -70,6 +70,10 @@ impl Operator {
 
     async fn attempt(&mut self, action: &Action) -> Result<(), String> {
         let controllers = self.estate.setup.controllers.clone();
+        let running: Vec<_> = controllers
+            .clone()
+            .filter(|id| self.estate.cluster.world().is_running(&host(*id)))
+            .collect();
         match (self.phase().await?, action) {
             ("leading", Action::Freeze) => {
                 let voter = |id| json!({ "id": id, "directory": directory(id), "host": endpoint(id).host, "port": endpoint(id).port });
@@ -80,6 +84,9 @@ impl Operator {
             }
             (phase, Action::SwitchTo(count)) => {
                 self.leave(phase, &controllers.take(*count).collect::<Vec<_>>()).await
+            }
+            ("leading", _) if running.len() < controllers.len() => {
+                self.leave("leading", &running).await
             }
             (phase, _) => {
                 let begun = self.leave(phase, &[]).await;

@@ -49,6 +49,8 @@ pub(super) enum Action {
     Bury(Victims),
     /// The replicas replace their committed records by a snapshot.
     Compact(Victims),
+    /// Kafka's leader appends this number of records at the same time.
+    Burst(usize),
     /// Kafka's leader opens a transaction.
     Transact,
     /// Changes that are `gap` milliseconds apart, so that a switch meets uncommitted records.
@@ -129,6 +131,9 @@ pub(super) fn extend(schedule: &mut FullSchedule) {
         if rng.random_ratio(1, 4) {
             add(at, vec![Action::Transact.into()]);
         }
+        if rng.random_ratio(1, 3) {
+            add(at, draw_burst(rng));
+        }
         if rng.random_ratio(1, 6) {
             add(at - 3_000, draw_lag(rng));
         }
@@ -166,6 +171,16 @@ fn draw_fault(rng: &mut SeededRng, victims: Victims) -> Step {
     Action::Break { victims, fault, millis: draw_length(rng) }.into()
 }
 
+/// Kafka's leader appends records that the winner of the election lacks, and may learn that late.
+fn draw_burst(rng: &mut SeededRng) -> Vec<Step> {
+    let mut steps =
+        vec![Action::Await(Moment::Vote).into(), Action::Burst(pick(rng, &[3, 8, 40, 200])).into()];
+    if rng.random() {
+        steps.push(draw_fault(rng, Victims::Leader));
+    }
+    steps
+}
+
 /// One replica falls behind, and the shadow needs a snapshot. So YAKt lacks that replica's records.
 fn draw_lag(rng: &mut SeededRng) -> Vec<Step> {
     let any = Victims::Replica(draw_replica(rng));
@@ -199,18 +214,19 @@ fn draw_ambush(rng: &mut SeededRng, nodes: u64) -> Vec<Step> {
         );
         steps.push(draw_fault(rng, victims));
     }
-    if rng.random_ratio(1, 12) {
+    if rng.random_ratio(1, 25) {
         steps.push(Action::Bury(pick(rng, &[Victims::Witness, Victims::Others])).into());
     }
     if sides != 1 {
         if rng.random_ratio(1, 3) {
             steps.push(Step::Wait(spread(rng, 1, 2_000)));
         }
-        steps.push(Step::Nodes(match rng.random_range(0..6) {
+        steps.push(Step::Nodes(match rng.random_range(0..7) {
             0 | 1 => faults::Fault::Kill { target, down: length },
             2 => faults::Fault::Crash { target, loss: Loss::Torn, down: length },
             3 => faults::Fault::Pause { target, length },
             4 => faults::Fault::Cut { target, cut: Cut::Alone, length },
+            5 if nodes > 2 => faults::Fault::Remove { target, away: length, wiped: rng.random() },
             _ => faults::Fault::CrashMany {
                 first: 1,
                 count: nodes,

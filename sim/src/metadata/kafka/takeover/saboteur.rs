@@ -121,6 +121,9 @@ impl Saboteur {
             Action::Compact(victims) => running(victims).for_each(|id| {
                 estate.step(id, |it| it.log.compact(it.high_watermark.unwrap_or(0)));
             }),
+            Action::Burst(count) => {
+                running(Victims::Leader).for_each(|id| estate.step(id, |it| it.burst(count)));
+            }
             Action::Transact => {
                 running(Victims::Leader).for_each(|id| estate.step(id, Replica::begin_transaction));
             }

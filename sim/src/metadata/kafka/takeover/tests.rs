@@ -56,6 +56,16 @@ fn a_node_commits_only_between_a_sealed_majority_and_a_handback() {
 }
 
 #[test]
+fn a_seal_within_a_truncated_log_does_not_count() {
+    let mut cut = replica(3, &[topic("a")]);
+    cut.log.truncate(0);
+    cut.log.write(1, &[voters(&[NODE])]);
+    let mut history =
+        history(&[replica(1, &[voters(&[NODE])]), replica(2, &[voters(&[NODE])]), cut]);
+    assert_breaks(history.shown(1, Content::default()), "one quorum");
+}
+
+#[test]
 fn a_committed_offset_has_one_record_and_one_batch() {
     let mut history = history(&[committing(1, &[topic("a")])]);
     assert_breaks(history.observe(&committing(2, &[topic("b")])), "one log");

@@ -169,6 +169,7 @@ impl Process {
         let file: Vec<_> = self.estate.setup.controllers.clone().map(endpoint).collect();
         let (mut to_leader, mut to_file) = (Line::new(&self.env), Line::new(&self.env));
         loop {
+            let was_voter = self.look(Replica::is_voter);
             let mut is_served = match self.look(|it| (it.source(), it.next_chunk())) {
                 (Some(leader), Some(chunk)) => {
                     self.download(turn, &mut to_leader, &leader, chunk).await
@@ -181,6 +182,9 @@ impl Process {
             }
             if is_served != Some(true) {
                 pause(BACKOFF).await;
+            } else if was_voter != self.look(Replica::is_voter) && below(2) == 0 {
+                // A fault can so come between the sync of a seal and the fetch that confirms it.
+                pause(1).await;
             }
         }
     }
