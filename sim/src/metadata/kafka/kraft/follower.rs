@@ -10,6 +10,10 @@ use super::log::Position;
 use super::replica::{FETCH_TIMEOUT, Replica, Role, now};
 use super::setup::{directory, is_node};
 
+/// A takeover's promise assumes that a replica has restarted, if Kafka's own leader has just cut
+/// more records off its log. YAKt cannot see such a cut.
+const CUT_MAX: usize = 1_000;
+
 impl Replica {
     /// The leader to fetch from. Without one, the replica asks the addresses in its file.
     pub(crate) fn source(&self) -> Option<Endpoint> {
@@ -83,7 +87,17 @@ impl Replica {
         if end.min(at.end_offset) < floor {
             return Err(format!("it must truncate below its high watermark {floor}: {at:?}"));
         }
+        let cut = self
+            .log
+            .batches_from(end)
+            .iter()
+            .filter_map(|it| it.batch.as_ref())
+            .flat_map(|it| &it.records);
+        let is_long = cut.filter(|it| it.control_type().is_none()).count() > CUT_MAX;
         self.log.truncate(end);
+        if is_long && !self.leader.is_some_and(is_node) {
+            self.log.reopen();
+        }
         sometimes!("a seal is cut off", !was_voter && self.is_voter());
         Ok(())
     }

@@ -173,8 +173,10 @@ fn draw_fault(rng: &mut SeededRng, victims: Victims) -> Step {
 
 /// Kafka's leader appends records that the winner of the election lacks, and may learn that late.
 fn draw_burst(rng: &mut SeededRng) -> Vec<Step> {
-    let mut steps =
-        vec![Action::Await(Moment::Vote).into(), Action::Burst(pick(rng, &[3, 8, 40, 200])).into()];
+    let mut steps = vec![
+        Action::Await(Moment::Vote).into(),
+        Action::Burst(pick(rng, &[3, 8, 200, 1_200])).into(),
+    ];
     if rng.random() {
         steps.push(draw_fault(rng, Victims::Leader));
     }
