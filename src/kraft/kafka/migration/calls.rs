@@ -11,12 +11,12 @@ use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::number::{int, long};
 use crate::kraft::kafka::protocol::quorum::{
-    BrokerEndpoint, DescribeClusterRequest, DescribeQuorumRequest, FetchPartition, FetchRequest,
-    FetchTopic, FetchedPartition, Leader, PartitionIndex, Quorum, QuorumTopic, ReplicaState,
+    DescribeClusterRequest, DescribeQuorumRequest, FetchPartition, FetchRequest, FetchTopic,
+    FetchedPartition, Leader, PartitionIndex, Quorum, QuorumTopic, ReplicaState,
 };
 use crate::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, Request, code};
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{KafkaVoter, Position};
+use crate::kraft::metadata::{Host, KafkaVoter, Position};
 
 /// Longest wait for an answer.
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(5);
@@ -116,13 +116,7 @@ impl<'a, E: Env> Peer<'a, E> {
         let leader = response.endpoints.iter().find(|it| it.id == partition.leader.id);
         Ok((
             partition,
-            leader.map(|BrokerEndpoint { host, port, .. }| {
-                if host.contains(':') {
-                    format!("[{host}]:{port}")
-                } else {
-                    format!("{host}:{port}")
-                }
-            }),
+            leader.and_then(|it| Some(it.host.parse::<Host>().ok()?.with_port(it.port))),
         ))
     }
 

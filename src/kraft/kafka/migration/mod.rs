@@ -1,6 +1,17 @@
 //! Moves a running cluster between Kafka's controllers and YAKt.
 //!
-//! `docs/decisions/0014-one-log-two-quorums.md` has the phases and their argument.
+//! `docs/decisions/0014-one-log-two-quorums.md` has the phases and their argument. The replicated
+//! part is the command `Switch` of the metadata.
+//!
+//! | file | job |
+//! |---|---|
+//! | `drive`, `turn` | the leader's work in each phase; its way into the log |
+//! | `shadow`, `election`, `announce` | follows Kafka's leader; wins the votes; calls the voters |
+//! | `serve` | answers readers whose logs Kafka has written |
+//! | `checks` | the obstacles to each step of the operator |
+//! | `folder`, `fold` | import and export; a state from files |
+//! | `pending`, `parse` | Kafka's batches, transactions and records |
+//! | `calls`, `link` | the requests to Kafka's controllers; their connection |
 
 pub mod folder;
 pub(super) mod link;

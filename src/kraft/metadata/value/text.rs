@@ -214,6 +214,13 @@ impl TopicName {
     }
 }
 
+impl Host {
+    /// `HOST:PORT`. An IPv6 address gets brackets.
+    pub(crate) fn with_port(&self, port: impl fmt::Display) -> String {
+        if self.0.contains(':') { format!("[{self}]:{port}") } else { format!("{self}:{port}") }
+    }
+}
+
 impl Default for RackId {
     fn default() -> Self {
         Self("".into())

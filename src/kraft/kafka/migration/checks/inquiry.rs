@@ -15,7 +15,7 @@ use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::front::{Front, each};
 use crate::kraft::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
 use crate::kraft::kafka::protocol::{code, resource};
-use crate::kraft::metadata::{BrokerId, Fallbacks, Host, KafkaChange, Phase, Port, State, Uuid};
+use crate::kraft::metadata::{BrokerId, Fallbacks, KafkaChange, Phase, State, Uuid};
 use crate::kraft::service::examiner::SETTLING;
 use crate::node::REQUEST_DEADLINE;
 use crate::raft::Term;
@@ -56,10 +56,6 @@ impl<I> Default for Inquiry<I> {
     fn default() -> Self {
         Self { begun: None, answers: BTreeMap::new() }
     }
-}
-
-pub(super) fn addr(host: &Host, port: Port) -> String {
-    if host.as_str().contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
 impl<E: Env> Front<E> {
@@ -122,7 +118,7 @@ impl<E: Env> Front<E> {
             let usable = broker.listeners.iter().filter(|it| {
                 broker.is_active() && Some(it.security_protocol.as_str()) == protocol.as_deref()
             });
-            let addrs = usable.map(|it| addr(&it.host, it.port)).collect();
+            let addrs = usable.map(|it| it.host.with_port(it.port)).collect();
             Process { id: broker.broker_id, incarnation: Some(broker.uuid), addrs, is_broker: true }
         });
         match state.phase() {

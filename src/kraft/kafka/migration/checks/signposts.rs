@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
-use super::inquiry::{ADDRESS_LISTS, addr};
+use super::inquiry::ADDRESS_LISTS;
 use super::settings::items;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
@@ -23,7 +23,7 @@ fn plain(item: &str) -> String {
 fn needed(kafka: &KafkaMode, list: &str) -> Option<Vec<BrokerId>> {
     let listed: BTreeSet<_> = items(list).map(plain).collect();
     let nodes: BTreeSet<_> =
-        kafka.controllers().map(|it| plain(&addr(&it.host, it.port))).collect();
+        kafka.controllers().map(|it| plain(&it.host.with_port(it.port))).collect();
     if 2 * nodes.intersection(&listed).count() > nodes.len() {
         return Some(Vec::new());
     }

@@ -49,12 +49,7 @@ impl Controller {
 
     /// Its `HOST:PORT`.
     pub fn addr(&self) -> String {
-        let Self { host, port, .. } = self;
-        if host.as_str().contains(':') {
-            format!("[{host}]:{port}")
-        } else {
-            format!("{host}:{port}")
-        }
+        self.host.with_port(self.port)
     }
 }
 
