@@ -162,9 +162,12 @@ impl Script {
             32 => reply(frame, |_: admin::DescribeConfigsRequest| self.configs()),
             52 => reply(frame, |it: election::VoteRequest| {
                 let leader_epoch = it.topics[0].partitions[0].epoch;
-                self.leader = quorum::Leader { id: -1, epoch: leader_epoch };
+                let is_granted = leader_epoch > self.leader.epoch;
+                if is_granted {
+                    self.leader = quorum::Leader { id: -1, epoch: leader_epoch };
+                }
                 let partitions =
-                    vec![election::Voted { leader_epoch, is_granted: true, ..Default::default() }];
+                    vec![election::Voted { leader_epoch, is_granted, ..Default::default() }];
                 election::VoteResponse {
                     topics: vec![election::VotedTopic { name: String::new(), partitions }],
                     ..Default::default()
