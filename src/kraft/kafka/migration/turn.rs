@@ -124,7 +124,9 @@ impl Packer {
         if bytes > PIECE_BYTES_MAX {
             return Err(format!("a record takes {bytes} bytes, more than {PIECE_BYTES_MAX}"));
         }
-        if self.open_bytes + bytes > PIECE_BYTES_MAX || buggify!("a piece of a parcel is tiny") {
+        // A seal in hundreds of pieces would come after Kafka's next election.
+        let is_tiny = self.count < 3 && buggify!("a piece of a parcel is tiny");
+        if self.open_bytes + bytes > PIECE_BYTES_MAX || is_tiny {
             let parcel = self.close();
             self.full.push(parcel);
         }
