@@ -140,7 +140,7 @@ fn a_partition_from_before_log_directories_is_read() {
 
 #[test]
 fn a_batch_with_a_record_beyond_a_limit_changes_nothing() {
-    let wide = LogRecord::Partition(partition(&Vec::from_iter(1..=65)));
+    let wide = LogRecord::Partition(partition(&(1..=65).collect::<Vec<_>>()));
     let error = Shadow::new().commit(&[fence(1, 1), wide]).unwrap_err();
     assert_eq!(error, "at offset 7, partition 0 of t: it has 65 replicas, more than 64");
 }
