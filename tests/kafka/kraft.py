@@ -30,7 +30,7 @@ class KraftServer(Server):
             node.id={self.number}
             log.dirs={self.directory}
             listeners={",".join(listeners)}
-            {self.case.settings}
+            {self.case.settings_of(self.number)}
             {further}
         """)
 
@@ -51,6 +51,9 @@ class KraftCase(ManualCase):
 
     def controller_addr(self, number):
         return f"127.0.0.1:{self.port + 60 + number}"
+
+    def settings_of(self, _number):
+        return self.settings
 
     def start_kafka(self, release=USUAL, voters=(0, 1, 2), brokers=(5, 6), is_static=False, further=""):
         """An id in both lists is a combined node."""

@@ -92,9 +92,9 @@ class MigrationCase(KraftCase):
         until("YAKt has the new topic", lambda: mark in self.topics())
         self.assertEqual(written - self.topics(), set())
         self.assertEqual(self.migration()["phase"], self.phase)
-        leaders = [3000 + it for it in self.nodes] if self.phase == "leading" else [it.number for it in self.controllers]
+        ids = [3000 + it for it in self.nodes] if self.phase == "leading" else [it.number for it in self.controllers]
         for broker in self.brokers:
-            until(f"{broker.log.stem} follows one of {leaders}", lambda b=broker: b.quorum_state()["leaderId"] in leaders)
+            until(f"{broker.log.stem} follows one of {ids}", lambda b=broker: b.quorum_state()["leaderId"] in ids)
             file, epochs = self.epochs[broker]
             self.assertEqual(file.read_text(), epochs, f"{broker.log.stem} was fenced")
             self.assertNotIn("after downloading snapshot", broker.output().split("Kafka Server started")[1])
@@ -110,7 +110,8 @@ class MigrationCase(KraftCase):
             self.producer_ids |= new
 
     def wait_until_healthy(self):
-        until("the cluster is healthy", lambda: self.attempt(f"yakt health --addr {self.addr(self.leader(), 1)}")[0] == 0)
+        line = f"yakt health --addr {self.addr(self.leader(), 1)}"
+        until("the cluster is healthy", lambda: self.attempt(line)[0] == 0)
 
     def finish(self):
         self.load.finish_move()
