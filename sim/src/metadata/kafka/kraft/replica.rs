@@ -298,6 +298,13 @@ impl Replica {
         }
     }
 
+    /// Whether `named` is a new leader whose address the log lacks.
+    pub(crate) fn needs_endpoint(&self, named: &Leader) -> bool {
+        let is_new =
+            named.epoch > self.epoch || (named.epoch == self.epoch && self.leader.is_none());
+        is_new && named.id >= 0 && self.endpoint_of(named.id).is_none()
+    }
+
     fn learn(&mut self, named: &Leader, endpoint: Option<Endpoint>) -> Result<(), String> {
         if named.id < 0 {
             if named.epoch > self.epoch {
@@ -307,6 +314,9 @@ impl Replica {
         }
         if named.id == self.id && (self.role != Role::Leader || named.epoch > self.epoch) {
             return Err(format!("it is wrongly named the leader of epoch {}", named.epoch));
+        }
+        if endpoint.is_none() && self.needs_endpoint(named) {
+            return Err(format!("{named:?} has no endpoint"));
         }
         if named.epoch > self.epoch {
             self.enter_epoch(named.epoch);
@@ -318,8 +328,7 @@ impl Replica {
             }
             Some(_) if self.leader_endpoint.is_some() || endpoint.is_none() => {}
             _ => {
-                self.leader_endpoint =
-                    Some(endpoint.ok_or_else(|| format!("{named:?} has no endpoint"))?);
+                self.leader_endpoint = endpoint;
                 self.leader = Some(named.id);
                 self.enter(Role::Follower);
             }

@@ -20,6 +20,7 @@ use super::super::kraft::{BROKERS, Replica, Role, endpoint, host, now};
 use super::super::site::CLUSTER_ID;
 use super::estate::{Estate, pause};
 use super::line::Line;
+use crate::record::hosts::node_of;
 use crate::world::env::SimEnv;
 
 mod listener;
@@ -96,6 +97,7 @@ impl Process {
     async fn hear(
         &self,
         turn: u64,
+        from: &Endpoint,
         (error, named): (i16, Leader),
         endpoints: Vec<NodeEndpoint>,
         rest: impl FnOnce(&mut Replica) -> Result<(), String>,
@@ -103,6 +105,15 @@ impl Process {
         self.estate.judge(|history| history.named(&named));
         let told = endpoints.into_iter().find(|it| it.id == named.id);
         let told = told.map(|it| Endpoint { host: it.host, port: it.port, ..endpoint(self.id) });
+        // A controller that restarts before it has the seal names its leader without an address. No
+        // node can prevent the exit that follows, so it counts as a fault.
+        if told.is_none()
+            && node_of(&from.host).is_none()
+            && self.look(|it| it.turn == turn && it.needs_endpoint(&named))
+        {
+            self.estate.cluster.world().kill(&host(self.id));
+            return pending().await;
+        }
         let counts = self.estate.try_step(self.id, |it| {
             if it.turn == turn && it.hear(error, &named, told)? {
                 rest(it).map(|()| true)
@@ -130,7 +141,16 @@ impl Process {
                     it.count_vote(voter.id, answer.is_granted);
                     Ok(())
                 };
-                if self.hear(turn, (answer.error, named), response.endpoints, count).await {
+                if self
+                    .hear(
+                        turn,
+                        &voter.endpoints[0],
+                        (answer.error, named),
+                        response.endpoints,
+                        count,
+                    )
+                    .await
+                {
                     return;
                 }
             }
@@ -157,7 +177,14 @@ impl Process {
             if let Some(response) = line.call(&voter.endpoints[0], &request, 1).await {
                 let answer = &response.topics[0].partitions[0];
                 let named = Leader { id: answer.leader_id, epoch: answer.leader_epoch };
-                self.hear(turn, (answer.error, named), response.endpoints, |_| Ok(())).await;
+                self.hear(
+                    turn,
+                    &voter.endpoints[0],
+                    (answer.error, named),
+                    response.endpoints,
+                    |_| Ok(()),
+                )
+                .await;
             }
             pause(ANNOUNCEMENT_INTERVAL).await;
         }
@@ -212,9 +239,13 @@ impl Process {
             Some(NodeEndpoint { id: it.id, host: it.host, port: it.port.try_into().ok()? })
         });
         Some(
-            self.hear(turn, (answer.error, answer.leader.clone()), endpoints.collect(), |it| {
-                it.take_records(answer)
-            })
+            self.hear(
+                turn,
+                from,
+                (answer.error, answer.leader.clone()),
+                endpoints.collect(),
+                |it| it.take_records(answer),
+            )
             .await,
         )
     }
@@ -232,7 +263,7 @@ impl Process {
         let mut response = line.call(from, &request, 1).await?;
         let chunk = response.topics.pop()?.partitions.pop()?;
         Some(
-            self.hear(turn, (chunk.error, chunk.leader.clone()), response.endpoints, |it| {
+            self.hear(turn, from, (chunk.error, chunk.leader.clone()), response.endpoints, |it| {
                 it.take_chunk(&chunk)
             })
             .await,
