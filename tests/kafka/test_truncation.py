@@ -4,6 +4,7 @@ import functools
 import re
 import signal
 import threading
+import time
 
 import wire
 from harness import MARKS, Process, run, slow, until
@@ -36,6 +37,8 @@ class BusyMigration(MigrationCase):
         for records, is_leader_needed in (SHORT, True), (LONG, True), (LONG, False):
             self.take_over(records, is_leader_needed)
             self.assert_first_voter(3001)
+            if not is_leader_needed:
+                self.restart_the_old_voters()
             self.wait_until_ready("handback")
             run(self.kafka_command("handback", "--yes"))
             self.assert_first_voter(0)
@@ -76,3 +79,16 @@ class BusyMigration(MigrationCase):
             until(f"{server.log.stem} knows the voter {voter}", functools.partial(knows, server))
         self.create_in_kafka(next(MARKS), self.brokers)
         self.assert_no_faults(*self.servers.values())
+
+    def restart_the_old_voters(self):
+        """They elect no leader, even while all nodes are down."""
+        for process in (*self.nodes.values(), *self.controllers):
+            process.kill()
+        for controller in [it.start() for it in self.controllers]:
+            controller.wait_for("Completed transition to")
+        time.sleep(10)  # Voters would stand after at most 8 s.
+        for controller in self.controllers:
+            self.assertNotRegex(controller.output(), "transition to (Prospective|Candidate|Leader)")
+        for node in self.nodes.values():
+            node.start()
+        self.assert_first_voter(3001)
