@@ -133,11 +133,11 @@ impl Pending {
     }
 
     /// All records, and then the batch `seal` in `epoch`. Like every new leader, it aborts an open
-    /// transaction.
+    /// transaction. The seal is last, so that every shorter log reads it after a cut.
     pub(super) fn sealed(mut self, epoch: i32, seal: Vec<EncodedRecord>) -> Vec<Inherited> {
         let abort = LogRecord::AbortTransaction(TransactionRecord::default());
         let abort = self.abort().then(|| vec![EncodedRecord::of(&abort)]);
-        for mut batch in [seal].into_iter().chain(abort) {
+        for mut batch in abort.into_iter().chain([seal]) {
             if let Some(last) = batch.last_mut() {
                 last.ends_batch = true;
             }

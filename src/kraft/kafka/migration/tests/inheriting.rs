@@ -106,7 +106,7 @@ fn a_transaction_takes_effect_at_its_end_and_a_takeover_aborts_an_open_one() {
     shadow.commit(&[begin(), topic("new", new)]).unwrap();
     shadow.take_over();
     assert_eq!((shadow.state.topic(&new), shadow.partition().partition_epoch), (None, 1));
-    assert_eq!(shadow.log(15)[0].decode(), Ok(abort()));
+    assert_eq!(shadow.log(14)[0].decode(), Ok(abort()));
 }
 
 #[test]
