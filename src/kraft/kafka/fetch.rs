@@ -339,14 +339,17 @@ fn encode<E: Env>(
     budget: Budget,
 ) -> Option<Vec<u8>> {
     let (mut writer, mut closed) = (BatchWriter::new(long(from), now.epoch), None);
+    // Version 2 has no handback, and keeps its released batches.
+    let is_fixed = now.view.state.has_kafka_levels();
     // An archive may be ahead of this view.
     for (offset, (stamp, record)) in (from.get()..now.view.state.next_offset().get()).zip(records) {
         if closed.is_some_and(|last| budget.is_spent(writer.size(), last != stamp)) {
             break;
         }
         writer.enter_epoch(now.epoch_at(offset)?);
-        writer.push_encoded(&record, millis(stamp));
-        closed = record.ends_batch.then_some(stamp);
+        let ends_batch = record.ends_batch && is_fixed;
+        writer.push_encoded(&EncodedRecord { ends_batch, ..record }, millis(stamp));
+        closed = (ends_batch || !is_fixed).then_some(stamp);
     }
     Some(writer.finish())
 }
