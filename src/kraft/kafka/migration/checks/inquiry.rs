@@ -50,11 +50,13 @@ pub(in crate::kraft::kafka) struct Inquiry<I> {
     begun: Option<((Term, u64), I)>,
     /// Each with its time, and the pause before a failure is repeated.
     answers: BTreeMap<Process, (Answer, I, Duration)>,
+    /// The earliest start of the next check.
+    pub(super) next_check: Option<I>,
 }
 
 impl<I> Default for Inquiry<I> {
     fn default() -> Self {
-        Self { begun: None, answers: BTreeMap::new() }
+        Self { begun: None, answers: BTreeMap::new(), next_check: None }
     }
 }
 

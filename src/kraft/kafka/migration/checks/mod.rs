@@ -35,6 +35,10 @@ mod takeover;
 /// Pause between two looks at a node that starts.
 const START_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Shortest time between the starts of two checks. Each connects to every controller and node, and a
+/// follower that does not hear its leader repeats its question 50 times a second.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
 /// Delay before a new leader postpones its verdict, because a client asks again immediately.
 const LATER_PAUSE: Duration = Duration::from_millis(250);
 
@@ -48,6 +52,16 @@ impl<E: Env> Front<E> {
         }
         self.archive.publish(encode_versioned(&self.profile()).into());
         Box::pin(self.keep_inquiring()).await
+    }
+
+    /// The wait before the next check may begin. `None` if too many are waiting.
+    fn book_check(&self) -> Option<Duration> {
+        let (mut inquiry, now) = (self.inquiry.lock(), rt::now::<E>());
+        let start = inquiry.next_check.map_or(now, |next| next.max(now));
+        (start - now <= LATER_PAUSE).then(|| {
+            inquiry.next_check = Some(start + CHECK_INTERVAL);
+            start - now
+        })
     }
 
     async fn check(
@@ -99,6 +113,11 @@ impl<E: Env> Examiner for Front<E> {
 
     fn examine(&self, turn: u64, wish: Wish) -> ServiceFuture<'_, Verdict> {
         Box::pin(async move {
+            let wait = self.book_check();
+            rt::sleep::<E>(wait.unwrap_or(LATER_PAUSE)).await;
+            if wait.is_none() {
+                return Verdict::Later;
+            }
             let is_in_turn =
                 |state: &State| state.kafka().is_some_and(|it| it.succession.turn == turn);
             let current = || self.service.node().image().filter(|it| is_in_turn(&it.state));
