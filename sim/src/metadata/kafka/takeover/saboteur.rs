@@ -137,7 +137,13 @@ impl Saboteur {
     }
 
     fn can_spare(&self, id: i32) -> bool {
-        self.estate.history(|it| it.voters().len() > 2 || !it.voters().contains(&id))
+        let spares = |voters: &[i32]| voters.len() > 2 || !voters.contains(&id);
+        self.estate.history(|it| {
+            // The voters of a handback are committed before any controller has their record.
+            let committed: Vec<_> =
+                it.latest().voters.iter().flat_map(|all| &**all).map(|voter| voter.id).collect();
+            spares(it.voters()) && spares(&committed)
+        })
     }
 
     /// The links that `fault` of replica `id` affects.
