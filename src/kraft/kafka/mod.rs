@@ -12,6 +12,7 @@
 //! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
 //! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients`, `tokens`, `controllers` | the other requests |
 //! | `session`, `security`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
+//! | `admission`, `sign_in` | the accepted protocols and mechanisms; the listener's side of SASL |
 //! | `chores` | no-ops, and the removal of expired tokens |
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `buckets`, `mutations`, `observers`, `snapshots` | the state that all connections share |
@@ -35,6 +36,7 @@ use crate::server::run_router;
 use crate::transport::TlsMode;
 
 mod acls;
+mod admission;
 mod archive;
 mod authorizer;
 mod brokers;
@@ -74,6 +76,7 @@ mod security;
 mod server;
 mod session;
 mod sight;
+mod sign_in;
 mod snapshots;
 mod strays;
 mod tokens;

@@ -18,7 +18,7 @@ pub(super) mod link;
 
 mod announce;
 mod calls;
-pub(super) mod checks;
+mod checks;
 mod drive;
 mod election;
 mod fold;

@@ -18,12 +18,13 @@ const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
 
 const MALFORMED: &str = "this is no message of SCRAM";
 
-pub(super) const WRONG_PASSWORD: &str = "the user is unknown, or the password is wrong";
+pub(in crate::kraft::kafka) const WRONG_PASSWORD: &str =
+    "the user is unknown, or the password is wrong";
 
 /// The first message of a caller.
 #[derive(Clone)]
 pub(crate) struct Greeting {
-    pub(super) user: String,
+    pub(in crate::kraft::kafka) user: String,
     nonce: String,
     /// The part that no signature covers.
     header: String,
@@ -33,7 +34,7 @@ pub(crate) struct Greeting {
 /// The first message of a server.
 #[derive(Clone)]
 pub(crate) struct Challenge {
-    pub(super) text: String,
+    pub(in crate::kraft::kafka) text: String,
     greeting: Greeting,
     nonce: String,
 }
@@ -48,7 +49,7 @@ impl Greeting {
         format!("{}{}", self.header, self.bare)
     }
 
-    pub(super) fn parse(text: &str) -> Result<Self, &'static str> {
+    pub(in crate::kraft::kafka) fn parse(text: &str) -> Result<Self, &'static str> {
         let parts = text.strip_prefix("n,").and_then(|rest| rest.split_once(','));
         let (other, bare) = parts.ok_or(MALFORMED)?;
         let [name, nonce] = fields(bare, ["n=", "r="])?;
@@ -62,7 +63,7 @@ impl Greeting {
         Ok(Self { user, nonce: nonce.into(), header: format!("n,{other},"), bare: bare.into() })
     }
 
-    pub(super) fn challenge(self, keys: &ScramKeys, own_nonce: &str) -> Challenge {
+    pub(in crate::kraft::kafka) fn challenge(self, keys: &ScramKeys, own_nonce: &str) -> Challenge {
         let nonce = format!("{}{own_nonce}", self.nonce);
         let text = format!("r={nonce},s={},i={}", STANDARD.encode(&keys.salt), keys.iterations);
         Challenge { text, greeting: self, nonce }
@@ -107,7 +108,7 @@ impl Greeting {
 
 impl Challenge {
     /// Checks the caller's `answer`, and returns the server's signature.
-    pub(super) fn check(
+    pub(in crate::kraft::kafka) fn check(
         &self,
         mechanism: ScramMechanism,
         keys: &ScramKeys,
@@ -130,7 +131,7 @@ impl Challenge {
 }
 
 /// Compares secrets in a time that does not depend on their first difference.
-pub(super) fn is_same(one: &[u8], other: &[u8]) -> bool {
+pub(in crate::kraft::kafka) fn is_same(one: &[u8], other: &[u8]) -> bool {
     let [one, other] = [one, other].map(|it| CtOutput::<Sha256>::new(Sha256::digest(it)));
     one == other
 }

@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 
 use super::findings::Culprit::{Cluster, Controller};
 use super::findings::{ASK_LIMIT, Findings, is_recent};
-use super::inquiry::Process;
 use crate::env::Env;
 use crate::kraft::kafka::front::{Front, each};
 use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::observers::wall_clock_ms;
+use crate::kraft::kafka::sight::inquiry::Process;
 use crate::kraft::metadata::{
     BrokerId, KRAFT_VERSION, KafkaMode, KafkaVoter, RegisteredController, State,
 };

@@ -9,16 +9,16 @@ use std::time::Duration;
 
 use futures_util::future::join;
 
-use super::settings::Settings;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::front::{Front, each};
 use crate::kraft::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
 use crate::kraft::kafka::protocol::{code, resource};
-use crate::kraft::metadata::{BrokerId, Fallbacks, KafkaChange, Phase, State, Uuid};
+use crate::kraft::kafka::sight::inquiry::{Answer, Inquiry, Process};
+use crate::kraft::kafka::sight::settings::Settings;
+use crate::kraft::metadata::{BrokerId, Fallbacks, KafkaChange, Phase, State};
 use crate::kraft::service::examiner::SETTLING;
 use crate::node::REQUEST_DEADLINE;
-use crate::raft::Term;
 
 /// Pause between two looks at the state.
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -32,33 +32,6 @@ const PAUSE_MAX: Duration = Duration::from_mins(5);
 /// The settings with the addresses at which a broker looks for the leader, by precedence.
 pub(super) const ADDRESS_LISTS: [&str; 2] =
     ["controller.quorum.bootstrap.servers", "controller.quorum.voters"];
-
-/// The settings of a process, or `None` if its authorizer denies them.
-pub(super) type Answer = Result<Option<Settings>, String>;
-
-/// One process of Kafka.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Process {
-    pub(super) id: BrokerId,
-    pub(super) incarnation: Option<Uuid>,
-    pub(super) addrs: Vec<String>,
-    pub(super) is_broker: bool,
-}
-
-/// The leader's memory for one term and phase. `I` is a monotonic clock's instant.
-pub(in crate::kraft::kafka) struct Inquiry<I> {
-    begun: Option<((Term, u64), I)>,
-    /// Each with its time, and the pause before a failure is repeated.
-    answers: BTreeMap<Process, (Answer, I, Duration)>,
-    /// The earliest start of the next check.
-    pub(super) next_check: Option<I>,
-}
-
-impl<I> Default for Inquiry<I> {
-    fn default() -> Self {
-        Self { begun: None, answers: BTreeMap::new(), next_check: None }
-    }
-}
 
 impl<E: Env> Front<E> {
     pub(super) async fn keep_inquiring(&self) -> Infallible {

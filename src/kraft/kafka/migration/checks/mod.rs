@@ -6,7 +6,7 @@
 //! | file | job |
 //! |---|---|
 //! | `takeover`, `handback`, `rivals`, `signposts` | the checks of each step |
-//! | `inquiry`, `settings` | reads the settings of Kafka's processes, and adopts them |
+//! | `inquiry` | reads the settings of Kafka's processes, and adopts them |
 //! | `profile` | compares them with the options of a node |
 //! | `findings` | collects the obstacles |
 
@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::findings::Findings;
-pub(in crate::kraft::kafka) use self::inquiry::Inquiry;
 use crate::codec::encode_versioned;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
@@ -28,7 +27,6 @@ mod handback;
 mod inquiry;
 mod profile;
 mod rivals;
-mod settings;
 mod signposts;
 mod takeover;
 

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::settings::{Settings, items};
 use crate::env::Env;
 use crate::kraft::kafka::front::Front;
+use crate::kraft::kafka::sight::settings::{Settings, items};
 use crate::kraft::metadata::Fallbacks;
 use crate::quote::quoted;
 use crate::raft::NodeId;

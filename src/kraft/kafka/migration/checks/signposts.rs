@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
 use super::inquiry::ADDRESS_LISTS;
-use super::settings::items;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
+use crate::kraft::kafka::sight::settings::items;
 use crate::kraft::metadata::{BrokerId, KafkaMode, Phase, State};
 
 /// The form in which `[ID@]HOST:PORT` is compared.

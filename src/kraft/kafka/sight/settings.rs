@@ -11,17 +11,17 @@ const OWN_SOURCES: [i8; 2] = [2, 4];
 const DEFAULT_SOURCE: i8 = 5;
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Settings {
+pub(in crate::kraft::kafka) struct Settings {
     /// The values in force, without built-in defaults.
     values: BTreeMap<String, String>,
     /// The settings whose values Kafka hides: secrets, and those of its authorizer.
     hidden: BTreeSet<String>,
     /// The values that hold without the cluster's dynamic defaults.
-    pub(super) own: BTreeMap<String, String>,
+    pub(in crate::kraft::kafka) own: BTreeMap<String, String>,
 }
 
 impl Settings {
-    pub(super) fn described(configs: Vec<DescribedConfig>) -> Self {
+    pub(in crate::kraft::kafka) fn described(configs: Vec<DescribedConfig>) -> Self {
         let mut all = Self::default();
         for config in configs.into_iter().filter(|it| it.source != DEFAULT_SOURCE) {
             let DescribedConfig { name, value, source, synonyms, is_secret, .. } = config;
@@ -38,30 +38,30 @@ impl Settings {
         all
     }
 
-    pub(super) fn of_file(file: &BTreeMap<String, String>) -> Self {
+    pub(in crate::kraft::kafka) fn of_file(file: &BTreeMap<String, String>) -> Self {
         Self { values: file.clone(), hidden: BTreeSet::new(), own: file.clone() }
     }
 
     /// `None` also for an empty or a hidden value.
-    pub(super) fn get(&self, name: &str) -> Option<&str> {
+    pub(in crate::kraft::kafka) fn get(&self, name: &str) -> Option<&str> {
         Some(self.values.get(name)?.trim()).filter(|it| !it.is_empty())
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub(in crate::kraft::kafka) fn has(&self, name: &str) -> bool {
         self.hidden.contains(name) || self.get(name).is_some()
     }
 
-    pub(super) fn is_on(&self, name: &str) -> bool {
+    pub(in crate::kraft::kafka) fn is_on(&self, name: &str) -> bool {
         self.get(name).is_some_and(|it| it.eq_ignore_ascii_case("true"))
     }
 
     /// The names of the settings that have a value.
-    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+    pub(in crate::kraft::kafka) fn names(&self) -> impl Iterator<Item = &str> {
         self.values.keys().chain(&self.hidden).map(String::as_str).filter(|it| self.has(it))
     }
 }
 
 /// The items of a list.
-pub(super) fn items(list: &str) -> impl Iterator<Item = &str> {
+pub(in crate::kraft::kafka) fn items(list: &str) -> impl Iterator<Item = &str> {
     list.split(',').map(str::trim).filter(|it| !it.is_empty())
 }

@@ -5,6 +5,9 @@ use std::collections::BTreeMap;
 use super::protocol::quorum::Leader;
 use crate::kraft::metadata::BrokerId;
 
+pub(super) mod inquiry;
+pub(super) mod settings;
+
 /// `I` is a monotonic clock's instant.
 #[derive(Clone)]
 pub(super) struct Sight<I> {

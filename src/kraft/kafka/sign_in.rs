@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use super::names::SaslMechanism;
-use super::scram::{Greeting, WRONG_PASSWORD, is_same};
-use crate::env::{Env, rt};
-use crate::kraft::kafka::fault::{Fault, verdict};
-use crate::kraft::kafka::front::Front;
-use crate::kraft::kafka::protocol::code;
-use crate::kraft::kafka::protocol::security::{
+use super::fault::{Fault, verdict};
+use super::front::Front;
+use super::protocol::code;
+use super::protocol::security::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
-use crate::kraft::kafka::session::{Call, Credential, Sasl};
+use super::security::SaslMechanism;
+use super::security::scram::{Greeting, WRONG_PASSWORD, is_same};
+use super::session::{Call, Credential, Sasl};
+use crate::env::{Env, rt};
 use crate::kraft::metadata::{ScramMechanism, State};
 use crate::kraft::service::SCRAM_ITERATIONS;
 use crate::node::Consistency;
@@ -21,7 +21,7 @@ const FAILURE_DELAY: Duration = Duration::from_millis(100);
 
 impl<E: Env> Front<E> {
     #[expect(clippy::unused_async, reason = "every handler has this signature")]
-    pub(in crate::kraft::kafka) async fn begin_sasl(
+    pub(super) async fn begin_sasl(
         &self,
         request: SaslHandshakeRequest,
         call: &Call<'_>,
@@ -50,7 +50,7 @@ impl<E: Env> Front<E> {
         SaslHandshakeResponse { error, mechanisms }
     }
 
-    pub(in crate::kraft::kafka) async fn sign_in(
+    pub(super) async fn sign_in(
         &self,
         request: SaslAuthenticateRequest,
         call: &Call<'_>,

@@ -1,30 +1,30 @@
 //! The callers that a listener admits.
 
-use super::names::{ClientAuth, SaslMechanism, SecurityProtocol};
+use super::front::Front;
+use super::security::{ClientAuth, SaslMechanism, SecurityProtocol};
 use crate::env::Env;
-use crate::kraft::kafka::front::Front;
 use crate::transport::{TlsMode, Transport};
 
 /// The security of a listener in Kafka's terms.
-pub(in crate::kraft::kafka) struct Admission {
+pub(super) struct Admission {
     /// Every protocol that the listener serves. A listener of Kafka has exactly one.
-    pub(in crate::kraft::kafka) protocols: Vec<SecurityProtocol>,
+    pub(super) protocols: Vec<SecurityProtocol>,
     /// Empty without SASL.
-    pub(in crate::kraft::kafka) mechanisms: Vec<SaslMechanism>,
-    pub(in crate::kraft::kafka) client_auth: ClientAuth,
+    pub(super) mechanisms: Vec<SaslMechanism>,
+    pub(super) client_auth: ClientAuth,
 }
 
 impl<E: Env> Front<E> {
-    pub(in crate::kraft::kafka) fn transport(&self) -> &Transport {
+    pub(super) fn transport(&self) -> &Transport {
         let node = self.service.node();
         node.kafka_transport().get().unwrap_or(node.transport())
     }
 
-    pub(in crate::kraft::kafka) fn requires_tls(&self) -> bool {
+    pub(super) fn requires_tls(&self) -> bool {
         self.admission().protocols.iter().all(|it| it.has_tls())
     }
 
-    pub(in crate::kraft::kafka) fn admission(&self) -> Admission {
+    pub(super) fn admission(&self) -> Admission {
         use SecurityProtocol::{Plaintext, SaslSsl, Ssl};
         if let Some(own) = &self.options.security {
             return Admission {

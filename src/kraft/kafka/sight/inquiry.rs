@@ -1,0 +1,35 @@
+//! The answers of Kafka's processes about their settings.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::settings::Settings;
+use crate::kraft::metadata::{BrokerId, Uuid};
+use crate::raft::Term;
+
+/// The settings of a process, or `None` if its authorizer denies them.
+pub(in crate::kraft::kafka) type Answer = Result<Option<Settings>, String>;
+
+/// One process of Kafka.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::kraft::kafka) struct Process {
+    pub(in crate::kraft::kafka) id: BrokerId,
+    pub(in crate::kraft::kafka) incarnation: Option<Uuid>,
+    pub(in crate::kraft::kafka) addrs: Vec<String>,
+    pub(in crate::kraft::kafka) is_broker: bool,
+}
+
+/// The leader's memory for one term and phase. `I` is a monotonic clock's instant.
+pub(in crate::kraft::kafka) struct Inquiry<I> {
+    pub(in crate::kraft::kafka) begun: Option<((Term, u64), I)>,
+    /// Each with its time, and the pause before a failure is repeated.
+    pub(in crate::kraft::kafka) answers: BTreeMap<Process, (Answer, I, Duration)>,
+    /// The earliest start of the next check.
+    pub(in crate::kraft::kafka) next_check: Option<I>,
+}
+
+impl<I> Default for Inquiry<I> {
+    fn default() -> Self {
+        Self { begun: None, answers: BTreeMap::new(), next_check: None }
+    }
+}
