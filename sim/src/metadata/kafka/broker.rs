@@ -189,7 +189,8 @@ impl Broker<'_> {
                     partitions: vec![PartitionIndex { index: it.index }],
                 }],
             });
-            assigned.collect()
+            // Kafka's `MAX_ASSIGNMENTS_PER_REQUEST`.
+            assigned.take(2_250).collect()
         };
         if !directories.is_empty() {
             let request =
