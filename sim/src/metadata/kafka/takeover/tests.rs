@@ -42,7 +42,8 @@ fn history(replicas: &[Replica]) -> History {
 
 #[track_caller]
 fn assert_breaks<T: std::fmt::Debug>(verdict: Result<T, String>, rule: &str) {
-    assert!(verdict.as_ref().is_err_and(|it| it.contains(rule)), "{verdict:?}");
+    let error = verdict.expect_err(rule);
+    assert!(error.contains(rule), "{error}");
 }
 
 #[test]
