@@ -13,6 +13,9 @@ use super::case::{Case, Checked, Read, Scene, Step, ensure};
 use super::points::error;
 use super::writes::require;
 
+/// Within a command, a batch ends before each multiple of this offset.
+const BATCH_RECORDS: i64 = 64;
+
 const fn only<T>(all: &[T]) -> Option<&T> {
     if let [one] = all { Some(one) } else { None }
 }
@@ -36,6 +39,7 @@ impl Case<'_> {
     fn check_epoch(&mut self, code: i16, epoch: i32, leader: &Leader) -> Checked {
         let is_right = match (epoch.cmp(&leader.epoch), code) {
             (Ordering::Equal, error::NONE) => leader.id == self.node,
+            (_, error::BROKER_NOT_AVAILABLE) => (leader.id, leader.epoch) == (-1, epoch.max(0)),
             // A starting node repeats the epoch of the request, but names no negative one.
             (Ordering::Less, error::NOT_LEADER_OR_FOLLOWER) => (leader.id, leader.epoch) == (-1, 0),
             (Ordering::Equal, error::NOT_LEADER_OR_FOLLOWER)
@@ -69,9 +73,9 @@ impl Case<'_> {
 
     fn check_records(&self, from: i64, told: &FetchedPartition) -> Checked {
         let mut offset = from;
-        for batch in Batch::read_all(told.records.as_deref().unwrap_or_default())
-            .map_err(|it| it.to_string())?
-        {
+        let batches = Batch::read_all(told.records.as_deref().unwrap_or_default())
+            .map_err(|it| it.to_string())?;
+        for batch in &batches {
             ensure(
                 batch.offset == offset && batch.epoch <= told.leader.epoch,
                 "a batch has a wrong offset or epoch",
@@ -89,8 +93,10 @@ impl Case<'_> {
                 offset += 1;
             }
         }
-        // A broker publishes its metadata after each answer. Only `buggify!` cuts a small command.
-        if offset > from + 1 {
+        // A broker publishes its metadata after each answer. Only `buggify!` cuts a small command,
+        // after the first batch.
+        let is_one_batch = batches.len() == 1 && offset % BATCH_RECORDS == 0;
+        if offset > from + 1 && !is_one_batch {
             self.ending_at(offset)?;
         }
         let snapshot = told.snapshot.end_offset;

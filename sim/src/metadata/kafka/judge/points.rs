@@ -21,6 +21,7 @@ pub(super) mod error {
 
     pub(crate) const NONE: i16 = 0;
     pub(crate) const REQUEST_TIMED_OUT: i16 = 7;
+    pub(crate) const BROKER_NOT_AVAILABLE: i16 = 8;
 
     errors! {
         OFFSET_OUT_OF_RANGE = 1;
