@@ -5,6 +5,7 @@ import time
 
 import wire
 from harness import MARKS, PROGRAM, Process, run, until
+from relay import Relay
 
 from kraft import KraftCase, Load
 
@@ -120,3 +121,23 @@ class MigrationCase(KraftCase):
         self.wait_until_healthy()
         for node in self.nodes.values():
             self.assertEqual(re.findall(r"(?m)^.*(?:panicked|\w-secret(?!-file)).*", node.log.read_text()), [])
+
+
+class RelayedCase(MigrationCase):
+    """A shadow of one node, and one broker. Every request to Kafka's voters passes the method `hold`."""
+
+    def start_behind_relays(self, further=""):
+        for voter in range(3):
+            Relay(self, self.port + 90 + voter, self.port + 60 + voter, on_request=self.hold)
+        settings = f"""
+            controller.quorum.voters={",".join(f"{it}@127.0.0.1:{self.port + 90 + it}" for it in range(3))}
+            controller.quorum.election.timeout.ms=4000
+            controller.quorum.fetch.timeout.ms=4000
+            {further}
+        """
+        self.start_kafka(brokers=(5,), is_static=True, further=settings)
+        self.start_shadow(1)
+        self.wait_for_controllers([1])
+
+    def settings_of(self, number):
+        return self.settings + f"advertised.listeners=CONTROLLER://127.0.0.1:{self.port + 90 + number}" * (number < 3)

@@ -8,32 +8,21 @@ import time
 
 import wire
 from harness import MARKS, Process, run, slow, until
-from migration import MigrationCase
-from relay import Relay
+from migration import RelayedCase
 
 BEGIN_QUORUM_EPOCH = (53).to_bytes(2, "big")
-# The first seal has 1,024 records.
-SHORT, LONG = 20, 1100
+# The records of each request. The first seal has about 11,000.
+SHORT, LONG = (20,), (6000, 6000)
 
 
 @slow
-class BusyMigration(MigrationCase):
+class BusyMigration(RelayedCase):
     session_ms = 60_000
 
     def test_replicas_with_uncommitted_records_learn_the_new_voters(self):
         self.gate, self.has_won = threading.Event(), threading.Event()
-        for voter in range(3):
-            Relay(self, self.port + 90 + voter, self.port + 60 + voter, on_request=self.hold)
         # Without no-ops, the followers' votes suffice, so the leader does not notice the election.
-        settings = f"""
-            controller.quorum.voters={",".join(f"{it}@127.0.0.1:{self.port + 90 + it}" for it in range(3))}
-            controller.quorum.election.timeout.ms=4000
-            controller.quorum.fetch.timeout.ms=4000
-            metadata.max.idle.interval.ms=0
-        """
-        self.start_kafka(brokers=(5,), is_static=True, further=settings)
-        self.start_shadow(1)
-        self.wait_for_controllers([1])
+        self.start_behind_relays("metadata.max.idle.interval.ms=0")
         for records, is_leader_needed in (SHORT, True), (LONG, True), (LONG, False):
             self.take_over(records, is_leader_needed)
             self.assert_first_voter(3001)
@@ -42,10 +31,11 @@ class BusyMigration(MigrationCase):
             self.wait_until_ready("handback")
             run(self.kafka_command("handback", "--yes"))
             self.assert_first_voter(0)
+        self.let_kafka_cut_its_leader()
+        self.wait_until_ready("takeover")
+        run(self.kafka_command("takeover", "--yes"))
+        self.assert_first_voter(3001)
         self.assertNotIn("busy-", self.admin("ConfigCommand", "--describe --entity-type clients"))
-
-    def settings_of(self, number):
-        return self.settings + f"advertised.listeners=CONTROLLER://127.0.0.1:{self.port + 90 + number}" * (number < 3)
 
     def hold(self, data, send):
         if data[4:6] == BEGIN_QUORUM_EPOCH and (3001).to_bytes(4, "big") in data:
@@ -56,20 +46,37 @@ class BusyMigration(MigrationCase):
     def take_over(self, records, is_leader_needed):
         """The old leader and the broker append `records` between YAKt's election and its announcement."""
         self.wait_until_ready("takeover")
-        leader, folder = self.kafka_leader(), self.brokers[0].directory / "__cluster_metadata-0"
+        leader = self.kafka_leader()
         self.gate.clear()
         self.has_won.clear()
         switch = Process(self, "takeover", self.kafka_command("takeover", "--yes")).start()
         self.assertTrue(self.has_won.wait(90), switch.output())
-        log = max(folder.glob("*.log"))
-        size = log.stat().st_size
-        with wire.begin_quotas(leader.controller_addr, records):
-            until("the broker has the uncommitted records", lambda: log.stat().st_size > size + 40 * records)
+        self.append(leader, records, self.brokers[0])
         late = self.controllers[leader.number - 1] if is_leader_needed else leader
         late.child.send_signal(signal.SIGSTOP)
         self.gate.set()
         self.assertEqual(switch.child.wait(180), 0, switch.output())
         late.child.send_signal(signal.SIGCONT)
+
+    def append(self, leader, records, witness):
+        log = max((witness.directory / "__cluster_metadata-0").glob("*.log"))
+        for count in records:
+            size = log.stat().st_size + 40 * count
+            with wire.begin_quotas(leader.controller_addr, f"busy-{next(MARKS)}", count):
+                until("the log has the uncommitted records", lambda size=size: log.stat().st_size > size)
+
+    def let_kafka_cut_its_leader(self):
+        leader = self.kafka_leader()
+        followers = [it for it in self.controllers if it is not leader]
+        for follower in followers:
+            follower.kill()
+        self.append(leader, (9900,), leader)
+        leader.child.send_signal(signal.SIGSTOP)
+        for follower in followers:
+            follower.start()
+        until("the others elect", lambda: self.kafka_leader() is not leader, 120)
+        leader.child.send_signal(signal.SIGCONT)
+        leader.wait_for("Truncated to offset")
 
     def assert_first_voter(self, voter):
         def knows(server):

@@ -82,8 +82,8 @@ def move(addr, topic, broker):
     assert answer.partition(name)[2][5:7] == bytes(2), answer
 
 
-def begin_quotas(addr, count):
+def begin_quotas(addr, prefix, count):
     """Asks for `count` quotas in one change, and returns the connection without waiting for the answer."""
     change = struct.pack(">i", 1) + text("producer_byte_rate") + struct.pack(">d?", 1e6, False)
-    items = [struct.pack(">i", 1) + text("client-id") + text(f"busy-{it}") + change for it in range(count)]
+    items = [struct.pack(">i", 1) + text("client-id") + text(f"{prefix}-{it}") + change for it in range(count)]
     return send(addr, 49, 0, struct.pack(">i", count) + b"".join(items) + b"\0")

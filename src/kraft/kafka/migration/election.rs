@@ -17,7 +17,7 @@ use crate::kraft::kafka::protocol::batch::EncodedRecord;
 use crate::kraft::kafka::protocol::election::{Candidacy, VoteRequest, VoteTopic};
 use crate::kraft::kafka::protocol::records::{LeaderChangeRecord, LogRecord, VoterKey};
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{BrokerId, Claim, KafkaMode, KafkaVoter, Position, Switch};
+use crate::kraft::metadata::{BrokerId, Claim, KafkaMode, KafkaVoter, Position, State, Switch};
 
 /// A takeover gives up if it has won no election in this time.
 const STANDING_LIMIT: Duration = Duration::from_secs(30);
@@ -32,9 +32,11 @@ const ROUND_LIMIT: Duration = Duration::from_millis(500);
 /// Largest number of fetches for the last records of a leader that keeps writing.
 const DRAINS_MAX: usize = 16;
 
-/// The records of a first seal, at least. Kafka must read it even after a cut of its log: see
-/// [`serve`](super::serve).
-const SEAL_RECORDS_MIN: u64 = 1 << 10;
+/// The [margin] of a cluster without partitions. Kafka's largest request writes 10,000 records.
+const MARGIN_MIN: u64 = 11_000;
+
+/// The largest [margin]. A wider seal could be stored too late for the won election.
+const MARGIN_MAX: u64 = 1 << 16;
 
 /// The records of a seal, at most. They take 5 MiB, and a batch holds 8.
 const SEAL_RECORDS_MAX: u64 = 1 << 18;
@@ -82,13 +84,18 @@ impl<E: Env> Turn<'_, E> {
         // refuse, and the leader still serves the records that they have.
         let followers =
             peers.iter_mut().filter(|it| it.0.id != leader && it.1.is_connected()).collect();
-        let first = self.votes(followers, needed, epoch, follower.pending.end());
+        let shown = follower.pending.end();
+        let first = self.votes(followers, needed, epoch, shown);
         let mut granting = rt::timeout::<E, _>(ROUND_LIMIT, first).await.unwrap_or_default();
         if granting.len() < needed {
             if let Err(unfit @ Halt::Unfit(_)) = self.drain(&mut follower).await {
                 return Err(unfit);
             }
             check_voters_stay(&follower.pending)?;
+            // Kafka repeats a vote without comparing the logs again.
+            if follower.pending.end() < shown {
+                return Err("the shadow lost records during the election".to_owned().into());
+            }
             granting = self.win(peers, epoch, follower.pending.end()).await?;
         }
         self.seal(follower.pending, epoch, &granting).await
@@ -205,7 +212,8 @@ impl<E: Env> Turn<'_, E> {
             [change, filler].map(|it| EncodedRecord::of(&LogRecord::LeaderChange(it)));
         let (view, start) = (self.front.service.node().image(), pending.end().end);
         let own = view.as_ref().and_then(|it| it.state.kafka()).map(|it| &it.succession);
-        let margin = if own.is_some_and(|it| it.tail.is_some()) { 0 } else { SEAL_RECORDS_MIN };
+        let is_first = own.is_none_or(|it| it.tail.is_none());
+        let margin = view.as_ref().filter(|_| is_first).map_or(0, |it| margin(&it.state));
         let reach =
             (self.front.sight.lock().reach.max(start) + margin).max(own.map_or(0, |it| it.reach));
         let mut seal = vec![first];
@@ -217,6 +225,12 @@ impl<E: Env> Turn<'_, E> {
         let packer = Packer::new::<E>().with(pending.sealed(epoch, seal))?;
         self.deliver(packer, |parcel| Switch::Seal { from, claim, parcel }).await
     }
+}
+
+/// The records of a first seal. Kafka must read it even after a cut that YAKt has not seen: see
+/// [`serve`](super::serve). A deposed leader may have fenced a broker, which changes each partition.
+fn margin(state: &State) -> u64 {
+    (MARGIN_MIN + state.partition_count() as u64).min(MARGIN_MAX)
 }
 
 /// A majority of the stored voters proves nothing for a log that names others.

@@ -12,7 +12,7 @@ use super::setup::{directory, is_node};
 
 /// A takeover's promise assumes that a replica has restarted, if Kafka's own leader has just cut
 /// more records off its log. YAKt cannot see such a cut.
-const CUT_MAX: usize = 1_000;
+const CUT_MAX: usize = 10_000;
 
 impl Replica {
     /// The leader to fetch from. Without one, the replica asks the addresses in its file.
@@ -87,19 +87,19 @@ impl Replica {
         if end.min(at.end_offset) < floor {
             return Err(format!("it must truncate below its high watermark {floor}: {at:?}"));
         }
-        let cut = self
-            .log
-            .batches_from(end)
-            .iter()
-            .filter_map(|it| it.batch.as_ref())
-            .flat_map(|it| &it.records);
-        let is_long = cut.filter(|it| it.control_type().is_none()).count() > CUT_MAX;
+        let needs_restart = self.needs_restart_after_cut(end);
         self.log.truncate(end);
-        if is_long && !self.leader.is_some_and(is_node) {
+        if needs_restart {
             self.log.reopen();
         }
         sometimes!("a seal is cut off", !was_voter && self.is_voter());
         Ok(())
+    }
+
+    fn needs_restart_after_cut(&self, end: i64) -> bool {
+        let batches = self.log.batches_from(end).iter().filter_map(|it| it.batch.as_ref());
+        let cut = batches.flat_map(|it| &it.records).filter(|it| it.control_type().is_none());
+        cut.count() > CUT_MAX && !self.leader.is_some_and(is_node)
     }
 
     fn raise_high_watermark(&mut self, told: i64) -> Result<(), String> {
@@ -133,7 +133,11 @@ impl Replica {
                 self.log.position()
             ));
         }
+        let needs_restart = self.needs_restart_after_cut(id.end);
         self.log.install(id, bytes.into())?;
+        if needs_restart {
+            self.log.reopen();
+        }
         self.raise_high_watermark(id.end)
     }
 }
