@@ -55,6 +55,15 @@ const PLAIN: [&str; 21] = [
     "unclean.leader.",
 ];
 
+/// The settings of the listener that the node passes on, also with the listener's prefix.
+const PLAIN_OF_LISTENER: [&str; 5] = [
+    "listener.security.protocol.map",
+    "sasl.enabled.mechanisms",
+    "ssl.client.auth",
+    "ssl.enabled.protocols",
+    "ssl.principal.mapping.rules",
+];
+
 const NAMES: &str = "controller.listener.names";
 
 const PROVIDED: &str = "YAKt runs no config providers; write the value into a copy of the file";
@@ -100,6 +109,15 @@ impl ControllerFile {
         file.listener = Some(chosen.cloned().unwrap_or(first));
         if file.text("process.roles") == Ok(Some("broker")) {
             file.refuse("process.roles", "this is the file of a broker; give that of a controller");
+        }
+        for key in ["max.connections.per.ip", "max.connections.per.ip.overrides"] {
+            let limits = items(file.settings.get(key).map_or("", String::as_str), ',');
+            if limits.filter_map(|it| items(it, ':').last()).any(|it| it.parse() == Ok(0)) {
+                file.refuse(
+                    key,
+                    "YAKt bars no addresses; use a firewall, and remove the limit of 0",
+                );
+            }
         }
         for key in PLUG_INS {
             file.refuse_plug_in(key);
@@ -193,6 +211,9 @@ impl ControllerFile {
                 Ok(value) => plain.extend(value.map(|it| (key.clone(), it.to_owned()))),
                 Err(_) => self.refuse(key, PROVIDED),
             }
+        }
+        for key in PLAIN_OF_LISTENER.map(|it| self.of_listener(it)) {
+            plain.extend(self.settings.get(&key).map(|it| (key, trimmed(it).to_owned())));
         }
         (plain, self.unhonoured.borrow().clone())
     }

@@ -155,6 +155,8 @@ fn each_setting_that_the_nodes_would_not_obey_is_an_obstacle() {
         ("create.topic.policy.class.name=a.B", "controller 100: create.topic.policy"),
         ("listener.name.controller.principal.builder.class=a.B", "names a plug-in"),
         ("controller.quorum.auto.join.enable=true", "auto.join.enable is true"),
+        ("max.connections.per.ip=0", "per.ip bars addresses"),
+        ("max.connections.per.ip.overrides=a:10, [::1]:0", "overrides bars addresses"),
         ("controller.listener.names=OTHER", "--kafka-listener-name"),
         ("controller.listener.names=CONTROLLER,OTHER", "several listeners"),
         ("delegation.token.secret.key=s", "--kafka-token-secret-file"),
@@ -209,6 +211,15 @@ fn hidden_values_must_come_from_a_file() {
     }
     pair.configure("");
     pair.run(CHECK, 1, "an authorizer is on, but not");
+
+    let secured = format!(
+        "{FILE}{lines}\nlistener.security.protocol.map=CONTROLLER:SSL\nlistener.name.controller.ssl.client.auth=required"
+    );
+    std::fs::write(pair.cluster.directory.path().join("file"), secured).unwrap();
+    pair.start(1, "--kafka-properties=file --kafka-security-protocol=PLAINTEXT");
+    pair.kafka.script().file = None;
+    pair.run(CHECK, 1, r#""PLAINTEXT", but "SSL""#);
+    pair.run(CHECK, 1, r#""none", but "required""#);
 }
 
 #[test]
@@ -259,6 +270,9 @@ fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
 
     pair.run("kafka handback --controllers=100,100", 1, "different ids");
     pair.run("kafka handback --controllers=100,101", 1, "controller 101: no recent fetch");
+    pair.kafka.script().quorum_error = 31;
+    pair.run("kafka handback", 1, "ClusterAction and Describe");
+    pair.kafka.script().quorum_error = 0;
     for _ in 0..2 {
         pair.run("kafka handback", 0, "Kafka's controllers lead");
     }
@@ -318,6 +332,7 @@ fn a_freeze_is_lifted_only_if_confirmed_and_the_export_is_unused() {
     pair.kafka.script().leader =
         yakt::kraft::kafka::protocol::quorum::Leader { id: -1, epoch: 1 << 30 };
     pair.run("kafka thaw --yes", 1, "controller 100: running on the export");
+    pair.run("kafka export out --controllers=7@h.invalid:1 --yes", 1, "running on the export");
 }
 
 #[test]

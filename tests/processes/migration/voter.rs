@@ -27,6 +27,8 @@ pub(super) struct Script {
     /// The lines of its file. `None` denies `DescribeConfigs`.
     pub(super) file: Option<String>,
     pub(super) is_down: bool,
+    /// The error of `DescribeQuorum`.
+    pub(super) quorum_error: i16,
     /// Whether it fetches nothing from a node.
     pub(super) is_idle: bool,
     /// Further voters, which have never fetched.
@@ -287,6 +289,7 @@ impl Script {
             ..Default::default()
         };
         quorum::DescribeQuorumResponse {
+            error: self.quorum_error,
             topics: vec![quorum::DescribedTopic {
                 name: String::new(),
                 partitions: vec![described],

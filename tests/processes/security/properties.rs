@@ -105,6 +105,8 @@ fn settings_that_cannot_be_honoured_are_named() {
         "ssl.cipher.suites=TLS_RSA_WITH_AES_128_GCM_SHA256",
         "controller.listener.names=QUORUM,OTHER",
         "process.roles=broker",
+        "max.connections.per.ip=0",
+        "max.connections.per.ip.overrides=a:5,b:0",
         "num.partitions=${env:COUNT}\nconfig.providers=env",
     ] {
         let key = line.split_once('=').unwrap().0;

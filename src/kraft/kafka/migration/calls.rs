@@ -11,8 +11,9 @@ use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::number::{int, long};
 use crate::kraft::kafka::protocol::quorum::{
-    DescribeClusterRequest, DescribeQuorumRequest, FetchPartition, FetchRequest, FetchTopic,
-    FetchedPartition, Leader, PartitionIndex, Quorum, QuorumTopic, ReplicaState,
+    DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse, FetchPartition,
+    FetchRequest, FetchTopic, FetchedPartition, Leader, PartitionIndex, Quorum, QuorumTopic,
+    ReplicaState,
 };
 use crate::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, Request, code};
 use crate::kraft::kafka::render;
@@ -125,14 +126,24 @@ impl<'a, E: Env> Peer<'a, E> {
         partitions.next().ok_or_else(|| format!("{} sent an empty answer", self.addr))
     }
 
-    /// The quorum and its voters, if this controller leads.
-    pub(super) async fn describe(&mut self) -> Result<(Quorum, Vec<KafkaVoter>), String> {
+    async fn ask_for_quorum(&mut self) -> Result<DescribeQuorumResponse, String> {
         let topic = QuorumTopic {
             name: METADATA_TOPIC.to_owned(),
             partitions: vec![PartitionIndex { index: 0 }],
         };
         let response = self.call(&DescribeQuorumRequest { topics: vec![topic] }, 2).await?;
-        self.check(response.error)?;
+        self.check(response.error).map(|()| response)
+    }
+
+    /// Checks that this controller allows the reads of a shadow. It need not lead.
+    pub(super) async fn check_rights(&mut self) -> Result<(), String> {
+        self.fetch(ANONYMOUS, 0, Position::default(), 0).await?;
+        self.ask_for_quorum().await.map(drop)
+    }
+
+    /// The quorum and its voters, if this controller leads.
+    pub(super) async fn describe(&mut self) -> Result<(Quorum, Vec<KafkaVoter>), String> {
+        let response = self.ask_for_quorum().await?;
         let quorum = self.only(response.topics.into_iter().flat_map(|it| it.partitions))?;
         self.check(quorum.error)?;
         let parser = Parser::new(&self.front.options);

@@ -153,6 +153,10 @@ impl<E: Env> Service<E> {
             voters.ok_or_else(|| obstacle("no node runs with --kafka; give each listenerName"))?;
         let step =
             (!is_frozen || voters != kafka.succession.voters).then_some(Switch::Freeze(voters));
+        // Another export replaces the first one, which must be unused, as for a thaw.
+        if is_frozen && step.is_some() {
+            self.examine(state, Wish::Thaw, &deadline).await?;
+        }
         self.take(state, step, options, &deadline).await
     }
 
@@ -165,19 +169,28 @@ impl<E: Env> Service<E> {
         Ok(view)
     }
 
+    /// The step for `wish`, unless the leader finds an obstacle.
+    async fn examine(
+        &self,
+        state: &State,
+        wish: Wish,
+        deadline: &Deadline<E>,
+    ) -> Result<Switch, ServiceError> {
+        let turn = mode(state)?.succession.turn;
+        match examiner::verdict(self.node(), turn, wish, deadline.left()).await? {
+            Verdict::Take(step) => Ok(step),
+            Verdict::Obstacles(all) => Err(obstacle(all.join("\n")).into()),
+            Verdict::Later => Err(ReadError::NoLeader.into()),
+        }
+    }
+
     async fn grant(&self, wish: Wish, options: WriteOptions) -> Outcome {
         let deadline = Deadline::from_now();
         let state = &self.read_for_switch().await?.state;
         if is_granted(state, &wish)? {
             return self.take(state, None, options, &deadline).await;
         }
-        let turn = mode(state)?.succession.turn;
-        let step = match examiner::verdict(self.node(), turn, wish.clone(), deadline.left()).await?
-        {
-            Verdict::Take(step) => step,
-            Verdict::Obstacles(all) => return Err(obstacle(all.join("\n")).into()),
-            Verdict::Later => return Err(ReadError::NoLeader.into()),
-        };
+        let step = self.examine(state, wish.clone(), &deadline).await?;
         let outcome = self.take(state, Some(step), options.clone(), &deadline).await;
         if let Err(ServiceError::Rejected(_)) = outcome {
             // Another request may have taken the same step during the checks.

@@ -5,10 +5,13 @@
 
 use std::collections::BTreeSet;
 
+use futures_util::future::join;
+
 use super::findings::Culprit::{Cluster, Controller};
 use super::findings::{ASK_LIMIT, Findings, is_recent};
-use crate::env::Env;
+use crate::env::{Env, rt};
 use crate::kraft::kafka::front::{Front, each};
+use crate::kraft::kafka::migration::calls::Peer;
 use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::observers::wall_clock_ms;
 use crate::kraft::kafka::sight::inquiry::Process;
@@ -97,10 +100,11 @@ impl<E: Env> Front<E> {
         let tried = each(places, |voter: KafkaVoter| async move {
             let process =
                 Process { id, incarnation: None, addrs: vec![voter.addr()], is_broker: false };
-            self.settings_of(&process, ASK_LIMIT)
-                .await
-                .map(|_| voter)
-                .map_err(|why| format!("{why}; check its listeners"))
+            let mut peer = Peer::new(self, voter.addr());
+            let rights = rt::timeout::<E, _>(ASK_LIMIT, peer.check_rights());
+            let (settings, rights) = join(self.settings_of(&process, ASK_LIMIT), rights).await;
+            settings.map_err(|why| format!("{why}; check its listeners"))?;
+            rights.ok_or("no answer to a fetch; wait")?.map(|()| voter)
         });
         let unknown =
             || format!("no registration with the listener {name}; restart such a controller");

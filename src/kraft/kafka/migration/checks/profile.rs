@@ -38,6 +38,7 @@ const PLUG_INS: [(&str, &[&str]); 7] = [
 
 /// The options of one node that a takeover checks. It contains no secret.
 #[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(Default))]
 pub(super) struct Profile {
     pub(super) node: NodeId,
     pub(super) quota: u64,
@@ -151,6 +152,15 @@ impl Settings {
             .into_iter()
             .map(|why| format!("{why}; restart with such a value"));
         let mut all: Vec<_> = plug_ins.chain(refused).collect();
+        for name in ["max.connections.per.ip", "max.connections.per.ip.overrides"] {
+            let limits =
+                items(self.get(name).unwrap_or_default()).filter_map(|it| it.rsplit(':').next());
+            if limits.map(str::trim).any(|it| it.parse() == Ok(0)) {
+                all.push(format!(
+                    "{name} bars addresses, and YAKt does not; use a firewall, and remove the limit of 0"
+                ));
+            }
+        }
         if self.is_on("controller.quorum.auto.join.enable") {
             all.push("controller.quorum.auto.join.enable is true; restart with false".to_owned());
         }
@@ -358,5 +368,41 @@ impl Profile {
             }
         });
         differences.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_open_port_is_an_obstacle_only_beside_a_secured_listener() {
+        for (protocol, has_authorizer, count) in
+            [("PLAINTEXT", false, 0), ("PLAINTEXT", true, 1), ("SSL", false, 1)]
+        {
+            let node = Profile {
+                protocols: protocol.to_owned(),
+                authorizer: has_authorizer.then(Default::default),
+                exposures: vec!["the HTTP port".to_owned()],
+                ..Profile::default()
+            };
+            let fault = "the Kafka port is secured, but other machines reach the HTTP port";
+            assert_eq!(node.faults(&node), vec![fault; count], "{protocol}");
+        }
+    }
+
+    #[test]
+    fn a_node_must_admit_the_same_callers_as_the_leader() {
+        let node = |user: &str, secret| Profile {
+            plain_users: Some([user.to_owned()].into()),
+            authorizer: Some(([user.to_owned()].into(), false)),
+            token_digest: Some([secret; 32]),
+            ..Profile::default()
+        };
+        assert_eq!(node("a", 1).faults(&node("a", 1)), [""; 0]);
+        let faults = node("b", 2).faults(&node("a", 1)).concat();
+        for subject in ["users of PLAIN", "authorizer's settings", "delegation tokens"] {
+            assert!(faults.contains(subject), "{faults}");
+        }
     }
 }
