@@ -21,14 +21,17 @@ fn names(dir: &Path) -> Result<Vec<String>, Failure> {
     fs::read_dir(dir).and_then(|all| all.map(name).collect()).map_err(|error| about(dir, error))
 }
 
+fn is_of_log(name: &str) -> bool {
+    name.bytes().take_while(u8::is_ascii_digit).count() == 20
+}
+
 /// Whether `path` is a directory with files of Kafka, and without those of a node.
 pub(in crate::cli) fn is_kafkas(path: &Path) -> Result<bool, Failure> {
     if !path.is_dir() || path.join("yakt.redb").exists() {
         return Ok(false);
     }
     let is_known = |name: &String| {
-        [META_PROPERTIES, METADATA_FOLDER].contains(&name.as_str())
-            || name.bytes().take_while(u8::is_ascii_digit).count() == 20
+        [META_PROPERTIES, METADATA_FOLDER].contains(&name.as_str()) || is_of_log(name)
     };
     Ok(path.ends_with(METADATA_FOLDER) || names(path)?.iter().any(is_known))
 }
@@ -37,7 +40,11 @@ pub(in crate::cli) fn is_kafkas(path: &Path) -> Result<bool, Failure> {
 pub(in crate::cli) fn read(dir: &Path, options: &KafkaOptions) -> Result<Source, Failure> {
     let (outer, inner) = if dir.join(METADATA_FOLDER).exists() {
         (dir.to_owned(), dir.join(METADATA_FOLDER))
-    } else if dir.join(META_PROPERTIES).exists() {
+    } else if !dir.join(META_PROPERTIES).exists() {
+        (dir.join(".."), dir.to_owned())
+    } else if names(dir)?.iter().any(|it| is_of_log(it)) {
+        (dir.to_owned(), dir.to_owned())
+    } else {
         return Err(about(
             dir,
             format_args!(
@@ -45,8 +52,6 @@ pub(in crate::cli) fn read(dir: &Path, options: &KafkaOptions) -> Result<Source,
              first of log.dirs"
             ),
         ));
-    } else {
-        (dir.join(".."), dir.to_owned())
     };
     let path = |name: &str| if name == META_PROPERTIES { &outer } else { &inner }.join(name);
     let read = |name: &str| {

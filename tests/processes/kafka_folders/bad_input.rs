@@ -43,6 +43,14 @@ const DAMAGES: &[Damage] = &[
         "truncated",
     ),
     (|it| it.edit(&it.snapshot(6, EPOCH, &[]), Vec::clear), "7.checkpoint", "truncated"),
+    (
+        |it| {
+            it.write("quorum-state", format!(r#"{{"leaderEpoch":{EPOCH}}}"#));
+            it.append(EPOCH + 256, &topic("a"));
+        },
+        "0.log",
+        "last batch has epoch 263",
+    ),
     (|it| it.write(META, "version=2"), "meta.properties", "too new"),
     (|it| it.write(META, "version=0\nbroker.id=1"), "meta.properties", "ZooKeeper"),
     (|it| it.write(META, "version=1\nnode.id=1"), "meta.properties", "no cluster.id"),
@@ -209,4 +217,12 @@ fn foreign_sources_and_occupied_targets_are_refused() {
     site.refuses("recover good --yes", "yakt kafka import");
     site.says(&format!("kafka import good/{INNER} --dry-run"), "nothing was changed");
     assert!(files(&site.path("")) == before && !site.path("yakt-data").exists());
+}
+
+#[test]
+fn the_ids_may_lie_beside_the_log() {
+    let site = Site::new();
+    let folder = site.folder("kafka");
+    fs::rename(folder.inner.join(META), folder.inner.join("meta.properties")).expect("a file");
+    site.says(&format!("kafka import kafka/{INNER} --data new"), "1 topic");
 }

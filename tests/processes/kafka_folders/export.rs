@@ -92,6 +92,7 @@ fn a_freeze_survives_a_kill_and_its_export_can_be_repeated() {
         site.run(&site.export(dir));
         assert!(files(&site.path(dir)) == whole, "{dir} differs");
     }
+    site.says(&site.export("static --static --dry-run"), "replaces an earlier export");
     site.says(&site.export("static --static"), "controller.quorum.voters=0@");
     let control: Vec<_> =
         site.checkpoint("static/0").1.iter().filter_map(LogRecord::control_type).collect();

@@ -69,6 +69,9 @@ impl Args {
         target.check(&export.of_frozen(&before).unwrap_or_default())?;
         let checked = node.clone().validating_only().freeze_kafka(&export.request()).await;
         checked.map_err(|error| needs_newer_node(error, addr))?;
+        for risk in export.risks(&before) {
+            print::notice(format!("{risk}\n"));
+        }
         if !common.dry_run {
             common.confirm("Freeze the cluster, so that it refuses all changes, and export it?")?;
             target.prepare()?;

@@ -27,7 +27,7 @@ pub(in crate::kraft::kafka) enum Fit {
     InTail,
     /// Its records after this position were never committed.
     Diverges(Position),
-    /// Only a snapshot continues it. It is known to be right up to this offset.
+    /// Only a snapshot continues it. The reader has applied the right records up to this offset.
     Snapshot(RecordOffset),
 }
 
@@ -35,9 +35,8 @@ fn position(asked: &FetchPartition) -> Position {
     Position { epoch: asked.last_epoch, end: asked.offset.max(0).unsigned_abs() }
 }
 
-/// Whether a reader has a log from before a rescue, and no record that the rescue lacked.
 pub(in crate::kraft::kafka) fn is_rescued(state: &State, asked: &FetchPartition) -> bool {
-    state.kafka().is_some_and(|kafka| Some(position(asked)) <= kafka.succession.rescued)
+    state.kafka().is_some_and(|kafka| kafka.succession.rescues(position(asked)))
 }
 
 /// Compares the logs as Kafka's leader does (KIP-595).
@@ -46,9 +45,11 @@ pub(in crate::kraft::kafka) fn fit(state: &State, asked: &FetchPartition) -> Fit
     let Some(kafka) = state.kafka().filter(|_| theirs.end > 0) else { return Fit::Continues };
     let (tail, taken_at) = (kafka.succession.tail.as_ref(), kafka.succession.taken_at);
     let snapshot = |sound: u64| Fit::Snapshot(sound.try_into().unwrap_or_default());
+    // A reader applies only the records below its high watermark, which it tells from version 18 on.
+    let told = u64::try_from(asked.high_watermark).ok().filter(|it| *it <= theirs.end);
     let sealed = tail.map(|it| it.end).or(taken_at).unwrap_or_default().end;
     let shared = match tail {
-        _ if is_rescued(state, asked) => return snapshot(theirs.end),
+        _ if is_rescued(state, asked) => return snapshot(told.unwrap_or(theirs.end)),
         _ if theirs.end > applied + OVERHANG_MAX => return Fit::Continues,
         Some(tail) => tail.epochs.end_of(theirs.epoch, tail.end.end),
         None if taken_at.is_some_and(|it| (0..=it.epoch).contains(&theirs.epoch)) => {
@@ -59,11 +60,7 @@ pub(in crate::kraft::kafka) fn fit(state: &State, asked: &FetchPartition) -> Fit
     match shared {
         None => snapshot(0),
         Some(ours) if ours.epoch != theirs.epoch || ours.end < theirs.end => {
-            if theirs.end < sealed {
-                Fit::Diverges(ours)
-            } else {
-                snapshot(if ours.epoch == theirs.epoch { ours.end } else { 0 })
-            }
+            if theirs.end < sealed { Fit::Diverges(ours) } else { snapshot(told.unwrap_or(0)) }
         }
         Some(_) if tail.is_some() && theirs.end >= applied => Fit::InTail,
         Some(_) => Fit::Continues,
@@ -94,7 +91,7 @@ impl<E: Env> Front<E> {
         let shortfall = || {
             let view = self.service.node().image()?;
             let own = &view.state.kafka()?.succession;
-            let end = own.tail.as_ref().map_or(view.state.next_offset().get(), |it| it.end.end);
+            let end = view.state.sealed_position().end;
             Some((own.turn, position(asked).end.checked_sub(end)? + 1))
         };
         while let Some((turn, count)) = shortfall() {
@@ -126,7 +123,7 @@ impl<E: Env> Front<E> {
         let voter = own.voters.iter().find(|it| {
             int(it.id) == reader && (it.directory.is_nil() || it.directory == asked.directory)
         });
-        let end = own.tail.as_ref().map_or_else(|| state.kafka_position(), |tail| tail.end);
+        let end = state.sealed_position();
         if let Some(voter) = voter.filter(|_| position(asked) == end) {
             self.sight.lock().arrived.insert(voter.id, now.epoch);
         }

@@ -91,9 +91,7 @@ impl<E: Env> Turn<'_, E> {
 
     /// The end of the log, with a sealed tail.
     pub(super) fn position(&self) -> Position {
-        let Some(view) = self.front.service.node().image() else { return Position::default() };
-        let tail = view.state.kafka().and_then(|kafka| kafka.succession.tail.as_ref());
-        tail.map_or_else(|| view.state.kafka_position(), |tail| tail.end)
+        self.front.service.node().image().map(|it| it.state.sealed_position()).unwrap_or_default()
     }
 
     /// Shows why this phase makes no progress.

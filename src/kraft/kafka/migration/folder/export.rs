@@ -125,6 +125,20 @@ impl Export {
         Ok(Self { voters })
     }
 
+    /// The risks of this export of a running cluster.
+    pub fn risks(&self, state: &State) -> Vec<&'static str> {
+        let Some(kafka) = state.kafka() else { return Vec::new() };
+        let own = &kafka.succession;
+        let is_second = matches!(own.phase, Phase::Frozen(_)) && own.voters != self.voters;
+        let may_lack = own.rescued.is_some()
+            && state.brokers().any(|it| it.fields.broker_epoch < kafka.first_offset());
+        let second =
+            "This replaces an earlier export. Delete that one: it would be a second quorum.";
+        let lack = "This cluster was rescued. A broker that it refuses for its newer metadata will \
+                    delete the topics that the export lacks. Check that no running broker is fenced.";
+        [is_second.then_some(second), may_lack.then_some(lack)].into_iter().flatten().collect()
+    }
+
     /// The argument of the freeze.
     pub fn request(&self) -> Vec<ExportedController> {
         let named = |KafkaVoter { id, directory, listener_name, host, port }| ExportedController {

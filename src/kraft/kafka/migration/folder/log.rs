@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::{BadFile, ReadFile};
+use super::{BadFile, QUORUM_STATE, ReadFile};
 use crate::kraft::kafka::migration::fold::Fold;
 use crate::kraft::kafka::number::long;
 use crate::kraft::kafka::protocol::batch::RawBatch;
@@ -113,6 +113,24 @@ impl<'a> Log<'a> {
     fn is_replaced(&self, batch: &RawBatch) -> bool {
         let Some((_, position, _)) = &self.checkpoint else { return false };
         self.batches.is_empty() && (batch.end() <= self.end || batch.epoch < position.epoch)
+    }
+
+    /// No checksum covers the epoch of the last batch, which decides among the copies. A new epoch
+    /// needs a control record of its leader, or a node that has `heard` of it.
+    pub(super) fn check_last_epoch(&self, heard: i32) -> Result<(), BadFile> {
+        let Some(((name, last), earlier)) = self.batches.split_last() else { return Ok(()) };
+        let before =
+            earlier.last().map(|it| it.1.epoch).or(self.checkpoint.as_ref().map(|it| it.1.epoch));
+        let is_new = before.is_some_and(|it| last.epoch > it.max(heard));
+        if is_new && last.records.iter().all(|it| it.control.is_none()) {
+            let why = format!(
+                "it is damaged: its last batch has epoch {}, but {QUORUM_STATE} has only {heard}; \
+                 copy the folder again",
+                last.epoch
+            );
+            return Err(BadFile::new(name, why));
+        }
+        Ok(())
     }
 
     /// The state after all records.

@@ -50,10 +50,11 @@ impl Source {
         // A rescue skips epochs by the time since this stamp.
         let (time, torn) = (log.time.unwrap_or(now), log.torn.map(str::to_owned));
         let cluster_id = named.or_else(|| options.chosen_cluster_id()).unwrap_or_default();
+        let heard = parse_file(read, QUORUM_STATE, election_epoch)?;
+        heard.map_or(Ok(()), |it| log.check_last_epoch(it))?;
         let state = log.fold(Fold::new(&cluster_id, options, time.min(now)))?;
-        let heard = parse_file(read, QUORUM_STATE, election_epoch)?.unwrap_or(0);
         Ok(Self {
-            epoch_seen: heard.max(state.kafka_position().epoch),
+            epoch_seen: heard.unwrap_or(0).max(state.kafka_position().epoch),
             state,
             time,
             node,
@@ -96,7 +97,7 @@ impl Source {
         let theirs = folder.state.kafka_position();
         !folder.is_own()
             && self.state.kafka().is_some_and(|kafka| {
-                theirs.end <= kafka.first_offset().get() && Some(theirs) > kafka.succession.rescued
+                theirs.end <= kafka.first_offset().get() && !kafka.succession.rescues(theirs)
             })
     }
 

@@ -75,9 +75,12 @@ fn diverged_readers_are_cut_back_during_and_after_a_takeover() {
     assert!(shadow.state.kafka_position().epoch > 1 << 20);
     assert_eq!(
         fit(&shadow.state, &at(3, 10)),
-        snapshot(8),
+        snapshot(0),
         "after a cut, it would ignore the seal"
     );
+    let mut telling = at(3, 10);
+    telling.high_watermark = 6;
+    assert_eq!(fit(&shadow.state, &telling), snapshot(6), "it has not applied the offsets 6 and 7");
 }
 
 #[test]

@@ -331,9 +331,17 @@ impl State {
     }
 
     fn clear_eligible(&mut self, now: Timestamp, name: &str) {
-        for slot in self.partitions.with_eligible().collect::<Vec<_>>() {
+        let topic = self.topics.by_name().get(name);
+        let slots: Vec<_> = match topic {
+            Some(topic) => {
+                self.partitions.of_topic(*topic, PartitionId::MIN).map(|it| it.1).collect()
+            }
+            None if name.is_empty() => self.partitions.with_eligible().collect(),
+            None => Vec::new(),
+        };
+        for slot in slots {
             let row = self.partitions.row(slot);
-            if name.is_empty() || self.topics[row.topic()].fields.name.as_str() == name {
+            if row.lists().has_eligible() {
                 let next =
                     Replicas { elr: Vec::new(), last_leader: None, ..row.lists().to_replicas() };
                 self.apply_aside(

@@ -75,6 +75,8 @@ pub(crate) struct Succession {
     pub(crate) taken_at: Option<Position>,
     /// The position from which the cluster was rescued, unless it was restored since.
     pub(crate) rescued: Option<Position>,
+    /// The logs that the source of each rescue refused: beyond this position, and up to this offset.
+    refused: Vec<(Option<Position>, u64)>,
     /// The state of Kafka's migration from `ZooKeeper`.
     pub(crate) zk_state: i8,
     /// The id of an unfinished parcel, and its pieces.
@@ -87,6 +89,12 @@ impl Succession {
         (self.phase, self.turn) = (phase, self.turn + 1);
         self.has_inherited |= matches!(phase, Phase::Shadow | Phase::Rescuing(_));
         (self.inbox, self.tail) = Default::default();
+    }
+
+    /// Whether a log is from before a rescue, and has no record that the rescue lacked.
+    pub(crate) fn rescues(&self, log: Position) -> bool {
+        Some(log) <= self.rescued
+            && self.refused.iter().all(|(sound, first)| Some(log) <= *sound || log.end > *first)
     }
 
     /// Whether all earlier pieces of `parcel` are here.
@@ -137,6 +145,12 @@ impl State {
         Position { epoch: self.kafka().and_then(|it| it.epochs.at(end)).unwrap_or(0), end }
     }
 
+    /// The end of the log, with a sealed tail.
+    pub(crate) fn sealed_position(&self) -> Position {
+        let tail = self.kafka().and_then(|kafka| kafka.succession.tail.as_ref());
+        tail.map_or_else(|| self.kafka_position(), |tail| tail.end)
+    }
+
     /// Makes the next restore of this state a rescue. `epoch` is the highest one in its sources.
     pub(crate) fn declare_rescue(&mut self, epoch: i32) {
         let (last, now) = (self.kafka_position().epoch, self.last_change);
@@ -166,7 +180,7 @@ impl State {
                 own.enter(Phase::Leading);
                 (own.voters, own.leader, own.taken_at, own.is_muted) = Default::default();
                 (kafka.controllers, kafka.registered) = Default::default();
-                own.rescued = Some(position);
+                own.refused.push((own.rescued.replace(position), kafka.first_offset.get()));
                 kafka.epochs.leap_over(epoch);
             }
             _ => own.enter(Phase::Shadow),
