@@ -21,6 +21,7 @@ use super::protocol::{METADATA_TOPIC_ID, code};
 use super::render;
 use super::session::Call;
 use crate::env::{Env, rt};
+use crate::http::sharing::step_aside;
 use crate::kraft::metadata::{
     BrokerId, BrokerStatus, KafkaChange, KafkaMode, Phase, RecordOffset, State, Timestamp,
 };
@@ -41,6 +42,9 @@ const ANSWER_BYTES: usize = 1 << 20;
 /// An answer ends inside a command at this size. Encoding it takes about 10 ms.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
+/// The node's thread encodes up to this many records. All brokers fetch a seal at the same time.
+const BRIEF_RECORDS: u64 = 4_096;
+
 /// A broker gets no snapshot for this time while a member that may have its records is silent.
 const ARCHIVE_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -53,7 +57,7 @@ enum Next {
     Wait,
     /// It lacks the records from this offset on, which are not in memory.
     Search(RecordOffset),
-    /// No records continue the reader's log, which is right up to this offset.
+    /// No records continue the reader's log, which it has applied up to this offset.
     Replace(RecordOffset),
 }
 
@@ -101,12 +105,13 @@ impl<E: Env> Front<E> {
         };
         let mut found = None;
         loop {
+            step_aside(self.is_far_behind(asked)).await;
             // The ACLs may change during the wait.
             if let Err(fault) = self.authorize_here(call, acl::CLUSTER_ACTION) {
                 return refused(fault.code);
             }
             let leadership = self.leadership().map(|now| now.told_to(request.replica.id));
-            let (partition, next) = match &leadership {
+            let (mut partition, next) = match &leadership {
                 Some(leadership) => self.verdict(leadership, &request, asked, found.as_ref()),
                 None => (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait),
             };
@@ -122,6 +127,13 @@ impl<E: Env> Front<E> {
             }
             let left = deadline - rt::now::<E>().min(deadline);
             if matches!(next, Next::Send) || left.is_zero() {
+                let answer = (&mut partition.error, &mut partition.leader);
+                call.session.dead_end.lock().review(
+                    int(self.own.id),
+                    asked.leader_epoch,
+                    wait,
+                    answer,
+                );
                 let leader =
                     leadership.and_then(|it| it.leader).filter(|_| partition.leader.id >= 0);
                 let endpoints = leader.into_iter().map(|leader| BrokerEndpoint {
@@ -150,6 +162,11 @@ impl<E: Env> Front<E> {
             };
             rt::timeout::<E, _>(left.min(LOOK_INTERVAL), grown).await;
         }
+    }
+
+    fn is_far_behind(&self, asked: &FetchPartition) -> bool {
+        let end = self.service.node().image().map_or(0, |it| it.state.sealed_position().end);
+        (1..long(end.saturating_sub(BRIEF_RECORDS))).contains(&asked.offset)
     }
 
     /// A broker repeats a refused fetch immediately. So a refusal waits, unless it names a leader

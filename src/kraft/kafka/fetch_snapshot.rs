@@ -1,5 +1,7 @@
 //! `FetchSnapshot`: a snapshot in chunks (KIP-630).
 
+use std::time::Duration;
+
 use super::front::Front;
 use super::number::{int, long};
 use super::protocol::quorum::{
@@ -17,6 +19,9 @@ const CHUNK_BYTES_MAX: usize = 4 << 20;
 
 /// The size of a chunk that a simulated node sometimes sends.
 const SMALL_CHUNK_BYTES: usize = 200;
+
+/// A refusal is immediate, and a reader repeats it immediately. It counts as a wait of this length.
+const REFUSAL_WAIT: Duration = Duration::from_millis(50);
 
 impl<E: Env> Front<E> {
     pub(super) async fn fetch_snapshot(
@@ -53,19 +58,30 @@ impl<E: Env> Front<E> {
             }
         };
         let chunk = chunk.unwrap_or_else(|error| Chunk { error, ..Chunk::default() });
-        let chunk = Chunk {
+        let mut chunk = Chunk {
             index: asked.index,
             snapshot: asked.snapshot.clone(),
             leader: current,
             ..chunk
         };
-        let endpoints = leader.into_iter().map(|leader| NodeEndpoint {
-            id: int(leader.id),
-            host: leader.host.to_string(),
-            port: leader.port.get(),
-        });
+        let answer = (&mut chunk.error, &mut chunk.leader);
+        call.session.dead_end.lock().review(
+            int(self.own.id),
+            asked.leader_epoch,
+            REFUSAL_WAIT,
+            answer,
+        );
+        let endpoints = leader
+            .into_iter()
+            .filter(|_| chunk.leader.id >= 0)
+            .map(|leader| NodeEndpoint {
+                id: int(leader.id),
+                host: leader.host.to_string(),
+                port: leader.port.get(),
+            })
+            .collect();
         let topics = vec![ChunkTopic { name: topic.name.clone(), partitions: vec![chunk] }];
-        FetchSnapshotResponse { topics, endpoints: endpoints.collect(), ..refused(code::NONE) }
+        FetchSnapshotResponse { topics, endpoints, ..refused(code::NONE) }
     }
 
     async fn chunk(&self, asked: &SnapshotPartition, max_bytes: i32) -> Result<Chunk, i16> {

@@ -45,6 +45,7 @@ mod chores;
 mod clients;
 mod configs;
 mod controllers;
+mod dead_end;
 mod dispatch;
 mod fault;
 mod features;

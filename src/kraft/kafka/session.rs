@@ -13,6 +13,7 @@
 
 use std::time::Duration;
 
+use super::dead_end::DeadEnd;
 use super::front::Front;
 use super::grants::Grants;
 use super::security::scram::Challenge;
@@ -80,6 +81,7 @@ pub(super) struct Session {
     pub(super) grants: Mutex<Grants>,
     /// The time after the present answer in which no request is read.
     pub(super) pause: Mutex<Duration>,
+    pub(super) dead_end: Mutex<DeadEnd>,
 }
 
 /// `address` as Java writes it: an IPv6 address has all eight groups.
@@ -121,6 +123,7 @@ impl<E: Env> Front<E> {
             sasl: Mutex::new(Sasl::Unused),
             grants: Mutex::default(),
             pause: Mutex::default(),
+            dead_end: Mutex::default(),
         }
     }
 

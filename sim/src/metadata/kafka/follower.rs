@@ -23,8 +23,12 @@ use crate::world::env::SimEnv;
 const BACKOFF: Duration = Duration::from_millis(50);
 
 /// The errors by which a broker finds the leader.
-const REDIRECTS: [i16; 3] =
-    [code::FENCED_LEADER_EPOCH, code::UNKNOWN_LEADER_EPOCH, code::NOT_LEADER_OR_FOLLOWER];
+const REDIRECTS: [i16; 4] = [
+    code::BROKER_NOT_AVAILABLE,
+    code::FENCED_LEADER_EPOCH,
+    code::UNKNOWN_LEADER_EPOCH,
+    code::NOT_LEADER_OR_FOLLOWER,
+];
 
 pub(super) struct Follower<'a> {
     pub(super) site: &'a Site,

@@ -52,7 +52,7 @@ pub(super) struct History {
     producer_ids: Vec<Range<i64>>,
     /// Whether the operator has given the nodes a reason to send more than reads.
     pub(super) is_switching: bool,
-    /// Whether all brokers are active, and no fault is left.
+    /// Whether all brokers are active, and no fault excuses a fencing.
     pub(super) is_calm: bool,
 }
 
@@ -181,7 +181,7 @@ impl History {
             .into_iter()
             .find(|id| self.is_calm && latest.broker(*id).is_none_or(|it| it.is_fenced))
         {
-            Some(id) => Err(format!("sessions: a switch without faults has fenced broker {id}")),
+            Some(id) => Err(format!("sessions: a leader has fenced the healthy broker {id}")),
             None => Ok(()),
         }
     }

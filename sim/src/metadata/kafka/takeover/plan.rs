@@ -51,6 +51,8 @@ pub(super) enum Action {
     Compact(Victims),
     /// Kafka's leader appends this number of records at the same time.
     Burst(usize),
+    /// From now on, no broker may be fenced. Only written schedules promise that.
+    Guard,
     /// Kafka's leader opens a transaction.
     Transact,
     /// Changes that are `gap` milliseconds apart, so that a switch meets uncommitted records.
@@ -175,7 +177,7 @@ fn draw_fault(rng: &mut SeededRng, victims: Victims) -> Step {
 fn draw_burst(rng: &mut SeededRng) -> Vec<Step> {
     let mut steps = vec![
         Action::Await(Moment::Vote).into(),
-        Action::Burst(pick(rng, &[3, 8, 200, 1_200])).into(),
+        Action::Burst(pick(rng, &[3, 8, 200, 9_000, 12_000])).into(),
     ];
     if rng.random() {
         steps.push(draw_fault(rng, Victims::Leader));

@@ -124,6 +124,7 @@ impl Saboteur {
             Action::Burst(count) => {
                 running(Victims::Leader).for_each(|id| estate.step(id, |it| it.burst(count)));
             }
+            Action::Guard => estate.history(|it| it.is_calm = true),
             Action::Transact => {
                 running(Victims::Leader).for_each(|id| estate.step(id, Replica::begin_transaction));
             }

@@ -50,6 +50,11 @@ pub(super) fn start(estate: &Arc<Estate>, id: i32) {
     }));
 }
 
+/// Kafka has one error for a broken connection, and for a peer that sends the reader elsewhere.
+const fn is_answer(error: i16) -> bool {
+    error != code::BROKER_NOT_AVAILABLE
+}
+
 #[derive(Clone)]
 struct Process {
     estate: Arc<Estate>,
@@ -234,7 +239,7 @@ impl Process {
             code::NONE => Ok(()),
             error => Err(format!("a fetch fails with the error {error}")),
         })?;
-        let answer = response.topics.pop()?.partitions.pop()?;
+        let answer = response.topics.pop()?.partitions.pop_if(|it| is_answer(it.error))?;
         let endpoints = response.endpoints.into_iter().filter_map(|it| {
             Some(NodeEndpoint { id: it.id, host: it.host, port: it.port.try_into().ok()? })
         });
@@ -261,7 +266,7 @@ impl Process {
             vec![SnapshotTopic { name: METADATA_TOPIC.to_owned(), partitions: vec![asked] }];
         let request = FetchSnapshotRequest { replica_id: self.id, topics, ..Default::default() };
         let mut response = line.call(from, &request, 1).await?;
-        let chunk = response.topics.pop()?.partitions.pop()?;
+        let chunk = response.topics.pop()?.partitions.pop_if(|it| is_answer(it.error))?;
         Some(
             self.hear(turn, from, (chunk.error, chunk.leader.clone()), response.endpoints, |it| {
                 it.take_chunk(&chunk)
