@@ -102,7 +102,7 @@ enum Command {
     Configs(metadata::Args<metadata::configs::Command>),
     /// Show and set the levels of features
     Features(metadata::Args<metadata::features::Command>),
-    /// Set up Kafka's brokers for this cluster
+    /// Set up Kafka's brokers, or move a cluster from or to Kafka's controllers
     Kafka(metadata::Args<metadata::kafka::Command>),
     Watch(metadata::watch::Args),
     #[command(hide = true)]

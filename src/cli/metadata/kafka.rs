@@ -146,7 +146,8 @@ fn properties(status: &KafkaStatus, broker_id: u32) -> Result<String, Failure> {
     }
     let servers: Vec<_> = status.controllers.iter().map(addr).collect();
     Ok(format!(
-        "# Add `listeners` and `log.dirs`. Then format the storage, once:\n\
+        "# An existing broker keeps its node.id, and must not be formatted again.\n\
+         # For a new one, add `listeners` and `log.dirs`. Then format the storage, once:\n\
          #   kafka-storage.sh format --cluster-id={id} --config server.properties\n\
          process.roles=broker\n\
          node.id={broker_id}\n\

@@ -149,6 +149,9 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
     // The given node may die during the switch.
     let mut remote = common.remote.open()?;
     let members = remote.client().cluster().await?.nodes;
+    if members.len() < 3 && matches!(command, Command::Takeover(_)) {
+        print::notice("YAKt has fewer than three nodes, so it tolerates no failure.\n");
+    }
     remote.addrs.extend(members.into_iter().map(|it| it.http));
     let client = remote.client();
     let is_thaw = matches!(command, Command::Thaw(_));
@@ -180,8 +183,10 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
             Err(error) => return Err(error.into()),
         }
     }
-    if let Command::Retire { .. } = command {
-        return common.print_change(&now, described(&now));
+    if let Command::Retire { controllers, .. } = &command {
+        let text =
+            format!("YAKt uses no signpost among {}.\n{}", ids(controllers), described(&now));
+        return common.print_change(&now, text);
     }
     let hint = if now.controllers.iter().any(ForeignController::is_needed) {
         "\nKeep the old controllers running as signposts; `yakt kafka status` says how to retire them."
@@ -269,12 +274,12 @@ fn signposts(all: &[ForeignController]) -> Vec<String> {
         "Keep the controllers {ids} running: brokers look for a new leader only where their files say.\n\
          To retire these signposts:\n\
          1. In each broker's file, remove controller.quorum.voters, and set process.roles and\n   \
-         controller.quorum.bootstrap.servers as `yakt kafka config` prints them.\n\
+         controller.quorum.bootstrap.servers as `yakt kafka config` prints them. Do not format again.\n\
          2. Restart the brokers, one at a time.\n\
-         3. Stop the old controllers, and run `yakt kafka retire {ids}`. A handback then needs new ones."
+         3. Run `yakt kafka retire {ids}`. If it succeeds, stop them. A handback then needs new ones."
     )));
     lines.extend(chosen(false).map(|ids| format!(
-        "No broker needs the controllers {ids}. Keep them for a handback, or stop them and run `yakt kafka retire {ids}`."
+        "No broker needs the controllers {ids}. Keep them for a handback, or run `yakt kafka retire {ids}` and stop them."
     )));
     lines
 }

@@ -302,6 +302,7 @@ fn a_signpost_is_needed_until_the_brokers_name_the_nodes() {
 
     pair.kafka.script().is_down = true;
     pair.reports("silent_signpost");
+    pair.run("kafka retire 100", 1, "broker 1: controller 100 is needed");
     pair.run("kafka handback", 1, "choose other voters with --controllers");
     pair.kafka.script().is_down = false;
 

@@ -89,7 +89,8 @@ impl Args {
         }
         let advice = "The cluster is frozen. Start the controllers now; stop a node first if one takes \
             its id or address.\nNodes that keep running become a shadow, and lead the brokers to \
-            the controllers.\nTo cancel before any controller has started, delete the export and run \
+            the controllers. Keep them until the brokers' files name the controllers.\n\
+            To cancel before any controller has started, delete the export and run \
             `yakt kafka thaw`.";
         self.report(common, target, &before, &Value::Null, advice)
     }

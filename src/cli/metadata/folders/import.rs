@@ -87,7 +87,7 @@ fn next_steps(state: &State, id: NodeId, data: &Path) -> Vec<String> {
     let addrs = if addrs.is_empty() {
         String::new()
     } else {
-        format!(" The metadata names {}.", addrs.join(", "))
+        format!(" These may differ from the last ones: {}.", addrs.join(", "))
     };
     let mut lines = vec![
         "Never start a former controller or node on its old folder again.".to_owned(),

@@ -58,7 +58,8 @@ impl<E: Env> Front<E> {
             .collect()
     }
 
-    /// A stopped signpost helps no broker, so it can always be retired.
+    /// A stopped signpost helps no broker, so it can be retired while another one runs. The last
+    /// one stays, because `yakt health` would otherwise hide the danger.
     pub(super) async fn check_retirement(
         &self,
         state: &State,
@@ -68,13 +69,14 @@ impl<E: Env> Front<E> {
         rt::timeout::<E, _>(ASK_LIMIT, self.inquire(self.processes(state), ASK_LIMIT)).await;
         let running = self.running_signposts();
         for (broker, needed) in self.needs(state) {
+            let has_another = needed.iter().any(|id| running.contains(id) && !ids.contains(id));
             for id in needed.iter().filter(|id| ids.contains(id)) {
                 let text = format!(
                     "controller {id} is needed to find the leader; restart with the addresses of `yakt kafka config`"
                 );
                 if running.contains(id) {
                     found.lasting(Culprit::Broker(broker), [text]);
-                } else if !self.has_settled() {
+                } else if !has_another || !self.has_settled() {
                     found.passing(Culprit::Broker(broker), text);
                 }
             }
