@@ -53,12 +53,18 @@ pub struct Reading {
     synonyms: Synonyms,
     doubts: Synonyms,
     ignored: Vec<String>,
+    is_literal: bool,
 }
 
 impl Reading {
     /// A reading that also understands `synonyms`.
     pub const fn new(synonyms: Synonyms) -> Self {
-        Self { synonyms, doubts: &[], ignored: Vec::new() }
+        Self { synonyms, doubts: &[], ignored: Vec::new(), is_literal: false }
+    }
+
+    /// A reading that skips unknown names without a note, whatever they resemble.
+    pub(crate) fn literal() -> Self {
+        Self { is_literal: true, ..Self::default() }
     }
 
     /// Also refuses the names in `doubts`. People use them for a field, but with other values.
@@ -208,7 +214,10 @@ fn in_words(expected: &str) -> &str {
         "u16" => "an integer from 0 to 65535",
         "u32" => "an integer from 0 to 4294967295",
         "u64" => "an integer of 0 or more",
-        "f64" => "a number",
+        "f32" | "f64" => "a number",
+        "i32" => "an integer from -2147483648 to 2147483647",
+        "i64" => "an integer",
+        "unit" => "null",
         "a boolean" => "true or false",
         "a sequence" => "a list",
         "a map" => "an object",
@@ -258,7 +267,7 @@ mod tests {
         for (value, error) in [
             (json!({ "Add": { "number": -1 } }), "Add.number: -1 is not an integer from 0 to 255"),
             (json!({ "Sub": {} }), "\"Sub\" is not one of Add, Reset"),
-            (json!({ "Reset": null }), "an object is not one of Add, Reset"),
+            (json!({ "Reset": null }), "an object is not one of Add, Reset; write only \"Reset\""),
             (json!({ "Add": {}, "Reset": {} }), "an object is not one of Add, Reset"),
         ] {
             assert_eq!(read(value), Err(error.to_owned()));
@@ -301,5 +310,34 @@ mod tests {
         let mut order = good;
         order["orderId"] = json!(long);
         assert!(read::<Order>(&order).unwrap_err().to_string().len() < 200);
+    }
+
+    #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
+    enum Order {
+        Stop,
+        Limit(Option<u8>),
+        Move(i8, i8),
+        Stock { counts: std::collections::BTreeMap<i32, u8>, timeout: Option<u8> },
+    }
+
+    #[test]
+    fn a_command_is_read_as_serde_writes_it() {
+        let stock = Order::Stock { counts: [(-1, 2)].into(), timeout: None };
+        for order in [Order::Stop, Order::Limit(None), Order::Move(-1, 1), stock] {
+            assert_eq!(read::<Order>(&json!(order)).unwrap(), order);
+        }
+    }
+
+    #[test]
+    fn no_part_of_a_variant_is_dropped_silently() {
+        let typo = json!({ "Stock": { "counts": {}, "timeuot": 1 } });
+        for (order, error) in [
+            (&typo, r#"Stock: "timeuot" is unknown; did you mean timeout?"#),
+            (&json!({ "Move": [1, 2, 3] }), "Move: the list has 3 items, not 2"),
+            (&json!("Move"), r#"Move: it needs a value, as in {"Move": …}"#),
+        ] {
+            assert_eq!(read::<Order>(order).unwrap_err().to_string(), error);
+        }
+        assert!(Reading::literal().read::<Order>(&typo).is_ok());
     }
 }

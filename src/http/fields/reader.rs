@@ -2,8 +2,9 @@
 
 use std::fmt;
 
-use serde::de::value::{MapAccessDeserializer, StrDeserializer};
-use serde::de::{DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::value::StrDeserializer;
+use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde::de::{EnumAccess, VariantAccess};
 use serde_json::{Map, Number, Value};
 
 use super::{FieldError, Reading};
@@ -33,7 +34,15 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
             Value::Number(number) => visit_number(number, visitor),
             Value::String(text) => visitor.visit_borrowed_str(text),
             Value::Array(items) => {
-                visitor.visit_seq(Items { items: items.iter(), index: 0, reading: self.1 })
+                let mut rest = Items { items: items.iter(), index: 0, reading: self.1 };
+                let value = visitor.visit_seq(&mut rest)?;
+                let (given, taken) = (items.len(), rest.index);
+                if taken < given {
+                    return Err(FieldError::new(format_args!(
+                        "the list has {given} items, not {taken}"
+                    )));
+                }
+                Ok(value)
             }
             Value::Object(object) => visitor.visit_map(Members::of(members(object), self.1)),
         }
@@ -46,7 +55,10 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
         visitor: V,
     ) -> Result<V::Value, FieldError> {
         match self.0 {
-            Value::Object(object) if !object.keys().all(|key| known.contains(&key.as_str())) => {
+            Value::Object(object)
+                if !self.1.is_literal
+                    && !object.keys().all(|key| known.contains(&key.as_str())) =>
+            {
                 let understood = self.1.understand(object, known)?;
                 self.1.ignore_all_but(understood.iter().map(|(name, _)| *name), known);
                 visitor.visit_map(Members::of(understood.into_iter(), self.1))
@@ -87,18 +99,19 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
     ) -> Result<V::Value, FieldError> {
         // A variant with fields is an object with one member, as in `{"Acquire": {"owner": 1}}`.
         if let Value::Object(object) = self.0
-            && object.len() == 1
-            && !object.values().any(Value::is_null)
+            && let [(name, value)] = members(object).as_slice()
         {
-            let variant = Members::of(members(object), self.1);
-            return visitor.visit_enum(MapAccessDeserializer::new(variant));
+            return visitor.visit_enum(Variant {
+                name,
+                content: Some(Reader(value, self.1)),
+                variants,
+            });
         }
         let Value::String(text) = self.0 else {
             let expected = format!("one of {}", variants.join(", "));
             return self.deserialize_any(Refuse(&expected)).map(|never| match never {});
         };
-        let variant: StrDeserializer<'_, FieldError> = text.as_str().into_deserializer();
-        visitor.visit_enum(variant)
+        visitor.visit_enum(Variant { name: text, content: None, variants })
     }
 
     serde::forward_to_deserialize_any! {
@@ -139,6 +152,110 @@ fn whole(number: f64) -> Option<u64> {
     )]
     let integer = || number as u64;
     ((0.0..MAX).contains(&number) && number.fract() == 0.0).then(integer)
+}
+
+/// A variant of an enum.
+struct Variant<'a, 'r> {
+    name: &'a str,
+    /// `None` if the request has only the name.
+    content: Option<Reader<'a, 'r>>,
+    variants: &'static [&'static str],
+}
+
+impl<'a, 'r> Variant<'a, 'r> {
+    fn read<T>(
+        self,
+        read: impl FnOnce(Reader<'a, 'r>) -> Result<T, FieldError>,
+    ) -> Result<T, FieldError> {
+        let name = self.name;
+        let lacking = || FieldError::new(format_args!("it needs a value, as in {{{name:?}: …}}"));
+        self.content.ok_or_else(lacking).and_then(read).map_err(|error| error.inside(name))
+    }
+}
+
+impl<'a> EnumAccess<'a> for Variant<'a, '_> {
+    type Error = FieldError;
+    type Variant = Self;
+
+    fn variant_seed<T: DeserializeSeed<'a>>(self, seed: T) -> Result<(T::Value, Self), FieldError> {
+        Ok((seed.deserialize(Key(self.name))?, self))
+    }
+}
+
+impl<'a> VariantAccess<'a> for Variant<'a, '_> {
+    type Error = FieldError;
+
+    fn unit_variant(self) -> Result<(), FieldError> {
+        let Some(_) = self.content else { return Ok(()) };
+        let (all, name) = (self.variants.join(", "), self.name);
+        Err(FieldError::new(format_args!("an object is not one of {all}; write only {name:?}")))
+    }
+
+    fn newtype_variant_seed<T: DeserializeSeed<'a>>(self, seed: T) -> Result<T::Value, FieldError> {
+        self.read(|content| seed.deserialize(content))
+    }
+
+    fn tuple_variant<V: Visitor<'a>>(self, _: usize, visitor: V) -> Result<V::Value, FieldError> {
+        self.read(|content| content.deserialize_any(visitor))
+    }
+
+    fn struct_variant<V: Visitor<'a>>(
+        self,
+        known: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, FieldError> {
+        self.read(|content| content.deserialize_struct("", known, visitor))
+    }
+}
+
+/// The name of a member. JSON also writes numbers and booleans as names, if a map has such keys.
+struct Key<'a>(&'a str);
+
+macro_rules! parsed_keys {
+    ($($method:ident)+ => $visit:ident) => {$(
+        fn $method<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, FieldError> {
+            match self.0.parse() {
+                Ok(key) => visitor.$visit(key),
+                Err(_) => self.deserialize_any(visitor),
+            }
+        }
+    )+};
+}
+
+impl<'a> Deserializer<'a> for Key<'a> {
+    type Error = FieldError;
+
+    fn deserialize_any<V: Visitor<'a>>(self, visitor: V) -> Result<V::Value, FieldError> {
+        visitor.visit_borrowed_str(self.0)
+    }
+
+    parsed_keys!(deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 => visit_u64);
+    parsed_keys!(deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 => visit_i64);
+    parsed_keys!(deserialize_f32 deserialize_f64 => visit_f64);
+    parsed_keys!(deserialize_bool => visit_bool);
+
+    fn deserialize_newtype_struct<V: Visitor<'a>>(
+        self,
+        _: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, FieldError> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_enum<V: Visitor<'a>>(
+        self,
+        _: &'static str,
+        _: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, FieldError> {
+        visitor.visit_enum(StrDeserializer::new(self.0))
+    }
+
+    serde::forward_to_deserialize_any! {
+        <W: Visitor<'a>>
+        i128 u128 char str string bytes byte_buf option unit unit_struct seq tuple tuple_struct map
+        struct identifier ignored_any
+    }
 }
 
 /// Refuses every value.
@@ -205,8 +322,7 @@ impl<'a> MapAccess<'a> for Members<'a, '_> {
     ) -> Result<Option<K::Value>, FieldError> {
         let Some((key, value)) = self.members.next() else { return Ok(None) };
         self.current = Some((key, value));
-        let key: StrDeserializer<'_, FieldError> = key.into_deserializer();
-        seed.deserialize(key).map(Some)
+        seed.deserialize(Key(key)).map(Some)
     }
 
     fn next_value_seed<T: DeserializeSeed<'a>>(&mut self, seed: T) -> Result<T::Value, FieldError> {
