@@ -1,9 +1,10 @@
 //! YAKt replicates a deterministic state machine on several nodes, through Raft.
 //!
-//! To replicate your own state machine, implement [`Machine`](machine::Machine), and pass it to a
-//! [`Node`](node::Node). The example `examples/lock_service` replicates locks in about a hundred
-//! lines, with an HTTP API. YAKt's own machine is the metadata of a Kafka-like cluster: brokers,
-//! topics, partitions and producers ([`kraft`]).
+//! To build a replicated service, implement [`Machine`](machine::Machine) and [`App`]. `yakt::main`
+//! then is its program, and [`Remote`] its client. `examples/app` is a lock service with its
+//! simulation in a hundred lines. One level lower, a program runs a [`Node`](node::Node) itself.
+//! YAKt's own machine is the metadata of a Kafka-like cluster: brokers, topics, partitions and
+//! producers ([`kraft`]).
 //!
 //! A node is generic over its environment, [`Env`](env::Env): network, time, disk and randomness.
 //! The same node runs in two environments:
@@ -20,6 +21,8 @@
 //! |---|---|
 //! | [`config`] | the flags, environment variables and TOML file of a node, and its log |
 //! | [`kraft`] | the metadata service: its state machine, its operations, their HTTP API, a client |
+//! | [`remote`] | a client that finds a node, fails over and retries |
+//! | [`app`] | a service: a machine with queries and timers, and its routes |
 //! | [`server`] | a whole server: a node and its HTTP routes |
 //! | [`http`] | HTTP for any machine's service |
 //! | [`recovery`] | backups, and the directories of stopped nodes |
@@ -60,7 +63,7 @@
 //!
 //! | feature | adds | needs |
 //! |---|---|---|
-//! | `http` | [`http`] and [`server`]: an HTTP server for any machine, `/cluster`, `/readyz` | |
+//! | `http` | [`App`], [`Remote`], [`http`] and [`server`] | |
 //! | `metadata` | [`kraft`] | `http` |
 //! | `compression` | gzip and zstd for the answers of the metadata's API | `metadata` |
 //! | `kafka` | `kraft::kafka`: a controller listener for Kafka's brokers | `metadata` |
@@ -84,6 +87,8 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 pub mod access;
+#[cfg(feature = "http")]
+pub mod app;
 pub mod codec;
 mod compat;
 #[cfg(feature = "config")]
@@ -103,6 +108,8 @@ pub mod quote;
 pub mod raft;
 pub mod recovery;
 #[cfg(feature = "http")]
+pub mod remote;
+#[cfg(feature = "http")]
 pub mod server;
 pub mod sync;
 pub mod transport;
@@ -110,3 +117,5 @@ pub mod transport;
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]
 pub use self::kraft::{api, client, controller, metadata};
+#[cfg(feature = "http")]
+pub use self::{app::App, remote::Remote};

@@ -3,6 +3,7 @@
 use axum::body::Bytes;
 use axum::extract::{FromRequest, Request};
 use axum::http::{Extensions, header};
+use axum::response::{IntoResponse, Response};
 use http_body_util::{BodyExt, Collected, LengthLimitError, Limited};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -117,7 +118,7 @@ pub(super) async fn read_bytes<E: Env>(
     Ok(bytes)
 }
 
-pub(super) fn json_in(bytes: &[u8]) -> Result<Value, Problem> {
+pub(crate) fn json_in(bytes: &[u8]) -> Result<Value, Problem> {
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [b'{', 0, ..] | [0, b'{', ..] = bytes {
         let detail = "the body is in UTF-16; save it as UTF-8";
         return Err(Problem::new(Code::MALFORMED_JSON, detail));
@@ -179,6 +180,12 @@ async fn collect(headers: &header::HeaderMap, body: axum::body::Body) -> Result<
     }
     let collected = Limited::new(body, BODY_BYTES_MAX).collect().await;
     collected.map(Collected::to_bytes).map_err(|error| unreadable(&*error))
+}
+
+/// An answer whose body is the text `json`.
+pub(crate) fn json_answer(json: String) -> Response {
+    ([(header::CONTENT_TYPE, header::HeaderValue::from_static("application/json"))], json)
+        .into_response()
 }
 
 fn too_large() -> Problem {

@@ -61,6 +61,7 @@ mod door;
 mod dry_run;
 pub mod events;
 pub mod extract;
+mod fallback;
 mod farewell;
 pub mod fields;
 mod host;
@@ -82,6 +83,7 @@ mod tokens;
 pub mod validation;
 mod warning;
 
+pub(crate) use fallback::with_fallbacks;
 use only::only;
 
 pub use cluster::{cluster_description, cluster_routes};

@@ -4,15 +4,18 @@ use axum::extract::Request;
 use axum::http::request::Parts;
 use axum::middleware::Next;
 use axum::response::Response;
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::map::Entry;
 use serde_json::{Map, Value};
+use utoipa::ToSchema;
 
 use super::code::Code;
 use super::fields::{FieldError, Reading, names_of, read};
 use super::problem::Problem;
 use super::sharing::aside;
 use super::warning::warn_of_ignored;
+use crate::node::Consistency;
 
 /// Longest query that the node's thread parses. It has room for two names of topics.
 const BRIEF_QUERY_BYTES: usize = 1 << 10;
@@ -56,6 +59,25 @@ impl Parameters {
     pub fn take<T: DeserializeOwned>(&mut self) -> Result<T, Problem> {
         let own = names_of::<T>().iter().filter_map(|name| self.0.remove_entry(*name));
         read(&Value::Object(own.collect())).map_err(|error| invalid(&error))
+    }
+}
+
+// See `node::Consistency`.
+#[derive(Clone, Copy, Default, Deserialize, ToSchema)]
+#[schema(default = "linearizable")]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Level {
+    #[default]
+    Linearizable,
+    Stale,
+}
+
+impl From<Level> for Consistency {
+    fn from(level: Level) -> Self {
+        match level {
+            Level::Linearizable => Self::Linearizable,
+            Level::Stale => Self::Stale,
+        }
     }
 }
 

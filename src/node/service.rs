@@ -41,5 +41,17 @@ pub trait LeaderService<E: Env, M: Machine>: Send + Sync {
     fn lead<'a>(&'a self, node: &'a Node<E, M>, term: Term) -> ServiceFuture<'a, ()>;
 }
 
-/// The service of a node, once it is set.
-pub(super) type ServiceSlot<E, M> = Arc<OnceLock<Arc<dyn LeaderService<E, M>>>>;
+pub(super) type ServiceSlot<E, M> = Arc<Services<E, M>>;
+
+/// The services of a node, once they are set.
+pub(super) struct Services<E: Env, M: Machine> {
+    /// The one of the embedding program, which also answers requests.
+    pub(super) own: OnceLock<Arc<dyn LeaderService<E, M>>>,
+    pub(super) timers: OnceLock<Arc<dyn LeaderService<E, M>>>,
+}
+
+impl<E: Env, M: Machine> Default for Services<E, M> {
+    fn default() -> Self {
+        Self { own: OnceLock::new(), timers: OnceLock::new() }
+    }
+}

@@ -19,7 +19,7 @@ use super::revocable;
 use super::routes::Routes;
 use crate::access::{AccessRole, Need};
 use crate::env::{Env, rt};
-use crate::http::problem::{Problem, Refusal};
+use crate::http::problem::Refusal;
 use crate::http::{events, metrics, origin};
 use crate::machine::Machine;
 use crate::node::Node;
@@ -89,23 +89,23 @@ impl<E: Env, M: Machine> Gate<E, M> {
         }
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let caller = request.extensions().get::<Caller>().cloned();
+        let is_read = routes.is_read(&method, route);
         let signed = match bearer(request.headers()) {
             Ok(token) => {
-                Principal::of(node, routes.admin_token, token, caller.clone(), !method.is_safe())
-                    .await
+                Principal::of(node, routes.admin_token, token, caller.clone(), !is_read).await
             }
             Err(problem) => Err(problem),
         };
         let answer = match &signed {
             Err(problem) => problem.clone().into_response(),
-            Ok(principal) if !principal.role().meets(declared.unwrap_or(Need::Admin)) => {
-                lacking(principal, declared).into_response()
-            }
-            Ok(principal) => self.answer_while_valid(inner, request, principal).await,
+            Ok(principal) => match principal.require(declared.unwrap_or(Need::Admin)) {
+                Ok(()) => self.answer_while_valid(inner, request, principal, is_read).await,
+                Err(problem) => problem.into_response(),
+            },
         };
         let address = caller.as_ref().map_or("unknown", Caller::address);
         let entry = Entry { address, method: &method, path: uri.path() };
-        let is_notable = !method.is_safe() || declared.is_none_or(|need| need == Need::Admin);
+        let is_notable = !is_read || declared.is_none_or(|need| need == Need::Admin);
         match (answer.extensions().get(), &signed) {
             (Some(Refusal(reason)), _) => {
                 let name = signed.as_ref().map_or("unknown", Principal::name);
@@ -126,10 +126,10 @@ impl<E: Env, M: Machine> Gate<E, M> {
         inner: Route,
         request: Request,
         principal: &Principal,
+        is_read: bool,
     ) -> Response {
         let (gate, caller) = (self.clone(), principal.clone());
         let is_valid = move || caller.recheck(&gate.0.0).is_ok();
-        let is_read = request.method().is_safe();
         let warrant = Warrant::new(principal.is_replicated(), is_valid.clone());
         let request = request.map(|body| revocable::whole(body, is_valid.clone()));
         let answer = warrant.cover(self.answer(inner, request, principal.clone())).await;
@@ -147,13 +147,6 @@ impl<E: Env, M: Machine> Gate<E, M> {
             _ if has_outcome => answer,
             _ => answer.map(|body| revocable::whole(body, is_valid)),
         }
-    }
-}
-
-fn lacking(principal: &Principal, declared: Option<Need>) -> Problem {
-    match declared {
-        Some(need) => principal.forbidden(format_args!("do this; it needs the role {need}")),
-        None => principal.forbidden("do this; it needs the role admin"),
     }
 }
 

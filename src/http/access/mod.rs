@@ -49,3 +49,8 @@ use self::routes::Routes;
 pub fn declare<E: Env, M: Machine>(node: &Node<E, M>, method: Method, path: &str, need: Need) {
     Routes::of(node).declare(method, path, need);
 }
+
+/// Declares a POST that only reads, so that it is checked and audited like a GET.
+pub(crate) fn declare_posted_read<E: Env, M: Machine>(node: &Node<E, M>, path: &str) {
+    Routes::of(node).declare_posted_read(path);
+}

@@ -7,7 +7,7 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 
-use crate::access::AccessRole;
+use crate::access::{AccessRole, Need};
 use crate::env::Env;
 use crate::http::code::Code;
 use crate::http::problem::Problem;
@@ -59,6 +59,14 @@ impl Principal {
     pub fn forbidden(&self, action: impl std::fmt::Display) -> Problem {
         let (name, role) = (self.name(), self.role());
         Problem::new(Code::FORBIDDEN, format!("{name:?} has the role {role}, and may not {action}"))
+    }
+
+    /// Refuses a caller whose role does not meet `need`.
+    pub(crate) fn require(&self, need: Need) -> Result<(), Problem> {
+        if self.role().meets(need) {
+            return Ok(());
+        }
+        Err(self.forbidden(format_args!("do this; it needs the role {need}")))
     }
 
     /// Checks the credentials of a request.

@@ -33,6 +33,7 @@ const METHODS: [&str; 7] = ["GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OP
 #[derive(Default)]
 struct Route {
     needs: Vec<(Method, Need)>,
+    is_posted_read: bool,
     durations: BTreeMap<&'static str, Latency>,
     answers: BTreeMap<u16, u64>,
 }
@@ -65,6 +66,16 @@ impl<E: Env> Routes<E> {
         let needs = &mut by_path.entry(path.to_owned()).or_default().needs;
         needs.retain(|(other, _)| *other != method);
         needs.push((method, need));
+    }
+
+    pub(super) fn declare_posted_read(&self, path: &str) {
+        self.declare(Method::POST, path, Need::Read);
+        self.by_path.lock().entry(path.to_owned()).or_default().is_posted_read = true;
+    }
+
+    pub(super) fn is_read(&self, method: &Method, path: &str) -> bool {
+        let is_posted = || self.by_path.lock().get(path).is_some_and(|route| route.is_posted_read);
+        method.is_safe() || (method == Method::POST && is_posted())
     }
 
     /// `None` if nothing is declared.

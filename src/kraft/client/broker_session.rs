@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::{Client, ClientError, RETRY_PAUSE};
+use super::{Client, ClientError};
 use crate::env::{Env, rt};
 use crate::kraft::api::{HeartbeatRequest, RegisterBrokerRequest};
 use crate::kraft::metadata::{Incarnation, RecordOffset, RegisterBrokerRecord, Stamped};
+use crate::remote::RETRY_PAUSE;
 use crate::sync::Mutex;
 
 /// How long a registration waits for the end of an earlier session of the same broker: Kafka's
@@ -132,7 +133,7 @@ impl BrokerSession {
         let renewed = Arc::new(Mutex::new(rt::now::<E>()));
         let heart = Heart {
             renewed: Arc::clone(&renewed),
-            client: client.with_answer_limit(timeout.get() / HEARTBEATS),
+            client: Client::of(client.remote.with_answer_limit(timeout.get() / HEARTBEATS)),
             broker: Incarnation { broker_id, broker_epoch },
             timeout: timeout.get(),
             report: reported,

@@ -1,7 +1,5 @@
 //! A method for each endpoint.
 
-use hyper::Request;
-use hyper::body::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -20,8 +18,6 @@ use crate::kraft::metadata::{
     RegistrationChangeBrokerRecord, RemoveTopicRecord, ResourceName, ResourceType, Stamped,
     TopicName, TopicRecord, Uuid,
 };
-use crate::node::ClusterStatus;
-use crate::raft::NodeId;
 
 /// The error code of a topic that does not exist.
 pub(super) const UNKNOWN_TOPIC: &str = "unknown_topic";
@@ -160,7 +156,7 @@ impl<E: Env> Client<E> {
         &self,
         request: &HeartbeatRequest,
     ) -> Result<HeartbeatAnswer, ClientError> {
-        self.post("/broker_heartbeat", request, None).await
+        self.remote.post("/broker_heartbeat", request, None).await
     }
 }
 
@@ -335,45 +331,5 @@ impl<E: Env> Client<E> {
         };
         let query = format!("resourceType={resource_type}&resourceName={resource_name}");
         Ok(self.get::<Configs>(&format!("/describe_configs?{query}")).await?.configs)
-    }
-}
-
-/// Cluster administration.
-impl<E: Env> Client<E> {
-    /// The members of the cluster, as the responding node sees them.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
-    pub async fn cluster(&self) -> Result<ClusterStatus, ClientError> {
-        self.get("/cluster").await
-    }
-
-    /// Removes a member from the cluster, dead or alive. Returns the new status.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`]. If an answer was lost, the repeated request reports `unknown_member`,
-    /// although this call has removed the member.
-    pub async fn remove_member(&self, node: NodeId) -> Result<ClusterStatus, ClientError> {
-        self.ask(Request::delete(format!("/cluster/nodes/{node}")), Bytes::new()).await
-    }
-
-    /// Makes `to` the leader of the cluster. Returns the new status.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
-    pub async fn transfer_leader(&self, to: NodeId) -> Result<ClusterStatus, ClientError> {
-        self.post("/cluster/leader", &json!({ "node": to }), None).await
-    }
-
-    /// Activates the newest version: see [`Node::upgrade`](crate::node::Node::upgrade).
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
-    pub async fn upgrade(&self) -> Result<ClusterStatus, ClientError> {
-        self.ask(Request::post("/cluster/upgrade"), Bytes::new()).await
     }
 }

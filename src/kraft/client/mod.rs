@@ -1,4 +1,4 @@
-//! A client of the metadata's HTTP API, for any [`Env`](crate::env::Env).
+//! A client of the metadata's HTTP API, for any [`Env`].
 //!
 //! [`Client`] has a method for each endpoint. It asks one node of a cluster, and another one if
 //! that node does not answer. Every change has an idempotency key, so a retry does not apply it
@@ -29,44 +29,100 @@
 
 use std::time::Duration;
 
-use crate::node::REQUEST_DEADLINE;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
-mod backup;
+use crate::env::Env;
+use crate::remote::Remote;
+
 mod broker_session;
 mod calls;
-mod connection;
-mod credentials;
-mod error;
-mod events;
+mod cluster;
 mod migration;
 mod overview;
-mod pool;
-mod tokens;
 mod watch;
 
 pub use self::broker_session::{BrokerSession, SessionState};
 pub use self::calls::TopicDescription;
-pub use self::connection::{Connection, SendError};
-pub use self::credentials::Credentials;
-pub use self::error::ClientError;
-pub use self::pool::Client;
 pub use self::watch::{Event, Watch};
+pub use crate::remote::connection::{Connection, SendError};
+pub use crate::remote::{ClientError, Credentials};
 
 /// How long a call waits for an answer by default. It outlasts several elections.
-pub const CALL_LIMIT: Duration = Duration::from_secs(10);
+pub const CALL_LIMIT: Duration = crate::remote::CALL_LIMIT;
 
-/// How long a connection may take to open.
-const CONNECT_LIMIT: Duration = Duration::from_secs(1);
+/// A client of one cluster. Clones share their connections.
+///
+/// See the [module documentation](self).
+#[derive(Clone, Debug)]
+pub struct Client<E: Env> {
+    pub(crate) remote: Remote<(), E>,
+}
 
-/// How long a request to one node may take, including the time to connect. It exceeds the node's
-/// own request deadline, so that the node has time to report why a request failed.
-const ANSWER_LIMIT: Duration =
-    REQUEST_DEADLINE.saturating_add(CONNECT_LIMIT).saturating_add(Duration::from_millis(500));
+impl<E: Env> Client<E> {
+    /// A client that asks the nodes at `addrs`, each a `HOST:PORT` of a node's HTTP API. It begins
+    /// with the first one.
+    ///
+    /// # Panics
+    ///
+    /// When `addrs` is empty.
+    pub fn new(env: E, addrs: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        Self::of(Remote::fixed(env, addrs))
+    }
 
-/// Pause before another attempt.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
+    pub(crate) const fn of(remote: Remote<(), E>) -> Self {
+        Self { remote }
+    }
 
-const _: () = assert!(
-    CALL_LIMIT.as_millis() > 2 * ANSWER_LIMIT.as_millis(),
-    "a call must have time for a second node"
-);
+    /// Signs in with `credentials`. The result shares no connections with earlier clones.
+    #[must_use]
+    pub fn with_credentials(self, credentials: Credentials) -> Self {
+        Self::of(self.remote.with_credentials(credentials))
+    }
+
+    /// Sets the timeout of each call, including its retries. The default is [`CALL_LIMIT`].
+    #[must_use]
+    pub fn with_limit(self, limit: Duration) -> Self {
+        Self::of(self.remote.with_limit(limit))
+    }
+
+    /// Disables retries. Each request is sent once, and the first error ends the call.
+    #[must_use]
+    pub fn without_retries(self) -> Self {
+        Self::of(self.remote.without_retries())
+    }
+
+    /// Reads the asked node's own copy of the metadata. This needs no leader, but may be out of date.
+    #[must_use]
+    pub fn with_stale_reads(self) -> Self {
+        Self::of(self.remote.with_stale_reads())
+    }
+
+    /// Only checks each change, and answers as if it had been made.
+    #[must_use]
+    pub fn validating_only(self) -> Self {
+        Self::of(self.remote.validating_only())
+    }
+
+    /// Sends a GET request, and reads the answer as a `T`.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+        self.remote.get(path).await
+    }
+
+    /// Sends a change with a new idempotency key, and reads the answer as a `T`.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn change<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, ClientError> {
+        self.remote.change(path, body).await
+    }
+}

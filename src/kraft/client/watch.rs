@@ -9,13 +9,12 @@ use hyper::body::{Bytes, Incoming};
 use serde::Deserialize;
 use tokio::sync::watch;
 
-use super::connection::Connection;
-use super::events::{Buffer, Message};
-use super::pool::{Asked, build};
-use super::{ANSWER_LIMIT, Client, ClientError, RETRY_PAUSE};
+use super::{Client, ClientError, Connection};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::kraft::metadata::{Record, RecordOffset};
+use crate::remote::events::{Buffer, Message};
+use crate::remote::{ANSWER_LIMIT, Asked, RETRY_PAUSE, Remote, build};
 
 /// The watch reconnects if its node sends nothing for this long. A healthy node sends an event at
 /// least every 15 s. This limit is seldom reached: if the client's other requests have to move to
@@ -69,7 +68,7 @@ pub enum Event {
 /// # }
 /// ```
 pub struct Watch<E: Env> {
-    client: Client<E>,
+    client: Remote<(), E>,
     filter: String,
     offset: RecordOffset,
     /// The last history that a node sent. `None` until a node has sent one.
@@ -103,7 +102,7 @@ impl<E: Env> Client<E> {
     /// `history=…`.
     pub fn watch(&self, offset: RecordOffset, filter: &str) -> Watch<E> {
         Watch {
-            client: self.clone(),
+            client: self.remote.clone(),
             filter: filter.to_owned(),
             offset,
             history: None,
@@ -216,16 +215,7 @@ impl<E: Env> Watch<E> {
     /// Asks a node for the records from the present offset on.
     async fn connect(&self, connection: Connection<E>) -> Result<Incoming, ClientError> {
         let path = format!("/watch/{}?{}", self.offset, self.query());
-        let request = build(Request::get(path), Bytes::new())?;
-        let answer = connection.stream(request).await;
-        let answer = answer.map_err(|error| ClientError::NoAnswer(error.to_string()))?;
-        let status = answer.status();
-        if !status.is_success() {
-            let body = answer.into_body().collect().await;
-            let body = body.map_err(|error| ClientError::NoAnswer(error.to_string()))?.to_bytes();
-            return Err(ClientError::of_answer(status.as_u16(), &body));
-        }
-        Ok(answer.into_body())
+        connection.events(build(Request::get(path), Bytes::new())?).await
     }
 
     /// Reads an event, and notes its offset.

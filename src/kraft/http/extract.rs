@@ -4,14 +4,14 @@ use axum::extract::FromRequestParts;
 use axum::http::request::Parts;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
-use utoipa::{IntoParams, ToSchema};
+use utoipa::IntoParams;
 
 use super::problems;
 use super::synonyms::reading;
 use crate::env::Env;
 use crate::http::extract::{integer, path_text};
 use crate::http::fields::names_of;
-use crate::http::query::Parameters;
+use crate::http::query::{Level, Parameters};
 use crate::http::{Code, Problem};
 use crate::kraft::metadata::{BrokerRef, Timestamp};
 use crate::kraft::service::{Service, View};
@@ -53,22 +53,9 @@ pub(super) struct Consistency {
     consistency: Level,
 }
 
-// See `node::Consistency`.
-#[derive(Clone, Copy, Default, Deserialize, ToSchema)]
-#[schema(default = "linearizable")]
-#[serde(rename_all = "lowercase")]
-enum Level {
-    #[default]
-    Linearizable,
-    Stale,
-}
-
 impl Consistency {
-    pub(super) const fn level(&self) -> node::Consistency {
-        match self.consistency {
-            Level::Linearizable => node::Consistency::Linearizable,
-            Level::Stale => node::Consistency::Stale,
-        }
+    pub(super) fn level(&self) -> node::Consistency {
+        self.consistency.into()
     }
 
     /// Reads the metadata at the requested consistency level.

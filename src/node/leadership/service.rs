@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::{OptionFuture, join};
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::env::Env;
@@ -27,7 +28,13 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// When called twice.
     pub fn serve_as_leader(&self, service: Arc<dyn LeaderService<E, M>>) {
-        assert!(self.parts.service.set(service).is_ok(), "a node has one leader service");
+        assert!(self.parts.service.own.set(service).is_ok(), "a node has one leader service");
+    }
+
+    /// Sets a second service, which answers no requests.
+    #[cfg(feature = "http")]
+    pub(crate) fn run_timers_as_leader(&self, timers: Arc<dyn LeaderService<E, M>>) {
+        assert!(self.parts.service.timers.set(timers).is_ok(), "a node has one set of timers");
     }
 
     /// Sends `request` to the leader's [`LeaderService`], and returns the answer. Works on every
@@ -180,7 +187,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     async fn answer_service(&self, request: Bytes) -> Option<Bytes> {
         let _request = self.setup.take_request()?;
-        let service = self.service.get()?;
+        let service = self.service.own.get()?;
         let term = self.leading_term().filter(|_| self.knows_live_leader())?;
         let answer = service.answer(&self.node(), term, request).await;
         // A leader that was replaced during a pause does not know it yet, and answers from an old
@@ -191,12 +198,17 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Runs the service's work in each term in which this node leads.
     pub(in crate::node) async fn run_leader_service(&self) -> Infallible {
-        let Some(service) = self.service.get() else { return std::future::pending().await };
+        let services = [self.service.own.get(), self.service.timers.get()];
+        if services.iter().all(Option::is_none) {
+            return std::future::pending().await;
+        }
         let node = self.node();
         loop {
             let term = self.begins_to_lead().await;
             let led = Box::pin(async {
-                service.lead(&node, term).await;
+                let [own, timers] =
+                    services.map(|it| OptionFuture::from(it.map(|it| it.lead(&node, term))));
+                join(own, timers).await;
                 std::future::pending::<()>().await;
             });
             let deposed = Box::pin(self.leadership_ends(term));

@@ -10,14 +10,15 @@ use crate::transport::{TlsOptions, Transport};
 ///
 /// ```no_run
 /// use yakt::access::Secret;
-/// use yakt::client::{Client, Credentials};
 /// use yakt::env::TokioEnv;
+/// use yakt::remote::{Credentials, Remote};
 /// use yakt::transport::TlsOptions;
 ///
 /// let tls = TlsOptions::from_files("ca.pem".into(), Vec::new(), None);
 /// let credentials = Credentials::new(&TokioEnv, Some(Secret::new("yakt_…".into())), Some(tls))?;
-/// let client = Client::new(TokioEnv, ["node-1:5011"]).with_credentials(credentials);
-/// # Ok::<(), yakt::client::ClientError>(())
+/// # struct Locks;
+/// let locks = Remote::<Locks>::new(["node-1:5011"]).with_credentials(credentials);
+/// # Ok::<(), yakt::remote::ClientError>(())
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Credentials {

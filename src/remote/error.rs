@@ -47,7 +47,7 @@ impl ClientError {
     }
 
     /// Whether another attempt, perhaps at another node, may succeed.
-    pub(super) const fn is_transient(&self) -> bool {
+    pub(crate) const fn is_transient(&self) -> bool {
         match self {
             // The node had no leader, or the request timed out.
             Self::Refused { status, .. } => matches!(status, 408 | 503 | 504),
@@ -57,7 +57,7 @@ impl ClientError {
     }
 
     /// The error message, without the prefix that `Display` adds to `NoAnswer` and `Unknown`.
-    pub(super) fn into_reason(self) -> String {
+    pub(crate) fn into_reason(self) -> String {
         match self {
             Self::NoAnswer(reason) | Self::Unknown(reason) => reason,
             other => other.to_string(),
@@ -65,7 +65,7 @@ impl ClientError {
     }
 
     /// The error in the body of an answer with this status.
-    pub(super) fn of_answer(status: u16, body: &[u8]) -> Self {
+    pub(crate) fn of_answer(status: u16, body: &[u8]) -> Self {
         /// RFC 9457.
         #[derive(Deserialize)]
         struct Problem {
@@ -74,6 +74,9 @@ impl ClientError {
         }
         match serde_json::from_slice(body) {
             Ok(Problem { code, detail }) => Self::Refused { status, code, detail },
+            Err(_) if matches!(status, 502..=504) => {
+                Self::NoAnswer(format!("a proxy answers {status}"))
+            }
             Err(_) => Self::Invalid(format!("status {status} without an error code")),
         }
     }

@@ -10,7 +10,7 @@ use hyper::header::{self, HeaderValue};
 use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 
-use super::{ANSWER_LIMIT, CONNECT_LIMIT, Credentials};
+use super::{ANSWER_LIMIT, CONNECT_LIMIT, ClientError, Credentials};
 use crate::env::{Env, rt};
 
 /// The reason why a request has no answer.
@@ -40,7 +40,7 @@ impl SendError {
 
 /// A persistent connection to one node, for one request at a time.
 ///
-/// A [`Client`](super::Client) has typed methods, and retries requests. A `Connection` sends a
+/// A `Client` has typed methods, and retries requests. A `Connection` sends a
 /// request once and returns the answer unchanged. It suits load generators, and callers that need
 /// an answer from a specific node.
 ///
@@ -124,7 +124,7 @@ impl<E: Env> Connection<E> {
 
     /// Sends a request, and waits for the response headers. The connection closes when the response
     /// body ends.
-    pub(super) async fn stream(
+    pub(crate) async fn stream(
         mut self,
         request: Request<Bytes>,
     ) -> Result<Response<Incoming>, SendError> {
@@ -133,8 +133,22 @@ impl<E: Env> Connection<E> {
         answer.ok_or(SendError::Late(self.limit)).flatten()
     }
 
+    /// Asks for a stream of events. A refusal is an error.
+    pub(crate) async fn events(self, request: Request<Bytes>) -> Result<Incoming, ClientError> {
+        let (addr, limit) = (self.addr.clone(), self.limit);
+        let failed = |error| ClientError::NoAnswer(format!("{addr}: {error}"));
+        let (head, body) = self.stream(request).await.map_err(failed)?.into_parts();
+        if head.status.is_success() {
+            return Ok(body);
+        }
+        let body = rt::timeout::<E, _>(limit, body.collect()).await;
+        let body =
+            body.ok_or(SendError::Late(limit)).and_then(|it| it.map_err(|error| lost(&error)));
+        Err(ClientError::of_answer(head.status.as_u16(), &body.map_err(failed)?.to_bytes()))
+    }
+
     /// Whether the connection is open and can be reused.
-    pub(super) fn is_open(&self) -> bool {
+    pub(crate) fn is_open(&self) -> bool {
         self.open.as_ref().is_some_and(|open| !open.sender.is_closed())
     }
 

@@ -6,16 +6,16 @@ use http_body_util::BodyExt;
 use hyper::Request;
 use hyper::body::{Body, Bytes};
 
-use super::pool::build;
-use super::{Client, ClientError};
+use super::calls::build;
+use super::{ClientError, Remote};
 use crate::env::{Env, rt};
 
 /// Longest time that a node may send nothing. It first encodes the whole state.
 const SILENCE_LIMIT: Duration = Duration::from_mins(1);
 
-impl<E: Env> Client<E> {
-    /// Downloads a backup from one node, without retries. `progress` receives the number of bytes
-    /// so far, and the total. [`Backup::read`](crate::recovery::Backup::read) verifies the result.
+impl<A, E: Env> Remote<A, E> {
+    /// Downloads a [backup](crate::recovery::Backup) from one node, without retries. `progress` receives
+    /// the number of bytes so far, and the total.
     ///
     /// # Errors
     ///

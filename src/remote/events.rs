@@ -2,15 +2,15 @@
 
 /// One event.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Message {
-    pub(super) event: String,
-    pub(super) id: Option<String>,
-    pub(super) data: String,
+pub(crate) struct Message {
+    pub(crate) event: String,
+    pub(crate) id: Option<String>,
+    pub(crate) data: String,
 }
 
 /// Received text that has not been parsed into events yet.
 #[derive(Default)]
-pub(super) struct Buffer {
+pub(crate) struct Buffer {
     text: Vec<u8>,
     /// The position in `text` where the search for `END` resumes.
     searched: usize,
@@ -20,12 +20,12 @@ pub(super) struct Buffer {
 const END: &[u8] = b"\n\n";
 
 impl Buffer {
-    pub(super) fn push(&mut self, piece: &[u8]) {
+    pub(crate) fn push(&mut self, piece: &[u8]) {
         self.text.extend_from_slice(piece);
     }
 
     /// The next complete event.
-    pub(super) fn next(&mut self) -> Option<Message> {
+    pub(crate) fn next(&mut self) -> Option<Message> {
         let rest = &self.text[self.searched..];
         let Some(end) = rest.windows(END.len()).position(|bytes| bytes == END) else {
             // `END` may be split across two pieces, so search the last byte again next time.

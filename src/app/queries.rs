@@ -1,0 +1,87 @@
+//! `POST /query`, and the calls of [`App::query`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::time::Duration;
+
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::response::Response;
+use serde::Deserialize;
+
+use super::App;
+use crate::env::{Env, catch_panic, rt};
+use crate::http::access::Principal;
+use crate::http::body::{json_answer, read_json};
+use crate::http::fields::{Reading, names_of};
+use crate::http::query::{Level, Parameters};
+use crate::http::sharing::step_aside;
+use crate::http::{Problem, warn_of_ignored};
+use crate::node::{Node, REQUEST_DEADLINE};
+
+/// A longer query delays the heartbeats of Raft noticeably.
+const BRIEF_MAX: Duration = Duration::from_millis(10);
+
+/// Queries use the node's thread after this many brief ones in a row. Until then they use another
+/// thread, which costs two context switches each.
+const BRIEF_STREAK: u32 = 1_000;
+
+/// Answers the queries of one node.
+pub(super) struct Queries<E: Env, A: App> {
+    pub(super) node: Node<E, A>,
+    streak: AtomicU32,
+}
+
+#[derive(Deserialize)]
+struct Options {
+    #[serde(default)]
+    consistency: Level,
+}
+
+impl<E: Env, A: App> Queries<E, A> {
+    pub(super) fn new(node: Node<E, A>) -> Arc<Self> {
+        Arc::new(Self { node, streak: AtomicU32::new(0) })
+    }
+
+    /// The answer as JSON. A panic fails only this query, because the state is unchanged.
+    pub(super) async fn answer(&self, state: &A, query: &A::Query) -> Result<String, Problem> {
+        let is_doubted = self.streak.load(Relaxed) < BRIEF_STREAK;
+        step_aside(is_doubted).await;
+        let begun = rt::now::<E>();
+        let answer = catch_panic(|| serde_json::to_string(&state.query(query)));
+        if rt::now::<E>() - begun > BRIEF_MAX {
+            self.streak.store(0, Relaxed);
+        } else if is_doubted {
+            self.streak.fetch_add(1, Relaxed);
+        }
+        answer.and_then(|json| json.map_err(|error| error.to_string())).map_err(|reason| {
+            tracing::error!(reason, "a query panicked, or JSON cannot hold its answer");
+            Problem::internal()
+        })
+    }
+}
+
+/// The query in `request`, if `caller` may ask it.
+pub(super) async fn parse<E: Env, A: App>(
+    caller: &Principal,
+    request: Request,
+) -> Result<(Parts, A::Query), Problem> {
+    let (head, body) = request.into_parts();
+    let mut reading = Reading::default();
+    let query = reading.read(&read_json::<E>(&head.headers, body).await?)?;
+    caller.require(A::query_needs(&query))?;
+    warn_of_ignored(&head.extensions, reading.ignored());
+    Ok((head, query))
+}
+
+pub(super) async fn query<E: Env, A: App>(
+    State(queries): State<Arc<Queries<E, A>>>,
+    caller: Principal,
+    request: Request,
+) -> Result<Response, Problem> {
+    let (head, query) = parse::<E, A>(&caller, request).await?;
+    let options: Options =
+        Parameters::of(&head, names_of::<Options>(), &Reading::default())?.take()?;
+    let state = queries.node.read(options.consistency.into(), REQUEST_DEADLINE).await?;
+    queries.answer(&state, &query).await.map(json_answer)
+}

@@ -1,0 +1,150 @@
+//! The addresses and credentials of a client, from flags or from environment variables.
+
+use std::path::{Path, PathBuf};
+
+use super::{ClientError, Credentials};
+use crate::access::Secret;
+use crate::env::{TokioEnv, read_text};
+use crate::transport::TlsOptions;
+
+/// The HTTP address of the first node of `yakt up`.
+const DEFAULT_ADDR: &str = "127.0.0.1:5011";
+
+/// The HTTP address of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Url {
+    addr: String,
+    /// `None` without a scheme.
+    is_https: Option<bool>,
+}
+
+impl std::str::FromStr for Url {
+    type Err = String;
+
+    /// Reads `HOST:PORT`, or a URL as `yakt up` prints it.
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (is_https, addr) = match text.trim().split_once("://") {
+            Some(("http", addr)) => (Some(false), addr),
+            Some(("https", addr)) => (Some(true), addr),
+            _ => (None, text.trim()),
+        };
+        let addr = addr.strip_suffix('/').unwrap_or(addr);
+        if addr.is_empty() || addr.contains('/') {
+            return Err(format!("expected HOST:PORT or http://HOST:PORT, but got {text:?}"));
+        }
+        Ok(Self { addr: addr.to_owned(), is_https })
+    }
+}
+
+/// The values of flags. A variable stands in for each one that is missing.
+#[derive(Clone, Default)]
+pub(crate) struct Settings {
+    pub(crate) addr: Vec<Url>,
+    pub(crate) token_file: Option<PathBuf>,
+    pub(crate) token: Option<String>,
+    pub(crate) tls_ca: Option<PathBuf>,
+    pub(crate) tls_cert: Option<PathBuf>,
+    pub(crate) tls_key: Option<PathBuf>,
+}
+
+/// A cluster, and the way into it.
+#[derive(Clone, Default)]
+pub(crate) struct Opened {
+    pub(crate) addrs: Vec<String>,
+    pub(crate) credentials: Credentials,
+    /// The file of authorities, if TLS is used.
+    #[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only commands show it"))]
+    pub(crate) ca: Option<PathBuf>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SettingsError {
+    /// The settings are malformed, or contradict each other.
+    #[error("{0}")]
+    Usage(String),
+    /// A file or the token cannot be used.
+    #[error("{0}")]
+    Unusable(String),
+}
+
+/// The only line of a file with a token or a password. Blank lines do not count.
+pub(crate) fn read_secret_line(path: &Path) -> Result<String, String> {
+    let text = read_text(path).map_err(|error| error.to_string())?;
+    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
+    let line = lines.next().filter(|_| lines.next().is_none()).map(|it| it.trim_end_matches('\r'));
+    line.map(str::to_owned)
+        .ok_or_else(|| format!("{}: expected one line with a secret", path.display()))
+}
+
+fn variable(name: &str) -> Option<String> {
+    let value = std::env::var_os(name)?.to_string_lossy().trim().to_owned();
+    (!value.is_empty()).then_some(value)
+}
+
+fn usage(text: impl Into<String>) -> SettingsError {
+    SettingsError::Usage(text.into())
+}
+
+impl Settings {
+    pub(crate) fn open(&self) -> Result<Opened, SettingsError> {
+        let mut urls = self.addr.clone();
+        if urls.is_empty() {
+            let list = variable("YAKT_ADDR").unwrap_or_else(|| DEFAULT_ADDR.to_owned());
+            let parsed: Result<_, String> = list.split(',').map(str::parse).collect();
+            urls = parsed.map_err(|why| usage(format!("YAKT_ADDR: {why}")))?;
+        }
+        let has_scheme = |is_https| urls.iter().any(|url| url.is_https == Some(is_https));
+        let path = |flag: &Option<PathBuf>, name| {
+            flag.clone().or_else(|| variable(name).map(PathBuf::from))
+        };
+        let identity = [path(&self.tls_cert, "YAKT_TLS_CERT"), path(&self.tls_key, "YAKT_TLS_KEY")];
+        let identity: Vec<_> = identity.into_iter().flatten().collect();
+        let ca = match (path(&self.tls_ca, "YAKT_TLS_CA"), has_scheme(false)) {
+            (_, true) if has_scheme(true) => {
+                return Err(usage("the addresses mix http:// and https://"));
+            }
+            (_, true) if self.tls_ca.is_some() => {
+                return Err(usage("--tls-ca needs https://, not http://"));
+            }
+            (None, false) if has_scheme(true) || !identity.is_empty() => {
+                return Err(usage(
+                    "TLS needs the nodes' authority: give --tls-ca FILE, or set YAKT_TLS_CA",
+                ));
+            }
+            (ca, is_plain) => ca.filter(|_| !is_plain),
+        };
+        let tls = ca.clone().map(|ca| TlsOptions::from_files(ca, identity, None));
+        let credentials =
+            Credentials::new(&TokioEnv, self.token()?, tls).map_err(|error| match error {
+                ClientError::InvalidRequest(why) => SettingsError::Unusable(why),
+                other => SettingsError::Unusable(other.to_string()),
+            })?;
+        Ok(Opened { addrs: urls.into_iter().map(|url| url.addr).collect(), credentials, ca })
+    }
+
+    fn token(&self) -> Result<Option<Secret>, SettingsError> {
+        let (text, file) = match (&self.token, &self.token_file) {
+            (None, None) => {
+                (variable("YAKT_TOKEN"), variable("YAKT_TOKEN_FILE").map(PathBuf::from))
+            }
+            (text, file) => (text.clone(), file.clone()),
+        };
+        let read = || file.map(|file| read_secret_line(&file).map_err(SettingsError::Unusable));
+        Ok(text.map(Ok).or_else(read).transpose()?.map(|text| Secret::new(text.trim().to_owned())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_read_as_up_prints_it() {
+        for text in ["a:1", "http://a:1", "https://a:1/", " a:1"] {
+            assert_eq!(text.parse::<Url>().unwrap().addr, "a:1");
+        }
+        for text in ["ftp://a:1", "http://a:1/cluster", "http://", ""] {
+            assert!(text.parse::<Url>().is_err(), "{text}");
+        }
+    }
+}
