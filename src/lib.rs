@@ -114,8 +114,9 @@ pub mod server;
 pub mod sync;
 pub mod transport;
 
+#[cfg(feature = "http")]
+pub use self::{app::App, remote::Remote};
+
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]
 pub use self::kraft::{api, client, controller, metadata};
-#[cfg(feature = "http")]
-pub use self::{app::App, remote::Remote};
