@@ -7,6 +7,13 @@
 //! node's own code runs unchanged. Network, disk, clock, randomness and scheduling are simulated,
 //! and a scenario can inject faults into each of them.
 //!
+//! # Building
+//!
+//! This crate needs `rustflags = ["--cfg", "madsim"]` under `[build]` in `.cargo/config.toml`.
+//!
+//! The default feature `metadata` adds the simulation of YAKt's metadata service and of Kafka. Your
+//! own service builds much sooner with `default-features = false`.
+//!
 //! # A map of the code
 //!
 //! Each module is a layer, and imports only modules below it in this table. `sim/tests/layers.rs`
@@ -45,58 +52,41 @@
 //! All hosts share one correct monotonic clock. Only wall clocks can be wrong. Bandwidth is
 //! unlimited. Computation takes no virtual time.
 
-#[cfg(not(madsim))]
-compile_error!(
-    "yakt-sim needs `--cfg madsim`. Write these lines into `.cargo/config.toml`, next to your `Cargo.toml`:
+#![cfg_attr(
+    not(feature = "metadata"),
+    allow(dead_code, reason = "the scenarios of the metadata service use the rest")
+)]
 
-[build]
-rustflags = [\"--cfg\", \"madsim\"]
-rustdocflags = [\"--cfg\", \"madsim\"]
-
-The variables RUSTFLAGS and RUSTDOCFLAGS replace these settings: unset them, or add `--cfg madsim` to them. Crates that do \
-     not depend on madsim ignore the flag."
-);
-
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod check;
-#[cfg(madsim)]
 pub mod cli;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod cluster;
-#[cfg(madsim)]
+#[cfg(feature = "metadata")]
 mod compat;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod faults;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod load;
-#[cfg(madsim)]
+#[cfg(feature = "metadata")]
 #[doc(hidden)]
 pub mod metadata;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod play;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod record;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod report;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod runner;
-#[cfg(madsim)]
 pub mod subject;
-#[cfg(madsim)]
 pub mod suite;
-#[cfg(madsim)]
 #[doc(hidden)]
 pub mod world;
 
-#[cfg(madsim)]
+#[doc(no_inline)]
+pub use proptest;
+
 #[doc(inline)]
 pub use self::{
     record::exchanges::Effect,
@@ -112,7 +102,7 @@ pub use self::{
     world::{World, WorldConfig},
 };
 
-#[cfg(madsim)]
+#[cfg(feature = "metadata")]
 #[doc(hidden)]
 pub use self::compat::released::*;
 
@@ -124,7 +114,6 @@ pub use self::compat::released::*;
 /// yakt_sim::main(lock_service)
 /// # }
 /// ```
-#[cfg(madsim)]
 #[must_use]
 pub fn main(subject: impl Subject) -> std::process::ExitCode {
     let program = std::env::current_exe();

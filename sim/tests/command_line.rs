@@ -1,6 +1,5 @@
 //! Tests `cargo sim` as a command: exit codes, JSON, and files.
 
-#![cfg(madsim)]
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
 #![expect(clippy::disallowed_methods, reason = "the command is a real process")]
 

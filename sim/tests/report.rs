@@ -5,7 +5,6 @@
 //! The test needs Chromium. If the program has an unusual name, set `YAKT_CHROMIUM` to its path.
 //! `cargo test --test simulator report -- --ignored` runs it, as `.ci/run console` does.
 
-#![cfg(madsim)]
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
 #![expect(clippy::disallowed_methods, reason = "the browser is a real process")]
 

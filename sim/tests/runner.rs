@@ -2,7 +2,6 @@
 //!
 //! Each run is a [`Selftest`], which misbehaves on purpose, in a process of the `sim` executable.
 
-#![cfg(madsim)]
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
 #![expect(clippy::disallowed_methods, reason = "runners and what they write are real")]
 

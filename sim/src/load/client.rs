@@ -2,7 +2,7 @@
 //! each server.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read};
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -197,25 +197,23 @@ async fn exchange(
 
 /// Decompresses a body. An encoding that the client did not ask for is an error.
 fn decode(bytes: &Bytes, encoding: Option<&str>, accepted: Option<&str>) -> io::Result<Bytes> {
-    let mut decoded = Vec::new();
     match encoding {
-        None => return Ok(bytes.clone()),
-        Some(other) if Some(other) != accepted => {
-            return Err(io::Error::other(format!(
-                "the encoding is {other}, but the client accepts {accepted:?}"
-            )));
-        }
+        None => Ok(bytes.clone()),
+        Some(other) if Some(other) != accepted => Err(io::Error::other(format!(
+            "the encoding is {other}, but the client accepts {accepted:?}"
+        ))),
+        #[cfg(feature = "metadata")]
         Some("gzip") => {
-            flate2::read::GzDecoder::new(&bytes[..]).read_to_end(&mut decoded)?;
+            let mut decoded = Vec::new();
+            io::copy(&mut flate2::read::GzDecoder::new(&bytes[..]), &mut decoded)?;
+            Ok(decoded.into())
         }
-        Some("zstd") => {
-            zstd::stream::copy_decode(&bytes[..], &mut decoded)?;
-        }
-        Some(other) => {
-            return Err(io::Error::other(format!("the client does not know the encoding {other}")));
-        }
+        #[cfg(feature = "metadata")]
+        Some("zstd") => Ok(zstd::stream::decode_all(&bytes[..])?.into()),
+        Some(other) => Err(io::Error::other(format!(
+            "the encoding is {other}; clients know gzip and zstd, with the feature `metadata`"
+        ))),
     }
-    Ok(decoded.into())
 }
 
 fn parse(bytes: &[u8]) -> Value {
