@@ -24,7 +24,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} serves no requests. Its /readyz says why."
 
-      # Change 5 to your number of nodes.
+      # Change 5 to your number of voters.
       - alert: YaktTooFewVoters
         expr: max by (job) (yakt_raft_voters) < 5
         for: 10m

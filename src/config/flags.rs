@@ -50,6 +50,11 @@ pub struct NodeFlags {
     /// Members of the cluster to join, or all nodes of a new cluster
     #[arg(short = 'e', long, value_name = "ID/HOST:PORT,…", value_delimiter = ',')]
     ensemble: Vec<Member>,
+    /// Join without a vote, until the command `promote`; only for a new data directory
+    #[arg(long, value_name = "BOOL", default_value = "false", num_args = 0..=1, require_equals = true,
+        default_missing_value = "true", action = clap::ArgAction::Set,
+        value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+    non_voter: bool,
     /// The address and port for HTTP [default: the host and the port + 1 of --listen]
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<Bind>,
@@ -216,6 +221,7 @@ impl NodeFlags {
         let mut options = NodeOptions::new(id, addr.to_string(), advertised.to_string(), data);
         options.raft_listen = self.listen.as_ref().map(Bind::to_string);
         options.ensemble = self.ensemble.iter().map(|member| member.addr.to_string()).collect();
+        options.non_voter = self.non_voter;
         options.http_names.clone_from(&self.http_name);
         options.raft = RaftOptions::DEFAULT.with_heartbeat_interval(self.heartbeat_interval);
         options.connections.http = self.http_connections;

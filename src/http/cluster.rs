@@ -31,7 +31,7 @@ use crate::node::{ClusterStatus, Node, SeenElection};
 /// The description of these endpoints.
 #[derive(OpenApi)]
 #[openapi(
-    paths(status, cluster_watch::watch, remove, transfer, snapshot, upgrade, backup, healthy, ready,
+    paths(status, cluster_watch::watch, remove, promote, transfer, snapshot, upgrade, backup, healthy, ready,
         elections, tokens::caller, tokens::list, tokens::add, tokens::revoke),
     components(schemas(Problem)),
     tags(
@@ -51,6 +51,7 @@ refusals! {
     // The only error is a method that the path does not take.
     AnyPath: [Code::METHOD_NOT_ALLOWED];
     RemoveRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER, Code::LAST_VOTER], WITHOUT_BODY, CHANGE;
+    PromoteRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER], WITHOUT_BODY, CHANGE;
     TransferRefusals: BODY, [Code::INVALID_QUERY, Code::UNKNOWN_MEMBER, Code::NOT_A_VOTER], CHANGE;
     SnapshotRefusals: WITHOUT_BODY, [Code::STARTING, Code::OUTCOME_UNKNOWN];
     UpgradeRefusals: WITHOUT_BODY, [Code::OUTDATED_MEMBER], CHANGE;
@@ -69,6 +70,7 @@ pub fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<N
         ("/cluster/watch", get(cluster_watch::watch::<E, M>)),
         ("/cluster/elections", get(elections::<E, M>)),
         ("/cluster/nodes/{id}", delete(remove::<E, M>)),
+        ("/cluster/nodes/{id}/promote", post(promote::<E, M>)),
         ("/cluster/leader", post(transfer::<E, M>)),
         ("/cluster/snapshot", post(snapshot::<E, M>)),
         ("/cluster/upgrade", post(upgrade::<E, M>)),
@@ -156,6 +158,39 @@ async fn remove<E: Env, M: Machine>(
     match validation::without_body::<E>(request).await? {
         (_, true) => dry_run::remove(&node, member).await?,
         (_, false) => node.remove_member(member).await?,
+    }
+    Ok(Json(node.status()))
+}
+
+/// Make a non-voter a voter
+///
+/// The answer is 503 `not_now` while the node does not answer the leader, or has not caught up.
+/// Nothing changes if the node is a voter already, so the request can be sent again after a 504.
+#[utoipa::path(
+    post,
+    path = "/cluster/nodes/{id}/promote",
+    operation_id = "promoteMember",
+    tag = "node",
+    params((
+        "id" = u64,
+        Path,
+        minimum = 1,
+        maximum = 9_007_199_254_740_991_i64,
+        description = "The node's id."
+    ), Validation),
+    responses(
+        (status = 200, description = "The status with the new voter.", body = ClusterStatus),
+        PromoteRefusals,
+    )
+)]
+async fn promote<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+    MemberPath(member): MemberPath,
+    request: Request,
+) -> Result<Json<ClusterStatus>, Problem> {
+    match validation::without_body::<E>(request).await? {
+        (_, true) => dry_run::promote(&node, member).await?,
+        (_, false) => node.promote_member(member).await?,
     }
     Ok(Json(node.status()))
 }

@@ -6,20 +6,22 @@
 use super::problem::Problem;
 use crate::env::Env;
 use crate::machine::Machine;
-use crate::node::{Consistency, MemberError, MemberStatus, Node, REQUEST_DEADLINE, UpgradeError};
+use crate::node::{MemberError, MemberStatus, Node, UpgradeError};
 use crate::raft::NodeId;
 
-/// The members, after every change that was acknowledged before the call.
-async fn members<E: Env, M: Machine>(node: &Node<E, M>) -> Result<Vec<MemberStatus>, Problem> {
-    node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-    Ok(node.status().nodes)
+pub(super) async fn promote<E: Env, M: Machine>(
+    node: &Node<E, M>,
+    id: NodeId,
+) -> Result<(), Problem> {
+    let is_member = node.current_members().await?.iter().any(|member| member.id == id);
+    if is_member { Ok(()) } else { Err(MemberError::UnknownMember(id).into()) }
 }
 
 pub(super) async fn remove<E: Env, M: Machine>(
     node: &Node<E, M>,
     id: NodeId,
 ) -> Result<(), Problem> {
-    let members = members(node).await?;
+    let members = node.current_members().await?;
     if members.iter().all(|member| member.id != id) {
         return Err(MemberError::UnknownMember(id).into());
     }
@@ -33,7 +35,7 @@ pub(super) async fn transfer<E: Env, M: Machine>(
     node: &Node<E, M>,
     to: NodeId,
 ) -> Result<(), Problem> {
-    match members(node).await?.iter().find(|member| member.id == to) {
+    match node.current_members().await?.iter().find(|member| member.id == to) {
         None => Err(MemberError::UnknownMember(to).into()),
         Some(member) if !member.voter => Err(MemberError::NotVoter(to).into()),
         Some(_) => Ok(()),
@@ -41,7 +43,7 @@ pub(super) async fn transfer<E: Env, M: Machine>(
 }
 
 pub(super) async fn upgrade<E: Env, M: Machine>(node: &Node<E, M>) -> Result<(), Problem> {
-    let members = members(node).await?;
+    let members = node.current_members().await?;
     let reports = members.iter().filter_map(|member| member.versions);
     let Some(newest) = reports.map(|it| it.newest).reduce(crate::machine::Version::raised_to)
     else {

@@ -8,7 +8,8 @@
 //!   on any node: a node that does not lead asks the leader.
 //! - [`Node::status`] describes the cluster, as far as the node knows it.
 //! - Nodes join automatically when they start. Operators use [`Node::remove_member`],
-//!   [`Node::transfer_leader`], [`Node::upgrade`], [`Node::backup`] and [`Node::take_snapshot`].
+//!   [`Node::promote_member`], [`Node::transfer_leader`], [`Node::upgrade`], [`Node::backup`] and
+//!   [`Node::take_snapshot`].
 //!
 //! Every method may be called before, during and after the run. Before the node has opened its
 //! directory, most methods return an error that says so.
@@ -447,6 +448,29 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub async fn remove_member(&self, node: NodeId) -> Result<(), MemberError> {
         let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
         self.member().ok_or(MemberError::Starting)?.remove_member(node).await
+    }
+
+    /// Makes the [non-voter](NodeOptions::non_voter) `node` a voter. It must answer the leader, and
+    /// must have caught up. Nothing changes if it is a voter already. Works on every node.
+    ///
+    /// # Errors
+    ///
+    /// See [`MemberError`]. The call ends within [`REQUEST_DEADLINE`], which slow heartbeats
+    /// [stretch](crate::raft::config::RaftOptions::stretch).
+    pub async fn promote_member(&self, node: NodeId) -> Result<(), MemberError> {
+        let _request = self.parts.setup.take_request().ok_or(MemberError::NoLeader)?;
+        self.member().ok_or(MemberError::Starting)?.promote_member(node).await
+    }
+
+    /// The members, after every change that was acknowledged before the call.
+    #[cfg(feature = "http")]
+    pub(crate) async fn current_members(&self) -> Result<Vec<MemberStatus>, ReadError> {
+        let deadline = rt::now::<E>() + REQUEST_DEADLINE;
+        let image = self.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+        let shown = self.member().ok_or(ReadError::Starting)?.until_shown(&image.membership);
+        let left = deadline - rt::now::<E>().min(deadline);
+        rt::timeout::<E, _>(left, shown).await.ok_or(ReadError::NoLeader)?;
+        Ok(self.status().nodes)
     }
 
     /// Makes `to` the leader (Raft's dissertation §3.10). Works on every node. Writes pause for a

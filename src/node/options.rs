@@ -51,6 +51,10 @@ pub struct NodeOptions {
     /// All nodes may also have the same list, which then includes their own addresses. The node with
     /// the lowest id creates the cluster when every node of the list runs with a new directory.
     pub ensemble: Vec<String>,
+    /// Whether a node with a new directory joins as a lasting non-voter. Such a node serves all
+    /// requests, but never leads, and no majority needs it. The directory keeps the choice: only
+    /// [`promote_member`](super::Node::promote_member) makes the node a voter, and a voter stays one.
+    pub non_voter: bool,
     /// The data directory.
     pub data: PathBuf,
     /// The settings of Raft.
@@ -103,6 +107,7 @@ impl NodeOptions {
             http_addr: http_addr.into(),
             http_names: Vec::new(),
             ensemble: Vec::new(),
+            non_voter: false,
             data: data.into(),
             raft: RaftOptions::DEFAULT,
             connections: ConnectionLimits::default(),

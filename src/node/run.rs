@@ -11,13 +11,14 @@ use openraft_rt::{Select3, Select4};
 
 use super::error::RunError;
 use super::member::Member;
+use super::membership::Applicant;
 use super::setup::Setup;
 use super::timing::{REQUEST_DEADLINE, SHUTDOWN_LIMIT};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::machine::Machine;
 use crate::raft::guard::{Breach, Guard};
-use crate::raft::network::message::{Request, Response};
+use crate::raft::network::message::{NonVoterRequest, Request, Response};
 use crate::raft::network::server;
 use crate::raft::storage::condemn;
 
@@ -119,6 +120,14 @@ impl<E: Env, M: Machine> Member<E, M> {
         if let Some(card) = request.card() {
             return self.answer_card(card);
         }
+        if let Some(unpacked) = NonVoterRequest::unpack(&request) {
+            return NonVoterRequest::pack_answer(match unpacked {
+                NonVoterRequest::Join { node, peer, passed_on } => {
+                    self.admit(Applicant { node, peer, declines_vote: true }, passed_on).await
+                }
+                NonVoterRequest::Promote { .. } => self.answer_operator(request).await,
+            });
+        }
         match request {
             Request::Propose { command, key } => match self.answer_probe(command.as_ref()) {
                 Some(answer) => answer,
@@ -127,7 +136,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             Request::ReadIndex(reader) => self.read_index_for_peer(reader).await,
             Request::ConfirmLeader(leadership) => self.confirm_leader(leadership).await,
             Request::Identify => Response::Cluster(self.identity.cluster),
-            Request::Join { node, peer, passed_on } => self.admit(node, peer, passed_on).await,
+            Request::Join { node, peer, passed_on } => {
+                self.admit(Applicant { node, peer, declines_vote: false }, passed_on).await
+            }
             Request::Member { node, directory } => self.answer_membership(node, directory).await,
             Request::Service(request) => self.answer_for_service(request).await,
             Request::Instance => Response::Instance(self.setup.instance),
@@ -137,13 +148,15 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             Request::Reach { node, peer } => self.reach(node, &peer).await,
             change @ (Request::Remove { .. } | Request::HandOver { .. } | Request::Upgrade(_)) => {
-                let Some(_request) = self.setup.take_request() else {
-                    return Response::NotLeader(None);
-                };
-                self.change_here(change).await
+                self.answer_operator(change).await
             }
             _ => Response::Refused("unexpected request".to_owned()),
         }
+    }
+
+    async fn answer_operator(&self, change: Request<E>) -> Response<E> {
+        let Some(_request) = self.setup.take_request() else { return Response::NotLeader(None) };
+        self.change_here(change).await
     }
 
     /// Does the node's work until it cannot continue, and returns the reason.
@@ -200,6 +213,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             self.raft.initialize(members).await.map_err(|error| fatal(&error))?;
         }
         self.join_as_original().await?;
+        if self.setup.options.non_voter && !self.own_peer().began_as_non_voter() {
+            tracing::warn!("--non-voter has no effect, because this data directory is a voter's");
+        }
         // The first write or request to join repeats this, if it fails. Without the limit, a node
         // that is removed meanwhile would wait for entries, and never learn of its removal.
         rt::timeout::<E, _>(self.stretch(REQUEST_DEADLINE), self.begin_at_newest()).await;

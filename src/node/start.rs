@@ -18,7 +18,7 @@ use crate::raft::network::election::Election;
 use crate::raft::network::server::LeaderHeard;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::storage::{Identity, OpenError, Store};
-use crate::raft::{AnyStateMachine, Raft};
+use crate::raft::{AnyStateMachine, Peer, Raft};
 
 impl<E: Env> Setup<E> {
     /// Builds the parts of the node, and binds its Raft address. Raft does not run yet.
@@ -50,15 +50,21 @@ impl<E: Env> Setup<E> {
 
     /// Finds or creates a cluster, and records it in the new directory `store`.
     async fn claim(&self, store: &mut Store<E>) -> Result<(E::Listener, Identity), RunError> {
-        let listener = self.listen().await?;
         let is_alone = self.options.ensemble.is_empty();
+        if is_alone && self.options.non_voter {
+            let reason = "a non-voter cannot create a cluster; name a member with -e";
+            return Err(RunError::Options(reason.to_owned()));
+        }
+        let listener = self.listen().await?;
         let found = if is_alone { None } else { self.wait_for_cluster(&listener).await? };
         let founder = found.is_none();
         if founder {
             self.listen_before_founding(&listener).await?;
         }
         let cluster = found.unwrap_or_else(rt::random_uuid::<E>);
-        let directory = rt::random_uuid::<E>();
+        let random = rt::random_uuid::<E>();
+        let directory =
+            if self.options.non_voter { Peer::directory_of_non_voter(random) } else { random };
         let identity = Identity { cluster, node: self.id(), directory, founder };
         store.claim(identity).await.map_err(OpenError::Io)?;
         Ok((listener, identity))

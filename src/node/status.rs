@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::member::Member;
-use crate::env::Env;
+use super::timing::RETRY_PAUSE;
+use crate::env::{Env, rt};
 use crate::machine::{Machine, Timestamp, Version, Versions};
 use crate::raft::network::health::Unreachable;
 use crate::raft::{Counter, NodeId, Peer, Term, TypeConfig};
@@ -148,6 +149,10 @@ pub struct MemberStatus {
     /// voters and a majority of the new ones (Raft §6). Meanwhile, only members that vote in both
     /// groups count as voters here.
     pub voter: bool,
+    /// Whether the member is a lasting non-voter, which only an operator promotes. Absent if it is
+    /// not. Any other learner is catching up, or being removed.
+    #[serde(default, rename = "nonVoter", skip_serializing_if = "std::ops::Not::not")]
+    pub non_voter: bool,
     /// The last log index that the member is known to hold. A leader knows this index for every
     /// member. Any other node knows only its own index.
     #[cfg_attr(feature = "http", schema(required = true))]
@@ -245,6 +250,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 matched,
                 unreachable: self.network.health().unreachable(id),
                 versions: self.reported(peer),
+                non_voter: is_non_voter(membership, id),
             }
         });
         // openraft publishes its metrics at the end of a round, in which it may apply entries and
@@ -265,6 +271,14 @@ impl<E: Env, M: Machine> Member<E, M> {
             permanent_id: active
                 .map(|active| active.permanent_id().unwrap_or(self.identity.cluster)),
             problems: Vec::new(),
+        }
+    }
+
+    /// Waits until the status shows `applied`, or a later membership. Raft publishes a membership
+    /// only at the end of a round, in which it may wait for the disk.
+    pub(super) async fn until_shown(&self, applied: &crate::raft::Membership) {
+        while self.last_membership().log_id() < applied.log_id() {
+            rt::sleep::<E>(RETRY_PAUSE).await;
         }
     }
 
@@ -297,6 +311,12 @@ impl<E: Env, M: Machine> Member<E, M> {
             sent: self.network.sent().clone(),
         }
     }
+}
+
+/// Whether `node` is a lasting non-voter in `members`.
+pub(super) fn is_non_voter(members: &Membership<NodeId, Peer>, node: NodeId) -> bool {
+    members.get_node(&node).is_some_and(Peer::began_as_non_voter)
+        && members.voter_ids().all(|voter| voter != node)
 }
 
 /// Whether `node` is a voter. In a joint membership, it must be among both the old and the new

@@ -10,7 +10,7 @@ use openraft::impls::{BoxedErrorSource, InlineBatch, ProgressResponder, Vote};
 use openraft::vote::RaftLeaderId;
 use openraft::{Entry, EntryPayload, LogId, OptionalSend};
 use serde::{Deserialize, Serialize};
-use uuid::Uuid;
+use uuid::{Builder, Uuid, Version};
 
 use crate::env::Env;
 use crate::machine::{Applied, Proposal};
@@ -75,6 +75,19 @@ pub struct Peer {
     /// The id of the member's data directory (KIP-853). A node that lost its disk returns with
     /// another directory id. It has forgotten its earlier votes, so it is not the same voter.
     pub directory: Uuid,
+}
+
+impl Peer {
+    /// The id for the new data directory of a non-voter: `random` as a UUID of version 8. All other
+    /// directories have version 4.
+    pub(crate) const fn directory_of_non_voter(random: Uuid) -> Uuid {
+        Builder::from_custom_bytes(random.into_bytes()).into_uuid()
+    }
+
+    /// Whether only an operator can make this node a voter.
+    pub(crate) fn began_as_non_voter(&self) -> bool {
+        self.directory.get_version() == Some(Version::Custom)
+    }
 }
 
 /// A proposal in the log. It is shared, because the log's cache, the state machine's queue and the

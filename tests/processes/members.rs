@@ -292,3 +292,81 @@ fn the_command_line_removes_and_transfers() {
     assert_eq!(output.status.code(), Some(1));
     assert!(text.starts_with("yakt: ") && text.contains("unknown_member"), "{text}");
 }
+
+fn start_non_voter(cluster: &mut Cluster, id: u64) {
+    let mut command = cluster.command(id);
+    command.arg("--non-voter");
+    cluster.run(id, command);
+}
+
+/// The entry of node `id` in the status of node `asked`.
+fn shown(cluster: &Cluster, asked: u64, id: u64) -> Value {
+    let view = cluster.node(asked).cluster().expect("the node answers");
+    let mut nodes = view["nodes"].as_array().into_iter().flatten();
+    nodes.find(|node| node["id"] == id).cloned().unwrap_or_default()
+}
+
+#[test]
+fn a_non_voter_serves_and_votes_only_after_its_promotion() {
+    let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
+    let promote = |cluster: &Cluster, asked, query: &str| {
+        Request::new("POST", &format!("/cluster/nodes/2/promote{query}"))
+            .ask(cluster.node(asked).http)
+    };
+    cluster.restart(1);
+    cluster.wait_until_ready(1);
+    assert_eq!(code(&promote(&cluster, 1, "")), (404, "unknown_member".to_owned()));
+    start_non_voter(&mut cluster, 2);
+    cluster.wait_until_ready(2);
+    let entry = shown(&cluster, 2, 2);
+    assert_eq!(
+        json!([entry["role"], entry["voter"], entry["nonVoter"]]),
+        json!(["learner", false, true])
+    );
+    assert_eq!(cluster.node(2).status("/cluster/backup"), 200);
+    assert_eq!(code(&transfer(&cluster, 2, 2)), (409, "not_a_voter".to_owned()));
+    assert_eq!(code(&remove(&cluster, 2, 1)), (409, "last_voter".to_owned()));
+
+    cluster.kill(2);
+    cluster.kill(1);
+    cluster.restart(1);
+    cluster.wait_until_ready(1);
+    assert_eq!(shown(&cluster, 1, 2)["nonVoter"], true);
+    assert_eq!(code(&promote(&cluster, 1, "")), (503, "not_now".to_owned()));
+
+    // The directory keeps the choice without the flag, and also after a removal.
+    cluster.restart(2);
+    cluster.wait_until_ready(2);
+    remove(&cluster, 1, 2).expect(200);
+    assert_stops(&mut cluster, 2);
+    cluster.restart(2);
+    cluster.wait_until_ready(2);
+    Request::post("/create_topic", &json!({"name": "far"})).ask(cluster.node(2).http).expect(201);
+    assert_eq!(voters(&promote(&cluster, 2, "?validateOnly=true").expect(200)), [1]);
+
+    for asked in [2, 1] {
+        assert_eq!(voters(&promote(&cluster, asked, "").expect(200)), [1, 2]);
+    }
+    cluster.kill(2);
+    start_non_voter(&mut cluster, 2);
+    cluster.wait_until_ready(2);
+    transfer(&cluster, 1, 2).expect(200);
+    assert_eq!(shown(&cluster, 1, 2).get("nonVoter"), None);
+}
+
+#[test]
+fn a_non_voter_needs_a_cluster_and_a_new_directory() {
+    let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
+    let assert_refused = |cluster: &mut Cluster, id, reason: &str| {
+        start_non_voter(cluster, id);
+        assert!(!cluster.wait(id).success());
+        assert!(cluster.node(id).log().contains(reason), "{}", cluster.node(id).log());
+    };
+    assert_refused(&mut cluster, 1, "a non-voter cannot create a cluster");
+    cluster.restart_all();
+    cluster.wait_until_whole();
+    remove(&cluster, 1, 2).expect(200);
+    assert_stops(&mut cluster, 2);
+    assert_refused(&mut cluster, 2, "was created for a voter");
+    assert_eq!(shown(&cluster, 1, 2), Value::Null);
+}

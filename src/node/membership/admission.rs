@@ -3,7 +3,8 @@
 //! The leader adds the node as a learner, waits until it has caught up, and makes it a voter
 //! (Raft §6; Raft's dissertation §4.2). Before the leader commits an address, it connects to that
 //! address. If the node is already a member at a different address, the leader also checks whether
-//! it still runs there (see `original`). Other members forward requests to the leader.
+//! it still runs there (see `original`). Other members forward requests to the leader. A node may
+//! also stay a learner: see `non_voters`.
 //!
 //! # A new directory under an old id
 //!
@@ -37,17 +38,37 @@ use crate::machine::Machine;
 use crate::node::error::already_runs;
 use crate::node::member::Member;
 use crate::node::timing::{ADMIT_LIMIT, PASS_ON_LIMIT};
-use crate::raft::network::message::{Request, Response};
+use crate::raft::network::message::{NonVoterRequest, Request, Response};
 use crate::raft::{NodeId, Peer, TypeConfig};
 
 type ChangeError<E> = RaftError<TypeConfig<E>, ClientWriteError<TypeConfig<E>>>;
 
+/// A node that asks to join.
+#[derive(Clone)]
+pub(crate) struct Applicant {
+    pub(crate) node: NodeId,
+    pub(crate) peer: Peer,
+    /// Whether the request must not make the node a voter: see `non_voters`.
+    pub(crate) declines_vote: bool,
+}
+
+impl Applicant {
+    pub(super) fn request<E: Env>(&self, passed_on: bool) -> Request<E> {
+        let (node, peer) = (self.node, self.peer.clone());
+        if self.declines_vote {
+            NonVoterRequest::Join { node, peer, passed_on }.pack()
+        } else {
+            Request::Join { node, peer, passed_on }
+        }
+    }
+}
+
 impl<E: Env, M: Machine> Member<E, M> {
     /// Answers a request to join. A node that does not lead asks the leader, unless another member
     /// has `passed_on` the request already.
-    pub(crate) async fn admit(&self, node: NodeId, peer: Peer, passed_on: bool) -> Response<E> {
+    pub(crate) async fn admit(&self, applicant: Applicant, passed_on: bool) -> Response<E> {
         if self.leads() {
-            return self.admit_here(node, peer).await;
+            return self.admit_here(applicant).await;
         }
         let noted = async {
             // The known leader may have failed, and a new one may need the vote of `node`.
@@ -56,15 +77,16 @@ impl<E: Env, M: Machine> Member<E, M> {
                 // connect to an address of the caller's choice.
                 && let Ok(_turn) = self.shared.changing_members.try_lock()
             {
-                self.note_move(node, &peer).await;
+                self.note_move(applicant.node, &applicant.peer).await;
             }
         };
         let answer = async {
             match self.leader() {
                 Some(leader) if !passed_on => {
-                    let request = Request::Join { node, peer: peer.clone(), passed_on: true };
+                    let request = applicant.request(true);
+                    let read = NonVoterRequest::answer_reader(&request);
                     let asked = self.ask_leader(leader, request, self.stretch(PASS_ON_LIMIT)).await;
-                    asked.unwrap_or(Response::NotLeader(Some(leader)))
+                    asked.map_or(Response::NotLeader(Some(leader)), read)
                 }
                 leader => Response::NotLeader(leader),
             }
@@ -73,14 +95,15 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// Answers a request to join as the leader.
-    pub(super) async fn admit_here(&self, node: NodeId, peer: Peer) -> Response<E> {
-        if self.is_own_copy(node, &peer) {
-            self.note_copy(&peer.raft);
+    pub(super) async fn admit_here(&self, applicant: Applicant) -> Response<E> {
+        let node = applicant.node;
+        if self.is_own_copy(node, &applicant.peer) {
+            self.note_copy(&applicant.peer.raft);
             return Response::Refused(already_runs(node, &self.setup.options.raft_addr));
         }
         let admitted = Box::pin(async {
             let _one_at_a_time = self.shared.changing_members.lock().await;
-            self.admit_now(node, peer).await
+            self.admit_now(applicant).await
         });
         let late = || {
             Response::Unavailable(format!(
@@ -90,9 +113,9 @@ impl<E: Env, M: Machine> Member<E, M> {
         rt::timeout::<E, _>(self.stretch(ADMIT_LIMIT), admitted).await.unwrap_or_else(late)
     }
 
-    /// Makes node `node` a voter at `peer`, or takes the next step towards it. Only committed steps
+    /// Makes node `node` a member at `peer`, or takes the next step towards it. Only committed steps
     /// count: another leader may undo the others.
-    async fn admit_now(&self, node: NodeId, peer: Peer) -> Response<E> {
+    async fn admit_now(&self, Applicant { node, peer, declines_vote }: Applicant) -> Response<E> {
         // A new leader may not have applied the removal that frees the id.
         if self.barrier().await.is_none() {
             // The barrier needs a majority, which may require reaching `node` at its new address.
@@ -130,19 +153,26 @@ impl<E: Env, M: Machine> Member<E, M> {
         {
             return objection;
         }
-        match self.promote(node, peer, known, is_voter(membership, node)).await {
+        let gets_vote = !is_voter(membership, node) && !peer.began_as_non_voter();
+        if gets_vote && declines_vote {
+            return Response::Refused(format!(
+                "the data directory of node {node} was created for a voter; for a non-voter, remove \
+                 the node if it is a member, and start it with an empty directory"
+            ));
+        }
+        match self.enrol(node, peer, known, gets_vote).await {
             Ok(()) => Response::Joined,
             Err(error) => Response::Unavailable(error.to_string()),
         }
     }
 
-    /// Commits the address of node `node`, and makes the node a voter unless it already is one.
-    async fn promote(
+    /// Commits the address of node `node`, and makes the node a voter if it `gets_vote`.
+    async fn enrol(
         &self,
         node: NodeId,
         peer: Peer,
         known: Option<&Peer>,
-        is_voter: bool,
+        gets_vote: bool,
     ) -> Result<(), ChangeError<E>> {
         match known {
             // `false`: the leader does not wait for the node, which may have died.
@@ -156,7 +186,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             // An earlier request may have committed the address, and timed out before this step.
             Some(_) => drop(self.network.control(node, &peer)),
         }
-        if !is_voter {
+        if gets_vote {
             // The leader waits for a new answer, because the node may have failed since its last
             // one. If a failed node became a voter, the other voters might be unable to commit
             // anything, even its removal.

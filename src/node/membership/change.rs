@@ -27,19 +27,19 @@ use super::joint::RETAIN;
 use crate::env::{Env, rt};
 use crate::machine::Machine;
 use crate::node::error::MemberError;
-use crate::node::member::Member;
+use crate::node::member::{AppliedStateRef, Member};
 use crate::node::timing::{
     CHANGE_ANSWER_LIMIT, CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE, TURN_LIMIT,
 };
 use crate::node::warrant;
 use crate::raft::network::CallError;
-use crate::raft::network::message::{Request, Response};
+use crate::raft::network::message::{NonVoterRequest, Request, Response};
 use crate::raft::{NodeId, Peer};
 
-type Members = openraft::Membership<NodeId, Peer>;
+pub(super) type Members = openraft::Membership<NodeId, Peer>;
 
 /// The result of one round.
-enum Round<E: Env> {
+pub(super) enum Round<E: Env> {
     /// The change is made.
     Done,
     /// This request must be sent to the leader.
@@ -84,7 +84,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Reads the members and the leader, and asks the leader for changes, until `next_round`
     /// returns [`Round::Done`].
-    async fn until_done(
+    pub(super) async fn until_done(
         &self,
         mut next_round: impl FnMut(&Members, Option<NodeId>) -> Result<Round<E>, MemberError> + Send,
     ) -> Result<(), MemberError> {
@@ -92,11 +92,14 @@ impl<E: Env, M: Machine> Member<E, M> {
         let left = || deadline - rt::now::<E>().min(deadline);
         let mut error = MemberError::NoLeader;
         while !left().is_zero() {
-            let read = rt::timeout::<E, _>(left(), self.barrier()).await;
+            let read = rt::timeout::<E, _>(left(), self.shown_barrier()).await;
             if let Some(Some(image)) = read {
-                let request = match next_round(image.membership.membership(), self.leader())? {
-                    Round::Done => return Ok(()),
-                    Round::Ask(request) => request,
+                let request = match next_round(image.membership.membership(), self.leader()) {
+                    Ok(Round::Done) => return Ok(()),
+                    Ok(Round::Ask(request)) => request,
+                    // A refusal says that nothing was changed, but an earlier attempt may have effect.
+                    Err(_) if error == MemberError::Unknown => break,
+                    Err(refusal) => return Err(refusal),
                 };
                 let itself = matches!(request, Request::Remove { node, .. } if node == self.id());
                 match self.ask_for_change(request, left()).await {
@@ -127,6 +130,13 @@ impl<E: Env, M: Machine> Member<E, M> {
         Err(error)
     }
 
+    /// Like [`barrier`](Self::barrier), and the status shows the members of the result.
+    async fn shown_barrier(&self) -> Option<AppliedStateRef<E, M>> {
+        let image = self.barrier().await?;
+        self.until_shown(&image.membership).await;
+        Some(image)
+    }
+
     pub(crate) async fn ask_for_change(&self, request: Request<E>, limit: Duration) -> Response<E> {
         if !self.is_warranted(limit).await {
             return Response::NotLeader(None);
@@ -139,8 +149,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             Some(leader) => {
                 let limit = limit.min(self.stretch(CHANGE_ANSWER_LIMIT));
+                let read = NonVoterRequest::answer_reader(&request);
                 match self.ask_leader(leader, request, limit).await {
-                    Ok(response) => response,
+                    Ok(response) => read(response),
                     Err(CallError::NotSent(_)) => Response::NotLeader(Some(leader)),
                     Err(CallError::Lost(_) | CallError::Timeout) => Response::Unknown,
                 }
@@ -159,7 +170,12 @@ impl<E: Env, M: Machine> Member<E, M> {
                 Request::Remove { node, directory } => self.remove_here(node, directory).await,
                 Request::HandOver { to } => self.hand_over_here(to).await,
                 Request::Upgrade(version) => self.activate_here(version).await,
-                _ => Response::Refused("the request does not change members".to_owned()),
+                _ => match NonVoterRequest::unpack(&request) {
+                    Some(NonVoterRequest::Promote { node, directory }) => {
+                        self.promote_here(node, directory).await
+                    }
+                    _ => Response::Refused("the request does not change members".to_owned()),
+                },
             }
         });
         rt::timeout::<E, _>(self.stretch(CHANGE_LIMIT), change).await.unwrap_or(Response::Unknown)
@@ -183,8 +199,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             return Response::NotLeader(self.leader());
         }
         if !self.may_change_members().await {
-            let stays = self.change_is_under_way() && self.leads();
-            return if stays { another_change() } else { Response::NotLeader(None) };
+            return self.cannot_change_members();
         }
         // `may_change_members` completes any unfinished change, which may have been this removal.
         let image = self.image();
@@ -203,12 +218,28 @@ impl<E: Env, M: Machine> Member<E, M> {
         } else {
             ChangeMembers::RemoveNodes([node].into())
         };
+        self.commit_change(change, node, "removed").await
+    }
+
+    /// The answer of a leader that [may not change members](Self::may_change_members).
+    pub(super) fn cannot_change_members(&self) -> Response<E> {
+        let stays = self.change_is_under_way() && self.leads();
+        if stays { another_change() } else { Response::NotLeader(None) }
+    }
+
+    /// Makes an operator's `change` of `node`, and logs `event`.
+    pub(super) async fn commit_change(
+        &self,
+        change: ChangeMembers<NodeId, Peer>,
+        node: NodeId,
+        event: &str,
+    ) -> Response<E> {
         if !warrant::permits() {
             return Response::NotLeader(None);
         }
         match self.raft.change_membership(change, RETAIN).await {
             Ok(_) => {
-                tracing::info!(member = node, "removed");
+                tracing::info!(member = node, "{event}");
                 Response::Done
             }
             Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(refused))) => {
@@ -270,8 +301,11 @@ impl<E: Env, M: Machine> Member<E, M> {
                 self.caught_up(to).await;
             };
             if rt::timeout::<E, _>(self.stretch(FITNESS_LIMIT), ready).await.is_none() {
-                let reason = format!("node {to} does not answer, or has not caught up");
-                return Response::Unavailable(reason);
+                return not_caught_up(to);
+            }
+            // The node may have left and returned as a learner since the request.
+            if self.last_membership().membership().voter_ids().all(|voter| voter != to) {
+                return Response::Unavailable(MemberError::NotVoter(to).to_string());
             }
             if warrant::permits() {
                 self.hand_over_to(to).await;
@@ -286,6 +320,10 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 }
 
-fn another_change<E: Env>() -> Response<E> {
+pub(super) fn not_caught_up<E: Env>(node: NodeId) -> Response<E> {
+    Response::Unavailable(format!("node {node} does not answer, or has not caught up"))
+}
+
+pub(super) fn another_change<E: Env>() -> Response<E> {
     Response::Unavailable("another change of members is under way".to_owned())
 }

@@ -29,6 +29,7 @@ use crate::node::member::Member;
 use crate::node::setup::Setup;
 use crate::node::timing::IDENTIFY_LIMIT;
 use crate::quiet::Quiet;
+use crate::raft::Peer;
 use crate::raft::network::message::{Call, Hello, Request, Response, Return};
 use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
 use crate::transport::Wire;
@@ -57,7 +58,8 @@ impl<E: Env> Setup<E> {
     }
 
     fn waiting(&self) -> Waiting {
-        Waiting::new(self.id(), &self.options.ensemble, self.instance)
+        let waiting = Waiting::new(self.id(), &self.options.ensemble, self.instance);
+        Waiting { is_non_voter: self.options.non_voter, ..waiting }
     }
 
     async fn identify(&self) -> Result<Option<Uuid>, RunError> {
@@ -111,6 +113,10 @@ impl<E: Env, M: Machine> Member<E, M> {
             for addr in &self.setup.options.ensemble {
                 if !self.identity.founder || !self.is_alone() {
                     break;
+                }
+                let is_non_voter = |peer: &Peer| peer.raft == *addr && peer.began_as_non_voter();
+                if self.other_members().iter().any(|(_, peer)| is_non_voter(peer)) {
+                    continue;
                 }
                 let answer = match self.setup.ask_cluster(addr).await {
                     Ok(Response::Cluster(other)) if other != own => {

@@ -12,14 +12,16 @@ use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 
+use super::admission::{Applicant, is_voter};
 use super::answers::{Answers, describe};
 use crate::env::{Env, rt};
 use crate::machine::{Machine, UnsupportedVersion};
 use crate::node::error::RunError;
 use crate::node::member::Member;
+use crate::node::status::is_non_voter;
 use crate::node::timing::{CALL_LIMIT, JOIN_LIMIT, RETRY_PAUSE};
 use crate::raft::network::client::Channel;
-use crate::raft::network::message::{Request, Response};
+use crate::raft::network::message::{NonVoterRequest, Response};
 use crate::raft::{Incompatible, Peer};
 
 /// Pause between two attempts to join.
@@ -30,7 +32,7 @@ pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(100);
 const MOVE_ATTEMPTS_MAX: u32 = 3;
 
 impl<E: Env, M: Machine> Member<E, M> {
-    /// Asks to join until this node is a voter under its present addresses.
+    /// Asks to join until this node is a voter or a lasting non-voter under its present addresses.
     ///
     /// The log of a node does not prove that it is still a member: it may have been removed since
     /// the last entry. A leader calls its members soon after they start. If no leader calls, the
@@ -49,6 +51,8 @@ impl<E: Env, M: Machine> Member<E, M> {
             };
             let _ = rt::timeout::<E, _>(self.stretch(CALL_LIMIT), called).await;
         }
+        let declines_vote = self.setup.options.non_voter || peer.began_as_non_voter();
+        let applicant = Applicant { node: self.id(), peer: peer.clone(), declines_vote };
         let (mut answers, mut failed_moves) = (Answers::<E>::new(), 0);
         // One connection to each address, for all attempts.
         let mut channels: BTreeMap<String, Channel<E>> = BTreeMap::new();
@@ -58,7 +62,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             }
             if self.leads() {
                 // This leader has moved, and no other node can commit its address.
-                match self.admit_here(self.id(), peer.clone()).await {
+                match self.admit_here(applicant.clone()).await {
                     Response::Joined => {}
                     Response::Refused(reason) => return Err(RunError::Refused(reason)),
                     answer => {
@@ -76,9 +80,9 @@ impl<E: Env, M: Machine> Member<E, M> {
                 let channel = channels
                     .entry(addr.clone())
                     .or_insert_with(|| self.channel(addr.clone(), None));
-                let request =
-                    Request::Join { node: self.id(), peer: peer.clone(), passed_on: false };
-                match channel.call(request, channel.stretch(JOIN_LIMIT)).await {
+                let request = applicant.request(false);
+                let read = NonVoterRequest::answer_reader(&request);
+                match channel.call(request, channel.stretch(JOIN_LIMIT)).await.map(read) {
                     Ok(Response::Joined) => return Ok(()),
                     Ok(Response::Refused(reason)) => return Err(RunError::Refused(reason)),
                     Ok(Response::Unsupported(found)) => {
@@ -100,12 +104,12 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    /// Whether a committed membership has this node as a voter at `peer`. The next leader may undo
-    /// a membership that is not committed.
+    /// Whether a committed membership has this node as a voter or a lasting non-voter at `peer`. The
+    /// next leader may undo a membership that is not committed.
     fn is_member_as(&self, peer: &Peer) -> bool {
         let image = self.images.borrow();
         let membership = image.membership.membership();
-        super::admission::is_voter(membership, self.id())
+        (is_voter(membership, self.id()) || is_non_voter(membership, self.id()))
             && membership.get_node(&self.id()) == Some(peer)
     }
 

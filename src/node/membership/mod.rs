@@ -31,6 +31,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `change` | the operator's requests |
+//! | `non_voters` | learners that only an operator promotes |
 //! | `removed` | a member finds out that it was removed |
 
 mod admission;
@@ -43,8 +44,11 @@ mod founding;
 mod join;
 mod joint;
 mod moves;
+mod non_voters;
 mod original;
 mod ping;
 mod removed;
 mod rivals;
 mod waiting;
+
+pub(super) use admission::Applicant;

@@ -62,10 +62,12 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
+    /// Whether this node is a learner that is to become a voter.
     fn is_learner(&self) -> bool {
         let image = self.images.borrow();
         let membership = image.membership.membership();
-        member(&image, self.id(), self.identity.directory).is_some()
+        member(&image, self.id(), self.identity.directory)
+            .is_some_and(|peer| !peer.began_as_non_voter())
             && membership.voter_ids().all(|voter| voter != self.id())
     }
 

@@ -14,6 +14,7 @@ use openraft::raft::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::codec;
 use crate::env::Env;
 use crate::machine::command::Label;
 use crate::machine::{Applied, IdempotencyKey, Position, Timestamp, Version, Versions};
@@ -23,6 +24,9 @@ use crate::raft::wire;
 /// The start of a [`Request::Propose`] that carries a card instead of a command: see `rivals` in
 /// [`crate::node`]. Any caller may send it, and release 0.3.0 refuses it. No format has this byte.
 pub(crate) const CARD_PREFIX: &[u8] = b"\xffcard";
+
+/// The start of a [`Request::Propose`] that carries a [`NonVoterRequest`].
+const NON_VOTER_PREFIX: &[u8] = b"\xffnon-voter";
 
 /// The first frame of a connection.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -190,7 +194,7 @@ pub enum Response<E: Env> {
     OtherHistory(Option<Position>),
     /// Answers `Identify`: the id of the cluster.
     Cluster(Uuid),
-    /// Answers `Join`: the node is a voter.
+    /// Answers `Join`: the node is a voter, or a lasting non-voter.
     Joined,
     /// The receiving node is not the leader, and did nothing. It names the leader if it knows one.
     NotLeader(Option<NodeId>),
@@ -222,6 +226,51 @@ pub enum Response<E: Env> {
     Versions(Versions),
     /// Answers `Join`: the node does not support this active version. Format 5.
     Unsupported(Version),
+}
+
+/// A request about a lasting non-voter. It travels as a command, which releases up to 0.3.0 refuse.
+/// A real refusal therefore travels as [`Response::Service`].
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum NonVoterRequest {
+    /// Like [`Request::Join`], but it never makes the caller a voter.
+    Join { node: NodeId, peer: Peer, passed_on: bool },
+    /// Asks the leader to make the member with this data directory a voter.
+    Promote { node: NodeId, directory: Uuid },
+}
+
+impl NonVoterRequest {
+    pub(crate) fn pack<E: Env>(&self) -> Request<E> {
+        let command = codec::encode_versioned_to(NON_VOTER_PREFIX.to_vec(), self);
+        Request::Propose { command: Some(command.into()), key: None }
+    }
+
+    /// `None` for any other request.
+    pub(crate) fn unpack<E: Env>(request: &Request<E>) -> Option<Self> {
+        let Request::Propose { command, .. } = request else { return None };
+        codec::decode_versioned(command.as_ref()?.strip_prefix(NON_VOTER_PREFIX)?).ok()
+    }
+
+    pub(crate) fn pack_answer<E: Env>(answer: Response<E>) -> Response<E> {
+        match answer {
+            Response::Refused(reason) => Response::Service(reason.into()),
+            other => other,
+        }
+    }
+
+    /// The function that reads the answer to `request`, which may be any request.
+    pub(crate) fn answer_reader<E: Env>(request: &Request<E>) -> fn(Response<E>) -> Response<E> {
+        if Self::unpack(request).is_none() {
+            return |answer| answer;
+        }
+        |answer| match answer {
+            Response::Service(reason) => Response::Refused(String::from_utf8_lossy(&reason).into()),
+            Response::Refused(_) => Response::Unavailable(
+                "a member runs a release without non-voters; start the new program on every node"
+                    .to_owned(),
+            ),
+            other => other,
+        }
+    }
 }
 
 /// The state of a node that wants to read.
@@ -268,7 +317,11 @@ impl<E: Env> Request<E> {
             {
                 "versions"
             }
-            Self::Propose { .. } => "propose",
+            Self::Propose { .. } => match NonVoterRequest::unpack(self) {
+                Some(NonVoterRequest::Join { .. }) => "join",
+                Some(NonVoterRequest::Promote { .. }) => "promote",
+                None => "propose",
+            },
             Self::Upgrade(_) => "upgrade",
             Self::ReadIndex(_) => "read-index",
             Self::ConfirmLeader(_) => "confirm-leader",

@@ -103,7 +103,10 @@ impl Call {
 
     async fn status(&self, env: &SimEnv, transport: &Transport, addr: &str) -> io::Result<u16> {
         let path = match self.route.split_once('{') {
-            Some((start, _)) => format!("{start}{}", self.broker),
+            Some((start, rest)) => {
+                let end = rest.split_once('}').map_or("", |(_, end)| end);
+                format!("{start}{}{end}", self.broker)
+            }
             None => self.route.clone(),
         };
         let (query, body) = match self.method.as_str() {

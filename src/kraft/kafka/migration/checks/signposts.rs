@@ -11,6 +11,7 @@ use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::sight::settings::items;
 use crate::kraft::metadata::{BrokerId, KafkaMode, Phase, State};
+use crate::node::MemberStatus;
 
 /// The form in which `[ID@]HOST:PORT` is compared.
 fn plain(item: &str) -> String {
@@ -20,11 +21,16 @@ fn plain(item: &str) -> String {
 
 /// The signposts that a broker with the addresses `list` needs. `None` if an unknown address
 /// may be another name of a signpost.
-fn needed(kafka: &KafkaMode, list: &str) -> Option<Vec<BrokerId>> {
+fn needed(kafka: &KafkaMode, members: &[MemberStatus], list: &str) -> Option<Vec<BrokerId>> {
     let listed: BTreeSet<_> = items(list).map(plain).collect();
     let nodes: BTreeSet<_> =
         kafka.controllers().map(|it| plain(&it.host.with_port(it.port))).collect();
-    if 2 * nodes.intersection(&listed).count() > nodes.len() {
+    // The cluster also works while all non-voters are down.
+    let voting = kafka
+        .controllers()
+        .filter(|node| !members.iter().any(|it| it.non_voter && it.id == node.node));
+    let voting: BTreeSet<_> = voting.map(|it| plain(&it.host.with_port(it.port))).collect();
+    if 2 * voting.intersection(&listed).count() > voting.len() {
         return Some(Vec::new());
     }
     let voters = &kafka.succession.voters;
@@ -41,9 +47,13 @@ impl<E: Env> Front<E> {
         let Some(kafka) = state.kafka().filter(|_| state.phase() == Phase::Leading) else {
             return BTreeMap::new();
         };
+        let members = self.service.node().status().nodes;
         let needs = self.answers(state).into_iter().filter_map(|(id, answer)| {
             let settings = answer.ok()??;
-            Some((id, needed(kafka, ADDRESS_LISTS.iter().find_map(|it| settings.get(it))?)?))
+            Some((
+                id,
+                needed(kafka, &members, ADDRESS_LISTS.iter().find_map(|it| settings.get(it))?)?,
+            ))
         });
         needs.collect()
     }

@@ -61,7 +61,7 @@ impl<E: Env> Front<E> {
         }
     }
 
-    /// Any node may lead next, so each must fit.
+    /// Any voter may lead next, so each must fit. A non-voter may be down, or lack a listener.
     fn check_nodes(
         &self,
         state: &State,
@@ -75,14 +75,15 @@ impl<E: Env> Front<E> {
             let id = member.id;
             let current = progress.get(&id).and_then(|it| it.current);
             let Some(profile) = profiles.iter().find(|it| it.node == id) else {
+                if member.non_voter {
+                    continue;
+                }
                 found.passing(Node(id), "down, or without a listener for Kafka; start with --kafka, or use `yakt remove`");
                 continue;
             };
             let is_announced = kafka.controllers().any(|it| it.node == id);
-            if !member.voter
-                || !is_announced
-                || current.is_none_or(|at| rt::now::<E>() - at > CURRENT)
-            {
+            let lags = current.is_none_or(|at| rt::now::<E>() - at > CURRENT);
+            if !member.non_voter && (!member.voter || !is_announced || lags) {
                 found
                     .passing(Node(id), "lagging behind YAKt's leader; wait, and see `yakt status`");
             }
