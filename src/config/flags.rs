@@ -8,10 +8,10 @@ use super::addr::{Addr, Bind, Member, host_name};
 use super::log::{Log, LogFormat};
 use super::units::{parse_duration, parse_size};
 use crate::access::Secret;
-use crate::env::read_text;
 use crate::node::{HTTP_CONNECTIONS_MAX, NodeOptions};
 use crate::raft::NodeId;
 use crate::raft::config::{HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL_LIMIT, RaftOptions};
+use crate::remote::settings::read_secret_line;
 use crate::transport::{TlsMode, TlsOptions};
 
 /// The log's filter, unless `RUST_LOG` sets one.
@@ -140,12 +140,7 @@ fn heartbeat_interval(text: &str) -> Result<Duration, String> {
 ///
 /// When the file cannot be read, is empty, or has several lines.
 pub fn read_secret(path: &Path) -> Result<Secret, ConfigError> {
-    let text = read_text(path).map_err(|error| ConfigError::Unusable(error.to_string()))?;
-    let mut lines = text.lines().filter(|line| !line.trim().is_empty());
-    let line = lines.next().filter(|_| lines.next().is_none()).map(|it| it.trim_end_matches('\r'));
-    let wrong =
-        || ConfigError::Unusable(format!("{}: expected one line with a secret", path.display()));
-    line.map(|line| Secret::new(line.to_owned())).ok_or_else(wrong)
+    read_secret_line(path).map(Secret::new).map_err(ConfigError::Unusable)
 }
 
 /// The first label of a host name.
