@@ -199,11 +199,7 @@ impl Stage {
                         dependents.take_step(step).await;
                     }
                 }
-                Step::Backup => {
-                    // Only the metadata service has dependents, so no other one is ever restored.
-                    #[cfg(feature = "metadata")]
-                    self.back_up().await;
-                }
+                Step::Backup => self.back_up().await,
                 Step::Install { node, is_previous, restart, lags } => {
                     self.install(id(node), is_previous, restart, lags).await;
                 }

@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use yakt::Remote;
 use yakt::env::rt;
 use yakt::raft::EntryId;
 use yakt::recovery::Backup;
@@ -13,7 +14,7 @@ use yakt::recovery::Backup;
 use super::{MEND_LIMIT, Stage};
 use crate::cluster::restore::{Dependents, FOUNDER};
 use crate::record::Violation;
-use crate::record::hosts::host;
+use crate::record::hosts::{host, http};
 use crate::world::env::SimEnv;
 
 /// Longest time for a backup.
@@ -24,11 +25,10 @@ const OUTAGE: Duration = Duration::from_secs(3);
 
 impl Stage {
     /// Downloads a backup. The previous one remains if the cluster does not answer.
-    #[cfg(feature = "metadata")]
     pub(in crate::faults) async fn back_up(&self) {
-        let nodes = (1..=self.cluster.size()).map(crate::record::hosts::http);
+        let nodes = (1..=self.cluster.size()).map(http);
         let download = move |env| async move {
-            let client = yakt::client::Client::new(env, nodes);
+            let client = Remote::<(), _>::in_env(env, nodes);
             rt::timeout::<SimEnv, _>(BACKUP_LIMIT, client.backup(|_, _| {})).await?.ok()
         };
         let downloaded = self.world().start(&format!("backups{}", self.next_client()), download);
