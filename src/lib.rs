@@ -19,6 +19,7 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `cli` | the command line of every service, and of `yakt` |
 //! | [`config`] | the flags, environment variables and TOML file of a node, and its log |
 //! | [`kraft`] | the metadata service: its state machine, its operations, their HTTP API, a client |
 //! | [`remote`] | a client that finds a node, fails over and retries |
@@ -35,6 +36,7 @@
 //! | [`codec`] | the encoding of stored and sent values: a format version and postcard |
 //! | [`env`](mod@env) | the only access to network, clock, disk, randomness and tasks |
 //! | [`probe`] | `sometimes!` and `buggify!`, for simulations of a service |
+//! | `program_name` | the name of the running program, for messages |
 //! | [`quiet`] | a rate limit for repeated log lines |
 //! | [`quote`] | quotes of clients' texts, for messages |
 //! | [`sync`] | a mutex without poisoning |
@@ -55,10 +57,10 @@
 //!
 //! # Features
 //!
-//! These features are on by default. A program that embeds a node usually needs only `http`:
+//! These features are on by default. A service needs only `app`, or `http` with its own `main`:
 //!
 //! ```toml
-//! yakt = { version = "0.4", default-features = false, features = ["http"] }
+//! yakt = { version = "0.4", default-features = false, features = ["app"] }
 //! ```
 //!
 //! | feature | adds | needs |
@@ -70,7 +72,8 @@
 //! | `tls` | TLS for all listeners and clients, with rustls and ring | |
 //! | `authority` | `transport::authority`: a small certificate authority | `tls` |
 //! | `config` | [`config`] | `http`, `tls` |
-//! | `cli` | the `yakt` command | `authority`, `config`, `kafka` |
+//! | `app` | [`main`] and [`Program`]: the command line of a service | `authority`, `config` |
+//! | `cli` | the `yakt` command | `app`, `kafka` |
 //!
 //! The feature `inspect` gives checkers access to a node's Raft, log and steps. The simulator turns
 //! it on. Semantic versioning does not cover it.
@@ -89,6 +92,8 @@
 pub mod access;
 #[cfg(feature = "http")]
 pub mod app;
+#[cfg(feature = "app")]
+mod cli;
 pub mod codec;
 mod compat;
 #[cfg(feature = "config")]
@@ -102,6 +107,7 @@ pub mod machine;
 pub mod metrics;
 pub mod node;
 pub mod probe;
+mod program_name;
 pub mod quiet;
 #[cfg(feature = "http")]
 pub mod quote;
@@ -114,6 +120,11 @@ pub mod server;
 pub mod sync;
 pub mod transport;
 
+#[cfg(feature = "cli")]
+#[doc(hidden)]
+pub use self::cli::main_of_yakt;
+#[cfg(feature = "app")]
+pub use self::cli::{Program, main};
 #[cfg(feature = "http")]
 pub use self::{app::App, remote::Remote};
 

@@ -1,6 +1,4 @@
-//! The `yakt` command: see [`cli`].
-
-mod cli;
+//! The `yakt` command. Its code is in the library, in `src/cli`.
 
 use std::process::ExitCode;
 
@@ -10,5 +8,5 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    cli::main()
+    yakt::main_of_yakt()
 }

@@ -1,18 +1,20 @@
 //! `yakt cert`: a certificate authority in one directory.
 
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Subcommand;
-use yakt::access::AccessRole;
-use yakt::config::host_name;
-use yakt::env::{Env, TokioEnv, rt};
-use yakt::transport::authority::{Authority, Key, Validity};
-use yakt::transport::{Certificate, NODE_UNIT, read_pem};
 
 use super::files::{PRIVATE, PUBLIC, save};
 use super::{Failure, print, table};
+use crate::access::AccessRole;
+use crate::config::host_name;
+use crate::env::{Env, TokioEnv, rt};
+use crate::program_name::PROGRAM;
+use crate::transport::authority::{Authority, Key, Validity};
+use crate::transport::{Certificate, NODE_UNIT, read_pem};
 
 /// Days for which an authority is valid by default.
 pub(super) const AUTHORITY_DAYS: u32 = 3_650;
@@ -20,12 +22,12 @@ pub(super) const AUTHORITY_DAYS: u32 = 3_650;
 /// Days for which another certificate is valid by default.
 const LEAF_DAYS: u32 = 365;
 
-/// Create a certificate authority, and certificates for nodes, brokers and clients.
+/// Create a certificate authority, and certificates for nodes and clients.
 ///
 /// The directory holds ca.pem, the authority's key ca.key, the list of revoked certificates crl.pem,
 /// and NAME.pem with each certificate and its key. Keep ca.key away from the nodes.
 #[derive(clap::Args)]
-pub(crate) struct Args {
+pub(crate) struct Args<C: Subcommand> {
     /// The directory of the authority
     #[arg(long, value_name = "DIR", default_value = ".", global = true)]
     dir: PathBuf,
@@ -36,11 +38,11 @@ pub(crate) struct Args {
     #[arg(long, global = true)]
     force: bool,
     #[command(subcommand)]
-    command: Command,
+    command: Command<C>,
 }
 
 #[derive(Subcommand)]
-enum Command {
+enum Command<C: Subcommand> {
     /// Create the authority
     Ca,
     /// Create the certificate of a node
@@ -48,25 +50,18 @@ enum Command {
         /// A name, such as node-1
         #[arg(value_parser = name)]
         name: String,
-        /// Every name and IP address at which nodes, brokers and clients reach it
+        /// Every name and IP address at which nodes and clients reach it
         #[arg(long, value_name = "HOST,…", required = true, value_delimiter = ',', value_parser = host)]
         host: Vec<String>,
     },
-    /// Create the certificate broker-ID of a broker
-    Broker {
-        /// The broker's id
-        #[arg(value_parser = |id: &str| format!("broker:{id}").parse::<AccessRole>().map(|role| (id.to_owned(), role)))]
-        id: (String, AccessRole),
-        /// Every name and IP address of its own TLS listeners
-        #[arg(long, value_name = "HOST,…", value_delimiter = ',', value_parser = host)]
-        host: Vec<String>,
-    },
+    #[command(flatten)]
+    Further(C),
     /// Create the certificate of a person or a program
     Client {
         /// The name under which it appears in logs
         #[arg(value_parser = name)]
         name: String,
-        /// read, write or admin. Without a role, the certificate works only for Kafka
+        /// Its role: read, write or admin
         #[arg(long)]
         role: Option<AccessRole>,
     },
@@ -84,6 +79,18 @@ enum Command {
     },
 }
 
+/// A program's commands for further kinds of certificates.
+pub(super) trait Extension: Subcommand {
+    /// The name, the organizational unit and the hosts of the certificate.
+    fn subject(self) -> (String, String, Vec<String>);
+}
+
+impl Extension for Infallible {
+    fn subject(self) -> (String, String, Vec<String>) {
+        match self {}
+    }
+}
+
 fn name(text: &str) -> Result<String, String> {
     let is_legal = |c: char| c.is_ascii_alphanumeric() || "-._@".contains(c);
     if ["ca", "crl"].contains(&text.to_ascii_lowercase().as_str()) {
@@ -94,7 +101,7 @@ fn name(text: &str) -> Result<String, String> {
     legal.ok_or_else(|| "expected up to 64 ASCII letters, digits and -._@".to_owned())
 }
 
-fn host(text: &str) -> Result<String, String> {
+pub(super) fn host(text: &str) -> Result<String, String> {
     let text = text.trim();
     match text.trim_matches(['[', ']']).parse::<IpAddr>() {
         Ok(ip) => Ok(ip.to_string()),
@@ -148,7 +155,7 @@ impl Folder {
     fn open(&self) -> Result<Authority, Failure> {
         if !self.key().exists() {
             return Err(format!(
-                "{} does not exist; give the authority's --dir, or run `yakt cert ca`",
+                "{} does not exist; give the authority's --dir, or run `{PROGRAM} cert ca`",
                 self.key().display()
             )
             .into());
@@ -192,7 +199,7 @@ impl Folder {
     }
 }
 
-pub(crate) fn run(Args { dir, days, force, command }: Args) -> Result<(), Failure> {
+pub(super) fn run(Args { dir, days, force, command }: Args<impl Extension>) -> Result<(), Failure> {
     let folder = Folder(dir);
     let (name, unit, hosts) = match command {
         Command::Ca => {
@@ -203,7 +210,7 @@ pub(crate) fn run(Args { dir, days, force, command }: Args) -> Result<(), Failur
             ));
         }
         Command::Node { name, host } => (name, NODE_UNIT.to_owned(), host),
-        Command::Broker { id: (id, role), host } => (format!("broker-{id}"), role.unit(), host),
+        Command::Further(command) => command.subject(),
         Command::Client { name, role } => {
             (name, role.map_or_else(|| "kafka".to_owned(), AccessRole::unit), Vec::new())
         }

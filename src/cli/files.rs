@@ -29,6 +29,7 @@ pub(super) fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
 }
 
 /// Whether an interrupted [`save`] has left `file`.
+#[cfg(feature = "cli")]
 pub(super) fn is_partial(file: &Path) -> bool {
     file.extension().is_some_and(|it| it.as_encoded_bytes().starts_with(b"partial-"))
 }

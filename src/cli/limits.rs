@@ -1,7 +1,7 @@
 //! The process's limit on open file descriptors, and the connections that fit below it.
 
-use yakt::http::{FAREWELLS_MAX, RESERVED_CONNECTIONS};
-use yakt::node::ConnectionLimits;
+use crate::http::{FAREWELLS_MAX, RESERVED_CONNECTIONS};
+use crate::node::ConnectionLimits;
 
 /// Descriptors reserved for uses other than accepted connections. The reserve covers about a dozen
 /// log files, the snapshot's file, and up to five connections to each of a dozen peers. The
@@ -17,18 +17,21 @@ const HTTP_MIN: usize = 16;
 const RAFT_MIN: usize = 32;
 
 /// Raises the soft descriptor limit to the hard limit, and returns connection limits that fit
-/// within it. Warns if they are lower than `wanted`. Lowers the connections of Kafka's brokers to at
+/// within it. Warns if they are lower than `wanted`. Lowers those of a `further` listener to at
 /// most a quarter of the limit.
-pub(super) fn connections(wanted: ConnectionLimits, kafka: Option<&mut usize>) -> ConnectionLimits {
+pub(super) fn connections(
+    wanted: ConnectionLimits,
+    further: Option<&mut usize>,
+) -> ConnectionLimits {
     let Some(descriptors) = raise() else { return wanted };
-    let kafka_wanted = kafka.as_deref().copied().unwrap_or(0);
-    let kafka_allowed = kafka_wanted.min(descriptors / 4);
-    if let Some(kafka) = kafka {
-        *kafka = kafka_allowed;
+    let further_wanted = further.as_deref().copied().unwrap_or(0);
+    let further_allowed = further_wanted.min(descriptors / 4);
+    if let Some(further) = further {
+        *further = further_allowed;
     }
-    let limits = fit(wanted, descriptors - kafka_allowed);
-    let needed = needed(wanted).saturating_add(kafka_wanted);
-    if limits != wanted || kafka_allowed < kafka_wanted {
+    let limits = fit(wanted, descriptors - further_allowed);
+    let needed = needed(wanted).saturating_add(further_wanted);
+    if limits != wanted || further_allowed < further_wanted {
         tracing::warn!(
             descriptors,
             needed,

@@ -1,11 +1,9 @@
-//! `yakt remove`, `yakt transfer` and `yakt upgrade`: changes of a running cluster.
+//! `remove`, `promote`, `transfer` and `upgrade`: changes of a running cluster.
 
-use yakt::client::Client;
-use yakt::env::TokioEnv;
-use yakt::raft::NodeId;
-
-use super::remote::{Positional, Remote};
-use super::{Failure, needs_newer_node, print, status};
+use super::remote::{Endpoints, Positional, dry, needs_newer_node};
+use super::{Failure, print, status};
+use crate::raft::NodeId;
+use crate::remote::Remote;
 
 /// Remove a node from its cluster, whether or not it is running.
 ///
@@ -15,6 +13,16 @@ use super::{Failure, needs_newer_node, print, status};
 #[derive(clap::Args)]
 pub(crate) struct RemoveArgs {
     /// The id of the node to remove
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
+    node: NodeId,
+    #[command(flatten)]
+    change: Change,
+}
+
+/// Make a non-voter a voter.
+#[derive(clap::Args)]
+pub(crate) struct PromoteArgs {
+    /// The id of a node that has joined with --non-voter
     #[arg(long, value_name = "ID", value_parser = clap::value_parser!(u64).range(1..))]
     node: NodeId,
     #[command(flatten)]
@@ -51,11 +59,11 @@ struct Change {
 }
 
 impl Change {
-    async fn node(&self) -> Result<(Remote, Client<TokioEnv>, String), Failure> {
+    async fn node(&self) -> Result<(Endpoints, Remote<()>, String), Failure> {
         let remote = self.remote.open()?;
         let (node, addr) = remote.first_node().await;
         let addr = addr.to_owned();
-        Ok((remote, if self.dry_run { super::dry(node).await? } else { node }, addr))
+        Ok((remote, if self.dry_run { dry(node).await? } else { node }, addr))
     }
 }
 
@@ -66,6 +74,17 @@ pub(crate) async fn remove(RemoveArgs { node, change }: RemoveArgs) -> Result<()
         return print::result(format_args!("node {node} could be removed"));
     }
     print::result(format_args!("node {node} is removed"))?;
+    status::print(&remote, &cluster).await
+}
+
+pub(crate) async fn promote(PromoteArgs { node, change }: PromoteArgs) -> Result<(), Failure> {
+    let (remote, asked, addr) = change.node().await?;
+    let cluster =
+        asked.promote_member(node).await.map_err(|error| needs_newer_node(error, &addr))?;
+    if change.dry_run {
+        return print::result(format_args!("node {node} could vote"));
+    }
+    print::result(format_args!("node {node} votes"))?;
     status::print(&remote, &cluster).await
 }
 

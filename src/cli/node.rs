@@ -1,17 +1,22 @@
 //! `yakt node`: one node.
 
-use tokio::io::AsyncReadExt;
-use uuid::Uuid;
-use yakt::config::{Addr, Bind, ConfigError, LogFormat, NodeFlags};
-use yakt::env::{Env, TokioEnv};
-use yakt::kraft::kafka::KafkaOptions;
-use yakt::node::{Node, NodeOptions, RunError};
-use yakt::transport::Transport;
+use std::time::Duration;
 
-use super::{Failure, Reported};
+use uuid::Uuid;
+
+use super::exit::{Reported, exit_code};
+use super::signals::{asked_to_stop, end_of_stdin};
+use super::{Failure, Service, owner};
+use crate::config::{ConfigError, LogFormat, NodeFlags, Setting};
+use crate::env::{Env, TokioEnv};
+use crate::node::{Node, NodeOptions, REQUEST_DEADLINE, RunError};
+use crate::transport::Transport;
 
 /// The beginning of the names of a node's environment variables.
 pub(super) const VARIABLES: &str = "YAKT_NODE_";
+
+/// Pause between two checks whether a new node serves.
+const READINESS_PAUSE: Duration = Duration::from_millis(100);
 
 /// Run one node of a cluster.
 ///
@@ -28,7 +33,7 @@ pub(super) const VARIABLES: &str = "YAKT_NODE_";
 /// on, 5 if this program does not support the version of the data, and 1 after any other failure.
 #[derive(clap::Args)]
 #[expect(clippy::doc_markdown, reason = "this is the text of --help")]
-pub(crate) struct Args {
+pub(crate) struct Args<F: clap::Args> {
     #[command(flatten)]
     pub(super) flags: NodeFlags,
     /// Stop when standard input ends; `yakt up` sets this, so that its nodes end with it
@@ -38,66 +43,73 @@ pub(crate) struct Args {
     /// nodes
     #[arg(long, hide = true, value_name = "UUID")]
     instance: Option<Uuid>,
-    /// The address and port for Kafka's brokers, on every node of the cluster; with 0.0.0.0 or [::],
-    /// the node advertises the host of -a
-    #[arg(long, value_name = "HOST:PORT", help_heading = "Kafka")]
-    kafka: Option<Bind>,
-    /// The host and port at which brokers reach this node [default: --kafka]
-    #[arg(long, value_name = "HOST:PORT", requires = "kafka", help_heading = "Kafka")]
-    kafka_advertise: Option<Addr>,
     #[command(flatten)]
-    kafka_flags: super::kafka::Flags,
-    #[command(flatten)]
-    kafka_security: super::kafka::Security,
+    further: F,
 }
 
-/// The settings of a node, with the addresses on which it listens for HTTP and for brokers.
-pub(super) struct Settings {
+/// The way in which a program serves its node. It may have a further listener.
+pub(super) trait Extension: Service {
+    /// The flags of the further listener.
+    type NodeFlags: clap::Args;
+    /// Its settings.
+    type Listener: Default;
+
+    /// The settings of the further listener, for the node on `host`.
+    fn listener(
+        _: &Self::NodeFlags,
+        _host: &str,
+        _: &NodeOptions,
+    ) -> Result<Self::Listener, Failure> {
+        Ok(Self::Listener::default())
+    }
+
+    /// The number of its connections, which the limit on file descriptors may lower.
+    fn connections(_: &mut Self::Listener) -> Option<&mut usize> {
+        None
+    }
+
+    /// Completes its rows for the command `config`. Returns its advertised address, if it presents
+    /// the node's certificate.
+    fn explain(_: Self::Listener, _: &mut [Setting]) -> Option<String> {
+        None
+    }
+
+    /// Runs `node`, with HTTP on the address `http`, until it stops.
+    async fn serve(
+        node: Node<TokioEnv, Self::Machine>,
+        http: &str,
+        further: Self::Listener,
+    ) -> Result<(), RunError>;
+}
+
+/// The settings of a node, with the address on which it listens for HTTP.
+pub(super) struct Settings<S: Extension> {
     pub(super) options: NodeOptions,
     pub(super) http: String,
-    pub(super) kafka: Option<(String, KafkaOptions)>,
+    pub(super) further: S::Listener,
 }
 
-impl Args {
-    pub(super) fn settings(&self) -> Result<Settings, Failure> {
-        let (mut options, http) = self.flags.options()?;
-        options.instance = self.instance;
-        let (_, addr) = self.flags.identity()?;
-        let kafka = self.kafka.as_ref().map(|bind| {
-            let advertised =
-                self.kafka_advertise.clone().unwrap_or_else(|| bind.advertised(&addr.host));
-            let kafka = self.kafka_flags.options(advertised.to_string(), &self.kafka_security);
-            kafka.map(|kafka| (bind.to_string(), kafka))
-        });
-        let kafka = kafka.transpose()?;
-        if let Some((_, KafkaOptions { security: Some(security), addr, .. })) = &kafka {
-            let of_node = Transport::of_client(&TokioEnv, options.tls.clone());
-            security.transport(&TokioEnv, &of_node, addr).map_err(ConfigError::Usage)?;
-        }
-        Ok(Settings { options, http, kafka })
+impl<S: Extension> Settings<S> {
+    pub(super) fn of(args: &Args<S::NodeFlags>) -> Result<Self, Failure> {
+        let (mut options, http) = args.flags.options()?;
+        options.instance = args.instance;
+        let (_, addr) = args.flags.identity()?;
+        let further = S::listener(&args.further, &addr.host, &options)?;
+        Ok(Self { options, http, further })
     }
 }
 
-/// Completes at the end of standard input, or never unless `is_wanted`.
-pub(super) async fn end_of_stdin(is_wanted: bool) {
-    if !is_wanted {
-        std::future::pending::<()>().await;
-    }
-    let mut sink = [0; 64];
-    while matches!(tokio::io::stdin().read(&mut sink).await, Ok(1..)) {}
-}
-
-pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+pub(super) async fn run<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
     let spared = super::memory::spare_address_space();
     let log = args.flags.start_log()?;
     if let Err(error) = spared {
         tracing::warn!(%error, "cannot save address space; set MALLOC_ARENA_MAX=1");
     }
-    let result = match serve(&args).await {
+    let result = match serve::<S>(&args).await {
         // A collector of JSON lines would lose a plain one.
         Err(error) if args.flags.log_format() == LogFormat::Json => {
             tracing::error!(%error, "failed");
-            Err(Reported(super::exit_code(&error)).into())
+            Err(Reported(exit_code(&*error)).into())
         }
         result => result,
     };
@@ -105,22 +117,26 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     result
 }
 
-async fn serve(args: &Args) -> Result<(), Failure> {
+async fn serve<S: Extension>(args: &Args<S::NodeFlags>) -> Result<(), Failure> {
     let (stop_with_stdin, quota) = (args.stop_with_stdin, args.flags.quota());
-    let Settings { mut options, http, mut kafka } = args.settings()?;
+    let Settings { mut options, http, mut further } = Settings::<S>::of(args)?;
     if let Some(fault) = Transport::of_client(&TokioEnv, options.tls.clone()).fault() {
         return Err(ConfigError::Usage(format!("TLS cannot be used: {fault}")).into());
     }
-    let of_brokers = kafka.as_mut().map(|(_, kafka)| &mut kafka.connections);
-    options.connections = super::limits::connections(options.connections, of_brokers);
+    owner::check::<S>(&options.data)?;
+    options.connections =
+        super::limits::connections(options.connections, S::connections(&mut further));
     options.quota = super::quota::choose(quota);
     tracing::info!(node = options.id, raft = %options.raft_addr, data = %options.data.display(), "starting");
     let node = Node::new(TokioEnv, options);
 
+    if !S::IS_YAKT {
+        tokio::spawn(note_owner::<S>(node.clone()));
+    }
     let stopping = node.clone();
     tokio::spawn(async move {
         tokio::select! {
-            asked = super::asked_to_stop() => {
+            asked = asked_to_stop() => {
                 if let Err(error) = asked {
                     tracing::error!(%error, "cannot listen to signals");
                 }
@@ -130,25 +146,21 @@ async fn serve(args: &Args) -> Result<(), Failure> {
         tracing::info!("stopping");
         stopping.stop();
     });
-    let result = match kafka {
-        Some((addr, kafka)) => Box::pin(run_with_kafka(node, [&http, &addr], kafka)).await,
-        None => Box::pin(yakt::server::run(node, &http)).await,
-    };
+    let result = Box::pin(S::serve(node, &http, further)).await;
     if result.is_ok() {
         tracing::info!("stopped");
     }
     Ok(result?)
 }
 
-/// Runs `node`, with its listeners for HTTP and for Kafka's brokers at `addrs`.
-async fn run_with_kafka(
-    node: yakt::http::Node<TokioEnv>,
-    addrs: [&str; 2],
-    options: KafkaOptions,
-) -> Result<(), RunError> {
-    let [http, kafka] = addrs.map(async |addr| {
-        let listener = TokioEnv.listen(addr).await;
-        listener.map_err(|source| RunError::Listen { addr: addr.to_owned(), source })
-    });
-    yakt::kraft::kafka::run(node, http.await?, kafka.await?, options).await
+/// Notes the owner of the directory, once the node has shown that it can read the data.
+async fn note_owner<S: Service>(node: Node<TokioEnv, S::Machine>) {
+    while !node.serves(REQUEST_DEADLINE).await {
+        tokio::time::sleep(READINESS_PAUSE).await;
+    }
+    let data = node.options().data.clone();
+    let noted = TokioEnv.blocking(move || owner::note::<S>(&data)).await;
+    if let Err(error) = noted.unwrap_or_else(|error| Err(error.into())) {
+        tracing::warn!(%error, "other services will not recognise this data directory");
+    }
 }

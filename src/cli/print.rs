@@ -5,7 +5,7 @@
 //! Users' text stays text: characters that control a terminal are printed as JSON's escapes.
 
 use std::fmt::Display;
-use std::io::{ErrorKind, IsTerminal, Write};
+use std::io::{ErrorKind, Write};
 use std::ops::ControlFlow;
 
 use super::Failure;
@@ -76,7 +76,10 @@ pub(super) fn notice(text: impl Display) {
 
 /// Reports progress on standard error. On a terminal, each line replaces the last one, and an empty
 /// one clears it.
+#[cfg(feature = "cli")]
 pub(super) fn progress(text: &str) {
+    use std::io::IsTerminal;
+
     if std::io::stderr().is_terminal() {
         let _ = write!(std::io::stderr(), "\r\x1b[K{}", line(text));
     } else if !text.is_empty() {
@@ -85,6 +88,7 @@ pub(super) fn progress(text: &str) {
 }
 
 /// Asks `question`, and fails unless the answer is yes.
+#[cfg(feature = "cli")]
 pub(super) fn confirm(question: impl Display) -> Result<(), Failure> {
     notice(format_args!("{question} [y/N] "));
     let mut answer = String::new();

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use yakt::machine::{Version, Versions};
-use yakt::node::{ClusterStatus, MemberStatus};
-use yakt::raft::{NodeId, Unreachable};
 
-use super::remote::{Positional, Remote};
+use super::remote::{Endpoints, Positional};
 use super::{Failure, print, table};
+use crate::machine::{Version, Versions};
+use crate::node::{ClusterStatus, MemberStatus};
+use crate::program_name::PROGRAM;
+use crate::raft::{NodeId, Unreachable};
 
 /// Longest time that another member may take to answer.
 pub(super) const SURVEY_LIMIT: Duration = Duration::from_secs(1);
@@ -56,7 +57,7 @@ pub(super) struct Seen {
 
 /// Asks all members of `cluster`, because a follower does not know whether the others run. A member
 /// whose HTTP port is out of this command's reach is up if the leader reaches it.
-pub(super) async fn survey(remote: &Remote, cluster: &ClusterStatus) -> BTreeMap<NodeId, Seen> {
+pub(super) async fn survey(remote: &Endpoints, cluster: &ClusterStatus) -> BTreeMap<NodeId, Seen> {
     let ask = async |member: &MemberStatus| {
         if member.id == cluster.node {
             return Some(cluster.clone());
@@ -87,7 +88,7 @@ pub(super) async fn survey(remote: &Remote, cluster: &ClusterStatus) -> BTreeMap
 }
 
 /// The status at each given address that answers, if there are several addresses.
-pub(super) async fn of_addresses(remote: &Remote) -> Vec<(&str, ClusterStatus)> {
+pub(super) async fn of_addresses(remote: &Endpoints) -> Vec<(&str, ClusterStatus)> {
     let asked = remote.addrs.iter().filter(|_| remote.addrs.len() > 1).map(|addr| async move {
         Some((addr.as_str(), remote.node(addr).with_limit(SURVEY_LIMIT).cluster().await.ok()?))
     });
@@ -137,7 +138,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 }
 
 /// Shows `cluster` as a table.
-pub(super) async fn print(remote: &Remote, cluster: &ClusterStatus) -> Result<(), Failure> {
+pub(super) async fn print(remote: &Endpoints, cluster: &ClusterStatus) -> Result<(), Failure> {
     let seen = survey(remote, cluster).await;
     let or_dash =
         |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
@@ -172,7 +173,9 @@ pub(super) async fn print(remote: &Remote, cluster: &ClusterStatus) -> Result<()
         ["node", "role", "state", "voter", "matched", "raft", "http", "format", "machine"];
     print::result(format_args!("{title}\n{summary}{active}\n{}", table::table(columns, rows)))?;
     if let Some(newest) = available(cluster) {
-        print::result(format_args!("every node supports {newest}; `yakt upgrade` activates them"))?;
+        print::result(format_args!(
+            "every node supports {newest}; `{PROGRAM} upgrade` activates them"
+        ))?;
     }
     for (id, Seen { failure, .. }) in &seen {
         if let Some((from, Unreachable { seconds, failures, reason, .. })) = failure {

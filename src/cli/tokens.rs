@@ -3,15 +3,15 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use yakt::access::AccessRole;
-use yakt::config::parse_duration;
-use yakt::env::{Env, TokioEnv};
-use yakt::http::TokenRequest;
-use yakt::node::random_token;
 
-use super::metadata::Args;
+use super::common::Args;
 use super::recovery::date;
 use super::{Failure, print};
+use crate::access::AccessRole;
+use crate::config::parse_duration;
+use crate::env::{Env, TokioEnv};
+use crate::http::TokenRequest;
+use crate::node::random_token;
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -19,7 +19,7 @@ pub(crate) enum Command {
     Create {
         /// The name under which the token appears in logs
         name: String,
-        /// read, write, admin, or broker:ID for one broker
+        /// The role: read, write or admin
         #[arg(long)]
         role: AccessRole,
         /// The time after which it expires, such as 90d [default: never]
@@ -45,14 +45,14 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Create { name, role, lifetime } => {
             let mut request = TokenRequest::new(&name, role);
             request.lifetime_seconds = lifetime.map(|it| it.as_secs());
-            let created = common.client().await?.add_token(&request).await?;
+            let created = common.open().await?.add_token(&request).await?;
             if common.json || common.dry_run {
                 return common.print_change(&created, format_args!("token {name} is created"));
             }
             print::result(created.secret.expose())
         }
         Command::List => {
-            let tokens = common.client().await?.tokens().await?;
+            let tokens = common.open().await?.tokens().await?;
             let now = TokioEnv.wall_clock().as_micros();
             common.print_list(["name", "role", "state", "created", "expires"], &tokens, |token| {
                 let state = match token.expires {
@@ -71,11 +71,11 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             })
         }
         Command::Revoke { name } => {
-            let token = common.client().await?.revoke_token(&name).await?;
+            let token = common.open().await?.revoke_token(&name).await?;
             common.print_change(&token, format_args!("token {name} is revoked"))
         }
         Command::Whoami => {
-            let caller = common.client().await?.caller().await?;
+            let caller = common.open().await?.caller().await?;
             let note = if caller.authenticates { "" } else { "; this node runs without --auth" };
             common
                 .print_answer(&caller, format_args!("{}, role {}{note}", caller.name, caller.role))

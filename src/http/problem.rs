@@ -102,6 +102,11 @@ impl Problem {
     pub fn internal() -> Self {
         Self::new(Code::INTERNAL, "the node failed to answer, which is a bug; see its log")
     }
+
+    #[cfg(feature = "app")]
+    pub(crate) fn detail(&self) -> &str {
+        &self.detail
+    }
 }
 
 impl From<ProposeError> for Problem {

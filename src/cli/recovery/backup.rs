@@ -3,11 +3,13 @@
 use std::path::PathBuf;
 
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
-use yakt::recovery::Backup;
 
 use super::target::Target;
 use super::{about, date, named};
-use crate::cli::{Failure, needs_newer_node, print, remote};
+use crate::cli::remote::{self, needs_newer_node};
+use crate::cli::{Failure, Service, print};
+use crate::program_name::PROGRAM;
+use crate::recovery::Backup;
 
 /// Copy the state of a running cluster to a file.
 ///
@@ -24,7 +26,9 @@ pub(crate) struct Args {
     force: bool,
 }
 
-pub(crate) async fn run(Args { file, remote, force }: Args) -> Result<(), Failure> {
+pub(in crate::cli) async fn run<S: Service>(
+    Args { file, remote, force }: Args,
+) -> Result<(), Failure> {
     let name = named(&file, "standard output");
     let mut target = Target::open(&file, force).map_err(|error| about(name, error))?;
     let style = ProgressStyle::with_template("{wide_bar} {bytes} of {total_bytes}, {eta} left")?;
@@ -40,6 +44,11 @@ pub(crate) async fn run(Args { file, remote, force }: Args) -> Result<(), Failur
     let bytes = downloaded.map_err(|error| needs_newer_node(error, addr))?;
     let backup = Backup::read(bytes.clone()).map_err(|error| format!("{addr}: {error}"))?;
     target.write(&bytes).map_err(|error| about(name, error))?;
+    if !S::IS_YAKT
+        && let Err(reason) = backup.state::<S::Machine>()
+    {
+        print::notice(format_args!("warning: {PROGRAM} cannot restore this backup: {reason}\n"));
+    }
     let (summary, size) = (backup.summary(), HumanBytes(bytes.len() as u64));
     let wrote = format!(
         "wrote {}: {size}, cluster {} up to index {}, {}",

@@ -1,19 +1,16 @@
-//! The commands for backups and for the directories of stopped nodes. They work for any machine.
+//! The commands for backups and for the directories of stopped nodes.
 
 use std::fmt::Display;
 use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
-use yakt::env::TokioEnv;
-use yakt::kraft::kafka::folder::Part;
-use yakt::machine::Timestamp;
-use yakt::metadata::State;
-use yakt::recovery::{Backup, RecoveryError, Summary, Survivor};
-
-use super::{Failure, table};
+use super::{Failure, Service, table};
+use crate::env::TokioEnv;
+use crate::machine::Timestamp;
+use crate::raft::Incompatible;
+use crate::recovery::{Backup, RecoveryError, Summary, Survivor};
 
 pub(super) mod backup;
-pub(super) mod folder;
 pub(super) mod inspect;
 pub(super) mod recover;
 pub(super) mod restore;
@@ -22,31 +19,46 @@ mod target;
 /// In place of a file, this name means standard input or standard output.
 const STANDARD_STREAM: &str = "-";
 
-/// The advice for a cluster that has served Kafka's brokers, and may have lost changes.
-const KAFKA_ADVICE: &str = "This cluster serves Kafka. Prefer `yakt kafka import` with this source \
-    and the brokers' log directories: they have the newest metadata, and the brokers keep running.\n\
-    Otherwise give the nodes their former --kafka flags, and follow docs/kafka/restore.md before \
-    any broker restarts: old configs can delete messages.";
+/// A program's additions to these commands.
+pub(super) trait Extension: Service {
+    /// Further flags of `inspect`.
+    type InspectFlags: clap::Args;
 
-/// The advice for a restore or a recovery of `state`, if it is in Kafka mode.
-fn kafka_advice(state: &State) -> Option<&'static str> {
-    Some(match Part::after_restore(state)? {
-        Part::Leader => KAFKA_ADVICE,
-        Part::Shadow => {
-            "This cluster is a shadow of Kafka's controllers, and continues as one: give the nodes \
-             their former --kafka flags.\nIf those controllers are lost, use `yakt kafka import` \
-             with this source and the brokers' log directories instead."
+    /// The end of the message for a user who restores a directory.
+    const DIRECTORY_ADVICE: &str = "";
+
+    /// The advice for a restore or a recovery of this state.
+    fn advice(_: &Self::Machine) -> Option<&'static str> {
+        None
+    }
+
+    /// Fails if a directory needs another command than `recover`.
+    fn check_recoverable(_: &Path) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    /// Runs `inspect`.
+    async fn inspect(args: inspect::Args<Self::InspectFlags>) -> Result<(), Failure> {
+        let found = inspect::Found::<Self::Machine>::at(&args.path).await?;
+        found.print(&args, |_| "state: readable".to_owned())
+    }
+}
+
+/// The state from `path`, if this program can run it. Only `yakt` continues with another one.
+fn runnable<S: Service, T>(
+    path: &Path,
+    state: Result<T, Incompatible>,
+) -> Result<Result<T, Incompatible>, Failure> {
+    match state {
+        Err(reason) if !S::IS_YAKT => {
+            Err(about(path, format_args!("nothing was changed: {reason}")))
         }
-        Part::Frozen => {
-            "This cluster was frozen for an export, and stays so: give the nodes their former \
-             --kafka flags.\nIf no controller has run on the export, `yakt kafka import` with this \
-             source and the brokers' log directories continues without it."
-        }
-    })
+        state => Ok(state),
+    }
 }
 
 /// The name of `file` in messages. It is `stream` for [`STANDARD_STREAM`].
-fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
+pub(super) fn named<'a>(file: &'a Path, stream: &'a str) -> &'a Path {
     if file.as_os_str() == STANDARD_STREAM { Path::new(stream) } else { file }
 }
 
@@ -76,9 +88,6 @@ fn read_input() -> io::Result<Vec<u8>> {
 pub(super) async fn read_survivor(dir: &Path) -> Result<Survivor, Failure> {
     if !std::fs::metadata(dir).map_err(|error| about(dir, error))?.is_dir() {
         return Err(about(dir, "this is not a directory"));
-    }
-    if folder::is_kafkas(dir)? {
-        return Err(about(dir, "this directory is Kafka's; `yakt kafka import` continues from it"));
     }
     Survivor::read(&TokioEnv, dir).await.map_err(|error| match error {
         RecoveryError::Empty(_) if dir.join("node-1").is_dir() => format!(

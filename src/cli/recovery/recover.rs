@@ -5,15 +5,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use yakt::client::ClientError;
-use yakt::env::TokioEnv;
-use yakt::metadata::State;
-use yakt::node::ClusterStatus;
-use yakt::recovery::{SummaryMember, Survivor};
 
-use super::{date, describe, explain, kafka_advice, read_survivor};
-use crate::cli::remote::{self, Remote};
-use crate::cli::{Failure, print, table};
+use super::{Extension, date, describe, explain, read_survivor, runnable};
+use crate::cli::remote::{self, Endpoints};
+use crate::cli::{Failure, owner, print, table};
+use crate::env::TokioEnv;
+use crate::node::ClusterStatus;
+use crate::program_name::PROGRAM;
+use crate::recovery::{SummaryMember, Survivor};
+use crate::remote::ClientError;
 
 /// Longest time to wait for the answer of another member.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
@@ -24,7 +24,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// With several directories, it chooses the newest. Otherwise, run it on each survivor, and confirm
 /// only where the last entry has the highest term, and then the highest index.
 #[derive(clap::Args)]
-#[command(mut_arg("addr", |addr| addr.hide(true)))]
+#[command(mut_arg("remote-addr", |addr| addr.hide(true)))]
 pub(crate) struct Args {
     /// The data directories of the survivors
     #[arg(value_name = "DIR", required = true)]
@@ -42,9 +42,13 @@ pub(crate) struct Args {
     remote: remote::Flags,
 }
 
-pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
     let mut survivors = Vec::new();
     for dir in &args.dirs {
+        S::check_recoverable(dir)?;
+        if !S::IS_YAKT {
+            owner::check::<S>(dir)?;
+        }
         survivors.push((dir, read_survivor(dir).await?));
     }
     let cluster = |survivor: &Survivor| survivor.summary().cluster_id;
@@ -67,12 +71,12 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     ))?;
     let seen: Vec<_> = survivors.iter().map(|(_, survivor)| survivor.node()).collect();
     let (dir, survivor) = survivors.swap_remove(0);
+    let state = runnable::<S, _>(dir, survivor.state::<S::Machine>())?;
     print::result(describe(survivor.summary()))?;
     let unseen: Vec<_> =
         survivor.summary().members.iter().filter(|member| !seen.contains(&member.id)).collect();
     print::result(losses(&survivor, &unseen))?;
-    // The directory may belong to another machine.
-    if let Some(advice) = survivor.state::<State>().ok().and_then(|it| kafka_advice(&it)) {
+    if let Some(advice) = state.ok().and_then(|it| S::advice(&it)) {
         print::result(advice)?;
     }
     let asked = if args.force { &[] } else { &unseen[..] };
@@ -128,7 +132,7 @@ fn losses(survivor: &Survivor, unseen: &[&SummaryMember]) -> String {
 /// The status of each of `members` that still answers for the same cluster. Fails if one may run,
 /// but does not let this command in.
 async fn running(
-    remote: &Remote,
+    remote: &Endpoints,
     survivor: &Survivor,
     members: &[&SummaryMember],
 ) -> Result<Vec<ClusterStatus>, Failure> {
@@ -156,7 +160,7 @@ fn still_running(running: &[ClusterStatus]) -> String {
     if let Some(leader) = running.iter().find_map(|status| status.leader) {
         return format!(
             "nothing was changed: node {leader} still leads this cluster, so it needs no recovery. Start \
-             this node again, or replace it with `yakt remove`"
+             this node again, or replace it with `{PROGRAM} remove`"
         );
     }
     let nodes = running.iter().map(|status| {
@@ -166,7 +170,7 @@ fn still_running(running: &[ClusterStatus]) -> String {
     });
     format!(
         "nothing was changed, because other members still run: {}. They may have newer entries. Stop them, \
-         and compare their directories with `yakt recover`; or give --force",
+         and compare their directories with `{PROGRAM} recover`; or give --force",
         nodes.collect::<Vec<_>>().join(", ")
     )
 }

@@ -2,12 +2,11 @@
 
 use std::path::PathBuf;
 
-use yakt::env::TokioEnv;
-use yakt::metadata::State;
-use yakt::raft::NodeId;
-
-use super::{about, date, explain, kafka_advice, read_backup};
-use crate::cli::{Failure, print};
+use super::{Extension, about, date, explain, named, read_backup, runnable};
+use crate::cli::{Failure, owner, print};
+use crate::env::TokioEnv;
+use crate::program_name::PROGRAM;
+use crate::raft::NodeId;
 
 /// Write the first node of a new cluster from a backup.
 ///
@@ -26,28 +25,35 @@ pub(crate) struct Args {
     data: Option<PathBuf>,
 }
 
-pub(crate) async fn run(Args { file, id, data }: Args) -> Result<(), Failure> {
+pub(in crate::cli) async fn run<S: Extension>(
+    Args { file, id, data }: Args,
+) -> Result<(), Failure> {
     if file.is_dir() {
-        let hint = "this is a directory, not a backup; `yakt recover` continues from a node's \
-            directory, and `yakt kafka import` from one of Kafka";
+        let hint = format!(
+            "this is a directory, not a backup; `{PROGRAM} recover` continues from a node's \
+             directory{}",
+            S::DIRECTORY_ADVICE
+        );
         return Err(about(&file, hint));
     }
     let backup = read_backup(&file)?;
+    let state = runnable::<S, _>(named(&file, "standard input"), backup.state::<S::Machine>())?;
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     backup.restore(&TokioEnv, &data, id).await.map_err(|error| explain(&data, error))?;
+    owner::note::<S>(&data)?;
     let (summary, data) = (backup.summary(), data.display());
     print::result(format_args!(
         "restored the state of {} into {data}, for node {id}",
         date(summary.time)
     ))?;
-    match backup.state::<State>() {
+    match state {
         Ok(state) => {
             print::result(format_args!(
-                "Start it with `yakt node -i {id} -a HOST:PORT --data {}`.\n\
+                "Start it with `{PROGRAM} node -i {id} -a HOST:PORT --data {}`.\n\
              Then start the other nodes with empty directories and `-e {id}/HOST:PORT`. Do not restore them.",
                 print::word(&data.to_string())
             ))?;
-            kafka_advice(&state).map_or(Ok(()), print::result)
+            S::advice(&state).map_or(Ok(()), print::result)
         }
         Err(reason) => print::result(format_args!(
             "Start it with the program of its service. `yakt node` cannot run it: {reason}."

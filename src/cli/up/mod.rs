@@ -11,26 +11,30 @@ use std::time::Duration;
 use tokio::process::Child;
 use tokio::time::{Instant, sleep, timeout};
 use uuid::Uuid;
-use yakt::api::KafkaStatus;
-use yakt::config::{host_name, parse_size};
 
-use self::process::{Process, is_claimed};
+use self::process::Process;
 use self::secure::Secrets;
-use super::remote::Remote;
-use super::{Failure, print};
+use super::owner::{self, is_claimed};
+use super::remote::Endpoints;
+use super::signals::asked_to_stop;
+use super::{Failure, Service, print};
+use crate::config::{host_name, parse_size};
+use crate::program_name::PROGRAM;
 
-pub(super) mod demo;
-mod process;
-mod secure;
+mod extension;
+pub(super) mod process;
+pub(super) mod secure;
+
+pub(super) use self::extension::Extension;
 
 /// Pause between two checks of the nodes.
-const WATCH_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Longest time that a node may take to answer a readiness or status request.
-const ANSWER_LIMIT: Duration = Duration::from_secs(2);
+pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Longest time that a cluster may take to start.
-const START_LIMIT: Duration = Duration::from_secs(30);
+pub(super) const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// Longest time that a node may take to stop. Then it is killed.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
@@ -49,8 +53,7 @@ const NODES_MAX: u16 = 99;
 /// Node K uses the port PORT + 10(K-1) for Raft, and the next one for HTTP. Ctrl-C or SIGTERM stops
 /// all nodes. With the same --data, the next start continues the same cluster.
 #[derive(clap::Args)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
-pub(crate) struct Args {
+pub(crate) struct Args<F: clap::Args> {
     /// The number of nodes
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     nodes: u16,
@@ -58,80 +61,65 @@ pub(crate) struct Args {
     #[arg(long, default_value_t = 5010, value_parser = clap::value_parser!(u16).range(1..))]
     port: u16,
     /// The directory for the nodes' data directories and logs
-    #[arg(
-        long,
-        value_name = "DIR",
-        default_value = "yakt-data",
-        default_value_if("demo", "true", "yakt-data/demo")
-    )]
+    #[arg(long, value_name = "DIR", default_value = "yakt-data")]
     data: PathBuf,
-    /// Also start six brokers that store no records, and create topics; --data is then yakt-data/demo
-    #[arg(long, conflicts_with = "kafka")]
-    demo: bool,
     /// Use TLS and authentication, with an authority and a token in DIR/tls
     #[arg(long)]
     secure: bool,
     /// Restart a node that died, unless it was removed or lacks data that the cluster relies on
     #[arg(long)]
     restart: bool,
-    /// The largest size of the metadata in memory, such as 512M or 2GiB: see `yakt node`
+    /// The largest size of the state in memory, such as 512M or 2GiB: see `yakt node`
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     quota: Option<u64>,
     /// A further host name under which browsers may reach the nodes; may be repeated
     #[arg(long, value_name = "NAME", value_parser = host_name)]
     http_name: Vec<String>,
-    /// Serve Kafka's brokers, on each node's Raft port + 2
-    #[arg(long, help_heading = "Kafka")]
-    kafka: bool,
     #[command(flatten)]
-    kafka_flags: super::kafka::Flags,
+    further: F,
 }
 
-pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+pub(super) async fn run<S: Service, F: Extension>(mut args: Args<F>) -> Result<(), Failure> {
     let mut nodes = plan(&args)?;
+    nodes.iter().try_for_each(|node| owner::check::<S>(&node.data))?;
     std::fs::create_dir_all(&args.data)
         .map_err(|error| format!("cannot create {}: {error}", args.data.display()))?;
-    let secrets = args
-        .secure
-        .then(|| Secrets::prepare(&args.data, args.nodes, args.kafka || args.demo))
-        .transpose()?;
-    let mut remote =
-        Remote { addrs: nodes.iter().map(|node| node.http.clone()).collect(), ..Remote::default() };
+    let secrets = args.secure.then(|| Secrets::prepare(&args.data, args.nodes)).transpose()?;
+    let mut remote = Endpoints {
+        addrs: nodes.iter().map(|node| node.http.clone()).collect(),
+        ..Endpoints::default()
+    };
     if let Some(secrets) = &secrets {
-        (remote.credentials, remote.ca) = (secrets.credentials()?, Some(secrets.ca()));
+        (remote.credentials, remote.ca) = (secrets.credentials()?, Some(secrets.pem("ca")));
+        args.further.certify(secrets)?;
     }
-    let has_users = args.kafka && !args.kafka_flags.has_own_users();
     for node in &mut nodes {
         node.remote = remote.clone();
-        node.flags.extend(secrets.iter().flat_map(|it| it.node_flags(node.id, has_users)));
+        node.flags.extend(secrets.iter().flat_map(|it| it.node_flags(node.id)));
     }
-    let mut brokers = Vec::new();
-    let stop = super::asked_to_stop();
+    let stop = asked_to_stop();
     let mut stop = std::pin::pin!(stop);
     let result = tokio::select! {
         stopped = &mut stop => stopped.map_err(Failure::from),
-        result = supervise(&mut nodes, &mut brokers, &args, secrets.as_ref()) => result,
+        result = supervise(&mut nodes, &mut args, secrets.as_ref()) => result,
     };
     print::news("stopping");
-    brokers
-        .iter_mut()
-        .filter_map(|it| it.child.as_mut())
-        .for_each(|child| drop(child.stdin.take()));
+    args.further.stop();
     stop_all(&mut nodes).await;
     result
 }
 
-fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
+fn plan(args: &Args<impl Extension>) -> Result<Vec<Process>, Failure> {
     if is_claimed(&args.data) && !is_claimed(&args.data.join("node-1")) {
         return Err(format!(
             "{} is the directory of one node. --data needs the directory that contains node-1, node-2 \
-             and so on: move it there, or start it with `yakt node`",
+             and so on: move it there, or start it with `{PROGRAM} node`",
             args.data.display()
         )
         .into());
     }
     let port = |id: u16| u32::from(args.port) + 10 * u32::from(id - 1);
-    let last = port(args.nodes) + 1 + u32::from(args.kafka);
+    let last = port(args.nodes) + 1 + args.further.ports();
     if last > u32::from(u16::MAX) {
         return Err(format!(
             "{} nodes from port {} on need the ports up to {last}, and the highest port is 65535: \
@@ -144,12 +132,11 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
     let data = |id: u16| args.data.join(format!("node-{id}"));
     let quota = args.quota.iter().map(|quota| format!("--quota={quota}"));
     let names = args.http_name.iter().map(|name| format!("--http-name={name}"));
-    let flags: Vec<_> = quota.chain(names).chain(args.kafka_flags.words()).collect();
+    let flags: Vec<_> = quota.chain(names).collect();
     let node = |id: u16| Process {
         id,
         raft: raft(id),
         http: format!("127.0.0.1:{}", port(id) + 1),
-        kafka: args.kafka.then(|| format!("127.0.0.1:{}", port(id) + 2)),
         data: data(id),
         log: args.data.join(format!("node-{id}.log")),
         // The cluster may have had more nodes than are started now.
@@ -157,8 +144,8 @@ fn plan(args: &Args) -> Result<Vec<Process>, Failure> {
             .filter(|other| *other != id)
             .map(|other| (other, raft(other), data(other)))
             .collect(),
-        flags: flags.clone(),
-        remote: Remote::default(),
+        flags: [args.further.node_flags(port(id), args.secure), flags.clone()].concat(),
+        remote: Endpoints::default(),
         child: None,
         instance: Uuid::nil(),
         died: None,
@@ -188,33 +175,9 @@ async fn check_one_cluster(nodes: &[Process]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Waits briefly until the running nodes are known as controllers. Returns the next step for the
-/// user, or `None` without `--kafka`.
-async fn kafka_line(nodes: &[Process]) -> Option<String> {
-    let running: Vec<_> =
-        nodes.iter().filter(|it| it.kafka.is_some() && it.child.is_some()).collect();
-    let first = running.first()?;
-    let announced = async {
-        loop {
-            let status = first.ask("/describe_kafka").await;
-            let status = status.and_then(|(_, it)| serde_json::from_slice::<KafkaStatus>(&it).ok());
-            if status.is_some_and(|status| status.controllers.len() >= running.len()) {
-                return;
-            }
-            sleep(WATCH_INTERVAL).await;
-        }
-    };
-    let (purpose, command) = match timeout(ANSWER_LIMIT, announced).await {
-        Ok(()) => ("a Kafka broker's settings", "config"),
-        Err(_) => ("Kafka's brokers are not served yet; see", "status"),
-    };
-    Some(format!("{purpose}: yakt kafka {command} --addr {}", first.http))
-}
-
 async fn supervise(
     nodes: &mut [Process],
-    brokers: &mut Vec<demo::Broker>,
-    args: &Args,
+    args: &mut Args<impl Extension>,
     secrets: Option<&Secrets>,
 ) -> Result<(), Failure> {
     let is_new = !nodes.iter().any(|node| is_claimed(&node.data));
@@ -224,7 +187,7 @@ async fn supervise(
     let started = Instant::now();
     wait_until_ready(nodes, started, is_new).await?;
     check_one_cluster(nodes).await?;
-    let kafka = kafka_line(nodes).await;
+    let next_step = args.further.next_step(nodes).await;
     let ready: Vec<_> = nodes.iter().filter(|node| node.child.is_some()).collect();
     print::news(format_args!(
         "{} nodes are ready after {:.1} s",
@@ -243,25 +206,23 @@ async fn supervise(
             node.log.display()
         ));
     }
-    if args.demo {
-        demo::start(&nodes[0].remote, secrets, args.data.clone(), brokers).await?;
-    }
+    args.further.start(&nodes[0].remote, secrets, &args.data).await?;
     if let Some(secrets) = secrets {
         print::news(secrets.advice());
     }
     if let Some(console) = console {
         print::news(format_args!("console: {console}"));
     }
-    if let Some(kafka) = kafka {
-        print::news(kafka);
+    if let Some(next_step) = next_step {
+        print::news(next_step);
     }
     print::news("Ctrl-C stops all nodes; to see a failover, kill -9 the leader's pid");
-    if args.demo {
-        print::news("to see an outage, kill -9 a broker's pid, and run `yakt health`");
+    if let Some(experiment) = args.further.experiment() {
+        print::news(experiment);
     }
     let mut shown = String::new();
     loop {
-        brokers.iter_mut().try_for_each(demo::Broker::check)?;
+        args.further.check()?;
         for node in nodes.iter_mut() {
             node.check()?;
             if args.restart

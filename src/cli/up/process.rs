@@ -9,20 +9,29 @@ use hyper::body::Bytes;
 use tokio::process::{Child, Command};
 use tokio::time::Instant;
 use uuid::Uuid;
-use yakt::env::{TokioEnv, rt};
-use yakt::http::INSTANCE_HEADER;
-use yakt::node::ClusterStatus;
-use yakt::raft::CLAIMED_NAME;
 
 use super::ANSWER_LIMIT;
-use crate::cli::remote::Remote;
-use crate::cli::{CONDEMNED_STATUS, Failure, INCOMPATIBLE_STATUS, REMOVED_STATUS, node, print};
+use crate::cli::exit::{CONDEMNED_STATUS, INCOMPATIBLE_STATUS, REMOVED_STATUS};
+use crate::cli::owner::is_claimed;
+use crate::cli::remote::Endpoints;
+use crate::cli::{Failure, node, print};
+use crate::env::{TokioEnv, rt};
+use crate::http::INSTANCE_HEADER;
+use crate::node::ClusterStatus;
+use crate::program_name::PROGRAM;
 
 /// Runs this program with `args`, until its standard input is closed.
-pub(super) fn spawn(args: &[String], log: &Path) -> Result<Child, Failure> {
+pub(in crate::cli) fn spawn(args: &[String], log: &Path) -> Result<Child, Failure> {
     let out = File::options().create(true).append(true).open(log);
     let out = out.map_err(|error| format!("cannot open {}: {error}", log.display()))?;
-    let mut command = Command::new(std::env::current_exe()?);
+    let file = std::env::current_exe()?;
+    let mut command = Command::new(&file);
+    // A program that was started through a link has the name of the link.
+    if let Some(called) = std::env::args_os().next()
+        && Path::new(&called).file_name() != file.file_name()
+    {
+        command.arg0(called);
+    }
     // These variables are meant for another cluster.
     let is_foreign = |name: &str| {
         [node::VARIABLES, "YAKT_TLS_", "YAKT_TOKEN"].iter().any(|it| name.starts_with(it))
@@ -42,31 +51,24 @@ pub(super) fn spawn(args: &[String], log: &Path) -> Result<Child, Failure> {
 }
 
 /// This program with `args`, for a shell.
-pub(super) fn command_line(args: &[String]) -> String {
-    let program = std::env::args().next().unwrap_or_else(|| "yakt".to_owned());
+pub(in crate::cli) fn command_line(args: &[String]) -> String {
+    let program = std::env::args().next().unwrap_or_else(|| PROGRAM.to_string());
     [program].iter().chain(args).map(|word| print::word(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// Whether the node with the directory `data` belongs to a cluster.
-pub(super) fn is_claimed(data: &Path) -> bool {
-    std::fs::metadata(data.join(CLAIMED_NAME)).is_ok_and(|file| file.len() > 0)
-}
-
 /// One node's process.
-pub(super) struct Process {
+pub(in crate::cli) struct Process {
     pub(super) id: u16,
     pub(super) raft: String,
-    pub(super) http: String,
-    /// The address for Kafka's brokers.
-    pub(super) kafka: Option<String>,
+    pub(in crate::cli) http: String,
     pub(super) data: PathBuf,
     pub(super) log: PathBuf,
     /// The other nodes' Raft addresses and data directories.
     pub(super) others: Vec<(u16, String, PathBuf)>,
     /// The flags of `yakt up` that the node gets.
     pub(super) flags: Vec<String>,
-    pub(super) remote: Remote,
-    pub(super) child: Option<Child>,
+    pub(in crate::cli) remote: Endpoints,
+    pub(in crate::cli) child: Option<Child>,
     /// The id that the child returns in its answers. Another process that listens at the child's
     /// address returns another id, or none.
     pub(super) instance: Uuid,
@@ -88,7 +90,6 @@ impl Process {
         if !ensemble.is_empty() {
             args.extend(["-e".to_owned(), ensemble.join(",")]);
         }
-        args.extend(self.kafka.iter().map(|addr| format!("--kafka={addr}")));
         args.extend_from_slice(&self.flags);
         args
     }
@@ -127,7 +128,7 @@ impl Process {
 
     /// Sends a GET request to the node's address. On success, returns the instance id of the
     /// responding process, if the route names it, and the body.
-    pub(super) async fn ask(&self, path: &str) -> Option<(Option<Uuid>, Bytes)> {
+    pub(in crate::cli) async fn ask(&self, path: &str) -> Option<(Option<Uuid>, Bytes)> {
         let mut connection = self.remote.connection(&self.http).with_limit(ANSWER_LIMIT);
         let request = Request::get(path).body(Bytes::new()).ok()?;
         let answer = connection.send(request).await.ok().filter(|a| a.status().is_success())?;

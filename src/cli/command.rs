@@ -1,0 +1,171 @@
+//! Parses the command line, and runs a general command.
+
+use std::error::Error;
+use std::process::ExitCode;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, FromArgMatches, Subcommand};
+use tokio::runtime::Builder;
+
+use super::{
+    Failure, cert, common, config, exit, health, members, memory, node, print, recovery, status,
+    tokens, up,
+};
+use crate::config::{Layers, Setting};
+use crate::machine::Versions;
+use crate::program_name::PROGRAM;
+
+/// Niceness of the threads that read and write snapshots. When competing with a busy thread, such a
+/// thread gets about a tenth of a processor.
+#[cfg(target_os = "linux")]
+const SNAPSHOT_NICENESS: i32 = 10;
+
+/// A whole program: its extensions of the general commands, and its further commands.
+pub(super) trait Commands:
+    node::Extension + health::Extension + recovery::Extension
+{
+    type Up: up::Extension;
+    type Cert: cert::Extension;
+    type Further: Subcommand;
+
+    async fn run_further(command: Self::Further) -> Result<(), Failure>;
+}
+
+// A comment on a variant would hide the longer help of its arguments.
+#[derive(Subcommand)]
+enum Command<S: Commands> {
+    Node(node::Args<S::NodeFlags>),
+    Config(config::Args<S::NodeFlags>),
+    Up(up::Args<S::Up>),
+    Health(health::Args),
+    Status(status::Args),
+    Cert(cert::Args<S::Cert>),
+    /// Create, list and revoke tokens
+    Tokens(common::Args<tokens::Command>),
+    Remove(members::RemoveArgs),
+    Promote(members::PromoteArgs),
+    Transfer(members::TransferArgs),
+    Upgrade(members::UpgradeArgs),
+    Backup(recovery::backup::Args),
+    Restore(recovery::restore::Args),
+    Recover(recovery::recover::Args),
+    Inspect(recovery::inspect::Args<S::InspectFlags>),
+    #[command(flatten)]
+    Further(S::Further),
+    /// Print a script that completes commands in a shell
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+}
+
+/// All commands of `S`. `--version` prints `release`, and the supported versions of the data.
+pub(super) fn define<S: Commands>(release: &str, about: &'static str) -> clap::Command {
+    let version = format!("{release}, {}", Versions::of::<S::Machine>());
+    Command::<S>::augment_subcommands(clap::Command::new(PROGRAM.as_str()))
+        .about(about)
+        .version(&*version.leak())
+        .propagate_version(true)
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+}
+
+/// The parsed command line.
+pub(super) struct Parsed {
+    pub(super) matches: ArgMatches,
+    all: clap::Command,
+    settings: Vec<Setting>,
+}
+
+impl Parsed {
+    /// Parses the command line. The options of a node also come from the environment and a file.
+    pub(super) fn with(all: clap::Command) -> Self {
+        let mut words: Vec<_> = std::env::args_os().collect();
+        let mut settings = Vec::new();
+        let name = words.get(1).filter(|name| *name == "node" || *name == "config");
+        // A service's own command may have one of these names.
+        let is_of_node =
+            |it: &&clap::Command| it.get_arguments().any(|arg| arg.get_id() == "ensemble");
+        if let Some(command) = name.and_then(|name| all.find_subcommand(name)).filter(is_of_node) {
+            // `config --json` is not an option of a node.
+            let options = command
+                .clone()
+                .mut_args(|arg| if arg.get_id() == "json" { arg.hide(true) } else { arg });
+            let layered = Layers::new(node::VARIABLES).read(&options, &words[1..]);
+            let layered = layered.unwrap_or_else(|error| {
+                clap::Error::raw(ErrorKind::InvalidValue, print::line(&error.to_string()) + "\n")
+                    .exit()
+            });
+            words.extend(layered.flags.into_iter().map(Into::into));
+            settings = layered.settings;
+        }
+        Self { matches: all.clone().get_matches_from(words), all, settings }
+    }
+
+    pub(super) async fn run<S: Commands>(self) -> Result<(), Box<dyn Error>> {
+        let result = match Command::<S>::from_arg_matches(&self.matches)? {
+            Command::Node(args) => node::run::<S>(args).await,
+            Command::Config(args) => config::run::<S>(&args, self.settings),
+            Command::Up(args) => up::run::<S, _>(args).await,
+            Command::Health(args) => health::run::<S>(args).await,
+            Command::Status(args) => status::run(args).await,
+            Command::Cert(args) => cert::run(args),
+            Command::Tokens(args) => tokens::run(args).await,
+            Command::Remove(args) => members::remove(args).await,
+            Command::Promote(args) => members::promote(args).await,
+            Command::Transfer(args) => members::transfer(args).await,
+            Command::Upgrade(args) => members::upgrade(args).await,
+            Command::Backup(args) => recovery::backup::run::<S>(args).await,
+            Command::Restore(args) => recovery::restore::run::<S>(args).await,
+            Command::Recover(args) => recovery::recover::run::<S>(args).await,
+            Command::Inspect(args) => S::inspect(args).await,
+            Command::Further(command) => Box::pin(S::run_further(command)).await,
+            Command::Completions { shell } => completions(shell, self.all),
+        };
+        result.map_err(|error| error as _)
+    }
+}
+
+fn completions(shell: clap_complete::Shell, mut all: clap::Command) -> Result<(), Failure> {
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut all, PROGRAM.as_str(), &mut script);
+    print::result(String::from_utf8(script)?.trim_end())
+}
+
+/// The runtime of a node.
+///
+/// A write passes through a dozen tasks. Each task does little work, and wakes the next one. On one
+/// thread, this costs almost nothing. Between threads, each wake-up is a system call and a context
+/// switch, and these were most of the cost of a write. Long work runs in separate threads
+/// (`Env::worker`, `Env::blocking`). See decision 0008.
+pub(super) fn one_thread() -> Builder {
+    let mut builder = Builder::new_current_thread();
+    builder.on_thread_start(give_way).max_blocking_threads(memory::blocking_threads());
+    builder
+}
+
+/// Runs `work` to its end, and reports a failure.
+pub(super) fn finish(
+    mut runtime: Builder,
+    work: impl Future<Output = Result<(), Box<dyn Error>>>,
+) -> ExitCode {
+    let runtime = match runtime.enable_all().build() {
+        Ok(runtime) => runtime,
+        Err(error) => return exit::failed(&error),
+    };
+    let result = runtime.block_on(work);
+    // Another thread may still write to a disk. The process does not wait for it, because an
+    // interrupted write damages no file.
+    runtime.shutdown_background();
+    result.map_or_else(|error| exit::failed(&*error), |()| ExitCode::SUCCESS)
+}
+
+/// Lowers the priority of this thread. The runtime of a node starts threads only to read and write
+/// snapshots, and no request waits for those.
+fn give_way() {
+    // Other systems have one niceness for the whole process.
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::process::nice(SNAPSHOT_NICENESS) {
+        tracing::debug!(%error, "cannot lower the priority of snapshot threads");
+    }
+}

@@ -1,0 +1,92 @@
+//! The brokers and the partitions, in `yakt health`.
+
+use std::collections::BTreeSet;
+
+use hyper::{Request, StatusCode};
+
+use super::metadata::{ids, migration};
+use super::{Yakt, counted};
+use crate::cli::health::{Extension, Findings};
+use crate::cli::remote::Endpoints;
+use crate::cli::{Failure, print};
+use crate::kraft::api::Health;
+use crate::kraft::client::Client;
+
+impl Extension for Yakt {
+    async fn examine(remote: &Endpoints, addr: &str) -> Result<Findings, Failure> {
+        let node = Client::of(remote.node(addr));
+        let (health, outage) = match node.health().await {
+            Ok(health) => (Some(health), None),
+            Err(error) if matches!(error.code(), Some("unknown_endpoint") | None) => {
+                if !lacks_metadata(remote, addr).await {
+                    return Err(error.into());
+                }
+                (None, Findings::of_quorum(remote, addr).await?.outage)
+            }
+            Err(error) => (
+                node.with_stale_reads().health().await.ok(),
+                Some(format!("the quorum does not serve, so the numbers may be old: {error}")),
+            ),
+        };
+        Ok(Findings {
+            outage,
+            problems: health.iter().flat_map(troubles).collect(),
+            lines: health.iter().flat_map(lines).collect(),
+            json: Some(("metadata", serde_json::to_value(health)?)),
+        })
+    }
+}
+
+/// Whether the node at `addr` runs another service. Every release of the metadata has this route.
+async fn lacks_metadata(remote: &Endpoints, addr: &str) -> bool {
+    let Ok(request) = Request::get("/get_active_brokers").body([].as_slice().into()) else {
+        return false;
+    };
+    let answer = remote.connection(addr).send(request).await;
+    answer.is_ok_and(|answer| answer.status() == StatusCode::NOT_FOUND)
+}
+
+fn lines(it: &Health) -> Vec<String> {
+    let absent: BTreeSet<_> = it.fenced_brokers.iter().chain(&it.awaited_brokers).collect();
+    let active = it.brokers.saturating_sub(absent.len());
+    let mut lines = vec![
+        format!("brokers:    {active} of {} active", it.brokers),
+        format!(
+            "partitions: {} in {}; {} offline, {} under-replicated, {} moving",
+            it.partitions,
+            counted(it.topics, "topic"),
+            it.offline,
+            it.under_replicated,
+            it.moving
+        ),
+    ];
+    lines.extend(it.migration.iter().map(|now| format!("kafka:      {}", migration::summary(now))));
+    lines
+}
+
+fn troubles(health: &Health) -> impl Iterator<Item = String> {
+    let partitions = |count| counted(count, "partition");
+    [
+        (
+            health.fenced_brokers.len(),
+            format!("fenced brokers: {}; see `yakt brokers list`", ids(&health.fenced_brokers)),
+        ),
+        (
+            health.offline,
+            format!(
+                "{} offline; see `yakt partitions list --unavailable`",
+                partitions(health.offline)
+            ),
+        ),
+        (
+            health.under_replicated,
+            format!(
+                "{} under-replicated; see `yakt partitions list --under-replicated`",
+                partitions(health.under_replicated)
+            ),
+        ),
+    ]
+    .into_iter()
+    .filter_map(|(count, text)| (count > 0).then_some(text))
+    .chain(health.problems.iter().map(|problem| print::line(&problem.message)))
+}

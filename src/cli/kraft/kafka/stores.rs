@@ -1,0 +1,146 @@
+//! Finds the certificates of the listener: in files that flags name, or through a controller's file.
+//!
+//! The content of a store decides its format. Java also opens PKCS#12 under its default type, JKS.
+
+use std::io;
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+
+use super::file::ControllerFile;
+use super::keystore::{self, Opening, Purpose};
+use crate::config::read_secret;
+use crate::env::read_bytes;
+use crate::transport::{Pem, TlsOptions, read_pem};
+
+/// The flags about the certificates of the listener.
+#[derive(clap::Args)]
+#[command(next_help_heading = "Kafka")]
+pub(super) struct Stores {
+    /// The certificate for the port of --kafka, in PEM or PKCS#12 [default: --tls-cert]
+    #[arg(long, value_name = "FILE", requires = "kafka")]
+    kafka_tls_cert: Option<PathBuf>,
+
+    /// The key of --kafka-tls-cert, unless it is in the same file
+    #[arg(long, value_name = "FILE", requires = "kafka_tls_cert")]
+    kafka_tls_key: Option<PathBuf>,
+
+    /// The authorities of Kafka's brokers and controllers, in PEM or PKCS#12
+    #[arg(long, value_name = "FILE", requires = "kafka")]
+    kafka_tls_ca: Option<PathBuf>,
+
+    /// A file with the password of these three files
+    #[arg(long, value_name = "FILE", requires = "kafka")]
+    kafka_tls_password_file: Option<PathBuf>,
+}
+
+enum Place {
+    File(PathBuf),
+    /// The key and the value of a setting.
+    Inline(String, String),
+}
+
+struct Store {
+    place: Place,
+    opening: Opening,
+    /// The last content, and its result. A node reads twice a second, and decryption is slow.
+    last: Option<(Vec<u8>, Result<String, String>)>,
+}
+
+impl Stores {
+    pub(super) fn is_given(&self) -> bool {
+        [&self.kafka_tls_cert, &self.kafka_tls_ca, &self.kafka_tls_password_file]
+            .iter()
+            .any(|it| it.is_some())
+    }
+
+    /// `None` if the listener has no certificates of its own.
+    pub(super) fn options(&self, file: &ControllerFile) -> Result<Option<TlsOptions>, String> {
+        let (own, trusted) =
+            (self.find(file, Purpose::Identity)?, self.find(file, Purpose::Trust)?);
+        let lack = match (own.is_empty(), trusted.is_empty()) {
+            (true, true) if file.listener.is_none() && !self.is_given() => return Ok(None),
+            (true, _) => Some("--kafka-tls-cert, or ssl.keystore.location"),
+            (_, true) => Some("--kafka-tls-ca, or ssl.truststore.location"),
+            _ => None,
+        };
+        if let Some(lack) = lack {
+            return Err(format!("the Kafka port needs {lack} in --kafka-properties"));
+        }
+        let stores = Mutex::new([trusted, own]);
+        Ok(Some(TlsOptions::new(move || {
+            let mut stores = stores.lock().unwrap_or_else(PoisonError::into_inner);
+            let [trusted, own] = stores
+                .each_mut()
+                .map(|all| all.iter_mut().map(Store::read).collect::<io::Result<String>>());
+            Ok(Pem::new(trusted?, own?))
+        })))
+    }
+
+    fn find(&self, file: &ControllerFile, purpose: Purpose) -> Result<Vec<Store>, String> {
+        let (store, flags, inline): (_, &[_], &[_]) = match purpose {
+            Purpose::Identity => (
+                "keystore",
+                &[&self.kafka_tls_cert, &self.kafka_tls_key],
+                &["certificate.chain", "key"],
+            ),
+            Purpose::Trust => ("truststore", &[&self.kafka_tls_ca], &["certificates"]),
+        };
+        let key = |name: &str| file.of_listener(&format!("ssl.{store}.{name}"));
+        let text =
+            |key: &str| file.text(key).map(|it| it.filter(|it| !it.is_empty()).map(str::to_owned));
+        let mut places: Vec<_> =
+            flags.iter().copied().flatten().cloned().map(Place::File).collect();
+        let is_flag = !places.is_empty();
+        if !is_flag {
+            for key in inline.iter().map(|name| key(name)) {
+                places.extend(text(&key)?.map(|value| Place::Inline(key, value)));
+            }
+        }
+        if places.is_empty() {
+            places.extend(text(&key("location"))?.map(|path| Place::File(path.into())));
+        }
+        let given = self.kafka_tls_password_file.as_deref().map(read_secret).transpose();
+        let given = given.map_err(|error| error.to_string())?.map(|it| it.expose().clone());
+        let opening = match (given, text(&key("password"))) {
+            (Some(password), written) if is_flag || !matches!(written, Ok(Some(_))) => {
+                Opening { purpose, key_password: password.clone(), password }
+            }
+            (_, written) => {
+                let password = written?.unwrap_or_default();
+                let of_key = match purpose {
+                    Purpose::Identity => text(&file.of_listener("ssl.key.password"))?,
+                    Purpose::Trust => None,
+                };
+                Opening {
+                    purpose,
+                    key_password: of_key.unwrap_or_else(|| password.clone()),
+                    password,
+                }
+            }
+        };
+        Ok(places
+            .into_iter()
+            .map(|place| Store { place, opening: opening.clone(), last: None })
+            .collect())
+    }
+}
+
+impl Store {
+    /// The content as PEM without a password.
+    fn read(&mut self) -> io::Result<String> {
+        let (name, bytes) = match &self.place {
+            Place::File(path) => (path.display().to_string(), read_bytes(path)?),
+            Place::Inline(key, value) => (key.clone(), value.clone().into_bytes()),
+        };
+        self.last.take_if(|(earlier, _)| *earlier != bytes);
+        let (_, text) = self.last.get_or_insert_with(|| {
+            let text = keystore::to_pem(&bytes, &name, &self.opening);
+            (bytes, text)
+        });
+        match (text, &self.place) {
+            // This names other formats, and their conversion.
+            (Ok(text), Place::File(path)) if text.is_empty() => read_pem(path),
+            (text, _) => text.clone().map_err(|why| io::Error::other(format!("{name}: {why}"))),
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! `yakt brokers`.
+
+use clap::Subcommand;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::listing::Listing;
+use super::{Args, Common, Failure, counted, moves, print};
+use crate::env::TokioEnv;
+use crate::kraft::client::Client;
+use crate::kraft::metadata::{
+    BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped, Uuid,
+};
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// List all brokers except unregistered ones
+    List,
+    /// Show a broker and its partitions
+    Describe {
+        /// The broker's id
+        broker: BrokerRef,
+    },
+    /// Move all replicas off brokers. The same command resumes after an interruption
+    Drain {
+        /// The brokers' ids. Name all that will leave, so that none gets the replicas of another
+        #[arg(value_name = "BROKER", value_delimiter = ',', required = true)]
+        brokers: Vec<BrokerRef>,
+        #[command(flatten)]
+        pace: moves::Pace,
+    },
+    /// Unregister a broker permanently. The partitions that it leads get new leaders where possible
+    Remove {
+        /// The broker's id
+        broker: BrokerRef,
+    },
+}
+
+/// A broker with the fields that its released record lacks.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Listed {
+    Plain(Stamped<RegisterBrokerRecord>),
+    Cordoned {
+        #[serde(skip)]
+        record: Stamped<RegisterBrokerRecord>,
+        #[serde(skip)]
+        directories: Vec<Uuid>,
+        #[serde(flatten)]
+        envelope: Value,
+    },
+}
+
+impl Listed {
+    fn read(envelope: Value) -> Result<Self, Failure> {
+        let record = Stamped::deserialize(&envelope)?;
+        Ok(match Option::deserialize(&envelope["fields"]["cordonedLogDirs"])? {
+            Some(directories) => Self::Cordoned { record, directories, envelope },
+            None => Self::Plain(record),
+        })
+    }
+
+    fn parts(&self) -> (&RegisterBrokerRecord, &[Uuid]) {
+        match self {
+            Self::Plain(record) => (&record.fields, &[]),
+            Self::Cordoned { record, directories, .. } => (&record.fields, directories),
+        }
+    }
+}
+
+pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
+    let client = common.client().await?;
+    match command {
+        Command::List => {
+            let mut page: Value = client.get("/get_brokers").await?;
+            let all: Vec<Value> =
+                serde_json::from_value(page["records"]["RegisterBrokerRecord"].take())?;
+            let brokers: Vec<_> = all.into_iter().map(Listed::read).collect::<Result<_, _>>()?;
+            let columns = ["id", "status", "address", "rack", "broker epoch", "session"];
+            common.print_list(columns, &brokers, |broker| {
+                let (broker, cordoned) = broker.parts();
+                let is_cordoned =
+                    !cordoned.is_empty() && broker.log_dirs.iter().all(|it| cordoned.contains(it));
+                let session =
+                    broker.session_timeout_ms.map(|timeout| format!("{:?}", timeout.get()));
+                [
+                    broker.broker_id.to_string(),
+                    format!(
+                        "{}{}",
+                        broker.broker_status,
+                        if is_cordoned { ",cordoned" } else { "" }
+                    ),
+                    format!("{}:{}", broker.broker_host, broker.broker_port),
+                    broker.rack_id.to_string(),
+                    broker.broker_epoch.to_string(),
+                    session.unwrap_or_else(|| "none".to_owned()),
+                ]
+            })
+        }
+        Command::Describe { broker } => {
+            describe(&common, &client, find(&client, broker).await?).await
+        }
+        Command::Drain { brokers, pace } => {
+            let mut drain = Vec::new();
+            for broker in brokers {
+                drain.push(find(&client, broker).await?.fields.broker_id);
+            }
+            drain.sort();
+            drain.dedup();
+            moves::run(&common, &client, &drain, &pace).await
+        }
+        Command::Remove { broker } => {
+            if let Some(found) = client.broker(broker).await? {
+                if found.fields.is_closed() {
+                    let sentence = format_args!("broker {broker} is already unregistered");
+                    return common.print_answer(&(), sentence);
+                }
+                warn_of_replicas(&client, found.fields.broker_id).await?;
+                common.confirm(format_args!(
+                    "Unregister broker {broker} ({})?",
+                    found.fields.broker_status
+                ))?;
+            }
+            let record = client.unregister_broker(broker).await?;
+            common
+                .print_change(&record, format_args!("broker {broker} is unregistered, and closed"))
+        }
+    }
+}
+
+async fn find(
+    client: &Client<TokioEnv>,
+    broker: BrokerRef,
+) -> Result<Stamped<RegisterBrokerRecord>, Failure> {
+    client.broker(broker).await?.ok_or_else(|| format!("there is no broker {broker}").into())
+}
+
+async fn stored(client: &Client<TokioEnv>, id: BrokerId) -> Result<Listing, Failure> {
+    Listing::read(client, "", None, |_, partition| partition.replicas.contains(&id)).await
+}
+
+async fn warn_of_replicas(client: &Client<TokioEnv>, id: BrokerId) -> Result<(), Failure> {
+    let listing = stored(client, id).await?;
+    let rows = &listing.rows;
+    let is_last = |it: &PartitionRecord| {
+        it.isr == [id]
+            || (it.isr.is_empty()
+                && (listing.complete(it).contains(&id) || listing.complete(it).is_empty()))
+    };
+    let last = rows.iter().filter(|(_, it)| is_last(&it.fields)).count();
+    if !rows.is_empty() {
+        print::notice(format_args!(
+            "broker {id} still has {}. {} without it. `yakt brokers drain {id}` moves them first.\n",
+            counted(rows.len(), "replica"),
+            if last == 0 {
+                "No partition is offline".to_owned()
+            } else {
+                counted(last, "partition") + " will be offline"
+            },
+        ));
+    }
+    Ok(())
+}
+
+async fn describe(
+    common: &Common,
+    client: &Client<TokioEnv>,
+    record: Stamped<RegisterBrokerRecord>,
+) -> Result<(), Failure> {
+    let record =
+        Listed::read(client.get(&format!("/get_broker_by_id/{}", record.fields.uuid)).await?)?;
+    let (broker, cordoned) = record.parts();
+    let listing = stored(client, broker.broker_id).await?;
+    if common.json {
+        return common
+            .print_answer(&json!({ "broker": record, "partitions": listing.json()? }), "");
+    }
+    let work: Value = client.get("/describe_brokers").await?;
+    let work = work["brokers"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .find(|it| it["brokerId"] == broker.broker_id.get());
+    let number = |key: &str| work.and_then(|work| work[key].as_u64());
+    let heartbeat =
+        number("silentMs").map_or_else(|| "none".to_owned(), |millis| format!("{millis} ms ago"));
+    let facts = [
+        ("broker", broker.broker_id.to_string()),
+        (
+            "status",
+            format!(
+                "{}{}",
+                broker.broker_status,
+                if broker.in_controlled_shutdown { ", shutting down" } else { "" }
+            ),
+        ),
+        ("address", format!("{}:{}", broker.broker_host, broker.broker_port)),
+        ("rack", broker.rack_id.to_string()),
+        ("heartbeat", heartbeat),
+        (
+            "replicas",
+            format!(
+                "{}, {} in sync, {} leading",
+                listing.rows.len(),
+                number("inSync").unwrap_or(0),
+                number("leads").unwrap_or(0)
+            ),
+        ),
+    ];
+    let cordons = format!("{} of {} log directories", cordoned.len(), broker.log_dirs.len());
+    for (name, value) in
+        facts.into_iter().chain((!cordoned.is_empty()).then_some(("cordoned", cordons)))
+    {
+        print::result(format_args!("{:11}{}", format!("{name}:"), print::line(&value)))?;
+    }
+    listing.print(common)
+}

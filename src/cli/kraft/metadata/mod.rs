@@ -1,0 +1,52 @@
+//! Commands about the metadata: brokers, topics, partitions, configs and features.
+
+use std::fmt::Display;
+use std::io::IsTerminal;
+
+use super::counted;
+use crate::cli::common::{Args, Common};
+use crate::cli::{Failure, print, table};
+use crate::env::TokioEnv;
+use crate::kraft::client::Client;
+use crate::kraft::metadata::BrokerId;
+
+pub(super) mod brokers;
+pub(super) mod configs;
+mod elect;
+mod eligible;
+pub(super) mod features;
+mod folders;
+pub(super) mod kafka;
+mod listing;
+pub(super) mod migration;
+pub(super) mod moves;
+pub(super) mod partitions;
+pub(super) mod topics;
+mod users;
+pub(super) mod watch;
+
+impl Common {
+    async fn client(&self) -> Result<Client<TokioEnv>, Failure> {
+        Ok(Client::of(self.open().await?))
+    }
+
+    /// Whether a change needs a confirmation. A script is never asked.
+    fn asks(&self) -> bool {
+        !self.yes
+            && !self.dry_run
+            && std::io::stdin().is_terminal()
+            && std::io::stderr().is_terminal()
+    }
+
+    fn confirm(&self, question: impl Display) -> Result<(), Failure> {
+        if self.asks() { print::confirm(question) } else { Ok(()) }
+    }
+}
+
+/// `1,2,3`, or `-` for an empty list.
+pub(super) fn ids(brokers: &[BrokerId]) -> String {
+    if brokers.is_empty() {
+        return "-".to_owned();
+    }
+    brokers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+}

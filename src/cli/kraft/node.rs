@@ -1,0 +1,95 @@
+//! The listener for Kafka's brokers, in `yakt node` and `yakt config`.
+
+use super::Yakt;
+use super::kafka::effective;
+use crate::cli::node::Extension;
+use crate::cli::{Failure, print};
+use crate::config::{Addr, Bind, ConfigError, Setting, Source};
+use crate::env::{Env, TokioEnv};
+use crate::kraft::kafka::KafkaOptions;
+use crate::kraft::metadata::State;
+use crate::node::{Node, NodeOptions, RunError};
+use crate::transport::Transport;
+
+#[derive(clap::Args)]
+pub(crate) struct Flags {
+    /// The address and port for Kafka's brokers, on every node of the cluster; with 0.0.0.0 or [::],
+    /// the node advertises the host of -a
+    #[arg(long, value_name = "HOST:PORT", help_heading = "Kafka")]
+    kafka: Option<Bind>,
+    /// The host and port at which brokers reach this node [default: --kafka]
+    #[arg(long, value_name = "HOST:PORT", requires = "kafka", help_heading = "Kafka")]
+    kafka_advertise: Option<Addr>,
+    #[command(flatten)]
+    kafka_flags: super::kafka::Flags,
+    #[command(flatten)]
+    kafka_security: super::kafka::Security,
+}
+
+impl Extension for Yakt {
+    type NodeFlags = Flags;
+    /// The address on which to listen, and the options.
+    type Listener = Option<(String, KafkaOptions)>;
+
+    fn listener(
+        flags: &Flags,
+        host: &str,
+        options: &NodeOptions,
+    ) -> Result<Self::Listener, Failure> {
+        let Some(bind) = &flags.kafka else { return Ok(None) };
+        let advertised = flags.kafka_advertise.clone().unwrap_or_else(|| bind.advertised(host));
+        let kafka = flags.kafka_flags.options(advertised.to_string(), &flags.kafka_security)?;
+        if let Some(security) = &kafka.security {
+            let of_node = Transport::of_client(&TokioEnv, options.tls.clone());
+            security.transport(&TokioEnv, &of_node, &kafka.addr).map_err(ConfigError::Usage)?;
+        }
+        Ok(Some((bind.to_string(), kafka)))
+    }
+
+    fn connections(listener: &mut Self::Listener) -> Option<&mut usize> {
+        listener.as_mut().map(|(_, kafka)| &mut kafka.connections)
+    }
+
+    fn explain(listener: Self::Listener, settings: &mut [Setting]) -> Option<String> {
+        let Some((_, kafka)) = listener else {
+            for setting in settings.iter_mut().filter(|it| it.key.starts_with("kafka-")) {
+                setting.values.clear();
+            }
+            return None;
+        };
+        for (setting, reason) in &kafka.unhonoured {
+            print::notice(format_args!(
+                "warning: cannot honour {}: {reason}\n",
+                print::line(setting)
+            ));
+        }
+        let properties = settings.iter().find(|it| it.key == "kafka-properties");
+        let properties = properties.and_then(|it| Some(Source::File(it.values.first()?.into())));
+        for setting in settings.iter_mut().filter(|it| it.values.is_empty()) {
+            let value = effective(&kafka, &setting.key);
+            if let Some(file) = &properties
+                && value != effective(&KafkaOptions::new(""), &setting.key)
+            {
+                setting.source = file.clone();
+            }
+            let advertised = (setting.key == "kafka-advertise").then(|| kafka.addr.clone());
+            setting.values.extend(value.or(advertised));
+        }
+        kafka.security.is_none().then_some(kafka.addr)
+    }
+
+    async fn serve(
+        node: Node<TokioEnv, State>,
+        http: &str,
+        further: Self::Listener,
+    ) -> Result<(), RunError> {
+        let Some((kafka, options)) = further else {
+            return Box::pin(crate::kraft::run(node, http)).await;
+        };
+        let [http, kafka] = [http, &kafka].map(async |addr| {
+            let listener = TokioEnv.listen(addr).await;
+            listener.map_err(|source| RunError::Listen { addr: addr.to_owned(), source })
+        });
+        Box::pin(crate::kraft::kafka::run(node, http.await?, kafka.await?, options)).await
+    }
+}

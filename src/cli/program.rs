@@ -1,0 +1,249 @@
+//! The program of an [`App`].
+
+use std::convert::Infallible;
+use std::error::Error;
+use std::fmt;
+use std::marker::PhantomData;
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use futures_util::future::LocalBoxFuture;
+
+use super::command::{self, Commands, Parsed};
+use super::{Failure, Service, calls, health, help, node, recovery, remote};
+use crate::access::AccessRole;
+use crate::app::{self, App};
+use crate::env::TokioEnv;
+use crate::node::{Node, RunError};
+use crate::program_name::PROGRAM;
+use crate::remote::Remote;
+
+/// Runs the command line of the service `A`, and returns its exit code.
+///
+/// The program has the general commands of `yakt`, such as `node`, `up`, `health` and `backup`. Its
+/// commands `propose` and `query` call the service with JSON. [`Program`] adds further commands.
+///
+/// ```no_run
+/// # #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl yakt::machine::Machine for Counter {
+/// #     type Command = u64;
+/// #     type Output = u64;
+/// #     fn apply(&mut self, _: yakt::machine::Timestamp, add: &u64) -> u64 { self.0 += add; self.0 }
+/// # }
+/// # impl yakt::App for Counter {
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn query(&self, (): &()) -> u64 { self.0 }
+/// # }
+/// fn main() -> std::process::ExitCode {
+///     yakt::main::<Counter>()
+/// }
+/// ```
+///
+/// # Panics
+///
+/// Inside of a tokio runtime, because it starts its own.
+#[must_use = "return the exit code from `main`"]
+pub fn main<A: App>() -> ExitCode {
+    Program::<A>::new().run()
+}
+
+/// The command line of the service `A`, with its own name, version and commands. See [`main`].
+///
+/// ```no_run
+/// # #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]
+/// # struct Counter(u64);
+/// # impl yakt::machine::Machine for Counter {
+/// #     type Command = u64;
+/// #     type Output = u64;
+/// #     fn apply(&mut self, _: yakt::machine::Timestamp, add: &u64) -> u64 { self.0 += add; self.0 }
+/// # }
+/// # impl yakt::App for Counter {
+/// #     type Query = ();
+/// #     type Answer = u64;
+/// #     fn query(&self, (): &()) -> u64 { self.0 }
+/// # }
+/// #[derive(clap::Subcommand)]
+/// enum Own {
+///     /// Add a number, and print the sum
+///     Add { number: u64 },
+/// }
+///
+/// fn main() -> std::process::ExitCode {
+///     yakt::Program::<Counter>::new()
+///         .version(env!("CARGO_PKG_VERSION"))
+///         .about("A replicated counter")
+///         .commands(async |Own::Add { number }, remote| {
+///             println!("{}", remote.propose(&number).await?);
+///             Ok(())
+///         })
+///         .run()
+/// }
+/// ```
+#[must_use = "call `run`"]
+pub struct Program<A> {
+    name: Option<&'static str>,
+    version: Option<&'static str>,
+    about: &'static str,
+    /// The commands of each call of `commands`, as the subcommands of a nameless one.
+    own: Vec<(Command, Handler<A>)>,
+}
+
+type Handler<A> =
+    Box<dyn FnOnce(ArgMatches, Remote<A>) -> LocalBoxFuture<'static, Result<(), Box<dyn Error>>>>;
+
+impl<A: App> Program<A> {
+    /// A program with the general commands.
+    pub fn new() -> Self {
+        Self { name: None, version: None, about: "A replicated service", own: Vec::new() }
+    }
+
+    /// Sets the name in help and messages. The default is the name by which the program was started.
+    pub fn name(self, name: &'static str) -> Self {
+        Self { name: Some(name), ..self }
+    }
+
+    /// Sets the version that `--version` prints before that of YAKt.
+    pub fn version(self, version: &'static str) -> Self {
+        Self { version: Some(version), ..self }
+    }
+
+    /// Sets the first line of the help.
+    pub fn about(self, about: &'static str) -> Self {
+        Self { about, ..self }
+    }
+
+    /// Adds the commands `C`. Each gets the flags of a connection, such as `--addr`, and `handler`
+    /// gets a client for that connection. Its error is printed, and the exit code is then 1.
+    ///
+    /// The names of `C` take precedence. A command replaces a general one with its name. If it has a
+    /// flag such as `--token`, that of the connection becomes `--remote-token`.
+    pub fn commands<C: Subcommand + 'static>(
+        mut self,
+        handler: impl AsyncFnOnce(C, Remote<A>) -> Result<(), Box<dyn Error>> + 'static,
+    ) -> Self {
+        let handler: Handler<A> = Box::new(|matches, remote| {
+            Box::pin(async move { handler(C::from_arg_matches(&matches)?, remote).await })
+        });
+        self.own.push((C::augment_subcommands(Command::new("")), handler));
+        self
+    }
+
+    /// Runs the command line of this process, and returns its exit code. After wrong flags or
+    /// `--help`, it ends the process, as clap does.
+    ///
+    /// # Panics
+    ///
+    /// Inside of a tokio runtime, because it starts its own.
+    #[must_use = "return the exit code from `main`"]
+    pub fn run(self) -> ExitCode {
+        if let Some(name) = self.name.map(str::to_owned).or_else(called_name) {
+            PROGRAM.set(name);
+        }
+        let own = self.version.map(|it| format!("{it} ")).unwrap_or_default();
+        let release = format!("{own}on YAKt {}", env!("CARGO_PKG_VERSION"));
+        let general = adapt(command::define::<Of<A>>(&release, self.about));
+        let own = self.own.iter().flat_map(|(commands, _)| commands.get_subcommands());
+        let parsed = Parsed::with(own.fold(general, add));
+        command::finish(command::one_thread(), self.dispatch(parsed))
+    }
+
+    async fn dispatch(self, parsed: Parsed) -> Result<(), Box<dyn Error>> {
+        if let Some((name, flags)) = parsed.matches.subcommand()
+            && let Some((_, handler)) =
+                self.own.into_iter().rfind(|(it, _)| it.find_subcommand(name).is_some())
+        {
+            let remote = calls::open(&remote::Flags::from_arg_matches(flags)?);
+            return handler(parsed.matches, remote.map_err(|it| it as Box<dyn Error>)?).await;
+        }
+        parsed.run::<Of<A>>().await
+    }
+}
+
+impl<A: App> Default for Program<A> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<A> fmt::Debug for Program<A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Program").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+fn called_name() -> Option<String> {
+    Some(Path::new(&std::env::args_os().next()?).file_name()?.to_string_lossy().into_owned())
+}
+
+/// Gives the general commands the name of this program, and the roles of a service.
+fn adapt(general: Command) -> Command {
+    let role = |text: &str| match text.parse() {
+        Ok(AccessRole::Broker(_)) | Err(_) => Err("expected read, write or admin"),
+        Ok(role) => Ok(role),
+    };
+    let with_role = |it: Command| it.mut_arg("role", |arg| arg.required(true).value_parser(role));
+    help::reword(general, &[("`yakt ", &format!("`{PROGRAM} "))])
+        .bin_name(PROGRAM.as_str())
+        .mut_subcommand("cert", |cert| cert.mut_subcommand("client", with_role))
+        .mut_subcommand("tokens", |tokens| tokens.mut_subcommand("create", with_role))
+        // An own command may have a field `version`.
+        .propagate_version(false)
+}
+
+/// Adds the command `own` to `all`, with the flags of a connection.
+fn add(all: Command, own: &Command) -> Command {
+    let connection = remote::Flags::augment_args(Command::new(""));
+    let flags = connection.get_arguments().cloned().map(|flag| {
+        if !has_flag(own, flag.get_long()) {
+            return flag;
+        }
+        let id = flag.get_id().to_string();
+        flag.long(&*id.leak())
+    });
+    let whole = own.clone().args(flags).display_order(all.get_subcommands().count());
+    if all.get_subcommands().any(|it| it.get_name() == own.get_name()) {
+        all.mut_subcommand(own.get_name(), |_| whole)
+    } else {
+        all.subcommand(whole)
+    }
+}
+
+fn has_flag(command: &Command, long: Option<&str>) -> bool {
+    command.get_arguments().any(|it| it.get_long() == long)
+        || command.get_subcommands().any(|it| has_flag(it, long))
+}
+
+/// The service `A`. It extends no general command.
+struct Of<A>(PhantomData<A>);
+
+impl<A: App> Service for Of<A> {
+    type Machine = A;
+}
+
+impl<A: App> node::Extension for Of<A> {
+    type NodeFlags = ();
+    type Listener = ();
+
+    async fn serve(node: Node<TokioEnv, A>, http: &str, (): ()) -> Result<(), RunError> {
+        crate::server::serve(node.clone(), http, app::router(node)).await
+    }
+}
+
+impl<A: App> health::Extension for Of<A> {}
+
+impl<A: App> recovery::Extension for Of<A> {
+    type InspectFlags = ();
+}
+
+impl<A: App> Commands for Of<A> {
+    type Up = ();
+    type Cert = Infallible;
+    type Further = calls::Command;
+
+    async fn run_further(command: calls::Command) -> Result<(), Failure> {
+        calls::run::<A>(command).await
+    }
+}

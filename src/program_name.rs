@@ -1,0 +1,27 @@
+//! The name of the running program, for messages that suggest a command.
+
+use std::fmt;
+use std::sync::OnceLock;
+
+/// Displays the name. It is `yakt`, unless a service's program has set its own.
+pub(crate) static PROGRAM: ProgramName = ProgramName(OnceLock::new());
+
+pub(crate) struct ProgramName(OnceLock<String>);
+
+impl ProgramName {
+    /// Only the first call has an effect.
+    #[cfg(feature = "app")]
+    pub(crate) fn set(&self, name: String) {
+        self.0.get_or_init(|| name);
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        self.0.get().map_or("yakt", String::as_str)
+    }
+}
+
+impl fmt::Display for ProgramName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.as_str())
+    }
+}
