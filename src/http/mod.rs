@@ -56,6 +56,7 @@ pub mod body;
 mod cluster;
 mod cluster_watch;
 mod code;
+pub(crate) mod console;
 pub mod description;
 mod door;
 mod dry_run;

@@ -10,7 +10,7 @@ import { createHash } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 
 const here = new URL("./", import.meta.url);
-const served = new URL("../kraft/http/console/", here);
+const served = new URL("../http/console/", here);
 export const REPORT = new URL("../../sim/src/report/page.html", here);
 
 /** The packages whose code is in the pages. The build fails if a page contains another one. */

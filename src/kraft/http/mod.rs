@@ -167,7 +167,7 @@ fn routes<E: Env>(
         ("/openapi.json", get(openapi::document)),
         ("/docs", get(openapi::page)),
         ("/", get(console::page::<E>)),
-        ("/console/{file}", get(console::file)),
+        ("/console/{file}", get(crate::http::console::file)),
     ];
     let metadata = metadata.map(|(path, methods)| (path, methods.with_state(service.clone())));
     metadata.into_iter().chain(pages).chain(cluster_routes::<E, State>())

@@ -90,7 +90,7 @@ refusals! {
         document,
         page,
         console::page,
-        console::file,
+        crate::http::console::file,
     ),
     tags(
         (name = "brokers"),

@@ -9,6 +9,7 @@ import { best, home, watch } from "./cluster";
 import { recall } from "./history";
 import { isBusy, progress } from "./mover";
 import { Confirmation } from "./operation";
+import { HAS_METADATA } from "./service";
 import { caller, refusal } from "./session";
 import type { Caller } from "./types";
 import { refresh } from "./ui";
@@ -26,11 +27,12 @@ import { Topics } from "./views/topics";
 import "../shared/shared.css";
 import "./page.css";
 
-const views = [
-  ["cluster", "Cluster", Cluster], ["brokers", "Brokers", Brokers], ["topics", "Topics", Topics], ["partitions", "Partitions", Partitions],
+const metadataViews = [
+  ["brokers", "Brokers", Brokers], ["topics", "Topics", Topics], ["partitions", "Partitions", Partitions],
   ["moves", "Moves", Moves], ["configs", "Configs", Configs], ["producers", "Producers", Producers],
   ["changes", "Changes", Changes], ["polls", "Ten-minute rule", Polls],
 ] as const;
+const views = [["cluster", "Cluster", Cluster], ...(HAS_METADATA ? metadataViews : [])] as const;
 
 const path = signal<string[]>([]);
 /** A shared address may have been cut off inside an escape. */
@@ -60,7 +62,7 @@ function Page() {
       </>
     );
   }
-  document.title = [...rest.slice(0, 1).map(plain), title, "YAKt"].join(" · ");
+  document.title = [...rest.slice(0, id === current ? 1 : 0).map(plain), title, "YAKt"].join(" · ");
   return (
     <>
       <a class="skip" href="#main" onClick={(event) => { event.preventDefault(); document.getElementById("main")!.focus(); }}>Skip to the content</a>
@@ -81,7 +83,7 @@ function Page() {
       )}
       <PlanBanner />
       <main id="main" tabIndex={-1} data-view={id}><View path={rest} /></main>
-      <footer class="bottom"><a href="/docs">HTTP API</a><span>{best.value?.version && `YAKt ${best.value.version}`}</span></footer>
+      <footer class="bottom">{HAS_METADATA && <a href="/docs">HTTP API</a>}<span>{best.value?.version && `YAKt ${best.value.version}`}</span></footer>
       <Confirmation />
     </>
   );

@@ -9,6 +9,7 @@ import { originAt } from "../api";
 import { best, elections, home, lanes, members, now, originOf, rate, reign, statuses } from "../cluster";
 import { allElections, ballots, voters, type KnownElection } from "../history";
 import { propose } from "../operation";
+import { HAS_METADATA } from "../service";
 import type { Member } from "../types";
 import { Curl } from "../ui";
 import { Health } from "./health";
@@ -80,7 +81,7 @@ function Seen({ zoom }: { zoom: (election: Election) => void }) {
       <h2>Elections</h2>
       {allElections.value.length === 0 ? (
         <p class="soft">The nodes remember none. To see one, end the leader's process: <code>kill -9</code> with the pid that{" "}
-          <code>yakt up</code> printed. Or hand over the lead in the table above.</p>
+          the command <code>up</code> printed. Or hand over the lead in the table above.</p>
       ) : (
         <Elections elections={[...allElections.value].reverse()} votes={ballots.value} voters={voters.value}
           time={when} cause={cause} onShow={zoom} />
@@ -200,7 +201,7 @@ export function Cluster() {
         <Curl path="/cluster" />
       </section>
       <Seen zoom={zoom} />
-      <Kafka />
+      {HAS_METADATA && <Kafka />}
     </>
   );
 }

@@ -8,6 +8,7 @@ import { get } from "../api";
 import { best, lanes, members, reign, statuses } from "../cluster";
 import { brokerPage, PartitionName } from "../links";
 import { firstPartitions } from "../partitions";
+import { HAS_METADATA } from "../service";
 import type { ClusterHealth, Member, Migration } from "../types";
 import { Failure, usePolled } from "../ui";
 
@@ -59,11 +60,30 @@ function Phase({ phase, endOffset, lag, behindMs, setback }: Migration): JSX.Ele
   );
 }
 
+async function loadMetadata(stop: AbortSignal) {
+  const health = await loadHealth(stop);
+  return { health, offline: health.offline ? await firstPartitions({ only: "offline" }, Math.min(NAMED_MAX, health.offline), stop) : [] };
+}
+
+function MetadataTiles({ health, offline }: Partial<Awaited<ReturnType<typeof loadMetadata>>>): JSX.Element {
+  const fenced = health?.fencedBrokers ?? [];
+  return (
+    <>
+      <Tile title="Fenced brokers" href="#/brokers" tone="bad" value={health && fenced.length} of={health?.brokers}>
+        {fenced.slice(0, NAMED_MAX).map((id) => <a href={brokerPage(id)}>Broker {id}</a>)}{fenced.length > NAMED_MAX && "…"}
+      </Tile>
+      <Tile title="Offline partitions" href="#/partitions/offline" tone="bad" value={health?.offline}>
+        {offline?.map((partition) => <PartitionName topic={partition.topic} id={partition.partitionId} />)}{(health?.offline ?? 0) > NAMED_MAX && "…"}
+      </Tile>
+      <Tile title="Under-replicated" href="#/partitions/under-replicated" tone="bad" value={health?.underReplicated} />
+      <Tile title="Not on preferred leader" href="#/partitions/unbalanced" tone="plain" value={health?.unbalanced} />
+      <Tile title="Moves" href="#/moves" tone="accent" value={health?.moving} />
+    </>
+  );
+}
+
 export function Health(): JSX.Element {
-  const { value, error } = usePolled("health", 1_000, async (stop) => {
-    const health = await loadHealth(stop);
-    return { health, offline: health.offline ? await firstPartitions({ only: "offline" }, Math.min(NAMED_MAX, health.offline), stop) : [] };
-  });
+  const { value, error } = usePolled("health", 1_000, async (stop) => (HAS_METADATA ? loadMetadata(stop) : undefined));
   const health = value?.health;
   const down = members.value.filter(isDown);
   // Only the leader knows about the nodes that the page cannot reach.
@@ -71,9 +91,8 @@ export function Health(): JSX.Element {
     : members.value.filter((node) => !isDown(node) && lanes.value.get(node.id)?.spans.at(-1)?.state === "unseen").length;
   const troubled = [...statuses.value.values()].filter(({ problems }) => problems?.length).sort((a, b) => a.node - b.node);
   const [worst, ...others] = problemsOf(health, down, troubled.length);
-  const isKnown = health && !error && best.value;
+  const isKnown = (health || !HAS_METADATA) && !error && best.value;
   const tone = worst || error ? "bad" : isKnown ? "good" : "";
-  const fenced = health?.fencedBrokers ?? [];
   return (
     <section class="health" data-tone={tone} aria-label="Health">
       <header class="heading">
@@ -100,15 +119,7 @@ export function Health(): JSX.Element {
           ))}
           {unseen > 0 && <span>{unseen} not visible from here</span>}
         </Tile>
-        <Tile title="Fenced brokers" href="#/brokers" tone="bad" value={health && fenced.length} of={health?.brokers}>
-          {fenced.slice(0, NAMED_MAX).map((id) => <a href={brokerPage(id)}>Broker {id}</a>)}{fenced.length > NAMED_MAX && "…"}
-        </Tile>
-        <Tile title="Offline partitions" href="#/partitions/offline" tone="bad" value={health?.offline}>
-          {value?.offline.map((partition) => <PartitionName topic={partition.topic} id={partition.partitionId} />)}{(health?.offline ?? 0) > NAMED_MAX && "…"}
-        </Tile>
-        <Tile title="Under-replicated" href="#/partitions/under-replicated" tone="bad" value={health?.underReplicated} />
-        <Tile title="Not on preferred leader" href="#/partitions/unbalanced" tone="plain" value={health?.unbalanced} />
-        <Tile title="Moves" href="#/moves" tone="accent" value={health?.moving} />
+        {HAS_METADATA && <MetadataTiles health={health} offline={value?.offline} />}
       </ul>
     </section>
   );

@@ -1,4 +1,4 @@
-//! The console: a web page that shows the cluster and its metadata.
+//! The console: a web page that shows the cluster of any service, and the metadata if it has any.
 //!
 //! The source of the page is in `src/web`, whose README explains how to change it. The
 //! script `src/web/build` generates the files in this directory, which are checked in. So
@@ -22,20 +22,22 @@ use std::sync::LazyLock;
 use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::routing::{MethodRouter, get};
 use axum::response::{IntoResponse, Response};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Node;
+use super::access::declare;
+use super::description::refusals;
+use super::extract::path_text;
+use super::{Code, Problem};
+use crate::access::Need;
 use crate::env::Env;
-use crate::http::description::refusals;
-use crate::http::extract::path_text;
-use crate::http::{Code, Problem};
-use crate::node::ClusterStatus;
+use crate::machine::Machine;
+use crate::node::{ClusterStatus, Node};
 use crate::quote::quoted;
 
 refusals! {
-    AnyPath: [Code::METHOD_NOT_ALLOWED];
     FileRefusals: [Code::INVALID_PATH, Code::UNKNOWN_ENDPOINT];
 }
 
@@ -92,25 +94,31 @@ fn policy(status: &ClusterStatus) -> String {
     policy
 }
 
-/// Show the console
-///
-/// The console is a page about the cluster and its metadata. It needs no network besides the nodes.
-#[utoipa::path(
-    get,
-    path = "/",
-    operation_id = "console",
-    tag = "node",
-    responses(
-        (status = 200, description = "The page.", body = String, content_type = "text/html"),
-        (status = 304, description = "The page still has the `ETag` in `If-None-Match`."),
-        AnyPath,
-    )
-)]
-pub(super) async fn page<E: Env>(State(node): State<Node<E>>, headers: HeaderMap) -> Response {
-    let policy = policy(&node.status());
+/// The routes of a console that shows only the cluster. They need no role, because the page has the
+/// form for signing in.
+pub(crate) fn routes<E: Env, M: Machine>(
+    node: &Node<E, M>,
+) -> [(&'static str, MethodRouter<Node<E, M>>); 2] {
+    let routes = [("/", get(cluster_page::<E, M>)), ("/console/{file}", get(file))];
+    for (path, _) in &routes {
+        declare(node, Method::GET, path, Need::Nothing);
+    }
+    routes
+}
+
+async fn cluster_page<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+    headers: HeaderMap,
+) -> Response {
+    page("cluster", &node.status(), &headers)
+}
+
+/// The page. Its script reads `views`, which is `cluster` or `metadata`.
+pub(crate) fn page(views: &str, status: &ClusterStatus, headers: &HeaderMap) -> Response {
+    let (page, policy) = (PAGE.replace("{views}", views), policy(status));
     // The `ETag` also covers the policy. A cached page with an old policy could not reach new
     // members.
-    let tag = format!("\"{:016x}\"", xxh3_64(format!("{policy}\n{}", *PAGE).as_bytes()));
+    let tag = format!("\"{:016x}\"", xxh3_64(format!("{policy}\n{page}").as_bytes()));
     let known = headers.get(header::IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
     let is_known = known.is_some_and(|tags| tags.split(',').any(|known| known.trim() == tag));
     let head = [
@@ -124,7 +132,7 @@ pub(super) async fn page<E: Env>(State(node): State<Node<E>>, headers: HeaderMap
     if is_known {
         return (StatusCode::NOT_MODIFIED, head).into_response();
     }
-    (head, PAGE.as_str()).into_response()
+    (head, page).into_response()
 }
 
 /// Read a file of the console
@@ -141,7 +149,7 @@ pub(super) async fn page<E: Env>(State(node): State<Node<E>>, headers: HeaderMap
         FileRefusals,
     )
 )]
-pub(super) async fn file(mut parts: Parts) -> Result<Response, Problem> {
+pub(crate) async fn file(mut parts: Parts) -> Result<Response, Problem> {
     let name = path_text(&mut parts, &()).await?;
     let Some(file) = FILES.iter().find(|file| file.hashed_name() == name) else {
         let detail = format!("the console has no file {}; load the page / again", quoted(&name));
@@ -166,13 +174,16 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::kraft::http::router;
-    use crate::kraft::http::tests::idle_node;
+    use crate::env::TokioEnv;
+use crate::node::NodeOptions;
 
     async fn get(path: &str, tag: Option<&str>) -> (StatusCode, HeaderMap, Vec<u8>) {
         let request = Request::builder().uri(path).header(header::HOST, "node");
         let request = tag.into_iter().fold(request, |r, tag| r.header(header::IF_NONE_MATCH, tag));
-        let answer = router(idle_node()).oneshot(request.body(Body::empty()).unwrap()).await;
+        let node: Node<TokioEnv> = Node::new(TokioEnv, NodeOptions::new(1, "", "", ""));
+let [(root, page), (files, file)] = routes(&node);
+let router = axum::Router::new().route(root, page).route(files, file);
+let answer = router.with_state(node).oneshot(request.body(Body::empty()).unwrap()).await;
         let (parts, body) = answer.unwrap().into_parts();
         (parts.status, parts.headers, body.collect().await.unwrap().to_bytes().into())
     }
@@ -182,7 +193,8 @@ mod tests {
         let (status, headers, page) = get("/", None).await;
         let page = String::from_utf8(page).unwrap();
         assert_eq!(status, StatusCode::OK);
-        let files: Vec<_> = page.split('"').filter(|text| text.starts_with("console/")).collect();
+        assert!(page.contains(r#"data-views="cluster""#), "{page}");
+let files: Vec<_> = page.split('"').filter(|text| text.starts_with("console/")).collect();
         assert_eq!(files.len(), FILES.len(), "{page}");
         for file in files {
             let (status, headers, content) = get(&format!("/{file}"), None).await;
