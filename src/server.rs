@@ -15,7 +15,7 @@ use crate::transport::{TlsMode, is_exposed};
 
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]
-pub use crate::compat::moved::{run, run_on};
+pub use crate::kraft::{run, run_on};
 
 /// Longest time that the HTTP server may take to stop after the node.
 const DRAIN_LIMIT: Duration = Duration::from_secs(5);

@@ -7,7 +7,8 @@
 //! Within a folder, imports between modules must not form a cycle. A module and its submodules
 //! count as one unit, so they may import each other. Tests may import everything.
 //!
-//! The module `compat` is outside the map. It brings released names back at their old paths.
+//! [`RELEASED`] lists the only exceptions. The simulator's `compat` is above its map, so no module
+//! may import it.
 
 #![expect(clippy::disallowed_methods, reason = "it reads the source code")]
 
@@ -18,7 +19,16 @@ use std::path::{Path, PathBuf};
 /// The heading of the map in a `lib.rs`.
 const MAP: &str = "//! # A map of the code";
 
-const COMPAT: &str = "compat";
+/// The items of an upper layer that release 0.1.0 offers in a lower one: the default of `Node<E>`,
+/// and five re-exports. No other module may use them at these paths.
+const RELEASED: [(&str, &str); 6] = [
+    ("node::default_machine", "kraft::metadata::State"),
+    ("http", "kraft::http::Node"),
+    ("http", "kraft::http::openapi"),
+    ("http", "kraft::http::router"),
+    ("server", "kraft::run"),
+    ("server", "kraft::run_on"),
+];
 
 /// A module, identified by its path from the crate's root.
 type Module = Vec<String>;
@@ -36,8 +46,7 @@ impl Code {
         let root = package.parent().expect("the package is in the workspace").join(source);
         let lib = fs::read_to_string(root.join("lib.rs")).expect("lib.rs can be read");
         let mut code = Self { lib, modules: BTreeMap::new() };
-        for name in declared_in(&without_tests(&code.lib)).into_iter().filter(|name| name != COMPAT)
-        {
+        for name in declared_in(&without_tests(&code.lib)) {
             code.add(&root, &[name]);
         }
         assert!(code.modules.len() > 20, "{source} has modules");
@@ -55,8 +64,7 @@ impl Code {
         for name in declared_in(&text) {
             self.add(root, &[module, &[name]].concat());
         }
-        let mut paths = paths_in(&text);
-        paths.retain(|path| !path.starts_with(&["crate".to_owned(), COMPAT.to_owned()]));
+        let paths = paths_in(&text);
         let layers = declared_in(&without_tests(&self.lib));
         for path in paths.iter().filter(|path| path[0] == "crate") {
             // An item that `lib.rs` re-exports could come from any layer.
@@ -65,8 +73,17 @@ impl Code {
                 "{module:?} names {path:?}, which does not begin with a module of the crate"
             );
         }
-        let paths = paths.iter().filter_map(|path| absolute(module, path));
-        self.modules.insert(module.to_vec(), paths.collect());
+        let mut paths: BTreeSet<_> =
+            paths.iter().filter_map(|path| absolute(module, path)).collect();
+        for (lower, item) in RELEASED {
+            let old = format!("{lower}::{}", item.rsplit("::").next().unwrap_or_default());
+            assert!(
+                paths.iter().all(|path| path.join("::") != old),
+                "{module:?} names {old}; use {item}"
+            );
+            paths.retain(|path| module.join("::") != lower || path.join("::") != item);
+        }
+        self.modules.insert(module.to_vec(), paths);
     }
 
     /// For each folder: the imports between its modules.
@@ -196,7 +213,7 @@ fn circle(imports: &BTreeMap<&String, BTreeSet<&String>>) -> Vec<String> {
 fn layers_import_only_those_below_them() {
     for source in ["src", "sim/src"] {
         let code = Code::read(source);
-        let layers = code.layers();
+        let layers = [vec!["compat"], code.layers()].concat();
         let place = |name: &str| {
             let place = layers.iter().position(|layer| *layer == name);
             place.unwrap_or_else(|| panic!("the map in {source}/lib.rs lacks {name}"))

@@ -68,7 +68,7 @@ pub use tokio_env::TokioEnv;
 pub use usage::Usage;
 
 #[doc(hidden)]
-pub use crate::compat::env::*;
+pub use self::{TaskWorker as TaskLane, Worker as Lane};
 
 /// A connected, ordered, reliable byte stream: a TCP connection or its simulation.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + Sync + 'static {}

@@ -56,6 +56,7 @@ pub mod body;
 mod cluster;
 mod cluster_watch;
 mod code;
+mod compat;
 pub(crate) mod console;
 pub mod description;
 mod door;
@@ -98,10 +99,10 @@ pub use warning::warn_of_ignored;
 
 #[cfg(feature = "metadata")]
 #[doc(no_inline)]
-pub use crate::compat::moved::{Node, openapi, router};
+pub use crate::kraft::http::{Node, openapi, router};
 
 #[doc(hidden)]
-pub use crate::compat::http::*;
+pub use compat::*;
 
 /// Largest length of a request's body in bytes. The largest legal request has about 13,000: a
 /// partition whose lists name 64 replicas by UUID.

@@ -52,6 +52,7 @@ mod backup;
 mod clock;
 mod coalesce;
 mod companion;
+mod default_machine;
 mod drain;
 mod elections;
 mod error;
@@ -125,7 +126,7 @@ pub use tokens::{TOKEN_PREFIX, TokenError, random_token};
 /// }
 /// ```
 #[derive(Clone)]
-pub struct Node<E: Env, M: Machine = crate::compat::DefaultMachine> {
+pub struct Node<E: Env, M: Machine = default_machine::DefaultMachine> {
     /// One pointer, because axum clones a router's state five times for each request.
     parts: Arc<NodeParts<E, M>>,
 }

@@ -95,7 +95,8 @@ pub(crate) use timings::Timings;
 pub use types::{NodeId, Peer, Term, TermIndex};
 
 #[doc(hidden)]
-pub use crate::compat::raft::*;
+#[deprecated(note = "use `Counter`")]
+pub type Tally = Counter;
 
 #[cfg(feature = "inspect")]
 pub use openraft_types::*;

@@ -23,8 +23,8 @@ use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
 use axum::http::{HeaderMap, Method, StatusCode, header};
-use axum::routing::{MethodRouter, get};
 use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, get};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::access::declare;
@@ -175,15 +175,15 @@ mod tests {
 
     use super::*;
     use crate::env::TokioEnv;
-use crate::node::NodeOptions;
+    use crate::node::NodeOptions;
 
     async fn get(path: &str, tag: Option<&str>) -> (StatusCode, HeaderMap, Vec<u8>) {
         let request = Request::builder().uri(path).header(header::HOST, "node");
         let request = tag.into_iter().fold(request, |r, tag| r.header(header::IF_NONE_MATCH, tag));
         let node: Node<TokioEnv> = Node::new(TokioEnv, NodeOptions::new(1, "", "", ""));
-let [(root, page), (files, file)] = routes(&node);
-let router = axum::Router::new().route(root, page).route(files, file);
-let answer = router.with_state(node).oneshot(request.body(Body::empty()).unwrap()).await;
+        let [(root, page), (files, file)] = routes(&node);
+        let router = axum::Router::new().route(root, page).route(files, file);
+        let answer = router.with_state(node).oneshot(request.body(Body::empty()).unwrap()).await;
         let (parts, body) = answer.unwrap().into_parts();
         (parts.status, parts.headers, body.collect().await.unwrap().to_bytes().into())
     }
@@ -194,7 +194,7 @@ let answer = router.with_state(node).oneshot(request.body(Body::empty()).unwrap(
         let page = String::from_utf8(page).unwrap();
         assert_eq!(status, StatusCode::OK);
         assert!(page.contains(r#"data-views="cluster""#), "{page}");
-let files: Vec<_> = page.split('"').filter(|text| text.starts_with("console/")).collect();
+        let files: Vec<_> = page.split('"').filter(|text| text.starts_with("console/")).collect();
         assert_eq!(files.len(), FILES.len(), "{page}");
         for file in files {
             let (status, headers, content) = get(&format!("/{file}"), None).await;

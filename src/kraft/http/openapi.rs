@@ -354,4 +354,15 @@ mod tests {
         let document = parsed();
         walk(&document, &document);
     }
+
+    #[test]
+    #[expect(deprecated, clippy::disallowed_methods, reason = "it keeps the constant current")]
+    fn the_constant_in_compat_is_the_served_document() {
+        let document = openapi();
+        if std::env::var_os("YAKT_UPDATE").is_some() {
+            let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/kraft/http/openapi.json");
+            return std::fs::write(path, document).unwrap();
+        }
+        assert!(crate::http::OPENAPI == document, "run `YAKT_UPDATE=1 cargo test --lib compat`");
+    }
 }

@@ -138,6 +138,8 @@ pub(crate) use self::{
     },
     state::Phase,
 };
-#[doc(hidden)]
-pub use crate::compat::metadata::*;
 pub use crate::machine::Timestamp;
+
+#[doc(hidden)]
+#[deprecated(note = "use `machine::IdempotencyKey`")]
+pub type IdempotencyKey = crate::machine::IdempotencyKey;
