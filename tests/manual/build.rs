@@ -1,4 +1,4 @@
-//! Writes the crates of the manual, `counter` and `locks`, into `OUT_DIR`.
+//! Writes the crates of the manual, `first`, `counter` and `locks`, into `OUT_DIR`.
 
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "blocks.rs"]
@@ -10,7 +10,7 @@ use std::{env, fs, io};
 
 /// The documents, and the crate to which their files belong.
 const DOCUMENTS: [(&str, &str); 3] =
-    [("README.md", "counter"), ("sim/README.md", "counter"), ("docs/embedding.md", "locks")];
+    [("README.md", "first"), ("sim/README.md", "counter"), ("docs/embedding.md", "locks")];
 
 /// The line of the counter that the manual's bug replaces.
 const ADDITION: &str = "self.0 += number;";
@@ -41,14 +41,29 @@ fn main() -> io::Result<()> {
                 let text = files.get_mut(&format!("{package}/{file}")).expect("an earlier block");
                 let before = text.clone();
                 block.text.split("@@\n").for_each(|hunk| change(text, hunk));
-                if file == "src/lib.rs" {
-                    files.insert(format!("{package}/examples/previous/mod.rs"), before);
-                }
+                files.entry(format!("example/{file}")).or_insert(before);
             } else if block.mark == "test: bug" {
                 bug = block.text;
             }
         }
     }
+    for file in ["src/lib.rs", "src/main.rs"] {
+        let path = format!("../../examples/app/{file}");
+        println!("cargo::rerun-if-changed={path}");
+        assert!(
+            fs::read_to_string(&path)? == files[&format!("example/{file}")],
+            "{path} differs from docs/embedding.md"
+        );
+    }
+    files.insert("locks/src/previous.rs".to_owned(), files["example/src/lib.rs"].clone());
+    // Only `tests.rs` compiles the simulations.
+    for package in ["example", "locks"] {
+        let (program, _) = files[&format!("{package}/src/main.rs")]
+            .split_once("#[cfg(test)]")
+            .expect("a simulation");
+        files.insert(format!("{package}/src/program.rs"), program.to_owned());
+    }
+
     // A switch for the bug spares a second build of the counter.
     let counter = &files["counter/src/main.rs"];
     assert!(

@@ -25,10 +25,12 @@ macro_rules! programs {
 
 programs! {
     counter = "/counter/src/switched.rs",
-    server = "/locks/src/main.rs",
-    previous_server = "/locks/src/main.rs" with mod locks {
-        include!(concat!(env!("OUT_DIR"), "/locks/examples/previous/mod.rs"));
+    app = "/locks/src/program.rs",
+    example = "/example/src/program.rs" with mod locks {
+        include!("../../examples/app/src/lib.rs");
     },
+    client = "/locks/examples/client.rs",
+    server = "/locks/examples/server.rs",
     #[allow(deprecated, reason = "a program of release 0.1.0")]
     own_service = "/own_service.rs",
     alone = "/locks/examples/alone.rs",

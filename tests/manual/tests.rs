@@ -3,6 +3,7 @@
 
 #![allow(dead_code, reason = "other tests use the rest of the shared modules")]
 
+mod app;
 mod blocks;
 #[path = "../processes/client.rs"]
 mod client;
@@ -28,7 +29,7 @@ const PROGRAMS: &str = env!("CARGO_BIN_EXE_manual");
 /// The exit code of a run that broke a safety property.
 const SAFETY: i32 = 10;
 
-/// The first Raft port in `docs/embedding.md`.
+/// The first Raft port of the lower level in `docs/embedding.md`.
 const FIRST_PORT: u64 = 7010;
 
 fn scratch() -> &'static Path {
@@ -91,28 +92,38 @@ fn the_bug_of_the_counter_is_found_shrunk_and_replayed() {
 #[test]
 fn every_block_of_the_page_on_embedding_has_a_test() {
     let tested = [
-        "test: servers",
+        "test: up",
+        "test: calls",
+        "ci: add",
+        "test: client",
         "test: requests",
+        "change: src/lib.rs",
+        "change: src/main.rs",
+        "ci: add",
+        "change: src/lib.rs",
+        "change: src/main.rs",
+        "ci: add",
+        "test: servers",
         "test: alone",
         "test: simulate",
-        "change: src/lib.rs",
-        "change: examples/simulate.rs",
-        "test: upgrade",
     ];
     assert_eq!(blocks::marks(EMBEDDING), tested);
 }
 
 #[test]
-fn three_lock_servers_answer_as_the_page_shows() {
+fn three_servers_of_the_lower_level_grant_and_end_a_lease() {
     let mut cluster = Cluster::plan(PROGRAMS.as_ref(), scratch(), 3);
-    let lines = |name| shell::lines(&blocks::test(EMBEDDING, name), FIRST_PORT, &cluster.ports);
-    let (servers, requests) = (lines("servers"), lines("requests"));
+    let servers = shell::lines(&blocks::test(EMBEDDING, "servers"), FIRST_PORT, &cluster.ports);
     for (id, line) in (1..).zip(servers) {
         let mut server = program("server", &cluster.directory);
-        cluster.run_as_is(id, server.args(line.after("target/debug/locks")));
+        cluster.run_as_is(id, server.args(line.after("target/debug/examples/server")));
     }
     cluster.wait_until_whole();
-    requests.iter().for_each(shell::Line::curl);
+    let acquire = Request::post("/locks", &json!({ "Acquire": { "name": "a", "seconds": 0 } }));
+    cluster::wait_for("a second lease", || {
+        (acquire.ask(cluster.node(2).http).json()["Granted"]["token"].as_u64() > Some(1))
+            .then_some(())
+    });
     assert!(cluster.terminate(3).success());
 }
 
@@ -136,50 +147,7 @@ fn the_lock_service_passes_its_simulation() {
 
 #[test]
 fn the_lock_service_passes_its_simulated_upgrade() {
-    let command = blocks::test(EMBEDDING, "upgrade");
-    assert!(command.contains("-- sweep --scenario upgrade --seeds "), "{command}");
     assert_passes("simulate", "upgrade");
-}
-
-#[test]
-fn real_lock_servers_change_to_version_2() {
-    let mut cluster = Cluster::plan(PROGRAMS.as_ref(), scratch(), 3);
-    let lines = shell::lines(&blocks::test(EMBEDDING, "servers"), FIRST_PORT, &cluster.ports);
-    let start = |cluster: &mut Cluster, id: u64, name: &str| {
-        let mut server = program(name, &cluster.directory);
-        let line = &lines[usize::try_from(id - 1).expect("small")];
-        cluster.run_as_is(id, server.args(line.after("target/debug/locks")));
-    };
-    let change = |cluster: &mut Cluster, id: u64, name: &str| {
-        assert!(cluster.terminate(id).success());
-        start(cluster, id, name);
-        cluster.wait_until_whole();
-    };
-    (1..=3).for_each(|id| start(&mut cluster, id, "previous_server"));
-    cluster.wait_until_whole();
-    let node = cluster.node(1).http;
-    let acquire = Request::post("/locks", &json!({ "Acquire": { "name": "a", "owner": 1 } }));
-    let renew = Request::post("/locks", &json!({ "Renew": { "name": "a", "token": 1 } }));
-    let upgrade = Request::post("/cluster/upgrade", &json!({}));
-
-    change(&mut cluster, 1, "server");
-    change(&mut cluster, 2, "server");
-    assert_eq!(acquire.ask(node).expect(200)["Granted"]["token"], 1);
-    assert_eq!(renew.ask(node).expect(409)["code"], "upgrade_needed");
-    let refused = upgrade.ask(node).expect(409);
-    assert!(refused["detail"].to_string().contains("node 3 supports only"), "{refused}");
-    change(&mut cluster, 2, "previous_server");
-    change(&mut cluster, 2, "server");
-    change(&mut cluster, 3, "server");
-    assert_eq!(upgrade.ask(node).expect(200)["activeVersion"]["machine"], 2);
-    renew.ask(cluster.node(3).http).expect(200);
-
-    assert!(cluster.terminate(3).success());
-    let args = lines[2].after("target/debug/locks").join(" ");
-    let (code, said) = run(&mut program("previous_server", &cluster.directory), &args);
-    assert!(code != 0 && said.contains("Incompatible") && said.contains("machine: 2"), "{said}");
-    start(&mut cluster, 3, "server");
-    cluster.wait_until_whole();
 }
 
 #[test]
