@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares two builds of `yakt`: revisions.py OLD NEW [--rounds 10] [--secs 0.2] [--partitions N]
+"""Compares two builds of `yakt`: revisions.py OLD NEW [--rounds 10] [--secs 0.2] [--partitions N] [--app]
 
 Each round starts two clusters of five nodes, one for each build. Each of four workloads then runs for 20 turns of
 `--secs` seconds, which alternate between the clusters. The turns are short, because the speed of a machine varies
@@ -10,7 +10,9 @@ Every ratio in the table is above 1 if NEW is better. Pass the same build twice 
 be the bottleneck, so the script also prints the requests per second of the nodes' processor time.
 
 A round takes 25 s. With `--partitions N`, the script ends by creating N partitions in a new cluster of each build, and
-compares their memory. The script builds `loadgen`, but not `yakt`."""
+compares their memory. The script builds `loadgen`, but not `yakt`.
+
+With `--app`, NEW is the program of `examples/app`. Only the writes run, and each takes a new lock there."""
 import argparse, collections, shutil
 from peerlib import *
 
@@ -27,6 +29,7 @@ SETTLE_IDLE = 2
 SETTLE_FILLED = 10
 
 WRITE = dict(method="POST", path="/create_topic", body=f'{{"name":"t-@n@-{PAD}"}}')
+ACQUIRE = dict(path="/propose", body=f'{{"Acquire":{{"name":"t-@n@-{PAD}","seconds":3600}}}}', ok_substr="Granted")
 READ = f"/get_topic_by_name/t-@r:{TOPICS_READ}@-{PAD}"
 LOADS = {
     "local reads/s, 64 connections": dict(conns=64, path=READ + "?consistency=stale"),
@@ -54,7 +57,7 @@ class Cluster:
         shutil.rmtree(self.dir, ignore_errors=True)
         self.dir.mkdir(parents=True)
         program = uncached_copy(program, self.dir / "yakt")
-        self.nodes, self.next_topic = [], 0
+        self.nodes, self.next_topic, self.overrides = [], 0, {}
         for i in range(NODES):
             port = first_port + 10 * i
             command = [program, "node", "-i", str(i + 1), "-a", f"127.0.0.1:{port}", "--data", str(self.dir / str(i))]
@@ -66,7 +69,7 @@ class Cluster:
         self.leader = f"127.0.0.1:{first_port + 10 * (status()['leader'] - 1) + 1}"
 
     def load(self, **options):
-        result = load(proto="http", targets=self.leader, **options)
+        result = load(proto="http", targets=self.leader, **options | self.overrides)
         assert result["bad"] == 0, result
         return result
 
@@ -146,17 +149,20 @@ def main():
     parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--secs", type=float, default=0.2, help="the length of a turn")
     parser.add_argument("--partitions", type=int, default=0)
+    parser.add_argument("--app", action="store_true")
     args = parser.parse_args()
     build_loadgen()
     table = collections.defaultdict(list)
     for number in range(args.rounds):
         clusters = start(args.programs, number % 2)
+        clusters[1].overrides = ACQUIRE if args.app else {}
         time.sleep(SETTLE_IDLE)
         compare_memory(table, *(cluster.memory() for cluster in clusters), "idle")
         for cluster in clusters:
             cluster.create_topics(TOPICS_READ)
-        for name in LOADS:
-            compare_rates(table, clusters, name, args.secs, number % 2)
+        for name, options in LOADS.items():
+            if "body" in options or not args.app:
+                compare_rates(table, clusters, name, args.secs, number % 2)
         for cluster in clusters:
             cluster.stop()
     if args.partitions:
