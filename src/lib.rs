@@ -95,7 +95,6 @@ pub mod app;
 #[cfg(feature = "app")]
 mod cli;
 pub mod codec;
-mod compat;
 #[cfg(feature = "config")]
 pub mod config;
 pub mod env;
