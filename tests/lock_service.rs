@@ -1,10 +1,10 @@
-//! Tests the lock service of `examples/lock_service`: a state machine outside of the library,
+//! Tests the lock service of release 0.2.0: a state machine outside of the library,
 //! replicated by three nodes with real sockets and disks.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 #![expect(clippy::disallowed_methods, reason = "it uses real sockets and disks")]
 
-#[path = "../examples/lock_service/locks.rs"]
+#[path = "released/0.2.0/examples/lock_service/locks.rs"]
 mod locks;
 #[path = "processes/scratch.rs"]
 #[allow(dead_code, reason = "other tests use the rest")]

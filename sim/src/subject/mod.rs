@@ -3,7 +3,7 @@
 //! A [`Subject`] is a state machine, its HTTP routes, and the requests of its clients.
 //! [`main`](crate::main) turns it into a program with `run`, `sweep`, `replay`, `shrink` and
 //! reports. Your service is tested with the same faults as YAKt's own service, and with all
-//! checkers except those for metadata. `sim/examples/simulate_locks.rs` is an example.
+//! checkers except those for metadata. `sim/README.md` has an example.
 //!
 //! The answers to clients are checked for linearizability, object by object, against a sequential
 //! model ([`Subject::step`]). The model receives one operation at a time, and decides whether the
