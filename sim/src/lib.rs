@@ -22,6 +22,7 @@
 //! | module | subject |
 //! |---|---|
 //! | `metadata` | YAKt's metadata service, as a system under test |
+//! | `app` | an `App` as a system under test, for [`check!`] |
 //! | [`suite`] | the scenarios, as tests for `cargo test` |
 //! | [`subject`] | your own service, as a system under test |
 //! | [`cli`] | the command line |
@@ -57,6 +58,8 @@
     allow(dead_code, reason = "the scenarios of the metadata service use the rest")
 )]
 
+#[doc(hidden)]
+pub mod app;
 #[doc(hidden)]
 pub mod check;
 pub mod cli;

@@ -64,7 +64,7 @@ impl Suite {
     ///
     /// When the path of the test program is unknown.
     pub fn new(system: Sut) -> io::Result<Self> {
-        Ok(Self { system: System(system), runner: Runner::new()? })
+        Ok(Self { system: System(system), runner: Runner::for_system(system)? })
     }
 
     /// Creates the suite for [`tests!`](crate::tests). `module` is the path of the generated test
@@ -81,8 +81,7 @@ impl Suite {
         // Test names do not start with the name of the crate.
         let (_, module) = module.split_once("::").unwrap_or_default();
         let test = format!("{module}::{SCHEDULES}");
-        let arguments = ["--exact", "--nocapture", &test].map(str::to_owned);
-        Self { runner: suite.runner.with_arguments(arguments.into()), ..suite }
+        Self { runner: suite.runner.with_arguments(arguments(&test)), ..suite }
     }
 
     /// Runs the scenario `name`, or prints that the system cannot run it.
@@ -216,9 +215,19 @@ fn traces() -> PathBuf {
 
 /// The command that runs the binary or the example `name`, whose tests are in `program`.
 fn run_command(program: &Path, name: &str) -> String {
+    format!("cargo run {} --", target(program, name))
+}
+
+/// The arguments that make a test program run only `test`.
+pub(crate) fn arguments(test: &str) -> Vec<String> {
+    ["--exact", "--nocapture", test].map(str::to_owned).into()
+}
+
+/// The flag of cargo for the binary or the example `name`, whose tests are in `program`.
+pub(crate) fn target(program: &Path, name: &str) -> String {
     // cargo tells a crate its name, but not its kind. It builds examples into their own folder.
     let is_example = program.parent().is_some_and(|folder| folder.ends_with("examples"));
-    format!("cargo run --{} {name} --", if is_example { "example" } else { "bin" })
+    format!("--{} {name}", if is_example { "example" } else { "bin" })
 }
 
 /// Generates a test for each scenario of a [`Subject`].

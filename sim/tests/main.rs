@@ -5,6 +5,7 @@
 #[path = "../../tests/manual/blocks.rs"]
 mod blocks;
 mod bugs;
+mod check;
 mod cluster;
 mod command_line;
 mod env_contract;

@@ -4,7 +4,8 @@ use std::any::Any;
 use std::fmt::Debug;
 
 use yakt::machine::{Inspect, Machine, Timestamp};
-use yakt::raft::{LogEntry, Reply};
+use yakt::raft::observe::Step;
+use yakt::raft::{LogEntry, NodeId, Reply};
 
 use super::facts::Facts;
 use crate::record::Violation;
@@ -42,6 +43,20 @@ pub trait Judge: Any + Debug + Send {
         _state: &dyn Inspect,
     ) -> Result<(), String> {
         Ok(())
+    }
+
+    /// `node` took `step`, which no other checker has seen yet. Not called after a violation.
+    ///
+    /// # Errors
+    ///
+    /// The rule that is broken.
+    fn observe(&mut self, _nanos: u64, _node: NodeId, _step: Step<'_>) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// A mistake of the service that explains the first violation of a run, and replaces it.
+    fn cause(&mut self) -> Option<String> {
+        None
     }
 
     /// A node installed a snapshot that ends at `index`.

@@ -178,7 +178,7 @@ impl Watch {
         self.steps.took(node, step);
         let mut guard = self.lock();
         let seen = &mut *guard;
-        seen.facts.observe(nanos(), node, step);
+        seen.observe(node, step);
         let checked = match step {
             Step::Recovered(found) => {
                 self.coverage.reach(Site::Recovery, !found.entries.is_empty());
@@ -515,6 +515,16 @@ pub(crate) fn nanos() -> u64 {
 }
 
 impl Seen {
+    fn observe(&mut self, node: NodeId, step: Step<'_>) {
+        self.facts.observe(nanos(), node, step);
+        if self.violation.is_none()
+            && !self.raft.has_forked()
+            && let Err(what) = self.judge.observe(nanos(), node, step)
+        {
+            self.report(Violation::safety(what));
+        }
+    }
+
     fn applied(
         &mut self,
         node: NodeId,
@@ -553,7 +563,8 @@ impl Seen {
         if self.raft.has_forked() && !violation.what.starts_with(raft::HISTORY) {
             return;
         }
-        self.violation.get_or_insert(violation);
+        self.violation
+            .get_or_insert_with(|| self.judge.cause().map_or(violation, Violation::safety));
     }
 }
 

@@ -16,6 +16,7 @@
 #![warn(clippy::print_stdout, clippy::print_stderr, reason = "see `output`")]
 
 use std::error::Error;
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -31,7 +32,7 @@ mod list;
 pub mod output;
 mod progress;
 mod run;
-mod shrink;
+pub(crate) mod shrink;
 mod summary;
 mod sweep;
 pub mod text;
@@ -102,8 +103,8 @@ const HANG_DEFAULT: &str = "3m";
 const _: () = assert!(HANG_LIMIT.as_secs() == 3 * 60, "HANG_DEFAULT must equal HANG_LIMIT");
 
 impl Limits {
-    fn runner(&self) -> Result<Runner, Box<dyn Error>> {
-        Ok(Runner::new()?.with_hang_limit(self.hang_after))
+    fn runner(&self, system: Sut) -> Result<Runner, Box<dyn Error>> {
+        Ok(Runner::for_system(system)?.with_hang_limit(self.hang_after))
     }
 }
 
@@ -131,7 +132,16 @@ pub fn main(system: Sut, extra: &[Extra]) -> ExitCode {
     {
         return (extra.run)(matches);
     }
-    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    execute(system, &matches).into()
+}
+
+/// Runs the command in `arguments`, which begin with the program's name. Returns the exit code.
+pub(crate) fn run_arguments(system: Sut, arguments: Vec<OsString>) -> u8 {
+    execute(system, &command(system, &[]).get_matches_from(arguments))
+}
+
+fn execute(system: Sut, matches: &ArgMatches) -> u8 {
+    let arguments = Arguments::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
     let done = match arguments.command {
         Command::Run(run) => run.run(system),
         Command::Sweep(sweep) => sweep.run(system),
@@ -141,10 +151,10 @@ pub fn main(system: Sut, extra: &[Extra]) -> ExitCode {
         Command::Schedule(draw) => draw.run(system),
     };
     match done {
-        Ok(code) => ExitCode::from(code),
+        Ok(code) => code,
         Err(error) => {
             output::print_error(format_args!("error: {error}"));
-            ExitCode::from(if error.is::<UsageError>() { EXIT_USAGE } else { 1 })
+            if error.is::<UsageError>() { EXIT_USAGE } else { 1 }
         }
     }
 }
@@ -196,7 +206,7 @@ fn read_schedule(path: &PathBuf) -> Result<FullSchedule, UsageError> {
 
 /// The name of a run's output file, without the extension. A schedule file may contain any scenario
 /// name, so special characters are replaced to prevent path traversal.
-fn file_stem(scenario: &str, seed: u64) -> String {
+pub(crate) fn file_stem(scenario: &str, seed: u64) -> String {
     let allowed = |char: char| char.is_ascii_alphanumeric() || "-_".contains(char);
     let name = scenario.replace(|char| !allowed(char), "_");
     format!("{name}-{seed}")

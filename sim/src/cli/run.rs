@@ -72,7 +72,13 @@ impl RunArgs {
         let Self { seed, scenario, show, limits } = self;
         let piece = piece(system, &scenario)?;
         let command = run_command(system, &scenario, seed);
-        show.play(&limits, AnyWork::Released(Work::Seed(piece, seed)), &scenario, seed, command)
+        show.play(
+            &limits.runner(system)?,
+            AnyWork::Released(Work::Seed(piece, seed)),
+            &scenario,
+            seed,
+            command,
+        )
     }
 }
 
@@ -82,14 +88,20 @@ impl Replay {
         let schedule = read_schedule(&file)?;
         let command = format!("{} replay {}", system.command(), file.display());
         let work = AnyWork::Full(&schedule);
-        show.play(&limits, work, &schedule.released.scenario, schedule.released.seed, command)
+        show.play(
+            &limits.runner(system)?,
+            work,
+            &schedule.released.scenario,
+            schedule.released.seed,
+            command,
+        )
     }
 }
 
 impl Show {
     fn play(
         &self,
-        limits: &Limits,
+        runner: &Runner,
         work: AnyWork<'_>,
         scenario: &str,
         seed: u64,
@@ -102,12 +114,11 @@ impl Show {
             // The output of a crash is printed immediately, so it is not repeated at the end.
             echo: true,
         };
-        let runner = limits.runner()?;
         let runner::FinishedRun { end, took, report } = runner.run_any(work, wants)?;
         let report = match &self.report {
             Some(file) => report.then(|| file.clone()),
             None if self.no_report => None,
-            None => show_failure(&runner, work, &end, &command, &file_stem(scenario, seed))?,
+            None => show_failure(runner, work, &end, &command, &file_stem(scenario, seed))?,
         };
         let trace = self.trace.as_deref().filter(|_| end.outcome().is_some());
         let failure = end.failure();

@@ -57,7 +57,7 @@ impl Shrink {
             (None, Some(seed)) => draw(system, &self.scenario, seed)?,
             (None, None) => unreachable!("clap requires one of them"),
         };
-        let runner = self.limits.runner()?;
+        let runner = self.limits.runner(system)?;
         let started = Instant::now();
         let Some(signature) = signature(&runner, &schedule)? else {
             return Err(
@@ -69,10 +69,7 @@ impl Shrink {
         }
         let mut search = Search::new(&runner, signature.clone(), started, self.time, &schedule);
         let smallest = shrink::shrink_full(&schedule, &mut search);
-        search.bar.finish_and_clear();
-        if let Some(error) = search.error {
-            return Err(error.into());
-        }
+        let runs = search.finish()?;
 
         let named = || {
             format!("{}.min.json", file_stem(&schedule.released.scenario, schedule.released.seed))
@@ -87,7 +84,7 @@ impl Shrink {
             signature: &signature,
             before: Size::of(&schedule),
             after: Size::of(&smallest),
-            runs: search.runs,
+            runs,
             real_seconds: took.as_secs_f64(),
             time_was_up: took >= self.time,
             reproduce: format!("{} replay {}", system.command(), out.display()),
@@ -126,14 +123,14 @@ struct Shrunk<'a> {
 /// The size of a schedule.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Size {
+pub(crate) struct Size {
     faults: usize,
     operations: usize,
     duration_millis: u64,
 }
 
 impl Size {
-    fn of(schedule: &FullSchedule) -> Self {
+    pub(crate) fn of(schedule: &FullSchedule) -> Self {
         let (faults, operations, duration_millis) = shrink::size_full(schedule);
         Self { faults, operations, duration_millis }
     }
@@ -154,7 +151,7 @@ fn signature(runner: &Runner, schedule: &FullSchedule) -> io::Result<Option<Sign
 }
 
 /// A search for a smaller schedule that fails in the same way.
-struct Search<'a> {
+pub(crate) struct Search<'a> {
     runner: &'a Runner,
     signature: Signature,
     started: Instant,
@@ -163,8 +160,8 @@ struct Search<'a> {
     smallest: String,
     /// The error that ended the search.
     error: Option<io::Error>,
-    /// Hidden without a terminal.
-    bar: ProgressBar,
+    /// Hidden without a terminal. `None` if the search prints nothing.
+    bar: Option<ProgressBar>,
 }
 
 impl<'a> Search<'a> {
@@ -182,7 +179,23 @@ impl<'a> Search<'a> {
         };
         bar.enable_steady_tick(TURN);
         let smallest = Size::of(schedule).to_string();
-        Self { runner, signature, started, time, runs: 1, smallest, error: None, bar }
+        Self { smallest, bar: Some(bar), ..Self::quiet(runner, signature, started, time) }
+    }
+
+    pub(crate) fn quiet(
+        runner: &'a Runner,
+        signature: Signature,
+        started: Instant,
+        time: Duration,
+    ) -> Self {
+        let smallest = String::new();
+        Self { runner, signature, started, time, runs: 1, smallest, error: None, bar: None }
+    }
+
+    /// Returns the number of runs.
+    pub(crate) fn finish(self) -> io::Result<u64> {
+        self.bar.iter().for_each(ProgressBar::finish_and_clear);
+        self.error.map_or(Ok(self.runs), Err)
     }
 }
 
@@ -196,13 +209,14 @@ impl FullTrial for Search<'_> {
                 false
             }
         };
+        let Some(bar) = &self.bar else { return fails };
         if fails {
             self.smallest = Size::of(schedule).to_string();
-            if self.bar.is_hidden() {
+            if bar.is_hidden() {
                 print_error(format_args!("run {}: {}", self.runs, self.smallest));
             }
         }
-        self.bar.set_message(format!("run {}, so far {}", self.runs, self.smallest));
+        bar.set_message(format!("run {}, so far {}", self.runs, self.smallest));
         fails
     }
 

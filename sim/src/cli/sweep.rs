@@ -94,7 +94,7 @@ impl Sweep {
 
     pub(super) fn run(self, system: Sut) -> Done {
         let plan = self.plan(system)?;
-        let runner = self.limits.runner()?;
+        let runner = self.limits.runner(system)?;
         let runner = match self.jobs {
             Some(jobs) => runner.with_jobs(jobs),
             None => runner,

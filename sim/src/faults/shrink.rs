@@ -90,9 +90,9 @@ fn shrink_list<T: Clone>(
     list: impl Fn(&mut FullSchedule) -> &mut Vec<T>,
 ) {
     let mut candidate = best.clone();
-    *list(best) = minimal(list(best).clone(), trial, |items, trial| {
+    *list(best) = minimal(list(best).clone(), |items| {
         *list(&mut candidate) = items.to_vec();
-        trial.fails(&candidate)
+        trial.goes_on().then(|| trial.fails(&candidate))
     });
 }
 
@@ -122,7 +122,8 @@ fn shrink_sequences(best: &mut FullSchedule, trial: &mut impl FullTrial) {
             candidate.released.faults[place].fault = Fault::Sequence { of, steps: steps.to_vec() };
             candidate
         };
-        let steps = minimal(steps, trial, |steps, trial| trial.fails(&with(best, steps)));
+        let steps =
+            minimal(steps, |steps| trial.goes_on().then(|| trial.fails(&with(best, steps))));
         *best = with(best, &steps);
     }
 }
@@ -157,23 +158,24 @@ fn shrink_settings(best: &mut FullSchedule, trial: &mut impl FullTrial) {
 }
 
 /// Returns a subset of `items` that still fails. It tries to remove halves, then quarters, and at
-/// last single items.
+/// last single items. `fails` returns `None` to end the search.
 ///
 /// It begins at the end, because a removal leaves the run before it unchanged. The rest of the run
 /// gets other random numbers, which a failure that needs a race seldom survives.
-fn minimal<T: Clone, R: FullTrial>(
+pub(crate) fn minimal<T: Clone>(
     mut items: Vec<T>,
-    trial: &mut R,
-    mut fails: impl FnMut(&[T], &mut R) -> bool,
+    mut fails: impl FnMut(&[T]) -> Option<bool>,
 ) -> Vec<T> {
     let mut length = items.len();
     while length > 0 {
         let mut end = items.len();
-        while end > 0 && trial.goes_on() {
+        while end > 0 {
             let start = end.saturating_sub(length);
             let rest = [&items[..start], &items[end..]].concat();
-            if fails(&rest, trial) {
-                items = rest;
+            match fails(&rest) {
+                Some(true) => items = rest,
+                Some(false) => {}
+                None => return items,
             }
             end = start;
         }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`client`] | an HTTP client on a simulated host |
 //! | [`operation`] | one step of a plan |
+//! | `plans` | generates the plans of a run |
 //! | [`workload`] | clients that execute their plans |
 //!
 //! The service under test generates the plans and executes their operations (see [`Clients`]).
@@ -21,6 +22,7 @@ use crate::world::rng::SeededRng;
 
 pub mod client;
 pub mod operation;
+pub(crate) mod plans;
 pub mod workload;
 
 /// The clients of a service.

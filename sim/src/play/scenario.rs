@@ -25,6 +25,11 @@ pub trait System: Service + Clients {
     /// The command that starts this program, such as `cargo sim`. Reports and failures contain it.
     fn command(&self) -> String;
 
+    /// The arguments with which this program is started for a run.
+    fn arguments(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// Scenarios that only this system has, in addition to [the common ones](super::of).
     fn scenarios(&'static self) -> Vec<Scenario> {
         Vec::new()

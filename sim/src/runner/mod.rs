@@ -42,11 +42,13 @@ use std::time::Duration;
 
 use yakt::sync::Mutex;
 
+use crate::play::scenario::Sut;
+
 pub mod build;
 pub mod child;
 mod diverge;
 pub mod end;
-mod foreign;
+pub(crate) mod foreign;
 pub mod groups;
 pub mod job;
 mod process;
@@ -110,6 +112,11 @@ impl Runner {
     /// If the executable cannot be found.
     pub fn new() -> io::Result<Self> {
         Ok(Self::of(std::env::current_exe()?))
+    }
+
+    /// Like [`new`](Self::new), with the arguments that `system` needs.
+    pub(crate) fn for_system(system: Sut) -> io::Result<Self> {
+        Ok(Self::new()?.with_arguments(system.arguments()))
     }
 
     /// A runner of `program`, whose `main` calls [`child()`] first.

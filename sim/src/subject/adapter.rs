@@ -7,7 +7,6 @@ use axum::Router;
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, get, post};
 use bytes::Bytes;
-use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use yakt::http::{Code, Problem, cluster_router};
 use yakt::machine::Machine;
@@ -20,23 +19,20 @@ use crate::check::judge::Judge;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Hosted, Pinned, Server, Service};
 use crate::load::client::Client;
-use crate::load::operation::{LEADER, Operation};
-use crate::load::{Clients, Demand, RUSH_OPERATIONS, STEADY_OPERATIONS, Session};
+use crate::load::operation::Operation;
+use crate::load::{Clients, Demand, Session, plans};
 use crate::play::scenario::{Sut, System};
 use crate::record::coverage::Site;
 use crate::record::hosts::{NODES_MAX, http};
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
-use crate::world::rng::{SeededRng, spread};
+use crate::world::rng::SeededRng;
 
 /// The route of a linearizable read that returns nothing, and so fits every machine.
 const READ_PATH: &str = "/yakt-sim/read";
 
 /// Largest number of answered calls that a client remembers.
 const MEMORY_MAX: usize = 64;
-
-/// Mean pause of a client between two operations of a steady load, in microseconds.
-const STEADY_PAUSE: u64 = 30_000;
 
 /// `subject` as a system under test. `command` is the command that starts this program. The memory
 /// of the system is never freed.
@@ -78,17 +74,10 @@ impl<S: Subject> Adapter<S> {
         request(&*self.subject, &operation, &[]).expect("a probe needs no earlier answer")
     }
 
-    fn draw_client(
-        &self,
-        rng: &mut SeededRng,
-        (count, pause): (usize, u64),
-        nodes: NodeId,
-    ) -> Vec<Operation> {
-        let draw = |_| {
-            let (pause, node) = (rng.random_range(0..2 * pause), rng.random_range(1..=nodes));
+    fn operations(&self) -> impl FnMut(&mut SeededRng, u64, NodeId) -> Operation {
+        |rng, pause, node| {
             Operation::new(pause, node, &Planned { operation: self.subject.draw(rng) })
-        };
-        (0..count).map(draw).collect()
+        }
     }
 }
 
@@ -151,25 +140,7 @@ impl<S: Subject> Clients for Adapter<S> {
     }
 
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        let Demand { duration, rushes, operations_max, nodes } = *demand;
-        if rushes.is_empty() {
-            let (clients, pause) = (rng.random_range(1..=5), spread(rng, 2_000, 200_000));
-            let fit = usize::try_from(duration * 1_000 / pause).unwrap_or(usize::MAX);
-            let count = fit.min(operations_max);
-            return (0..clients).map(|_| self.draw_client(rng, (count, pause), nodes)).collect();
-        }
-        let (clients, pause) = (rng.random_range(8..=24), spread(rng, 100, 4_000));
-        let in_rush = (RUSH_OPERATIONS / clients / rushes.len()).max(1);
-        let mut draw_rushing = |_| {
-            let mut operations = self.draw_client(rng, (in_rush * rushes.len(), pause), nodes);
-            for (rush, at) in operations.chunks_mut(in_rush).zip(rushes) {
-                rush[0].not_before = at * 1_000 + rush[0].pause;
-                // Half of the operations go to the leader, because most faults affect it.
-                rush.iter_mut().step_by(2).for_each(|operation| operation.node = LEADER);
-            }
-            operations
-        };
-        (0..clients).map(&mut draw_rushing).collect()
+        plans::draw(rng, demand, &mut self.operations())
     }
 
     fn draw_steady(
@@ -178,8 +149,7 @@ impl<S: Subject> Clients for Adapter<S> {
         clients: usize,
         nodes: NodeId,
     ) -> Vec<Vec<Operation>> {
-        let many = (STEADY_OPERATIONS, STEADY_PAUSE);
-        (0..clients).map(|_| self.draw_client(rng, many, nodes)).collect()
+        plans::draw_steady(rng, clients, nodes, &mut self.operations())
     }
 
     fn session(&self, _number: usize, client: Client, _cluster: &Cluster) -> Box<dyn Session> {

@@ -1,0 +1,253 @@
+//! Judges the answers to clients against the replayed log.
+//!
+//! A command takes effect when the first node applies it. All times are virtual nanoseconds.
+//!
+//! - An acknowledged command took effect once, between its call and its answer, with that output.
+//! - A refused command never took effect, and one with an unknown outcome at most once.
+//! - A retry with a key has the output of the first attempt. The replay decides whether the cluster
+//!   may have forgotten the key, after ten minutes or a restore.
+//! - A query has the answer of a state between its call and its answer. A stale query may have that
+//!   of any earlier state.
+//! - Followed answers begin like a query, never go back, and differ from their predecessors.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use serde_json::Value;
+
+use super::program::Program;
+use crate::check::linear::brief;
+use crate::record::Violation;
+use crate::record::exchanges::{Effect, Exchange};
+
+#[cfg(test)]
+mod tests;
+
+pub(super) const PROPOSE: &str = "/propose";
+pub(super) const QUERY: &str = "/query";
+pub(super) const STALE_QUERY: &str = "/query?consistency=stale";
+/// Each answer to a follower is one exchange.
+pub(super) const FOLLOW: &str = "/follow";
+
+/// The address in the exchange for a call of `Remote`, which may ask several nodes.
+pub(super) const REMOTE: &str = "remote";
+
+/// The status in the exchange for an answer that `Remote` cannot read.
+pub(super) const UNREADABLE: StatusCode = StatusCode::NOT_ACCEPTABLE;
+
+/// The states of a run, in the order in which they were in force.
+pub(super) trait Timeline {
+    /// The number of the state at this time.
+    fn at(&self, nanos: u64) -> usize;
+
+    /// The answers of the programs to `query`, in the state with this number.
+    fn answers(&self, moment: usize, query: &Value) -> Vec<Value>;
+}
+
+/// A command of a client that has taken effect.
+pub(super) struct Execution {
+    pub(super) at: u64,
+    pub(super) key: String,
+    pub(super) command: Value,
+    pub(super) output: Value,
+}
+
+#[derive(Clone)]
+pub(super) struct Call<'a> {
+    number: usize,
+    client: &'a str,
+    path: &'a str,
+    /// `None` if `Remote` has chosen the key.
+    key: Option<&'a str>,
+    body: Value,
+    begun: u64,
+    ended: u64,
+    result: Told,
+}
+
+#[derive(Clone, PartialEq)]
+enum Told {
+    Answer(Value),
+    KeyReused,
+    Refused,
+    Unknown,
+}
+
+impl Call<'_> {
+    fn blame(&self, rule: &str, why: &str) -> Violation {
+        let Self { client, path, body, .. } = self;
+        let got = if let Told::Answer(it) = &self.result { brief(it) } else { "an error".into() };
+        let (body, begun, ended) = (brief(body), seconds(self.begun), seconds(self.ended));
+        let what = format!("{client} sent {body} to {path} at {begun}, and got {got} at {ended}");
+        Violation::blaming(rule, (self.number, format!("{what},\nbut {why}")))
+    }
+
+    fn got(&self, output: &Value) -> bool {
+        matches!(&self.result, Told::Answer(answer) if answer == output)
+    }
+}
+
+fn seconds(nanos: u64) -> String {
+    format!("{:.3} s", Duration::from_nanos(nanos).as_secs_f64())
+}
+
+/// The calls of the service among `exchanges`. `is_mixed` says that some nodes had the previous
+/// program, which does not know every request.
+pub(super) fn calls<'a>(
+    exchanges: &'a [Exchange],
+    program: &Program,
+    is_mixed: bool,
+) -> Result<Vec<Call<'a>>, Violation> {
+    let mut calls = Vec::new();
+    for (number, exchange) in exchanges.iter().enumerate() {
+        let Exchange { client, request, begun, ended, .. } = exchange;
+        let read = match request.path.as_str() {
+            PROPOSE => program.read_output,
+            QUERY | STALE_QUERY | FOLLOW => program.read_answer,
+            _ => continue,
+        };
+        let mut call = Call {
+            number,
+            client,
+            path: &request.path,
+            key: request.key.as_deref(),
+            body: request.body.clone().unwrap_or_default(),
+            begun: *begun,
+            ended: ended.unwrap_or(u64::MAX),
+            result: Told::Unknown,
+        };
+        call.result = match exchange.effect() {
+            Effect::None => Told::Refused,
+            Effect::Unknown => Told::Unknown,
+            Effect::Decided(answer) => match answer.status {
+                StatusCode::OK if exchange.addr == REMOTE => Told::Answer(answer.body.clone()),
+                StatusCode::OK if let Ok(body) = read(&answer.body) => Told::Answer(body),
+                StatusCode::OK | UNREADABLE if is_mixed => Told::Unknown,
+                StatusCode::BAD_REQUEST if is_mixed => Told::Refused,
+                StatusCode::PAYLOAD_TOO_LARGE => Told::Refused,
+                _ if answer.body["code"] == "idempotency_key_reused" => Told::KeyReused,
+                _ => {
+                    let why = format!("the request is valid: {}", brief(&answer.body));
+                    return Err(call.blame("refusals", &why));
+                }
+            },
+        };
+        calls.push(call);
+    }
+    Ok(calls)
+}
+
+/// Checks all calls of a run. Returns how many commands took effect with an unknown outcome.
+pub(super) fn check(
+    calls: &[Call<'_>],
+    executions: &[Execution],
+    timeline: &dyn Timeline,
+) -> Result<usize, Violation> {
+    let mut keys: BTreeMap<&str, (Vec<&Call<'_>>, Vec<&Execution>)> = BTreeMap::new();
+    let (proposals, reads): (Vec<_>, Vec<_>) = calls.iter().partition(|call| call.path == PROPOSE);
+    let (mut open, mut requests) = (Vec::new(), Vec::new());
+    for call in proposals {
+        call.key.map_or(&mut open, |key| &mut keys.entry(key).or_default().0).push(call);
+    }
+    for execution in executions {
+        keys.entry(&execution.key).or_default().1.push(execution);
+    }
+    for (calls, executions) in keys.into_values() {
+        if calls.is_empty() {
+            requests.push(executions);
+        } else {
+            check_key(&calls, &executions)?;
+        }
+    }
+    let unknown = pair(open, requests)?;
+    check_reads(&reads, timeline)?;
+    Ok(unknown)
+}
+
+/// Checks the calls and the executions with one key that clients have chosen.
+fn check_key(calls: &[&Call<'_>], executions: &[&Execution]) -> Result<(), Violation> {
+    for call in calls {
+        let until = |nanos| executions.partition_point(|it| it.at <= nanos);
+        let mut known = executions[until(call.begun).saturating_sub(1)..until(call.ended)].iter();
+        let is_explained = match &call.result {
+            Told::Answer(output) => known.any(|it| it.command == call.body && it.output == *output),
+            Told::KeyReused => known.any(|it| it.command != call.body),
+            Told::Refused | Told::Unknown => true,
+        };
+        if !is_explained {
+            return Err(call.blame("keys", "the log has another result for its key"));
+        }
+    }
+    let is_asked = |execution: &Execution| {
+        let mut sent = calls.iter().filter(|call| call.result != Told::Refused);
+        sent.any(|call| call.body == execution.command && call.begun <= execution.at)
+    };
+    executions.iter().find(|it| !is_asked(it)).map_or(Ok(()), |it| Err(unasked(it)))
+}
+
+/// Pairs the calls whose keys only `Remote` knows with `requests`, the executions of each such key.
+///
+/// Each request, in order, takes the fitting acknowledged call that ends first, and otherwise a call
+/// with an unknown outcome. This finds a pairing if one exists: the calls that are left fit every
+/// later request that the taken one fits.
+fn pair(mut calls: Vec<&Call<'_>>, mut requests: Vec<Vec<&Execution>>) -> Result<usize, Violation> {
+    requests.sort_by_key(|executions| executions[0].at);
+    calls.sort_by_key(|call| (call.result == Told::Unknown, call.ended));
+    let (mut unknown, mut unpaired) = (0, None);
+    for executions in requests {
+        let first = executions[0];
+        let fits = |call: &&Call<'_>| {
+            let is_answer = |it: &&Execution| it.at <= call.ended && call.got(&it.output);
+            call.begun <= first.at
+                && call.body == first.command
+                && (call.result == Told::Unknown || executions.iter().any(is_answer))
+        };
+        match calls.iter().position(fits) {
+            Some(place) => unknown += usize::from(calls.remove(place).result == Told::Unknown),
+            None => unpaired = unpaired.or(Some(first)),
+        }
+    }
+    match calls.iter().find(|call| matches!(call.result, Told::Answer(_) | Told::KeyReused)) {
+        Some(call) => Err(call.blame("commands", "the log has no such command and result then")),
+        None => unpaired.map_or(Ok(unknown), |execution| Err(unasked(execution))),
+    }
+}
+
+fn unasked(Execution { at, command, .. }: &Execution) -> Violation {
+    Violation::safety(format!(
+        "unasked commands: {} took effect at {},\nbut it was never sent, was refused, or had taken \
+         effect before",
+        brief(command),
+        seconds(*at)
+    ))
+}
+
+fn check_reads(calls: &[&Call<'_>], timeline: &dyn Timeline) -> Result<(), Violation> {
+    // The last answer of each follower, and the earliest state that explains it.
+    let mut followers: BTreeMap<&str, (&Value, usize)> = BTreeMap::new();
+    for call in calls {
+        let Told::Answer(answer) = &call.result else { continue };
+        let (begun, ended) = (timeline.at(call.begun), timeline.at(call.ended));
+        let fits = |moment: &usize| timeline.answers(*moment, &call.body).contains(answer);
+        let (rule, span, found) = match (call.path, followers.get(call.client)) {
+            (STALE_QUERY, _) => ("stale queries", "until then", (0..=ended).rfind(fits)),
+            (FOLLOW, Some((last, _))) if *last == answer => {
+                return Err(call.blame("followers", "its last answer was the same"));
+            }
+            (FOLLOW, Some(&(_, last))) => {
+                ("followers", "since its last answer", (last..=ended).find(fits))
+            }
+            _ => ("queries", "in between", (begun..=ended).find(fits)),
+        };
+        let Some(found) = found else {
+            let right = timeline.answers(ended, &call.body).first().map(brief).unwrap_or_default();
+            let why = format!("no state {span} has this answer; the last one has {right}");
+            return Err(call.blame(rule, &why));
+        };
+        if call.path == FOLLOW {
+            followers.insert(call.client, (answer, found));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,271 @@
+//! The clients of a service. They call it through `Remote`, and record each call as one exchange.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use rand::RngExt;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use yakt::env::rt;
+use yakt::raft::NodeId;
+use yakt::remote::ClientError;
+use yakt::sync::Mutex;
+
+use super::answers::{FOLLOW, PROPOSE, QUERY, REMOTE, STALE_QUERY, Timeline, UNREADABLE};
+use super::program::{Called, Caller, Connect, Program};
+use super::replay::Replay;
+use super::values::Draw;
+use crate::check::linear::brief;
+use crate::check::nanos;
+use crate::cluster::Cluster;
+use crate::cluster::restore::Dependents;
+use crate::cluster::service::Pinned;
+use crate::load::Session;
+use crate::load::operation::Operation;
+use crate::record::Violation;
+use crate::record::hosts::http;
+use crate::record::request::{Answer, NoAnswer, Request};
+use crate::world::env::SimEnv;
+use crate::world::rng::SeededRng;
+
+/// The number of queries in a run. The judge tries each of them on every state.
+const QUERIES: usize = 12;
+
+/// The number of keys that the clients of a run share.
+const KEYS: usize = 32;
+
+/// The number of commands that are generated together.
+const BATCH: usize = 256;
+
+/// A further follower replaces the oldest one.
+const FOLLOWERS_MAX: usize = 3;
+
+/// The pause of a follower after an error.
+const FOLLOW_PAUSE: Duration = Duration::from_millis(200);
+
+/// The end of a run waits for a command that is due within this time.
+const TIMER_WAIT_MAX: Duration = Duration::from_mins(1);
+
+/// An operation in a schedule.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Action {
+    Propose(Value),
+    ProposeWithKey(Value, String),
+    Query(Value),
+    StaleQuery(Value),
+    Follow(Value),
+}
+
+pub(super) fn proposes(operation: &Operation) -> bool {
+    matches!(operation.request(), Action::Propose(_) | Action::ProposeWithKey(..))
+}
+
+/// A generator of the operations of one run.
+pub(super) fn operations<'a>(
+    rng: &mut SeededRng,
+    commands: &'a Draw,
+    queries: &Draw,
+) -> impl FnMut(&mut SeededRng, u64, NodeId) -> Operation + use<'a> {
+    let (queries, keyed, mut fresh) = (queries(rng, QUERIES), commands(rng, KEYS), Vec::new());
+    move |rng, pause, node| {
+        if fresh.is_empty() {
+            fresh = commands(rng, BATCH);
+        }
+        let mut fresh = || fresh.pop().expect("a batch is not empty");
+        let query = queries[rng.random_range(0..QUERIES)].clone();
+        let key = rng.random_range(0..KEYS);
+        let action = match rng.random_range(0..100) {
+            0..50 => Action::Propose(fresh()),
+            // A wide strategy hardly ever names an object twice.
+            50..58 => Action::Propose(keyed[key].clone()),
+            58..68 => Action::ProposeWithKey(keyed[key].clone(), format!("key-{key}")),
+            68..70 => Action::ProposeWithKey(fresh(), format!("key-{key}")),
+            70..90 => Action::Query(query),
+            90..98 => Action::StaleQuery(query),
+            _ => Action::Follow(query),
+        };
+        Operation::new(pause, node, &action)
+    }
+}
+
+/// The state that the clients of one run share.
+pub(super) struct Crowd {
+    pub(super) cluster: Cluster,
+    pub(super) program: Program,
+    pub(super) connect: Connect,
+    pub(super) followers: Mutex<VecDeque<Arc<Follower>>>,
+}
+
+/// A client on its own host, which follows a query until the run ends.
+pub(super) struct Follower {
+    number: usize,
+    query: Value,
+    last: Mutex<Option<Value>>,
+}
+
+impl Follower {
+    fn host(&self) -> String {
+        format!("follower{}", self.number)
+    }
+}
+
+impl Crowd {
+    pub(super) fn judge<T>(&self, work: impl FnOnce(&mut Replay) -> T) -> T {
+        self.cluster.watch().with_judge(work)
+    }
+
+    /// A client that asks node `first` first.
+    fn caller(&self, env: &SimEnv, first: NodeId, is_stale: bool) -> Box<dyn Caller> {
+        let size = self.cluster.size();
+        let addrs = (0..size).map(|step| http((first + step - 1) % size + 1));
+        (self.connect)(env.clone(), addrs.collect(), is_stale)
+    }
+
+    async fn record(&self, env: &SimEnv, request: &Request, call: Called<'_>) -> Option<Value> {
+        let number = self.cluster.exchanges().begin(env.host(), REMOTE, request, nanos());
+        let result = call.await;
+        self.cluster.exchanges().end(number, None, &as_answer(&result), nanos());
+        result.ok()
+    }
+
+    fn follow(self: Arc<Self>, first: NodeId, query: Value) {
+        let (crowd, mut followers) = (Arc::clone(&self), self.followers.lock());
+        let number = followers.back().map_or(1, |last| last.number + 1);
+        let follower = Arc::new(Follower { number, query, last: Mutex::default() });
+        followers.push_back(Arc::clone(&follower));
+        if followers.len() > FOLLOWERS_MAX
+            && let Some(oldest) = followers.pop_front()
+        {
+            self.cluster.world().kill(&oldest.host());
+        }
+        drop(self.cluster.world().start(&follower.host(), move |env| async move {
+            let mut answers = crowd.caller(&env, first, false).follow_json(&follower.query);
+            let request = Request::post(FOLLOW, follower.query.clone());
+            loop {
+                match crowd.record(&env, &request, answers.next_json()).await {
+                    Some(answer) => *follower.last.lock() = Some(answer),
+                    None => rt::sleep::<SimEnv>(FOLLOW_PAUSE).await,
+                }
+            }
+        }));
+    }
+
+    /// Checks that a calm cluster applies its next due command, and informs all followers.
+    pub(super) async fn end(&self) -> Result<(), Violation> {
+        let (timer, now, fired) = self.judge(|it| (it.timer(), it.now(), it.fired));
+        if let Some((at, command)) = timer.as_ref().filter(|(at, _)| *at <= now + TIMER_WAIT_MAX) {
+            let is_done = |it: &mut Replay| it.fired > fired || it.timer() != timer;
+            let what = || format!("timers: {} is due at {at}, but is not applied", brief(command));
+            self.expect(at.saturating_since(now), &is_done, &what).await?;
+        }
+        let (first, followers) = (self.judge(|it| it.at(nanos())), self.followers.lock().clone());
+        for follower in followers {
+            let Follower { query, last, .. } = &*follower;
+            let is_current = |it: &mut Replay| {
+                let mut answers = (first..=it.at(nanos())).flat_map(|at| it.answers(at, query));
+                answers.any(|answer| Some(answer) == *last.lock())
+            };
+            let what = || {
+                let last = last.lock().as_ref().map_or_else(|| "no answer".to_owned(), brief);
+                format!("followers: {} stays at {last} for {}", follower.host(), brief(query))
+            };
+            self.expect(Duration::ZERO, &is_current, &what).await?;
+            self.cluster.world().kill(&follower.host());
+        }
+        self.judge(|it| it.is_ending = true);
+        Ok(())
+    }
+
+    /// Waits until `holds`, for `wait` and the time of a recovery.
+    async fn expect(
+        &self,
+        wait: Duration,
+        holds: &(dyn Fn(&mut Replay) -> bool + Sync),
+        what: &(dyn Fn() -> String + Sync),
+    ) -> Result<(), Violation> {
+        let (cluster, watch) = (&self.cluster, self.cluster.watch());
+        let look = || (watch.has_forked() || self.judge(holds)).then_some(()).ok_or(String::new());
+        let waited = cluster.wait_for(wait + cluster.service().recovery_limit(), look).await;
+        waited.map_err(|_| watch.violation().unwrap_or_else(|| Violation::liveness(what())))
+    }
+}
+
+/// The clients outlive the nodes, and simply continue after a restore.
+impl Dependents for Crowd {
+    fn take_step(&self, step: Value) -> Pinned<'_, ()> {
+        panic!("the schedule was drawn for another service: {step}")
+    }
+
+    fn lose_nodes(&self) {}
+
+    fn restored(&self, index: u64) {
+        self.judge(|it| it.restore(nanos(), index));
+    }
+
+    fn bring_back(&self) -> Pinned<'_, Result<(), Violation>> {
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// The answer whose [effect](crate::Effect) is the one that `Remote` promises for `result`.
+fn as_answer(result: &Result<Value, ClientError>) -> Result<Answer, NoAnswer> {
+    match result {
+        Ok(body) => Ok(Answer::new(StatusCode::OK, body.clone())),
+        Err(ClientError::Unknown(_)) => Err(NoAnswer::Lost),
+        Err(ClientError::NoAnswer(_) | ClientError::Refused { status: 504, .. }) => {
+            Err(NoAnswer::NotSent)
+        }
+        Err(ClientError::Refused { status, code, detail, .. }) => {
+            let status = StatusCode::from_u16(*status).unwrap_or(UNREADABLE);
+            Ok(Answer::new(status, json!({ "code": code, "detail": detail })))
+        }
+        Err(other) => Ok(Answer::new(UNREADABLE, other.to_string().into())),
+    }
+}
+
+/// One client.
+pub(super) struct Player {
+    pub(super) crowd: Arc<Crowd>,
+    pub(super) env: SimEnv,
+    /// Its `Remote` for each first node, with and without stale reads.
+    pub(super) callers: BTreeMap<(NodeId, bool), Box<dyn Caller>>,
+}
+
+impl Session for Player {
+    fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
+        Box::pin(async move {
+            let Self { crowd, env, callers } = self;
+            let Program { read_command, read_query, .. } = crowd.program;
+            // A kept schedule may lack fields that the service has gained since.
+            let (path, body, key) = match operation.request() {
+                Action::Propose(it) => (PROPOSE, read_command(&it), None),
+                Action::ProposeWithKey(it, key) => (PROPOSE, read_command(&it), Some(key)),
+                Action::Query(it) => (QUERY, read_query(&it), None),
+                Action::StaleQuery(it) => (STALE_QUERY, read_query(&it), None),
+                Action::Follow(it) => (FOLLOW, read_query(&it), None),
+            };
+            let body = body.unwrap_or_else(|it| {
+                panic!("the schedule was drawn for another service: {}", it.evidence)
+            });
+            if path != PROPOSE
+                && let Err(what) = crowd.judge(|it| it.expect(&body))
+            {
+                return crowd.cluster.watch().report(Violation::safety(what));
+            }
+            if path == FOLLOW {
+                return Arc::clone(crowd).follow(operation.node, body);
+            }
+            let caller = callers.entry((operation.node, path == STALE_QUERY));
+            let caller = caller.or_insert_with_key(|&(node, stale)| crowd.caller(env, node, stale));
+            let request = Request { key, ..Request::post(path, body.clone()) };
+            let call = match path {
+                PROPOSE => caller.propose_json(&body, request.key.as_deref()),
+                _ => caller.query_json(&body),
+            };
+            crowd.record(env, &request, call).await;
+        })
+    }
+}

@@ -1,0 +1,254 @@
+//! The test that [`check!`](crate::check!) generates.
+//!
+//! The test is also the simulator's program. The runner starts it again for each run. Arguments
+//! after a second `--` are a command of [`cli`], which the test harness takes for names of tests.
+
+#![expect(clippy::disallowed_methods, reason = "it is not simulated: it writes files, and exits")]
+
+use std::error::Error;
+use std::ffi::OsString;
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{env, fs, process};
+
+use serde_json::{Value, json};
+
+use super::mistake::guarded;
+use super::system::CHECK;
+use crate::check::linear::brief;
+use crate::cli::shrink::{Search, Size};
+use crate::cli::{self, file_stem, output};
+use crate::faults::later::{FullSchedule, UPGRADE};
+use crate::faults::shrink::{FullTrial, shrink_full};
+use crate::play::scenario::Sut;
+use crate::runner::groups::Case;
+use crate::runner::{AnyWork, Build, Failure, Kind, Piece, Plan, Runner, Seeds, Wants, child};
+use crate::suite::{self, Suite};
+
+/// The name of the generated test.
+const TEST: &str = "simulation";
+
+/// The number of seeds, and the time after which no run starts, unless variables select the seeds.
+const SEEDS: u64 = 20;
+const SWEEP_TIME: Duration = Duration::from_secs(20);
+
+/// The time after which the search for a smaller schedule starts no run.
+const SHRINK_TIME: Duration = Duration::from_secs(20);
+
+/// A failure lists the faults and operations of a schedule that has at most this many.
+const LISTED_MAX: usize = 20;
+
+/// The place of the macro's call.
+#[derive(Clone, Copy, Debug)]
+pub struct Place {
+    pub package: &'static str,
+    /// The name of the binary or the example.
+    pub program: Option<&'static str>,
+    pub is_integration_test: bool,
+    pub module: &'static str,
+}
+
+impl Place {
+    /// The arguments that make this program run only the test.
+    pub(super) fn arguments(self) -> Vec<String> {
+        suite::arguments(&test_path(self.module).join("::"))
+    }
+
+    /// The command that starts the test as a simulator.
+    pub(super) fn command(self) -> String {
+        self.command_for(&env::current_exe().unwrap_or_default())
+    }
+
+    fn command_for(self, executable: &Path) -> String {
+        let name = self.module.split("::").next().unwrap_or_default();
+        let target = match self.program {
+            Some(program) => suite::target(executable, program),
+            // The name of a crate has `_` for each `-` in the name of its target.
+            None if self.is_integration_test => format!("--test '{}'", name.replace('_', "?")),
+            None => "--lib".to_owned(),
+        };
+        // Debug assertions change a run.
+        let is_release = executable.ancestors().nth(2).is_some_and(|it| it.ends_with("release"));
+        let profile = if is_release { " --release" } else { "" };
+        let (package, test) = (self.package, test_path(self.module).join("::"));
+        format!("cargo test{profile} -p {package} {target} -- --exact {test} --")
+    }
+}
+
+/// The path of the test in `module`, without the name of the crate.
+fn test_path(module: &str) -> Vec<&str> {
+    module.split("::").skip(1).chain([TEST]).collect()
+}
+
+/// Runs the kept schedules and the seeds of `system`, whose test is in `module`.
+///
+/// # Errors
+///
+/// The description of the first failure.
+pub fn test(system: Sut, module: &str) -> Result<(), Box<dyn Error>> {
+    if child(system).is_some() {
+        // The runner has the outcome as a message.
+        process::exit(0);
+    }
+    // `--` takes the place of the program's name.
+    let arguments: Vec<OsString> = env::args_os().skip_while(|it| it != "--").collect();
+    if arguments.len() > 1 {
+        process::exit(cli::run_arguments(system, arguments).into());
+    }
+    let name = test_path(module).join("-");
+    let (kept, suite) = (Path::new("tests/schedules").join(&name), Suite::new(system)?);
+    suite::schedules(&kept)?.iter().try_for_each(|path| suite.replay(path))?;
+
+    let (runner, plan) = (Runner::for_system(system)?, plan(system));
+    let sweep = runner.sweep(&plan, &mut |_, _| {})?;
+    let failures = sweep.groups.iter().filter_map(|(_, it)| Some((it.cases.first()?, &it.example)));
+    if let Some((case, failure)) = failures.min_by_key(|(case, _)| **case) {
+        return Err(describe(system, &runner, *case, failure, (&name, &kept))?.into());
+    }
+    if sweep.runs < plan.runs() {
+        output::print_error(format_args!(
+            "{name}: {SWEEP_TIME:?} sufficed for {} of {} runs; YAKT_SEEDS={SEEDS} runs all",
+            sweep.runs,
+            plan.runs()
+        ));
+    }
+    println!("{name}: {} runs, {} answered calls", sweep.runs, sweep.operations);
+    Ok(())
+}
+
+/// The folder `sim` in the target directory, which contains this program as `PROFILE/deps/NAME`.
+fn folder() -> PathBuf {
+    let program = env::current_exe().unwrap_or_default();
+    program.ancestors().nth(3).unwrap_or(Path::new("target")).join("sim")
+}
+
+fn plan(system: Sut) -> Plan {
+    let pieces = [CHECK.name, UPGRADE].into_iter().flat_map(|name| Piece::find(system, name));
+    let is_selected = Seeds::from_env(0).count > 0;
+    Plan {
+        pieces: pieces.collect(),
+        seeds: Seeds::from_env(SEEDS),
+        twice_every: SEEDS,
+        time: (!is_selected).then_some(SWEEP_TIME),
+        failures_max: Some(1),
+        traces: folder(),
+    }
+}
+
+/// Shrinks the failed run, writes its schedule and its report, and describes it.
+fn describe(
+    system: Sut,
+    runner: &Runner,
+    case: Case,
+    failure: &Failure,
+    (name, kept): (&str, &Path),
+) -> Result<String, Box<dyn Error>> {
+    let (Case { scenario, seed, .. }, again) = (case, case.command(system, failure.kind));
+    let piece = Piece::find(system, scenario)?;
+    // A mistake in a generated value leaves no schedule.
+    let schedule = guarded("a strategy", || piece.draw_full(system, seed)).ok().flatten();
+    let is_repeatable = !matches!(failure.kind, Kind::Hang | Kind::NonDeterminism);
+    let Some(schedule) = schedule.filter(|_| is_repeatable) else {
+        return Ok(format!("{}\n\n  again: {again}", headline(failure)));
+    };
+    let smallest = shrink(runner, schedule, failure)?;
+
+    let folder = folder().join(name);
+    fs::create_dir_all(&folder)?;
+    let file = folder.join(file_stem(scenario, seed)).with_extension("json");
+    fs::write(&file, Build::stamp_full(&smallest)?)?;
+    let replay = format!("{} replay '{}'", system.command(), file.display());
+    let page = file.with_extension("html");
+    let wants = Wants { report: Some(&page), command: Some(&replay), ..Wants::default() };
+    let run = runner.run_any(AnyWork::Full(&smallest), wants)?;
+
+    let mut text = headline(run.end.failure().as_ref().unwrap_or(failure));
+    writeln!(text, "\n\nSeed {seed} of `{scenario}` shrinks to {}", Size::of(&smallest))?;
+    writeln!(text, "{}\n  again:  {replay}\n  whole:  {again}", listing(&smallest))?;
+    if run.report {
+        writeln!(text, "  report: {}", page.display())?;
+    }
+    writeln!(text, "  To keep it as a test, copy the JSON file into {}/", kept.display())?;
+    Ok(text)
+}
+
+fn headline(Failure { kind, what, place, output }: &Failure) -> String {
+    // A panic in this folder only ends a run, and its message names the place of the mistake.
+    let folder = Path::new(file!()).parent().unwrap_or(Path::new(""));
+    let is_own = |place| Path::new(place).parent().is_some_and(|it| folder.ends_with(it));
+    match place {
+        Some(place) if !is_own(place) => format!("{kind}: {what}\n  at {place}"),
+        None if *kind == Kind::NonDeterminism => format!("{what}\n{output}"),
+        _ => what.clone(),
+    }
+}
+
+/// Runs that pass take longest, so this first tries the cuts that most failures survive.
+fn shrink(
+    runner: &Runner,
+    mut best: FullSchedule,
+    failure: &Failure,
+) -> Result<FullSchedule, Box<dyn Error>> {
+    let cuts: [fn(&mut FullSchedule); 6] = [
+        |it| (it.released.faults, it.later_faults) = Default::default(),
+        |it| it.released.clients.iter_mut().flatten().for_each(|it| it.not_before = 0),
+        |it| {
+            it.released.settings.duration_millis =
+                (it.released.settings.duration_millis / 2).max(500);
+        },
+        |it| it.released.clients.iter_mut().skip(1).for_each(Vec::clear),
+        |it| it.released.clients.iter_mut().for_each(|it| it.truncate(it.len().div_ceil(2))),
+        |it| it.released.clients.iter_mut().for_each(|it| it.retain(super::clients::proposes)),
+    ];
+    let mut search = Search::quiet(runner, failure.signature(), Instant::now(), SHRINK_TIME);
+    for cut in cuts {
+        while search.goes_on() {
+            let mut candidate = best.clone();
+            cut(&mut candidate);
+            if candidate == best || !search.fails(&candidate) {
+                break;
+            }
+            best = candidate;
+        }
+    }
+    let smallest = shrink_full(&best, &mut search);
+    search.finish()?;
+    Ok(smallest)
+}
+
+/// The faults and the operations of a small schedule, one in each line.
+fn listing(schedule: &FullSchedule) -> String {
+    let released = schedule.released.faults.iter().map(|it| (it.at, json!(it.fault)));
+    let later = schedule.later_faults.iter().map(|it| (it.at, json!(it.fault)));
+    let mut faults: Vec<(u64, Value)> = released.chain(later).collect();
+    faults.sort_by_key(|(at, _)| *at);
+    let mut lines: Vec<_> = faults.iter().map(|(at, it)| format!("at {at} ms: {it}")).collect();
+    lines.extend(schedule.upgrade.iter().flatten().map(|it| format!("upgrade: {}", json!(it))));
+    for (client, operations) in (1..).zip(&schedule.released.clients) {
+        let requests = operations.iter().flat_map(|operation| &operation.request);
+        lines.extend(requests.map(|(action, value)| format!("c{client}: {action} {value}")));
+    }
+    if lines.len() > LISTED_MAX {
+        lines = vec!["To shrink it further, replace `replay` with `shrink --file`.".to_owned()];
+    }
+    lines.iter().map(|line| format!("  {}\n", brief(line))).collect::<Vec<_>>().concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_command_names_the_target_and_the_profile() {
+        let command = |program, is_integration_test, executable| {
+            let place = Place { package: "p", program, is_integration_test, module: "a_b::tests" };
+            let command = place.command_for(Path::new(executable));
+            command.strip_suffix(" -- --exact tests::simulation --").unwrap().to_owned()
+        };
+        assert_eq!(command(Some("a-b"), false, "debug/deps/x"), "cargo test -p p --bin a-b");
+        assert_eq!(command(Some("e"), false, "debug/examples/x"), "cargo test -p p --example e");
+        assert_eq!(command(None, true, "debug/deps/x"), "cargo test -p p --test 'a?b'");
+        assert_eq!(command(None, false, "t/release/deps/x"), "cargo test --release -p p --lib");
+    }
+}

@@ -1,0 +1,162 @@
+//! The usual mistakes in a service, in the terms of its author.
+
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::cell::Cell;
+use std::fmt::{self, Display};
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Once;
+
+/// The start of the library's panic for a value that postcard cannot write.
+const UNWRITABLE: &str = "cannot encode a ";
+
+thread_local! {
+    /// Whether this thread is within [`guarded`].
+    static IS_GUARDED: Cell<bool> = const { Cell::new(false) };
+    /// The message and the place of the panic that `guarded` is about to catch.
+    static CAUGHT: Cell<String> = const { Cell::new(String::new()) };
+}
+
+pub(super) type Checked<T = ()> = Result<T, Mistake>;
+
+/// A mistake, and the observation that shows it.
+#[derive(Clone, Debug)]
+pub(super) struct Mistake {
+    pub(super) cause: Cause,
+    pub(super) evidence: String,
+}
+
+/// A kind of mistake. Texts name a function of the service, or a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    HashOrder,
+    Clock(&'static str),
+    LostField,
+    Panic(&'static str),
+    MissingSince,
+    Postcard,
+    Json,
+    Rule(&'static str),
+    Invariant,
+    StaysDue,
+}
+
+impl Cause {
+    pub(super) fn shown_by(self, evidence: impl Display) -> Mistake {
+        Mistake { cause: self, evidence: evidence.to_string() }
+    }
+
+    /// Whether a node may panic at this mistake.
+    pub(super) const fn is_fatal(self) -> bool {
+        matches!(self, Self::Panic(_) | Self::Postcard)
+    }
+
+    fn remedy(self) -> &'static str {
+        match self {
+            Self::HashOrder => {
+                "Use `BTreeMap` and `BTreeSet`, whose order is the same on all nodes. Random numbers and\n\
+                 global variables have the same effect: put such values into the command."
+            }
+            Self::Clock(_) => {
+                "Nodes run this code at different times. Use the argument `now` of `apply` in place of\n\
+                 `SystemTime::now` or `Instant::now`, and `App::due` for things that expire."
+            }
+            Self::LostField => {
+                "A restarted node begins with a snapshot. Remove `#[serde(skip)]` from the field, or\n\
+                 compute the field again in `Snapshot::read`."
+            }
+            Self::Panic("`apply`") => {
+                "This stops every node, also after a restart. Return the refusal in the output instead."
+            }
+            Self::MissingSince => {
+                "Until its version is active, the new program must behave like the previous one. Raise\n\
+                 `Machine::VERSION` to N, and mark new fields with `#[serde(default, with = \"Since::<N>\")]`.\n\
+                 Append new commands, and name them in `version_of`. Turn new rules on in `upgrade_to`."
+            }
+            Self::Postcard => {
+                "States, commands and outputs are stored with postcard. Remove the attributes `flatten`,\n\
+                 `untagged`, `tag` and `skip_serializing_if`, and fields of the type `serde_json::Value`."
+            }
+            Self::Json => {
+                "Clients use JSON. It has no map keys but strings and numbers, no `Some(None)` or `Some(())`,\n\
+                 no NaN, no integers beyond 64 bits, and no fixed order for a `HashSet`. Use another type."
+            }
+            Self::StaysDue => {
+                "The leader proposes this command for ever. `apply` must remove the reason for it."
+            }
+            Self::Panic(_) | Self::Rule(_) | Self::Invariant => "",
+        }
+    }
+}
+
+impl Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::HashOrder => f.write_str("the order of a `HashMap` or `HashSet`"),
+            Self::Clock(function) => write!(f, "a clock in {function}"),
+            Self::LostField => f.write_str("a field that a snapshot loses"),
+            Self::Panic(function) => write!(f, "a panic in {function}"),
+            Self::MissingSince => f.write_str("a missing `Since`"),
+            Self::Postcard => f.write_str("a serde attribute that postcard cannot read"),
+            Self::Json => f.write_str("a value that does not survive JSON"),
+            Self::Rule(text) => {
+                let words: Vec<_> = text.split_whitespace().collect();
+                write!(f, "the rule `{}` is broken", words.join(" "))
+            }
+            Self::Invariant => f.write_str("an invariant is broken"),
+            Self::StaysDue => f.write_str("a command stays due"),
+        }
+    }
+}
+
+impl Mistake {
+    /// Ends the run with this mistake, where no violation can be returned.
+    pub(super) fn raise<T>(self) -> T {
+        panic!("{self}")
+    }
+}
+
+/// The first line contains no values, so that runs with one mistake have one signature.
+impl Display for Mistake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:", self.cause)?;
+        self.evidence.lines().try_for_each(|line| write!(f, "\n  {line}"))?;
+        self.cause.remedy().lines().try_for_each(|line| write!(f, "\n{line}"))
+    }
+}
+
+/// Runs `work`, which calls `function` of the service. A panic becomes a mistake, and is not printed.
+pub(super) fn guarded<T>(function: &'static str, work: impl FnOnce() -> T) -> Checked<T> {
+    install_hook();
+    let outer = IS_GUARDED.replace(true);
+    // The service's code changes only copies of states, which the caller drops after a panic.
+    let result = panic::catch_unwind(AssertUnwindSafe(work));
+    IS_GUARDED.set(outer);
+    result.map_err(|_| match CAUGHT.take() {
+        caught if caught.starts_with(UNWRITABLE) => {
+            Cause::Postcard.shown_by(caught.lines().next().unwrap_or_default())
+        }
+        caught => Cause::Panic(function).shown_by(caught),
+    })
+}
+
+fn install_hook() {
+    static HOOK: Once = Once::new();
+    static FIRST_PANIC: Once = Once::new();
+    HOOK.call_once(|| {
+        let outer = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            if !IS_GUARDED.get() {
+                return outer(info);
+            }
+            FIRST_PANIC.call_once(|| {
+                let backtrace = Backtrace::capture();
+                if backtrace.status() == BacktraceStatus::Captured {
+                    eprintln!("{info}\n{backtrace}");
+                }
+            });
+            let message = info.payload_as_str().unwrap_or("(no message)");
+            let place = info.location().map(|place| format!("\nat {place}"));
+            CAUGHT.set(format!("{message}{}", place.unwrap_or_default()));
+        }));
+    });
+}

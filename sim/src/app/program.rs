@@ -1,0 +1,108 @@
+//! The nodes and the client of a service, without their types.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use yakt::machine::Proposal;
+use yakt::node::{Node, NodeOptions};
+use yakt::remote::{ClientError, Following};
+use yakt::{App, Remote};
+
+use super::mistake::{Checked, Mistake};
+use super::replica::{Shared, empty};
+use super::values::{proposal, read_as, sent};
+use crate::cluster::service::{Hosted, Pinned, Server};
+use crate::world::env::SimEnv;
+
+/// The time limit of a call. It allows retries, and leaves some outcomes unknown.
+const CALL_LIMIT: Duration = Duration::from_secs(8);
+
+/// One release of a service.
+#[derive(Clone, Copy)]
+pub(super) struct Program {
+    pub(super) node: fn(SimEnv, NodeOptions) -> Arc<dyn Server>,
+    pub(super) empty: fn() -> Shared,
+    pub(super) proposal: fn(&Value) -> Checked<Proposal>,
+    pub(super) read_command: fn(&Value) -> Checked<Value>,
+    pub(super) read_query: fn(&Value) -> Checked<Value>,
+    pub(super) read_output: fn(&Value) -> Checked<Value>,
+    pub(super) read_answer: fn(&Value) -> Checked<Value>,
+}
+
+impl Program {
+    pub(super) fn of<A: App>() -> Self {
+        Self {
+            node: node::<A>,
+            empty: empty::<A>,
+            proposal: proposal::<A>,
+            read_command: read_as::<A::Command>,
+            read_query: read_as::<A::Query>,
+            read_output: read_as::<A::Output>,
+            read_answer: read_as::<A::Answer>,
+        }
+    }
+}
+
+/// A node of `A`, with its routes and timers.
+pub(crate) fn node<A: App>(env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
+    let node = Node::<SimEnv, A>::new(env, options);
+    let router = yakt::app::router(node.clone());
+    Arc::new(Hosted { node, routes: Arc::new(move |_| router.clone()) })
+}
+
+pub(super) type Called<'a> = Pinned<'a, Result<Value, ClientError>>;
+pub(super) type Connect = fn(SimEnv, Vec<String>, bool) -> Box<dyn Caller>;
+
+/// A [`Remote`].
+pub(super) trait Caller: Send + Sync {
+    fn propose_json<'a>(&'a self, command: &'a Value, key: Option<&'a str>) -> Called<'a>;
+    fn query_json<'a>(&'a self, query: &'a Value) -> Called<'a>;
+    fn follow_json(&self, query: &Value) -> Box<dyn Answers>;
+}
+
+/// A [`Following`].
+pub(super) trait Answers: Send {
+    fn next_json(&mut self) -> Called<'_>;
+}
+
+pub(super) fn connect<A: App>(env: SimEnv, addrs: Vec<String>, is_stale: bool) -> Box<dyn Caller> {
+    let remote = Remote::<A, SimEnv>::in_env(env, addrs).with_limit(CALL_LIMIT);
+    Box::new(if is_stale { remote.with_stale_reads() } else { remote })
+}
+
+impl<A: App> Caller for Remote<A, SimEnv> {
+    fn propose_json<'a>(&'a self, command: &'a Value, key: Option<&'a str>) -> Called<'a> {
+        Box::pin(async move {
+            let command = planned(command);
+            Ok(json(&match key {
+                Some(key) => self.propose_with_key(&command, key).await?,
+                None => self.propose(&command).await?,
+            }))
+        })
+    }
+
+    fn query_json<'a>(&'a self, query: &'a Value) -> Called<'a> {
+        Box::pin(async move { Ok(json(&self.query(&planned(query)).await?)) })
+    }
+
+    fn follow_json(&self, query: &Value) -> Box<dyn Answers> {
+        Box::new(self.follow(&planned(query)))
+    }
+}
+
+impl<A: App> Answers for Following<A> {
+    fn next_json(&mut self) -> Called<'_> {
+        Box::pin(async move { Ok(json(&self.next().await?)) })
+    }
+}
+
+fn planned<T: DeserializeOwned>(json: &Value) -> T {
+    T::deserialize(json).expect("the session has read this value before")
+}
+
+fn json(value: &impl Serialize) -> Value {
+    sent(value).unwrap_or_else(Mistake::raise)
+}

@@ -1,0 +1,340 @@
+//! The judge of a service: it applies the committed log to its own copy of the machine.
+//!
+//! It applies an entry when the first node learns of its commit. So it meets a panic before any node
+//! does. It has its own cluster time and its own idempotency table.
+
+use std::collections::BTreeMap;
+
+use openraft::EntryPayload;
+use serde_json::Value;
+use yakt::machine::{
+    Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_RETENTION, Inspect, Outcome, Proposal, Timestamp,
+};
+use yakt::raft::observe::Step;
+use yakt::raft::{EntryId, LogEntry, NodeId, Reply};
+
+use super::answers::{self, Execution, Timeline};
+use super::examiner::{Examiner, ROUNDS_THOROUGH, States, Stepped};
+use super::mistake::Mistake;
+use super::program::Program;
+use super::story::{self, Event};
+use super::timers::Timers;
+use crate::check::facts::Facts;
+use crate::check::judge::Judge;
+use crate::check::linear::brief;
+use crate::record::Violation;
+use crate::record::exchanges::{Exchange, Exchanges};
+
+/// A state of N times this size gets the experiments at every N-th command.
+const EXAMINED_BYTES: usize = 512;
+
+/// The number of commands that are examined thoroughly after a violation.
+const SUSPECTS_MAX: usize = 32;
+
+type Judged<T = ()> = Result<T, String>;
+
+/// An entry that has reached the machine: neither a tick nor a retry.
+struct Link {
+    index: u64,
+    key: Option<String>,
+    event: Event,
+    stepped: Stepped,
+}
+
+pub(super) struct Replay {
+    examiner: Examiner,
+    start: States,
+    /// The entries in the logs of the nodes that are not replayed yet, by index.
+    appended: BTreeMap<(u64, NodeId), LogEntry>,
+    /// The result of each replayed entry, by index.
+    results: Vec<Option<Applied>>,
+    links: Vec<Link>,
+    /// The position in `links` of the last command with each key.
+    keys: BTreeMap<String, usize>,
+    timers: Timers,
+    /// The index after the last entry that any node has applied.
+    applied: u64,
+    /// Each state, and when it came into force. A restore brings an earlier state back.
+    moments: Vec<(u64, States)>,
+    executions: Vec<Execution>,
+    /// Whether a mistake was named.
+    has_failed: bool,
+    /// The calls of the whole run, because a call may outlast a restore. `None` if they are unknown.
+    pub(super) exchanges: Option<Exchanges>,
+    /// Whether the cluster began with the previous program.
+    pub(super) is_mixed: bool,
+    /// Whether the planned calls are over.
+    pub(super) is_ending: bool,
+    /// The number of due commands that nodes have applied.
+    pub(super) fired: u64,
+}
+
+/// A judge that names the mistakes of `A`, and checks no answers.
+pub(crate) fn judge<A: yakt::App>() -> Box<dyn Judge> {
+    let (rules, queries) = Default::default();
+    Box::new(Replay::new(Examiner { present: Program::of::<A>(), previous: None, rules, queries }))
+}
+
+impl Replay {
+    pub(super) fn new(examiner: Examiner) -> Self {
+        let start = examiner.start().unwrap_or_else(Mistake::raise);
+        Self {
+            moments: vec![(0, start.clone())],
+            examiner,
+            start,
+            appended: BTreeMap::new(),
+            results: Vec::new(),
+            links: Vec::new(),
+            keys: BTreeMap::new(),
+            timers: Timers::default(),
+            applied: 0,
+            executions: Vec::new(),
+            has_failed: false,
+            exchanges: None,
+            is_mixed: false,
+            is_ending: false,
+            fired: 0,
+        }
+    }
+
+    /// The states after the first `count` links.
+    fn states(&self, count: usize) -> &States {
+        count.checked_sub(1).map_or(&self.start, |last| &self.links[last].stepped.states)
+    }
+
+    /// The number of links up to the entry at `index`.
+    fn links_until(&self, index: u64) -> usize {
+        self.links.partition_point(|link| link.index <= index)
+    }
+
+    /// Cluster time at the last replayed entry.
+    pub(super) fn now(&self) -> Timestamp {
+        self.results.iter().flatten().next_back().map_or(Timestamp::ZERO, |result| result.stamp)
+    }
+
+    /// The next due command of the last state.
+    pub(super) fn timer(&self) -> Option<(Timestamp, Value)> {
+        self.states(self.links.len()).present.timer().ok().flatten()
+    }
+
+    /// Tries `query` on all past and future states, because a client is about to ask it.
+    pub(super) fn expect(&mut self, query: &Value) -> Judged {
+        if self.has_failed || self.examiner.queries.contains(query) {
+            return Ok(());
+        }
+        self.examiner.queries.push(query.clone());
+        for count in 0..=self.links.len() {
+            let survived = self.states(count).present.survives(query);
+            survived.map_err(|mistake| self.fail(mistake, count, None))?;
+        }
+        Ok(())
+    }
+
+    /// The cluster continues from a backup that ends at `index`.
+    pub(super) fn restore(&mut self, nanos: u64, index: u64) {
+        self.links.truncate(self.links_until(index));
+        self.results.truncate(position(index) + 1);
+        let keys = self.links.iter().enumerate();
+        self.keys = keys.filter_map(|(place, link)| Some((link.key.clone()?, place))).collect();
+        (self.appended, self.timers) = Default::default();
+        self.applied = index + 1;
+        self.moments.push((nanos, self.states(self.links.len()).clone()));
+    }
+
+    fn note_entries(&mut self, nanos: u64, node: NodeId, entries: &[LogEntry]) {
+        for entry in entries.iter().filter(|it| position(it.log_id.index) >= self.results.len()) {
+            self.appended.insert((entry.log_id.index, node), entry.clone());
+            if matches!(&entry.payload, EntryPayload::Normal(it) if it.0.key.is_none()) {
+                self.timers.appended(nanos, node, entry.log_id);
+            }
+        }
+    }
+
+    /// Replays the log of `node` up to `last`.
+    fn commit(&mut self, node: NodeId, last: u64) -> Judged {
+        for index in self.results.len() as u64..=last {
+            let Some(entry) = self.appended.remove(&(index, node)) else { break };
+            self.replay(&entry)?;
+        }
+        Ok(())
+    }
+
+    fn replay(&mut self, entry: &LogEntry) -> Judged {
+        let result = match &entry.payload {
+            EntryPayload::Normal(proposal) => {
+                let clock = Some(proposal.0.clock.micros()).filter(|it| *it <= CLOCK_MAX_MICROS);
+                let stamp = Timestamp::from_micros(clock.unwrap_or(0).max(self.now().micros() + 1));
+                Some(Applied { stamp, outcome: self.outcome(entry.log_id, stamp, &proposal.0)? })
+            }
+            _ => None,
+        };
+        self.results.push(result);
+        self.appended = self.appended.split_off(&(entry.log_id.index + 1, 0));
+        Ok(())
+    }
+
+    fn outcome(&mut self, id: EntryId, stamp: Timestamp, proposal: &Proposal) -> Judged<Outcome> {
+        if proposal.command.is_none() {
+            return Ok(Outcome::Ticked);
+        }
+        let key = proposal.key.as_ref().map(|key| key.key().to_owned());
+        if let Some(first) = key.as_ref().and_then(|key| Some(&self.links[*self.keys.get(key)?]))
+            && stamp.saturating_since(first.event.proposal.clock) <= IDEMPOTENCY_RETENTION
+            && let Ok(command) = self.start.present.command(proposal)
+        {
+            let is_retry = command == first.stepped.command;
+            return Ok(if is_retry { first.stepped.outcome.clone() } else { Outcome::KeyReused });
+        }
+        let proposal = Proposal { clock: stamp, key: None, command: proposal.command.clone() };
+        let is_of_client = key.is_some() || self.exchanges.is_none();
+        let (event, count) = (Event { proposal, is_of_client }, self.links.len());
+        let before = self.states(count);
+        let is_examined = count.is_multiple_of(1 + before.present.bytes().len() / EXAMINED_BYTES);
+        let stepped = self.examiner.step(before, &event.proposal, usize::from(is_examined));
+        let stepped = stepped.map_err(|mistake| self.fail(mistake, count, Some(event.clone())))?;
+        match (&key, &stepped.command) {
+            (Some(key), _) => drop(self.keys.insert(key.clone(), count)),
+            (None, Some(command)) if !is_of_client => self.check_due(id, stamp, command)?,
+            (None, _) => {}
+        }
+        let outcome = stepped.outcome.clone();
+        self.links.push(Link { index: id.index, key, event, stepped });
+        Ok(outcome)
+    }
+
+    /// Checks a command without a key. Every command of a client has one.
+    fn check_due(&self, id: EntryId, stamp: Timestamp, command: &Value) -> Judged {
+        let counts = self.links_until(self.timers.oldest_state(id))..=self.links.len();
+        if counts.rev().any(|it| self.states(it).is_due(command, stamp, &self.examiner.present)) {
+            return Ok(());
+        }
+        Err(format!(
+            "timers: entry {} contains {}, which no client has sent, and which is not due at {stamp}",
+            id.index,
+            brief(command)
+        ))
+    }
+
+    /// Describes `mistake`, which shows after `count` links and `last`. Ends the run if a node
+    /// would otherwise panic, with a message that says less.
+    fn fail(&mut self, mistake: Mistake, count: usize, last: Option<Event>) -> String {
+        self.has_failed = true;
+        let events = self.links[..count].iter().map(|link| link.event.clone()).chain(last);
+        let (events, is_fatal) = (events.collect::<Vec<_>>(), mistake.cause.is_fatal());
+        // The last checks send their own commands. With the same signature, a schedule could
+        // shrink to no command at all.
+        let phase = if self.is_ending { "at the end of the run, " } else { "" };
+        let story = story::tell(&self.examiner, &self.start, &events, mistake);
+        assert!(!is_fatal, "{phase}{story}");
+        format!("{phase}{story}")
+    }
+
+    /// Compares the first node that applies an entry with the replay. Another checker compares the
+    /// nodes with each other.
+    fn compare(&mut self, entry: &LogEntry, reply: &Reply, state: &dyn Inspect) -> Judged {
+        let index = entry.log_id.index;
+        if position(index) == self.results.len() {
+            self.replay(entry)?;
+        }
+        let own = &self.states(self.links_until(index)).present;
+        match self.results.get(position(index)) {
+            Some(result) if *result == reply.0 && !own.differs_from(state) => Ok(()),
+            result => Err(format!(
+                "replay: at entry {index}, a node has the result {reply}, or another state than the \
+                 replay of the log, which has {result:?} and {}",
+                brief(own.show())
+            )),
+        }
+    }
+
+    fn note_applied(&mut self, nanos: u64, node: NodeId, id: EntryId) {
+        let is_first = id.index >= self.applied;
+        self.applied = self.applied.max(id.index + 1);
+        let Ok(place) = self.links.binary_search_by_key(&id.index, |it| it.index) else { return };
+        let Link { key, stepped, .. } = &self.links[place];
+        if key.is_none() && stepped.command.is_some() {
+            self.timers.applied(nanos, node, id);
+            self.fired += u64::from(is_first);
+        }
+        if !is_first {
+            return;
+        }
+        self.moments.push((nanos, stepped.states.clone()));
+        if let (Some(key), Some(command), Some(output)) =
+            (key.clone(), stepped.command.clone(), stepped.output.clone())
+        {
+            self.executions.push(Execution { at: nanos, key, command, output });
+        }
+    }
+
+    /// Examines the last commands again, because a single experiment can miss a random order.
+    fn suspect(&self) -> Option<(Mistake, usize)> {
+        let end = self.links.len();
+        (end.saturating_sub(SUSPECTS_MAX)..end).find_map(|count| {
+            let proposal = &self.links[count].event.proposal;
+            let stepped = self.examiner.step(self.states(count), proposal, ROUNDS_THOROUGH);
+            Some((stepped.err()?, count + 1))
+        })
+    }
+}
+
+fn position(index: u64) -> usize {
+    usize::try_from(index).expect("the log of a run fits into memory")
+}
+
+impl Timeline for Replay {
+    fn at(&self, nanos: u64) -> usize {
+        self.moments.partition_point(|(since, _)| *since <= nanos) - 1
+    }
+
+    fn answers(&self, moment: usize, query: &Value) -> Vec<Value> {
+        let States { present, previous } = &self.moments[moment].1;
+        let read = self.examiner.present.read_answer;
+        let old = previous.iter().filter_map(|state| read(&state.answer(query).ok()?).ok());
+        present.answer(query).into_iter().chain(old).collect()
+    }
+}
+
+impl Judge for Replay {
+    fn observe(&mut self, nanos: u64, node: NodeId, step: Step<'_>) -> Judged {
+        match step {
+            Step::Recovered(found) => self.note_entries(nanos, node, &found.entries),
+            Step::Appended(entries) => self.note_entries(nanos, node, entries),
+            Step::Committed(id) => self.commit(node, id.index)?,
+            Step::Applied(entry, reply, state) => {
+                if entry.log_id.index >= self.applied {
+                    self.compare(entry, reply, state)?;
+                }
+                self.note_applied(nanos, node, entry.log_id);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn cause(&mut self) -> Option<String> {
+        if self.has_failed {
+            return None;
+        }
+        let (mistake, count) = self.suspect()?;
+        Some(self.fail(mistake, count, None))
+    }
+
+    fn finish(&self, since_restore: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
+        let Some(all) = self.exchanges.as_ref().map(Exchanges::all) else { return Ok(0) };
+        let judged = answers::calls(&all, &self.examiner.present, self.is_mixed)
+            .and_then(|calls| answers::check(&calls, &self.executions, self));
+        judged.map_err(|mut violation| {
+            let first = all.len().saturating_sub(since_restore.len());
+            let numbers = violation.exchanges.iter().filter_map(|it| it.checked_sub(first));
+            violation.exchanges = numbers.collect();
+            violation
+        })
+    }
+}
+
+impl std::fmt::Debug for Replay {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Replay({} entries)", self.results.len())
+    }
+}

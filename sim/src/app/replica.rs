@@ -1,0 +1,106 @@
+//! A state of a service, without its type.
+
+use std::any::{Any, type_name};
+use std::sync::Arc;
+
+use serde_json::Value;
+use yakt::App;
+use yakt::codec::{DecodeError, encode_versioned};
+use yakt::machine::{Applied, Inspect, Proposal, Replicated, Timestamp};
+
+use super::mistake::{Cause, Checked, Mistake, guarded};
+use super::values::{command_json, parse, received, sent};
+use crate::check::linear::brief;
+
+pub(super) type Shared = Arc<dyn Replica>;
+
+/// An immutable state. Commands, outputs, queries and answers are JSON.
+pub(super) trait Replica: Inspect {
+    /// The state after `proposal`, and its result.
+    fn after(&self, proposal: &Proposal) -> Checked<Result<(Shared, Applied), DecodeError>>;
+    fn snapshot(&self) -> Vec<u8>;
+    /// The state of a node that starts from a snapshot of this one.
+    fn reloaded(&self) -> Result<Shared, DecodeError>;
+    /// The machine's own part of a snapshot.
+    fn bytes(&self) -> Vec<u8>;
+    /// Whether `other` has a machine of this type in another state.
+    fn differs_from(&self, other: &dyn Inspect) -> bool;
+    /// The machine, for a message.
+    fn show(&self) -> String;
+    fn command(&self, proposal: &Proposal) -> Checked<Option<Value>>;
+    fn output(&self, applied: &Applied) -> Checked<Option<Value>>;
+    /// Checks only that `query` does not panic, which costs less than its answer.
+    fn survives(&self, query: &Value) -> Checked;
+    fn answer(&self, query: &Value) -> Checked<Value>;
+    fn timer(&self) -> Checked<Option<(Timestamp, Value)>>;
+}
+
+/// The state of `A` before the first entry.
+pub(super) fn empty<A: App>() -> Shared {
+    Arc::new(Replicated::<A>::at_version(A::OLDEST_VERSION))
+}
+
+impl<A: App> Replica for Replicated<A> {
+    fn after(&self, proposal: &Proposal) -> Checked<Result<(Shared, Applied), DecodeError>> {
+        let mut next = self.clone();
+        let applied = guarded("`apply`", || next.apply(proposal))?;
+        Ok(applied.map(|applied| -> (Shared, _) { (Arc::new(next), applied) }))
+    }
+
+    fn snapshot(&self) -> Vec<u8> {
+        self.encode()
+    }
+
+    fn reloaded(&self) -> Result<Shared, DecodeError> {
+        Ok(Arc::new(Self::decode(&self.encode())?))
+    }
+
+    fn bytes(&self) -> Vec<u8> {
+        encode_versioned(&A::written(self))
+    }
+
+    fn differs_from(&self, other: &dyn Inspect) -> bool {
+        let other: &dyn Any = other;
+        other.downcast_ref::<Self>().is_some_and(|other| other.bytes() != self.bytes())
+    }
+
+    fn show(&self) -> String {
+        let json = serde_json::to_string(&A::written(self));
+        json.unwrap_or_else(|_| "(a state that JSON cannot show)".to_owned())
+    }
+
+    fn command(&self, proposal: &Proposal) -> Checked<Option<Value>> {
+        let command = proposal.decode::<A>().map_err(unreadable(type_name::<A::Command>()))?;
+        command.as_ref().map(sent).transpose()
+    }
+
+    fn output(&self, applied: &Applied) -> Checked<Option<Value>> {
+        let output = applied.output::<A>().map_err(unreadable(type_name::<A::Output>()))?;
+        output.as_ref().map(received).transpose()
+    }
+
+    fn survives(&self, query: &Value) -> Checked {
+        ask::<A>(self, query).map(drop)
+    }
+
+    fn answer(&self, query: &Value) -> Checked<Value> {
+        received(&ask::<A>(self, query)?)
+    }
+
+    fn timer(&self) -> Checked<Option<(Timestamp, Value)>> {
+        let Some((at, command)) = guarded("`due`", || A::due(self))? else { return Ok(None) };
+        Ok(Some((at, command_json::<A>(&command)?)))
+    }
+}
+
+fn ask<A: App>(state: &A, json: &Value) -> Checked<A::Answer> {
+    let query = parse(json)?;
+    guarded("`query`", || state.query(&query)).map_err(|Mistake { cause, evidence }| {
+        cause.shown_by(format!("{evidence}\nfor the query {}", brief(json)))
+    })
+}
+
+/// The mistake of a stored type with this name.
+pub(super) fn unreadable(name: &str) -> impl Fn(DecodeError) -> Mistake {
+    move |error| Cause::Postcard.shown_by(format!("a stored {name} cannot be read: {error}"))
+}

@@ -1,0 +1,232 @@
+//! A service as a system under test.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use openraft::EntryPayload;
+use rand::RngExt;
+use serde_json::Value;
+use yakt::machine::COMMAND_BYTES_MAX;
+use yakt::node::NodeOptions;
+use yakt::raft::{LogEntry, NodeId, Reply};
+use yakt::sync::Mutex;
+
+use super::answers::{PROPOSE, QUERY, STALE_QUERY};
+use super::clients::{Crowd, Player, operations};
+use super::examiner::{Examiner, Rule};
+use super::mistake::Mistake;
+use super::program::{Connect, Program};
+use super::replay::Replay;
+use super::replica::Shared;
+use super::values::Draw;
+use crate::check::judge::Judge;
+use crate::check::linear::brief;
+use crate::cluster::Cluster;
+use crate::cluster::service::{Pinned, Server, Service};
+use crate::faults::draw::{Family, Theme};
+use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
+use crate::load::client::Client;
+use crate::load::operation::Operation;
+use crate::load::{Clients, Demand, Session, plans};
+use crate::play::scenario::{Scenario, Sut, System};
+use crate::record::Violation;
+use crate::record::coverage::Site;
+use crate::record::hosts::NODES;
+use crate::record::request::Request;
+use crate::world::env::SimEnv;
+use crate::world::rng::SeededRng;
+use crate::world::trace::fnv1a;
+
+/// All faults, in runs that are short enough for `cargo test`.
+pub(super) const CHECK: Theme = Theme {
+    name: "check",
+    duration: (Duration::from_secs(8), Duration::from_secs(40)),
+    duration_long: None,
+    operations_max: 200,
+    families: Family::ALL,
+    all_on: false,
+    nodes: NODES,
+    is_varied: false,
+};
+
+/// One seed in this many has a restore.
+const RESTORE_EVERY: u64 = 3;
+
+/// The number of values from which the probes are selected.
+const PROBES: usize = 64;
+
+pub(super) struct AppSystem {
+    pub(super) present: Program,
+    pub(super) previous: Option<Program>,
+    pub(super) connect: Connect,
+    pub(super) commands: Draw,
+    pub(super) queries: Draw,
+    pub(super) rules: Vec<Rule>,
+    pub(super) nodes: NodeId,
+    pub(super) command: String,
+    pub(super) arguments: Vec<String>,
+    pub(super) probes: OnceLock<Probes>,
+}
+
+/// The requests with which faults and the last checks test single nodes. Both programs accept them.
+pub(super) struct Probes {
+    commands: Vec<Value>,
+    query: Value,
+    /// Decodes entries for a report. A new state for each would change the order of hash maps.
+    empty: Shared,
+}
+
+impl AppSystem {
+    pub(super) fn leak(self) -> Sut {
+        Box::leak(Box::new(self))
+    }
+
+    fn probes(&self) -> &Probes {
+        self.probes.get_or_init(|| {
+            let (rng, oldest) = (&mut SeededRng::new(0), self.previous.unwrap_or(self.present));
+            let empty = self.examiner(Vec::new()).start().unwrap_or_else(Mistake::raise).present;
+            // The previous program drops later fields, and the present one adds their defaults.
+            let command = |json| {
+                let proposal = (oldest.proposal)(&json).ok()?;
+                proposal.command.as_ref().filter(|bytes| bytes.len() <= COMMAND_BYTES_MAX)?;
+                Some(empty.command(&proposal).ok().flatten().unwrap_or(json))
+            };
+            let commands = (self.commands)(rng, PROBES).into_iter().filter_map(command);
+            let commands: Vec<_> = commands.collect();
+            let mut queries = (self.queries)(rng, PROBES).into_iter();
+            let query = queries.find(|query| (oldest.read_query)(query).is_ok());
+            let Some(query) = query.filter(|_| !commands.is_empty()) else {
+                panic!(
+                    "the strategies must generate commands and queries that every program accepts"
+                )
+            };
+            Probes { commands, query, empty }
+        })
+    }
+
+    fn examiner(&self, queries: Vec<Value>) -> Examiner {
+        let Self { present, previous, .. } = *self;
+        Examiner { present, previous, rules: self.rules.clone(), queries }
+    }
+}
+
+impl Service for AppSystem {
+    fn nodes(&self) -> NodeId {
+        self.nodes
+    }
+
+    fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
+        (self.present.node)(env, options)
+    }
+
+    fn has_previous(&self) -> bool {
+        self.previous.is_some()
+    }
+
+    fn previous_node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
+        (self.previous.unwrap_or(self.present).node)(env, options)
+    }
+
+    fn judge(&self) -> Box<dyn Judge> {
+        Box::new(Replay::new(self.examiner(vec![self.probes().query.clone()])))
+    }
+
+    fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
+        let state = &self.probes().empty;
+        if let (EntryPayload::Normal(proposal), Some(applied)) = (&entry.payload, &reply.0)
+            && let Ok(Some(command)) = state.command(&proposal.0)
+            && let Ok(Some(output)) = state.output(applied)
+        {
+            return format!("{} → {}", brief(command), brief(output));
+        }
+        format!("{} → {reply}", entry.payload)
+    }
+
+    fn write(&self, name: &str) -> Request {
+        let commands = &self.probes().commands;
+        let place = SeededRng::new(fnv1a(name.as_bytes())).random_range(0..commands.len());
+        Request::post(PROPOSE, commands[place].clone()).keyed(name)
+    }
+
+    fn read(&self, _name: &str) -> Request {
+        self.probe()
+    }
+
+    fn probe(&self) -> Request {
+        Request::post(QUERY, self.probes().query.clone())
+    }
+
+    fn stale_read(&self) -> Option<Request> {
+        Some(Request::post(STALE_QUERY, self.probes().query.clone()))
+    }
+}
+
+impl Clients for AppSystem {
+    fn reaches(&self, site: Site) -> bool {
+        !site.needs_metadata() && site.nodes_min() <= self.nodes
+    }
+
+    fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
+        let mut next = operations(rng, &self.commands, &self.queries);
+        plans::draw(rng, demand, &mut next)
+    }
+
+    fn draw_steady(
+        &self,
+        rng: &mut SeededRng,
+        clients: usize,
+        nodes: NodeId,
+    ) -> Vec<Vec<Operation>> {
+        let mut next = operations(rng, &self.commands, &self.queries);
+        plans::draw_steady(rng, clients, nodes, &mut next)
+    }
+
+    fn begin(&self, cluster: &Cluster) {
+        let (program, connect, followers) = (self.present, self.connect, Mutex::default());
+        let crowd = Arc::new(Crowd { cluster: cluster.clone(), program, connect, followers });
+        let is_mixed = cluster.runs_previous(1);
+        crowd.judge(|it| {
+            (it.exchanges, it.is_mixed) = (Some(cluster.exchanges().clone()), is_mixed)
+        });
+        cluster.attach(Arc::clone(&crowd));
+        cluster.set_dependents(crowd);
+    }
+
+    fn end<'a>(&'a self, cluster: &'a Cluster) -> Pinned<'a, Result<(), Violation>> {
+        Box::pin(async { cluster.attached::<Crowd>().end().await })
+    }
+
+    fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
+        let (crowd, env) = (cluster.attached(), client.env().clone());
+        Box::new(Player { crowd, env, callers: BTreeMap::new() })
+    }
+}
+
+impl System for AppSystem {
+    fn command(&self) -> String {
+        self.command.clone()
+    }
+
+    fn arguments(&self) -> Vec<String> {
+        self.arguments.clone()
+    }
+
+    fn scenarios(&'static self) -> Vec<Scenario> {
+        let about = "like swarm, but shorter, and some runs restore a backup";
+        vec![Scenario::extended(self, CHECK, about, add_restore)]
+    }
+}
+
+fn add_restore(schedule: &mut FullSchedule) {
+    let (seed, duration) = (schedule.released.seed, schedule.released.settings.duration_millis);
+    if seed.is_multiple_of(RESTORE_EVERY) {
+        let rng = &mut SeededRng::new(seed);
+        let backup = rng.random_range(0..duration / 4);
+        let restore = backup + rng.random_range(100..duration / 4);
+        schedule.later_faults.extend([
+            LaterPlanned { at: backup, fault: LaterFault::Steps(vec![Step::Backup]) },
+            LaterPlanned { at: restore, fault: LaterFault::Restore },
+        ]);
+    }
+}

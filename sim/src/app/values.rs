@@ -1,0 +1,102 @@
+//! Generates the values of a service, and converts them to JSON. Each conversion checks that the
+//! value can be read again.
+
+use std::any::type_name;
+use std::fmt::Display;
+
+use proptest::strategy::{Strategy, ValueTree};
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use rand::RngExt;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use yakt::App;
+use yakt::codec::encoded_len;
+use yakt::machine::{Proposal, Timestamp};
+
+use super::mistake::{Cause, Checked, Mistake, guarded};
+use crate::check::linear::brief;
+use crate::world::rng::SeededRng;
+
+/// Generates a number of values.
+pub(super) type Draw = Box<dyn Fn(&mut SeededRng, usize) -> Vec<Value> + Sync>;
+
+pub(super) fn draw<S: Strategy>(
+    strategy: &S,
+    rng: &mut SeededRng,
+    count: usize,
+    json: fn(&S::Value) -> Checked<Value>,
+) -> Vec<Value> {
+    draw_each(rng, count, &|runner| match strategy.new_tree(runner) {
+        Ok(tree) => json(&tree.current()),
+        Err(reason) => panic!("the strategy generates no `{}`: {reason}", type_name::<S::Value>()),
+    })
+}
+
+fn draw_each(
+    rng: &mut SeededRng,
+    count: usize,
+    one: &dyn Fn(&mut TestRunner) -> Checked<Value>,
+) -> Vec<Value> {
+    // A runner limits the sum of all rejections by filters, so each value has its own.
+    let draw = |_| {
+        let rng = TestRng::from_seed(RngAlgorithm::XorShift, &rng.random::<[u8; 16]>());
+        one(&mut TestRunner::new_with_rng(Config::default(), rng)).unwrap_or_else(Mistake::raise)
+    };
+    (0..count).map(draw).collect()
+}
+
+/// The JSON that is sent for `value`. `to_value` would give an `f32` other digits.
+pub(super) fn sent<T: Serialize>(value: &T) -> Checked<Value> {
+    read_text(type_name::<T>(), serde_json::to_string(value))
+}
+
+fn read_text(name: &str, text: serde_json::Result<String>) -> Checked<Value> {
+    let json = text.and_then(|text| serde_json::from_str(&text));
+    json.map_err(|error| Cause::Json.shown_by(format!("a `{name}` cannot be written: {error}")))
+}
+
+pub(super) fn parse<T: DeserializeOwned>(json: &Value) -> Checked<T> {
+    T::deserialize(json).map_err(|error| unreadable(Cause::Json, type_name::<T>(), json, &error))
+}
+
+fn unreadable(cause: Cause, name: &str, json: &Value, why: &dyn Display) -> Mistake {
+    cause.shown_by(format!("the `{name}` {} cannot be read again: {why}", brief(json)))
+}
+
+/// `json`, after a client has read it as a `T`. Missing fields then have their defaults.
+pub(super) fn read_as<T: Serialize + DeserializeOwned>(json: &Value) -> Checked<Value> {
+    sent(&parse::<T>(json)?)
+}
+
+/// The JSON of the value that arrives if `value` is sent.
+pub(super) fn received<T: Serialize + DeserializeOwned>(value: &T) -> Checked<Value> {
+    let json = sent(value)?;
+    let read: T = parse(&json)?;
+    // Equal bytes would ask too much, because JSON rounds a timestamp in the far future.
+    if encoded_len(&read) != encoded_len(value) {
+        return Err(unreadable(Cause::Json, type_name::<T>(), &json, &"it becomes another value"));
+    }
+    sent(&read)
+}
+
+pub(super) fn query_json<A: App>(query: &A::Query) -> Checked<Value> {
+    received(query)
+}
+
+/// The JSON of `command`, which must be the same after its way through a request and the log.
+pub(super) fn command_json<A: App>(command: &A::Command) -> Checked<Value> {
+    let (json, name) = (received(command)?, type_name::<A::Command>());
+    let stored = proposal::<A>(&json)?.decode::<A>();
+    let stored = stored.map_err(|error| unreadable(Cause::Postcard, name, &json, &error))?;
+    match stored.as_ref().map(sent).transpose()?.unwrap_or_default() {
+        other if other == json => Ok(json),
+        other => Err(unreadable(Cause::Json, name, &json, &format!("it becomes {}", brief(other)))),
+    }
+}
+
+/// The log entry for the JSON `command`.
+pub(super) fn proposal<A: App>(command: &Value) -> Checked<Proposal> {
+    let command = parse(command)?;
+    guarded("`Serialize`", || Proposal::new::<A>(Timestamp::ZERO, None, &command))
+}

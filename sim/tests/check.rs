@@ -1,0 +1,272 @@
+//! `check!` passes a correct service, and names each usual mistake.
+
+#![expect(clippy::disallowed_methods, clippy::disallowed_types, reason = "they are the mistakes")]
+#![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::{Duration, SystemTime};
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use yakt::App;
+use yakt::machine::{Machine, Since, Timestamp};
+use yakt_sim::check;
+use yakt_sim::play::scenario::{Script, Sut};
+use yakt_sim::play::{Wants, find, play};
+use yakt_sim::proptest::prelude::*;
+use yakt_sim::record::Verdict;
+
+/// Leases with tokens. Commands turn the mistakes on, because each machine compiles a node again.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Leases<R> {
+    held: BTreeMap<u8, Timestamp>,
+    token: u64,
+    release: R,
+    flaw: Option<Flaw>,
+    hashed: HashMap<u8, u8>,
+    #[serde(skip)]
+    skipped: u64,
+    tagged: Option<Tagged>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Command {
+    Take(u8),
+    Expire,
+    Flawed(Flaw, u8),
+    Nested(Option<()>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+enum Flaw {
+    StoredHashMap,
+    LocalHashSet,
+    Clock,
+    Skip,
+    SkipInQuery,
+    Panic,
+    PanicInQuery,
+    PanicInDue,
+    NoSince,
+    Tag,
+    StaysDue,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Tagged {
+    One,
+}
+
+trait Release: Clone + Default + Serialize + DeserializeOwned + Send + Sync + 'static {
+    const VERSION: u32;
+    fn note(&mut self, name: u8);
+    fn upgrade(&mut self) {}
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Old(Vec<u8>);
+
+/// Its notes have a second field, without `Since`.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct New(Vec<(u8, bool)>, #[serde(with = "Since::<2>")] bool);
+
+impl Release for Old {
+    const VERSION: u32 = 1;
+
+    fn note(&mut self, name: u8) {
+        self.0.push(name);
+    }
+}
+
+impl Release for New {
+    const VERSION: u32 = 2;
+
+    fn note(&mut self, name: u8) {
+        self.0.push((name, false));
+    }
+
+    fn upgrade(&mut self) {
+        self.1 = true;
+    }
+}
+
+impl<R: Release> Leases<R> {
+    fn err(&mut self, flaw: Flaw, name: u8) -> Option<u64> {
+        self.flaw = Some(flaw);
+        self.skipped += 1;
+        match flaw {
+            Flaw::StoredHashMap => _ = self.hashed.insert(name, 0),
+            Flaw::LocalHashSet => {
+                let names: HashSet<_> = self.held.keys().copied().collect();
+                return names.into_iter().next().map(u64::from);
+            }
+            Flaw::Clock => return Some(SystemTime::UNIX_EPOCH.elapsed().ok()?.as_secs() / 86_400),
+            Flaw::Skip => return Some(self.skipped),
+            Flaw::Panic => assert!(!self.held.contains_key(&name), "it is held"),
+            Flaw::NoSince => self.release.note(name),
+            Flaw::Tag => self.tagged = Some(Tagged::One),
+            Flaw::SkipInQuery | Flaw::PanicInQuery | Flaw::PanicInDue | Flaw::StaysDue => {}
+        }
+        None
+    }
+}
+
+impl<R: Release> Machine for Leases<R> {
+    const VERSION: u32 = R::VERSION;
+    type Command = Command;
+    type Output = Option<u64>;
+
+    fn apply(&mut self, now: Timestamp, command: &Command) -> Option<u64> {
+        match *command {
+            Command::Take(name) if !self.held.contains_key(&name) => {
+                self.held.insert(name, now + Duration::from_millis(300) * u32::from(name));
+                self.token += 1;
+                Some(self.token)
+            }
+            Command::Expire if self.flaw != Some(Flaw::StaysDue) => {
+                self.held.retain(|_, end| *end > now);
+                None
+            }
+            Command::Flawed(flaw, name) => self.err(flaw, name),
+            _ => None,
+        }
+    }
+
+    fn upgrade_to(&mut self, _now: Timestamp, _version: u32) {
+        self.release.upgrade();
+    }
+
+    fn resume_after_loss(&mut self, _now: Timestamp) {
+        self.token += 1_000_000;
+    }
+}
+
+impl<R: Release> App for Leases<R> {
+    type Query = bool;
+    type Answer = (u64, usize);
+
+    fn query(&self, with_token: &bool) -> (u64, usize) {
+        assert!(self.flaw != Some(Flaw::PanicInQuery) || *with_token, "no token");
+        let token = if self.flaw == Some(Flaw::SkipInQuery) { self.skipped } else { self.token };
+        (u64::from(*with_token) * token, self.held.len())
+    }
+
+    fn due(&self) -> Option<(Timestamp, Command)> {
+        assert!(self.flaw != Some(Flaw::PanicInDue), "no time");
+        Some((*self.held.values().min()?, Command::Expire))
+    }
+}
+
+fn takes() -> impl Strategy<Value = Command> {
+    (0..8_u8).prop_map(Command::Take)
+}
+
+fn flawed(flaw: Flaw) -> impl Strategy<Value = Command> {
+    prop_oneof![20 => takes(), 1 => (0..8_u8).prop_map(move |name| Command::Flawed(flaw, name))]
+}
+
+check!(
+    Leases<New>,
+    always = |before, after| before.token <= after.token,
+    previous = Leases<Old>,
+    step = |_, _, _, output, after| output.is_none_or(|token| token == after.token),
+    commands = takes(),
+    always = |_, after| after.held.len() <= 8,
+);
+
+/// The first failure within 20 seeds.
+fn failure(system: Sut) -> String {
+    let scenario = find(system, "upgrade").or_else(|| find(system, "check")).unwrap();
+    let failure = (1..=20).find_map(|seed| {
+        let run = || play(system, Script::Seed(scenario, seed), Wants::default()).outcome.verdict;
+        match catch_unwind(AssertUnwindSafe(run)) {
+            Ok(Verdict::Violated(violation)) => Some(violation.what),
+            Ok(_) => None,
+            Err(panic) => Some(*panic.downcast().unwrap()),
+        }
+    });
+    failure.expect("a seed fails")
+}
+
+/// Asserts that `text` names `mistake` and `detail`, with this many steps.
+fn assert_names(text: &str, mistake: &str, detail: &str, steps: usize) {
+    println!("{text}");
+    assert!(text.lines().next().unwrap().contains(mistake) && text.contains(detail));
+    assert_eq!(text.lines().filter(|line| line.contains(" s  ")).count(), steps);
+}
+
+macro_rules! mistakes {
+    ($($test:ident: $flaw:ident, $mistake:literal, $detail:literal, $steps:literal;)*) => {$(
+        #[test]
+        fn $test() {
+            let system = check!(@system Leases<New>, nodes = 3, commands = flawed(Flaw::$flaw));
+            assert_names(&failure(system), $mistake, $detail, $steps);
+        }
+    )*};
+}
+
+mistakes! {
+    a_hash_map_in_the_state_is_named: StoredHashMap, "`HashMap`", "`BTreeMap`", 2;
+    a_hash_set_in_apply_is_named: LocalHashSet, "`HashSet`", "when it is repeated", 3;
+    a_clock_is_named_even_if_all_nodes_agree: Clock, "a clock in `apply`", "`now`", 1;
+    a_skipped_field_is_named: Skip, "a snapshot loses", "#[serde(skip)]", 2;
+    a_skipped_field_of_a_query_is_named: SkipInQuery, "a snapshot loses", "`query` gives", 1;
+    a_panic_in_apply_is_named: Panic, "a panic in `apply`", "tests/check.rs:", 2;
+    a_panic_in_a_query_is_named: PanicInQuery, "a panic in `query`", "the query false", 1;
+    a_panic_in_due_is_named: PanicInDue, "a panic in `due`", "PanicInDue", 1;
+    an_attribute_that_postcard_cannot_read_is_named: Tag, "postcard", "`tag`", 1;
+    a_command_that_stays_due_is_named: StaysDue, "stays due", "due: \"Expire\"", 3;
+}
+
+#[test]
+fn a_missing_since_is_named() {
+    let system =
+        check!(@system Leases<New>, commands = flawed(Flaw::NoSince), previous = Leases<Old>);
+    assert_names(&failure(system), "a missing `Since`", "Since::<N>", 1);
+}
+
+#[test]
+fn a_command_that_json_changes_is_named() {
+    let system = check!(@system Leases<New>, commands = Just(Command::Nested(Some(()))));
+    assert_names(&failure(system), "does not survive JSON", r#"{"Nested":null}"#, 0);
+}
+
+#[test]
+fn a_rule_for_steps_sees_due_commands() {
+    let system = check!(@system Leases<New>, commands = takes(), queries = Just(true), nodes = 1,
+        step = |_, _, command, _, _| !matches!(command, Command::Expire));
+    assert_names(&failure(system), "!matches!(command, Command::Expire)` is broken", "due: ", 2);
+}
+
+#[test]
+fn a_rule_sees_a_restore() {
+    let system = check!(@system Leases<New>, commands = takes(), nodes = 3,
+        always = |before, after| after.token <= before.token + 1);
+    assert_names(&failure(system), "before.token + 1` is broken", "a restore", 1);
+}
+
+mod a_failure_shrinks_and_its_commands_repeat_it {
+    use super::*;
+
+    #[test]
+    fn simulation() {
+        let system = check!(@system Leases<New>, commands = takes(), nodes = 1,
+            always = |_, after| after.token < 2);
+        let text = yakt_sim::app::test(system, module_path!()).unwrap_err().to_string();
+        let rule = "the rule `|_, after| after.token < 2` is broken";
+        assert_names(&text, rule, "faults: 0, ", 2);
+        let after = |label| text.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
+        assert!(std::fs::read_to_string(after("report: ")).unwrap().contains("Take"));
+        for label in ["again:  ", "whole:  "] {
+            let (cargo, arguments) = after(label).split_once(" -- ").unwrap();
+            assert!(cargo.ends_with("-p yakt-sim --test 'simulator'"), "{cargo}");
+            let mut shell = std::process::Command::new("sh");
+            shell.arg("-c").arg(format!("\"$0\" {arguments} --no-report"));
+            let output = shell.arg(std::env::current_exe().unwrap()).output().unwrap();
+            assert_eq!(output.status.code(), Some(10), "{output:?}");
+            assert!(String::from_utf8_lossy(&output.stdout).contains(rule), "{output:?}");
+        }
+    }
+}
