@@ -11,7 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use yakt::App;
-use yakt::codec::encoded_len;
+use yakt::codec::{encode_versioned, encoded_len};
 use yakt::machine::{Proposal, Timestamp};
 
 use super::mistake::{Cause, Checked, Mistake, guarded};
@@ -73,11 +73,18 @@ pub(super) fn read_as<T: Serialize + DeserializeOwned>(json: &Value) -> Checked<
 pub(super) fn received<T: Serialize + DeserializeOwned>(value: &T) -> Checked<Value> {
     let json = sent(value)?;
     let read: T = parse(&json)?;
-    // Equal bytes would ask too much, because JSON rounds a timestamp in the far future.
-    if encoded_len(&read) != encoded_len(value) {
+    if outline(&read) != outline(value) {
         return Err(unreadable(Cause::Json, type_name::<T>(), &json, &"it becomes another value"));
     }
     sent(&read)
+}
+
+/// The numbers of bytes and of zeros in the stored form, which show a lost `Some` or field. Equal
+/// bytes would ask too much: JSON rounds a timestamp in the far future, and reorders maps.
+fn outline(value: &impl Serialize) -> (usize, usize) {
+    // A query or an answer need not have a stored form.
+    let bytes = if encoded_len(value) > 0 { encode_versioned(value) } else { Vec::new() };
+    (bytes.len(), bytes.into_iter().filter(|byte| *byte == 0).count())
 }
 
 pub(super) fn query_json<A: App>(query: &A::Query) -> Checked<Value> {
