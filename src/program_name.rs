@@ -15,6 +15,11 @@ impl ProgramName {
         self.0.get_or_init(|| name);
     }
 
+    /// Whether a service's program has set the name.
+    pub(crate) fn is_of_service(&self) -> bool {
+        self.0.get().is_some()
+    }
+
     pub(crate) fn as_str(&self) -> &str {
         self.0.get().map_or("yakt", String::as_str)
     }

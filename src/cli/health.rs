@@ -18,7 +18,7 @@ use crate::raft::NodeId;
 /// Check the nodes of a cluster.
 ///
 /// The exit code is 0 if all addresses belong to one cluster, and all nodes are ready and report no
-/// problem. Otherwise it is 1.
+/// problem. Otherwise it is 1. A non-voter that is down only causes a warning.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -81,7 +81,12 @@ pub(super) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
     problems.extend(current.outage);
     let up = nodes.values().filter(|it| it.liveness == Liveness::Up).count();
     for (id, node) in nodes.iter().filter(|(_, it)| it.liveness != Liveness::Up) {
-        problems.push(format!("node {id}: {}; see `{PROGRAM} status`", node.liveness));
+        let text = format!("{id}: {}; see `{PROGRAM} status`", node.liveness);
+        if cluster.nodes.iter().any(|it| it.id == *id && it.non_voter) {
+            print::notice(format_args!("warning: the non-voter {text}\n"));
+        } else {
+            problems.push(format!("node {text}"));
+        }
     }
     problems.extend(reported(&nodes));
     problems.extend(open_nodes(&remote, &cluster).await);
@@ -146,7 +151,7 @@ async fn why_not_ready(remote: &Endpoints, addr: &str) -> Result<Option<String>,
     Ok(Some(format!("not ready: {}", print::line(problem["detail"].as_str().unwrap_or_default()))))
 }
 
-/// Names the members that run, but do not vote or cannot serve.
+/// Names the members that run, but do not vote yet or cannot serve.
 async fn idle_members(
     remote: &Endpoints,
     cluster: &ClusterStatus,
@@ -154,7 +159,7 @@ async fn idle_members(
 ) -> Vec<String> {
     let ask = async |node: &MemberStatus| {
         let seen = seen.get(&node.id).filter(|it| it.liveness == Liveness::Up)?;
-        let reason = if node.voter {
+        let reason = if node.voter || node.non_voter {
             seen.problems.as_ref()?;
             why_not_ready(remote, &node.http)
                 .await

@@ -159,7 +159,7 @@ pub(super) async fn print(remote: &Endpoints, cluster: &ClusterStatus) -> Result
         let role = serde_json::to_value(node.role)?;
         rows.push([
             node.id.to_string(),
-            role.as_str().unwrap_or_default().to_owned(),
+            if node.non_voter { "non-voter" } else { role.as_str().unwrap_or_default() }.to_owned(),
             seen[&node.id].liveness.to_string(),
             if node.voter { "yes" } else { "no" }.to_owned(),
             or_dash(seen[&node.id].matched),

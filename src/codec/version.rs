@@ -127,9 +127,11 @@ pub struct UnsupportedVersion {
 }
 
 impl UnsupportedVersion {
-    const fn remedy(&self) -> &'static str {
+    fn remedy(&self) -> &'static str {
         if self.supported.newest.includes(self.found) {
             "The data is intact; first upgrade the cluster with an older program that supports both"
+        } else if crate::program_name::PROGRAM.is_of_service() {
+            "The data is intact; start a newer program, unless the data is another service's"
         } else {
             "The data is intact; start a newer program"
         }

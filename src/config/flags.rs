@@ -9,6 +9,7 @@ use super::log::{Log, LogFormat};
 use super::units::{parse_duration, parse_size};
 use crate::access::Secret;
 use crate::node::{HTTP_CONNECTIONS_MAX, NodeOptions};
+use crate::program_name::PROGRAM;
 use crate::raft::NodeId;
 use crate::raft::config::{HEARTBEAT_INTERVAL, HEARTBEAT_INTERVAL_LIMIT, RaftOptions};
 use crate::remote::settings::read_secret_line;
@@ -91,7 +92,7 @@ pub struct NodeFlags {
     /// The private key [default: in the file of --tls-cert]
     #[arg(long, value_name = "FILE", requires = "tls_cert", help_heading = "Security")]
     tls_key: Option<PathBuf>,
-    /// The authorities that sign the certificates of nodes, brokers and clients
+    /// The authorities that sign the certificates of nodes and clients
     #[arg(long, value_name = "FILE", requires = "tls_cert", help_heading = "Security")]
     tls_ca: Option<PathBuf>,
     /// Lists of revoked certificates
@@ -258,7 +259,7 @@ impl NodeFlags {
         if token.len() < TOKEN_CHARS_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(ConfigError::Usage(format!(
                 "{}: a token needs at least {TOKEN_CHARS_MIN} ASCII characters without spaces; \
-                 `yakt tokens random` prints one",
+                 `{PROGRAM} tokens random` prints one",
                 path.display()
             )));
         }

@@ -18,6 +18,8 @@ use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
+use crate::program_name::PROGRAM;
+
 /// Lines that may wait to be written: about a megabyte.
 const LINES_MAX: usize = 4_096;
 
@@ -80,7 +82,7 @@ impl Log {
         let panic_log = log.clone();
         std::panic::set_hook(Box::new(move |panic| {
             if !crate::env::panics_are_caught() {
-                let text = format!("yakt: {panic}\n{}", std::backtrace::Backtrace::capture());
+                let text = format!("{PROGRAM}: {panic}\n{}", std::backtrace::Backtrace::capture());
                 match format {
                     LogFormat::Text => panic_log.line(&text),
                     LogFormat::Json => panic_log.line(

@@ -5,6 +5,7 @@ use std::io;
 use uuid::Uuid;
 
 use super::timing::SHUTDOWN_LIMIT;
+use crate::program_name::PROGRAM;
 use crate::raft::guard::Breach;
 use crate::raft::storage::OpenError;
 use crate::raft::{Incompatible, NodeId};
@@ -39,7 +40,7 @@ pub enum RunError {
     /// member, with a different data directory.
     #[error(
         "cluster {cluster} expects node {node} at {addr} with another data directory: no second \
-         cluster is founded here. To bring the node back, remove it from cluster {cluster} (`yakt \
+         cluster is founded here. To bring the node back, remove it from cluster {cluster} (`{PROGRAM} \
          remove ADDR --node {node}`) and start it with -e and the address of a member; or create \
          the new cluster at another address"
     )]
@@ -73,7 +74,7 @@ pub enum RunError {
          to another cluster with the same data, {other}. Restore or recover only one node. To join \
          that cluster, move this data directory away, and start with an empty directory and -e \
          {addr}; writes that only this directory has are not taken over. To keep this directory \
-         instead, stop all nodes of that cluster for good, run `yakt recover` on this directory, \
+         instead, stop all nodes of that cluster for good, run `{PROGRAM} recover` on this directory, \
          and start again"
     )]
     #[non_exhaustive]
@@ -144,7 +145,7 @@ pub enum ProposeError {
     /// The command belongs to a version of the machine that is not active yet. It was not applied.
     #[error(
         "the command needs version {needed} of the machine, but version {active} is active; start \
-         the new program on every node, and run `yakt upgrade`"
+         the new program on every node, and run `{PROGRAM} upgrade`"
     )]
     #[non_exhaustive]
     TooNew {

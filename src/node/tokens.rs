@@ -18,6 +18,7 @@ use crate::env::{Env, rt};
 use crate::machine::command::encode_tokens;
 use crate::machine::tokens::{Digest, TokenChange};
 use crate::machine::{IdempotencyKey, Machine, TOKENS_MAX, Timestamp, Token, Version};
+use crate::program_name::PROGRAM;
 use crate::quote::quoted;
 
 /// The start of every token that a cluster creates. Scanners for leaked secrets can look for it.
@@ -54,7 +55,7 @@ pub enum TokenError {
     #[error("no token has this name")]
     Unknown,
     /// The cluster's format has no tokens.
-    #[error("tokens need format 5; run `yakt upgrade` first")]
+    #[error("tokens need format 5; run `{PROGRAM} upgrade` first")]
     UpgradeNeeded,
     /// The tokens could not be read. Nothing was changed.
     #[error(transparent)]

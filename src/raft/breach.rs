@@ -6,12 +6,24 @@ use tokio::sync::watch;
 
 use super::types::{NodeId, Term, TermIndex};
 use crate::machine::Position;
+use crate::program_name::PROGRAM;
 
 /// How an operator recovers a node that stopped for one of these reasons.
-pub(super) const REMEDY: &str = "A node was restored from an older copy of its directory, or its disk is damaged. \
-    To recover, keep a copy of this directory, remove this node from the cluster (yakt remove) and start it with an \
-    empty directory and -e. If a majority was restored from a backup, everything written since that \
-    backup is lost, unless it is in this directory";
+pub(super) const REMEDY: Remedy = Remedy;
+
+pub(super) struct Remedy;
+
+impl std::fmt::Display for Remedy {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "A node was restored from an older copy of its directory, or its disk is damaged. To \
+             recover, keep a copy of this directory, remove this node from the cluster ({PROGRAM} \
+             remove) and start it with an empty directory and -e. If a majority was restored from a \
+             backup, everything written since that backup is lost, unless it is in this directory"
+        )
+    }
+}
 
 /// The reason for which this node must stop using its directory.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -15,6 +15,7 @@ use crate::machine::Machine;
 use crate::machine::tokens::Digest;
 use crate::node::Node;
 use crate::node::tokens::{TokenRefusal, digest_of};
+use crate::program_name::PROGRAM;
 use crate::transport::{Caller, Certificate};
 
 /// The caller of a request. A handler can take it as an argument.
@@ -126,8 +127,9 @@ pub(super) fn bearer(headers: &HeaderMap) -> Result<Option<Digest>, Problem> {
 fn role_of(certificate: &Certificate) -> Result<AccessRole, Problem> {
     let named = certificate.units.iter().find_map(|unit| AccessRole::of_unit(unit));
     named.or(certificate.is_of_node().then_some(AccessRole::Admin)).ok_or_else(|| {
+        let broker = if PROGRAM.is_of_service() { "" } else { ", yakt-broker-ID" };
         let detail = format!(
-            "the certificate {:?} has no role; it needs OU=yakt-read, yakt-write, yakt-broker-ID or \
+            "the certificate {:?} has no role; it needs OU=yakt-read, yakt-write{broker} or \
              yakt-admin",
             certificate.subject
         );

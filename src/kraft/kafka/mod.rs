@@ -87,9 +87,11 @@ mod voters;
 pub use self::authorizer::Authorizer;
 use self::front::Front;
 pub use self::mapping::PrincipalRules;
-#[doc(hidden)]
+#[cfg(feature = "inspect")]
 pub use self::migration::folder;
-pub use self::properties::parse_properties;
+#[cfg(all(feature = "cli", not(feature = "inspect")))]
+pub(crate) use self::migration::folder;
+pub(crate) use self::properties::parse_properties;
 pub use self::release::KafkaRelease;
 pub use self::security::{
     ClientAuth, ListenerSecurity, SaslLogin, SaslMechanism, SecurityProtocol,

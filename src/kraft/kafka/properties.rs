@@ -8,17 +8,11 @@ const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 /// Reads a `.properties` file as Java's `Properties.load` does: in ISO 8859-1, with escapes and
 /// continued lines. The last value of a key counts.
 ///
-/// ```
-/// let all = yakt::kraft::kafka::parse_properties(b"super.users : User:a;\\\r\n  User:b")?;
-/// assert_eq!(all["super.users"], "User:a;User:b");
-/// # Ok::<(), String>(())
-/// ```
-///
 /// # Errors
 ///
 /// When Java refuses the file, or silently loses settings because of its encoding. The message
 /// quotes nothing, because the file may contain passwords.
-pub fn parse_properties(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
+pub(crate) fn parse_properties(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
     if bytes.contains(&0) {
         return Err("the file is binary or in UTF-16, but Java reads ISO 8859-1".to_owned());
     }

@@ -150,13 +150,12 @@ impl Security {
         // A plug-in may keep its rules elsewhere, so a missing ACL says nothing.
         let is_standard = file.text(CLASS) == Ok(Some(STANDARD_AUTHORIZER));
         let is_true = |text: &str| Ok(is_standard && text.eq_ignore_ascii_case("true"));
-        let mut authorizer = Authorizer::default();
-        authorizer.super_users =
+        let super_users =
             file.unless(self.super_users.clone(), "super.users", users)?.unwrap_or_default();
-        authorizer.allows_without_acl = file
+        let allows_without_acl = file
             .unless(self.allows_without_acl, "allow.everyone.if.no.acl.found", is_true)?
             .unwrap_or(false);
-        Ok(Some(authorizer))
+        Ok(Some(Authorizer { super_users, allows_without_acl }))
     }
 }
 
