@@ -299,7 +299,7 @@ async fn play_schedule(run: Run, schedule: FullSchedule) -> Result<Run, Violatio
 }
 
 /// Reports to the checkers, every second, the number of connections that each node tried to open.
-async fn count_connections(cluster: Cluster) {
+pub(crate) async fn count_connections(cluster: Cluster) {
     let mut known = BTreeMap::new();
     loop {
         rt::sleep::<SimEnv>(Duration::from_secs(1)).await;
