@@ -1,18 +1,23 @@
 //! `POST /propose`.
 
+use std::time::Duration;
+
 use axum::extract::{Request, State};
+use axum::http::HeaderValue;
 use axum::http::request::Parts;
 use axum::response::Response;
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::App;
-use super::protocol::VERSION_HEADER;
-use crate::env::Env;
+use super::protocol::{DOUBT_HEADER, VERSION_HEADER, oldest_form};
+use crate::env::{Env, rt};
 use crate::http::access::Principal;
 use crate::http::body::{json_answer, read_json};
 use crate::http::fields::Reading;
-use crate::http::idempotency::key_of;
+use crate::http::idempotency::{IDEMPOTENCY_KEY, key_of};
 use crate::http::{Code, Problem, validation, warn_of_ignored};
-use crate::node::{Node, ProposeError, REQUEST_DEADLINE};
+use crate::machine::IdempotencyKey;
+use crate::node::{Consistency, Node, ProposeError, REQUEST_DEADLINE};
 
 pub(super) async fn propose<E: Env, A: App>(
     State(node): State<Node<E, A>>,
@@ -26,13 +31,19 @@ pub(super) async fn propose<E: Env, A: App>(
     caller.require(A::command_needs(&command))?;
     refuse_checks(&head, &reading)?;
     warn_of_ignored(&head.extensions, reading.ignored());
-    let output = node.propose(&command, key_of(&head, &body)?, REQUEST_DEADLINE).await;
-    let output = output.map_err(|error| match error {
-        ProposeError::Invalid(reason) => {
-            Problem::new(Code::INVALID_BODY, format!("the command cannot be stored: {reason}"))
+    // Clients of two versions write different JSON for one command.
+    let is_keyed = head.headers.contains_key(IDEMPOTENCY_KEY);
+    let key = key_of(&head, &is_keyed.then(|| xxh3_64(&oldest_form::<A>(&command).1)).into())?;
+    let earlier = match (&key, number(&head, DOUBT_HEADER)?) {
+        (Some(key), Some(age)) => {
+            earlier_output(&node, key, Duration::from_secs(age.into())).await?
         }
-        error => error.into(),
-    })?;
+        _ => None,
+    };
+    let output = match earlier {
+        Some(output) => output,
+        None => node.propose(&command, key, REQUEST_DEADLINE).await.map_err(problem_of)?,
+    };
     // Any other error would tell the caller that nothing was changed.
     serde_json::to_string(&output).map(json_answer).map_err(|error| {
         let detail = format!("the command was applied, but JSON cannot hold its output: {error}");
@@ -40,15 +51,39 @@ pub(super) async fn propose<E: Env, A: App>(
     })
 }
 
+fn problem_of(error: ProposeError) -> Problem {
+    let ProposeError::Invalid(reason) = error else { return error.into() };
+    Problem::new(Code::INVALID_BODY, format!("the command cannot be stored: {reason}"))
+}
+
+/// The output of an attempt with `key` that began at most `age` ago. Fails if a flood of other keys
+/// may have displaced it, because the retry would then be applied a second time.
+async fn earlier_output<E: Env, A: App>(
+    node: &Node<E, A>,
+    key: &IdempotencyKey,
+    age: Duration,
+) -> Result<Option<A::Output>, Problem> {
+    let begun = rt::now::<E>();
+    let state = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+    let output = state.remembered_output(key);
+    if output.is_none() && !state.remembers_keys_for(age + (rt::now::<E>() - begun)) {
+        let detail = "the nodes may have forgotten the key of the first attempt; read the state";
+        return Err(Problem::new(Code::OUTCOME_UNKNOWN, detail));
+    }
+    Ok(output)
+}
+
+/// The value of the header `name`.
+fn number(head: &Parts, name: &str) -> Result<Option<u32>, Problem> {
+    let wrong =
+        || Problem::new(Code::MALFORMED_HEAD, format!("{name}: expected a number, such as 2"));
+    let read = |value: &HeaderValue| value.to_str().ok()?.parse().ok();
+    head.headers.get(name).map(|value| read(value).ok_or_else(wrong)).transpose()
+}
+
 /// The way to read the command, in a program whose machine has the version `newest`.
 fn reading_of(head: &Parts, newest: u32) -> Result<Reading, Problem> {
-    let Some(needed) = head.headers.get(VERSION_HEADER) else { return Ok(Reading::default()) };
-    let needed: u32 = needed.to_str().ok().and_then(|it| it.parse().ok()).ok_or_else(|| {
-        Problem::new(
-            Code::MALFORMED_HEAD,
-            format!("{VERSION_HEADER}: expected a number, such as 2"),
-        )
-    })?;
+    let Some(needed) = number(head, VERSION_HEADER)? else { return Ok(Reading::default()) };
     if needed > newest {
         let detail = format!(
             "the command needs version {needed}, and this node's program has version {newest}; \

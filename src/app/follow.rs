@@ -1,8 +1,8 @@
 //! `POST /follow`: the answer to a query, and each change of it, as Server-Sent Events.
 //!
 //! The first answer is linearizable, so a client that changes nodes never goes back in time. The
-//! next answer is made only when the connection can take it. So a slow client skips answers, and
-//! holds at most one.
+//! next answer is made only when the connection can take it. So a slow client holds no more
+//! than the buffers of its connection.
 
 use std::convert::Infallible;
 use std::sync::Arc;

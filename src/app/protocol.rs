@@ -2,6 +2,11 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+
+use crate::machine::Machine;
+use crate::machine::command::encode_command;
+
 pub(crate) const PROPOSE: &str = "/propose";
 pub(crate) const QUERY: &str = "/query";
 pub(crate) const FOLLOW: &str = "/follow";
@@ -10,8 +15,22 @@ pub(crate) const FOLLOW: &str = "/follow";
 /// command's new fields, and apply the rest.
 pub(crate) const VERSION_HEADER: &str = "yakt-version";
 
+/// In a retry: the seconds since the first attempt that may have had an effect.
+pub(crate) const DOUBT_HEADER: &str = "yakt-retry-age";
+
 /// The event of [`FOLLOW`] whose data is an answer.
 pub(crate) const ANSWER_EVENT: &str = "answer";
 
 /// A node proves this often that a followed answer is current, and sends a comment to say so.
 pub(crate) const PROOF_PAUSE: Duration = Duration::from_secs(3);
+
+/// The version that `command` needs, and its encoding there. Later programs get the same result.
+pub(crate) fn oldest_form<M: Machine>(command: &M::Command) -> (u32, Bytes) {
+    let mut version = 1;
+    loop {
+        match encode_command::<M>(command, version) {
+            Ok(bytes) => return (version, bytes),
+            Err(needed) => version = needed,
+        }
+    }
+}

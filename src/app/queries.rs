@@ -1,7 +1,7 @@
 //! `POST /query`, and the calls of [`App::query`].
 
+use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use axum::extract::{Request, State};
@@ -18,6 +18,7 @@ use crate::http::query::{Level, Parameters};
 use crate::http::sharing::step_aside;
 use crate::http::{Problem, warn_of_ignored};
 use crate::node::{Node, REQUEST_DEADLINE};
+use crate::sync::Mutex;
 
 /// A longer query delays the heartbeats of Raft noticeably.
 const BRIEF_MAX: Duration = Duration::from_millis(10);
@@ -29,7 +30,8 @@ const BRIEF_STREAK: u32 = 1_000;
 /// Answers the queries of one node.
 pub(super) struct Queries<E: Env, A: App> {
     pub(super) node: Node<E, A>,
-    streak: AtomicU32,
+    /// The streak of each variant, if the query is an enum.
+    streaks: Mutex<Vec<(Discriminant<A::Query>, u32)>>,
 }
 
 #[derive(Deserialize)]
@@ -40,20 +42,26 @@ struct Options {
 
 impl<E: Env, A: App> Queries<E, A> {
     pub(super) fn new(node: Node<E, A>) -> Arc<Self> {
-        Arc::new(Self { node, streak: AtomicU32::new(0) })
+        Arc::new(Self { node, streaks: Mutex::default() })
+    }
+
+    fn note(&self, variant: Discriminant<A::Query>, took: Duration) {
+        let mut streaks = self.streaks.lock();
+        match streaks.iter_mut().find(|(other, _)| *other == variant) {
+            Some((_, streak)) if took > BRIEF_MAX => *streak = 0,
+            Some((_, streak)) => *streak = BRIEF_STREAK.min(*streak + 1),
+            None => streaks.push((variant, 0)),
+        }
     }
 
     /// The answer as JSON. A panic fails only this query, because the state is unchanged.
     pub(super) async fn answer(&self, state: &A, query: &A::Query) -> Result<String, Problem> {
-        let is_doubted = self.streak.load(Relaxed) < BRIEF_STREAK;
-        step_aside(is_doubted).await;
+        let variant = discriminant(query);
+        let is_trusted = self.streaks.lock().contains(&(variant, BRIEF_STREAK));
+        step_aside(!is_trusted).await;
         let begun = rt::now::<E>();
         let answer = catch_panic(|| serde_json::to_string(&state.query(query)));
-        if rt::now::<E>() - begun > BRIEF_MAX {
-            self.streak.store(0, Relaxed);
-        } else if is_doubted {
-            self.streak.fetch_add(1, Relaxed);
-        }
+        self.note(variant, rt::now::<E>() - begun);
         answer.and_then(|json| json.map_err(|error| error.to_string())).map_err(|reason| {
             tracing::error!(reason, "a query panicked, or JSON cannot hold its answer");
             Problem::internal()

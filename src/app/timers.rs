@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::App;
-use crate::env::{Env, rt};
+use crate::env::{Env, catch_panic, rt};
 use crate::machine::Timestamp;
 use crate::machine::command::encode_command;
 use crate::node::{
@@ -18,6 +18,9 @@ const LOOK_PAUSE: Duration = Duration::from_millis(20);
 /// `due` may search the whole state. Such calls get at most this part of the leader's time.
 const LOOK_SHARE: u32 = 20;
 
+/// One command may be repeated this often without a pause. It may do a part of its work each time.
+const REPEATS_MAX: u32 = 100;
+
 /// Longest pause before a command is proposed again that has stayed due.
 const REPEAT_PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -29,7 +32,8 @@ pub(super) struct Timers;
 impl<E: Env, A: App> LeaderService<E, A> for Timers {
     fn lead<'a>(&'a self, node: &'a Node<E, A>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
-            if node.image().is_some_and(|state| state.due().is_some()) {
+            if node.image().is_some_and(|state| matches!(catch_panic(|| state.due()), Ok(Some(_))))
+            {
                 // After an outage, the state's clock is behind. If this read fails to advance it,
                 // the leader's next regular tick does.
                 drop(node.read_with_time(Consistency::Linearizable, REQUEST_DEADLINE).await);
@@ -41,12 +45,13 @@ impl<E: Env, A: App> LeaderService<E, A> for Timers {
 
 async fn propose_all<E: Env, A: App>(node: &Node<E, A>, term: Term) {
     let (mut last, mut pause, mut lines) = (None, Duration::ZERO, Quiet::default());
+    let mut repeats = 0;
     while let Some((at, command)) = next_due(node).await {
         let due = Some((at, encode_command::<A>(&command, A::VERSION)));
         let error = node.propose_in(term, &command, REQUEST_DEADLINE).await.err();
-        let is_repeated = due == last;
+        repeats = if due == last { REPEATS_MAX.min(repeats + 1) } else { 0 };
         last = due;
-        if error.is_none() && !is_repeated {
+        if error.is_none() && repeats < REPEATS_MAX {
             pause = Duration::ZERO;
             continue;
         }
@@ -65,11 +70,19 @@ async fn propose_all<E: Env, A: App>(node: &Node<E, A>, term: Term) {
 
 /// Waits until a command is due. `None` if the node stops.
 async fn next_due<E: Env, A: App>(node: &Node<E, A>) -> Option<(Timestamp, A::Command)> {
+    let mut lines = Quiet::default();
     loop {
         let (state, begun) = (node.image()?, rt::now::<E>());
         // No later command of this node gets a stamp before `now`.
         let (now, stamp) = (state.clock.reading(begun), state.last_stamp());
-        let left = match state.due() {
+        // The next leader would panic, too. Commands of clients may still repair the state.
+        let due = catch_panic(|| state.due()).unwrap_or_else(|reason| {
+            if let Some(omitted_lines) = lines.note(begun) {
+                tracing::error!(reason, omitted_lines, "`App::due` panicked, so nothing is due");
+            }
+            None
+        });
+        let left = match due {
             Some(due) if due.0 <= now => return Some(due),
             due => due.map_or(WAIT_MAX, |(at, _)| at.saturating_since(now).min(WAIT_MAX)),
         };

@@ -19,7 +19,7 @@ use crate::machine::{IDEMPOTENCY_KEY_BYTES_MAX, IdempotencyKey, Machine};
 use crate::node::Node;
 use crate::quote::quoted;
 
-const IDEMPOTENCY_KEY: &str = "idempotency-key";
+pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// A request whose body is a JSON object, and its idempotency key. The router's state must be the
 /// node.

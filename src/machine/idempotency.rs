@@ -164,6 +164,13 @@ impl IdempotencyTable {
         }
     }
 
+    /// The stamp before which a full table may have forgotten outputs early.
+    #[cfg(feature = "http")]
+    pub(super) fn horizon(&self) -> Option<Timestamp> {
+        let oldest = self.by_stamp.get_min().map(|(stamp, _)| *stamp);
+        oldest.filter(|_| self.by_stamp.len() >= IDEMPOTENCY_ENTRIES_MAX)
+    }
+
     fn forget_oldest(&mut self) {
         let (oldest, by_stamp) = self.by_stamp.without_min();
         self.by_stamp = by_stamp;

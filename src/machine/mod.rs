@@ -65,6 +65,8 @@ mod idempotency;
 pub mod predecessor;
 mod proposal;
 mod replicated;
+#[cfg(feature = "http")]
+mod retries;
 mod since;
 mod terms;
 #[cfg(test)]

@@ -5,20 +5,19 @@ use std::time::Duration;
 use hyper::body::Bytes;
 use hyper::http::request::Builder;
 use hyper::{Method, Request, StatusCode};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
-use super::connection::{Connection, SendError};
+use super::connection::Connection;
 use super::{ClientError, RETRY_PAUSE, Remote};
+use crate::app::protocol::DOUBT_HEADER;
 use crate::env::{Env, rt};
+use crate::http::idempotency::IDEMPOTENCY_KEY;
 use crate::machine::IDEMPOTENCY_RETENTION;
 
 /// A change that may have taken effect is retried for at most this long. Later, the nodes could
 /// have forgotten its key, and would apply it again.
 const DOUBT_LIMIT: Duration = Duration::from_secs(IDEMPOTENCY_RETENTION.as_secs() / 2);
-
-/// A node lists the members without asking the leader.
-const INQUIRY_LIMIT: Duration = Duration::from_secs(1);
 
 /// The effect of a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -26,7 +25,7 @@ pub(super) enum Kind {
     Read,
     /// A refusal may be the remembered answer to an earlier attempt.
     Change,
-    /// Every refusal comes before the log, so it says nothing about earlier attempts.
+    /// A refusal may come before the log, so it says nothing about earlier attempts.
     Command,
 }
 
@@ -51,8 +50,8 @@ impl<A, E: Env> Remote<A, E> {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, ClientError> {
-        let key = Some(rt::random_uuid::<E>().to_string());
-        self.post(path, body, key).await
+        let head = Request::post(path).header(IDEMPOTENCY_KEY, rt::random_uuid::<E>().to_string());
+        from_json(&self.call(&build(head, to_json(body)?)?, Kind::Command).await?)
     }
 
     /// Sends a POST request. Without a `key`, the request must be safe to retry.
@@ -64,7 +63,7 @@ impl<A, E: Env> Remote<A, E> {
     ) -> Result<T, ClientError> {
         let request = Request::post(path);
         let request = match key {
-            Some(key) => request.header("idempotency-key", key),
+            Some(key) => request.header(IDEMPOTENCY_KEY, key),
             None => request,
         };
         self.ask(request, to_json(body)?).await
@@ -100,10 +99,16 @@ impl<A, E: Env> Remote<A, E> {
         kind: Kind,
     ) -> Result<Bytes, ClientError> {
         let mut deadline = rt::now::<E>() + self.options.limit;
-        let (mut reason, mut may_have_effect) = (String::new(), false);
+        let mut reason = String::new();
+        // The start of the first attempt that may have had an effect.
+        let mut doubted: Option<rt::Instant<E>> = None;
         let mut untrusted = 0;
         loop {
-            let left = deadline - rt::now::<E>().min(deadline);
+            let (mut request, begun) = (request.clone(), rt::now::<E>());
+            let left = deadline - begun.min(deadline);
+            if let Some(since) = doubted.filter(|_| kind == Kind::Command) {
+                request.headers_mut().insert(DOUBT_HEADER, ((begun - since).as_secs() + 1).into());
+            }
             let (asked, connection) = self.connection(left.min(self.options.answer_limit));
             let answer = self.attempt(connection, request, kind).await;
             // Even a node without a leader knows other nodes to ask.
@@ -112,7 +117,7 @@ impl<A, E: Env> Remote<A, E> {
             }
             let error = match answer {
                 Err(error) if error.is_transient() => error,
-                Err(error) if kind == Kind::Command && may_have_effect => {
+                Err(error) if kind == Kind::Command && doubted.is_some() => {
                     return Err(ClientError::Unknown(format!("a retry failed: {error}")));
                 }
                 end => return end,
@@ -121,12 +126,12 @@ impl<A, E: Env> Remote<A, E> {
             // node.
             self.leave(asked);
             untrusted = if matches!(error, ClientError::Untrusted(_)) { untrusted + 1 } else { 0 };
-            if !self.options.retries || (untrusted >= self.pool.addrs().len() && !may_have_effect) {
+            if !self.options.retries || (untrusted >= self.pool.addrs().len() && doubted.is_none())
+            {
                 return Err(error);
             }
             if matches!(error, ClientError::Unknown(_)) {
-                may_have_effect = true;
-                deadline = deadline.min(rt::now::<E>() + DOUBT_LIMIT);
+                deadline = deadline.min(*doubted.get_or_insert(begun) + DOUBT_LIMIT);
             }
             // If the call's deadline shortened this attempt, keep the earlier error, which is more
             // informative.
@@ -134,7 +139,7 @@ impl<A, E: Env> Remote<A, E> {
                 reason = error.into_reason();
             }
             if rt::now::<E>() + RETRY_PAUSE >= deadline {
-                return Err(if may_have_effect {
+                return Err(if doubted.is_some() {
                     ClientError::Unknown(reason)
                 } else {
                     ClientError::NoAnswer(reason)
@@ -144,51 +149,17 @@ impl<A, E: Env> Remote<A, E> {
         }
     }
 
-    /// Asks the current node for the addresses of the members, if that is due.
-    pub(super) async fn learn_members(&self, deadline: rt::Instant<E>) {
-        #[derive(Deserialize)]
-        struct Members {
-            nodes: Vec<Member>,
-        }
-        #[derive(Deserialize)]
-        struct Member {
-            http: String,
-        }
-        if !self.pool.begins_inquiry() {
-            return;
-        }
-        let left = deadline - rt::now::<E>().min(deadline);
-        let (_, connection) = self.connection(INQUIRY_LIMIT.min(left));
-        let asking = async {
-            let request = build(Request::get("/cluster"), Bytes::new())?;
-            from_json(&self.attempt(connection, &request, Kind::Read).await?)
-        };
-        match Box::pin(asking).await {
-            // A node that has not joined yet knows no members.
-            Ok(Members { nodes }) if nodes.is_empty() => {}
-            Ok(Members { nodes }) => self.pool.learn(nodes.into_iter().map(|node| node.http)),
-            Err(error) => tracing::debug!(%error, "cannot ask for the members"),
-        }
-    }
-
     /// Sends `request` over `connection` once.
     async fn attempt(
         &self,
         mut connection: Connection<E>,
-        request: &Request<Bytes>,
+        request: Request<Bytes>,
         kind: Kind,
     ) -> Result<Bytes, ClientError> {
         let is_change = kind != Kind::Read;
-        let answer = connection.send(request.clone()).await.map_err(|error| {
-            let reason = format!("{}: {error}", connection.addr());
-            if matches!(error, SendError::Untrusted(_)) {
-                ClientError::Untrusted(reason)
-            } else if is_change && error.may_have_arrived() {
-                ClientError::Unknown(reason)
-            } else {
-                ClientError::NoAnswer(reason)
-            }
-        })?;
+        self.check_cluster(&mut connection).await?;
+        let answer = connection.send(request).await;
+        let answer = answer.map_err(|error| error.of_request(connection.addr(), is_change))?;
         self.pool.keep(connection);
         let status = answer.status();
         if status.is_success() {

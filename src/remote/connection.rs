@@ -36,6 +36,16 @@ impl SendError {
     pub const fn may_have_arrived(&self) -> bool {
         !matches!(self, Self::NoConnection(_) | Self::Untrusted(_))
     }
+
+    /// The error of a request to the node at `addr`.
+    pub(super) fn of_request(&self, addr: &str, is_change: bool) -> ClientError {
+        let reason = format!("{addr}: {self}");
+        match self {
+            Self::Untrusted(_) => ClientError::Untrusted(reason),
+            _ if is_change && self.may_have_arrived() => ClientError::Unknown(reason),
+            _ => ClientError::NoAnswer(reason),
+        }
+    }
 }
 
 /// A persistent connection to one node, for one request at a time.
@@ -136,7 +146,7 @@ impl<E: Env> Connection<E> {
     /// Asks for a stream of events. A refusal is an error.
     pub(crate) async fn events(self, request: Request<Bytes>) -> Result<Incoming, ClientError> {
         let (addr, limit) = (self.addr.clone(), self.limit);
-        let failed = |error| ClientError::NoAnswer(format!("{addr}: {error}"));
+        let failed = |error: SendError| error.of_request(&addr, false);
         let (head, body) = self.stream(request).await.map_err(failed)?.into_parts();
         if head.status.is_success() {
             return Ok(body);

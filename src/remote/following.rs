@@ -20,6 +20,12 @@ use crate::env::{Env, rt};
 /// A node that sends nothing for this long is lost.
 const SILENCE_MAX: Duration = PROOF_PAUSE.saturating_add(ANSWER_LIMIT);
 
+/// A connection hands over the text that it has already within this time.
+const BACKLOG_GAP: Duration = Duration::from_millis(1);
+
+/// Longest time for which a backlog is read before its newest answer is returned.
+const BACKLOG_LIMIT: Duration = Duration::from_millis(100);
+
 /// The answers to one query: see [`Remote::follow`]. It is also a [`Stream`] that never ends.
 #[must_use = "it does nothing until `next` is called"]
 pub struct Following<A: App>(BoxStream<'static, Result<A::Answer, ClientError>>);
@@ -30,6 +36,7 @@ struct Follower<A, E: Env> {
     /// The last answer, as this program writes it. Nodes of two versions may write it differently.
     last: Option<Bytes>,
     open: Option<Open>,
+    has_asked: bool,
 }
 
 struct Open {
@@ -43,8 +50,13 @@ impl<A: App, E: Env> Remote<A, E> {
     /// later one differs from the last, and comes from a later state, also after a change of nodes.
     /// An answer that holds only briefly may be skipped.
     pub fn follow(&self, query: &A::Query) -> Following<A> {
-        let follower =
-            Follower { remote: self.clone(), query: to_json(query), last: None, open: None };
+        let follower = Follower {
+            remote: self.clone(),
+            query: to_json(query),
+            last: None,
+            open: None,
+            has_asked: false,
+        };
         Following(Box::pin(stream::unfold(follower, |mut it| async {
             Some((it.next().await, it))
         })))
@@ -82,39 +94,41 @@ impl<A: App, E: Env> Follower<A, E> {
     async fn next(&mut self) -> Result<A::Answer, ClientError> {
         loop {
             let Some(open) = &mut self.open else {
+                if std::mem::replace(&mut self.has_asked, true) {
+                    rt::sleep::<E>(RETRY_PAUSE).await;
+                }
                 self.open = Some(self.connect().await?);
                 continue;
             };
-            if let Some(message) = open.buffer.next() {
-                if message.event != ANSWER_EVENT {
-                    continue;
-                }
-                let answer = from_json(message.data.as_bytes())?;
-                let written = Some(to_json(&answer)?);
-                if self.last != written {
-                    self.last = written;
-                    return Ok(answer);
-                }
-            } else if let Some(Some(Ok(frame))) =
-                rt::timeout::<E, _>(SILENCE_MAX, open.body.frame()).await
-            {
-                open.buffer.push(frame.data_ref().map_or(&[], |piece| piece));
+            let mut newest = None;
+            if open.receive::<E>(&mut newest).await {
                 self.remote.learn_members(rt::now::<E>() + ANSWER_LIMIT).await;
             } else {
                 self.remote.leave(open.asked);
                 self.open = None;
-                rt::sleep::<E>(RETRY_PAUSE).await;
+            }
+            let Some(newest) = newest else { continue };
+            let answer = from_json(newest.as_bytes())?;
+            let written = Some(to_json(&answer)?);
+            if self.last != written {
+                self.last = written;
+                return Ok(answer);
             }
         }
     }
 
     async fn connect(&self) -> Result<Open, ClientError> {
         let deadline = rt::now::<E>() + self.remote.options.limit;
+        let mut untrusted = 0;
         loop {
             let request = build(Request::post(FOLLOW), self.query.clone()?)?;
             let left = deadline - rt::now::<E>().min(deadline);
-            let (asked, connection) = self.remote.connection(left.min(ANSWER_LIMIT));
-            let error = match connection.events(request).await {
+            let (asked, mut connection) = self.remote.connection(left.min(ANSWER_LIMIT));
+            let opening = async {
+                self.remote.check_cluster(&mut connection).await?;
+                connection.events(request).await
+            };
+            let error = match opening.await {
                 Err(error) if error.is_transient() => error,
                 body => return Ok(Open { asked, body: body?, buffer: Buffer::default() }),
             };
@@ -122,9 +136,38 @@ impl<A: App, E: Env> Follower<A, E> {
                 self.remote.learn_members(deadline).await;
             }
             self.remote.leave(asked);
+            untrusted = if matches!(error, ClientError::Untrusted(_)) { untrusted + 1 } else { 0 };
+            if untrusted >= self.remote.pool.addrs().len() {
+                return Err(error);
+            }
             rt::sleep::<E>(RETRY_PAUSE).await;
             if rt::now::<E>() + RETRY_PAUSE >= deadline {
                 return Err(ClientError::NoAnswer(error.into_reason()));
+            }
+        }
+    }
+}
+
+impl Open {
+    /// Waits for text, and reads all that has arrived, so that a slow caller skips old answers.
+    /// Returns false if the node is lost.
+    async fn receive<E: Env>(&mut self, newest: &mut Option<String>) -> bool {
+        let mut begun = None;
+        loop {
+            let limit = if begun.is_some() { BACKLOG_GAP } else { SILENCE_MAX };
+            let Some(frame) = rt::timeout::<E, _>(limit, self.body.frame()).await else {
+                return begun.is_some();
+            };
+            let Some(Ok(frame)) = frame else { return false };
+            self.buffer.push(frame.data_ref().map_or(&[], |piece| piece));
+            while let Some(message) = self.buffer.next() {
+                if message.event == ANSWER_EVENT {
+                    *newest = Some(message.data);
+                }
+            }
+            let now = rt::now::<E>();
+            if now - *begun.get_or_insert(now) > BACKLOG_LIMIT {
+                return true;
             }
         }
     }

@@ -36,6 +36,7 @@ mod calls;
 mod cluster;
 pub(crate) mod connection;
 mod credentials;
+mod discovery;
 mod error;
 pub(crate) mod events;
 mod following;
@@ -94,6 +95,7 @@ struct Options {
 
 impl<A> Remote<A> {
     /// A client that begins with the nodes at `addrs`, each a `HOST:PORT` of a node's HTTP API.
+    /// It may begin with `http://`. For TLS, add [credentials](Self::with_credentials).
     ///
     /// # Panics
     ///
@@ -124,7 +126,10 @@ impl<A, E: Env> Remote<A, E> {
     ///
     /// When `addrs` is empty.
     pub fn in_env(env: E, addrs: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        Self::with_pool(env, Pool::new(addrs.into_iter().map(Into::into).collect()).learning())
+        Self::with_pool(
+            env,
+            Pool::new(addrs.into_iter().map(|it| without_http(&it.into())).collect()).learning(),
+        )
     }
 
     /// A client that asks only the nodes at `addrs`.
@@ -153,6 +158,13 @@ impl<A, E: Env> Remote<A, E> {
     #[must_use]
     pub fn with_credentials(self, credentials: Credentials) -> Self {
         Self { pool: Arc::new(self.pool.with_credentials(credentials)), ..self }
+    }
+
+    /// Asks only the given addresses. Use this if the members' own addresses are out of reach, for
+    /// example behind a proxy. The result shares no connections with earlier clones.
+    #[must_use]
+    pub fn without_discovery(self) -> Self {
+        Self { pool: Arc::new(self.pool.without_discovery()), ..self }
     }
 
     /// Sets the timeout of each call, including its retries. The default is 10 s.
@@ -187,6 +199,11 @@ impl<A, E: Env> Remote<A, E> {
         self.options.answer_limit = limit.min(ANSWER_LIMIT);
         self
     }
+}
+
+/// `https://` stays, and fails. Without it, a client that lacks certificates would send plain text.
+fn without_http(addr: &str) -> String {
+    addr.trim().trim_start_matches("http://").trim_end_matches('/').to_owned()
 }
 
 impl<A, E: Env> Clone for Remote<A, E> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use tokio::sync::watch;
+use uuid::Uuid;
 
 use super::connection::Connection;
 use super::{Credentials, Remote};
@@ -35,6 +36,8 @@ pub(crate) struct Asked(usize);
 struct PoolState<E: Env> {
     /// The given addresses, and then those of the other members.
     addrs: Vec<String>,
+    /// The ids of the cluster that has these members.
+    ids: Vec<Uuid>,
     /// The index of the address to ask.
     current: usize,
     /// When the current node was last asked for the members.
@@ -45,8 +48,13 @@ struct PoolState<E: Env> {
 impl<E: Env> Pool<E> {
     pub(super) fn new(given: Vec<String>) -> Self {
         assert!(!given.is_empty(), "a client needs the address of a node");
-        let state =
-            PoolState { addrs: given.clone(), current: 0, inquired: None, idle: Vec::new() };
+        let state = PoolState {
+            addrs: given.clone(),
+            ids: Vec::new(),
+            current: 0,
+            inquired: None,
+            idle: Vec::new(),
+        };
         let (state, moved) = (Mutex::new(state), watch::Sender::new(()));
         Self { given, learns: false, credentials: Credentials::default(), state, moved }
     }
@@ -57,6 +65,10 @@ impl<E: Env> Pool<E> {
 
     pub(super) fn with_credentials(&self, credentials: Credentials) -> Self {
         Self { credentials, learns: self.learns, ..Self::new(self.given.clone()) }
+    }
+
+    pub(super) fn without_discovery(&self) -> Self {
+        Self { learns: false, ..self.with_credentials(self.credentials.clone()) }
     }
 
     pub(super) fn addrs(&self) -> Vec<String> {
@@ -74,8 +86,9 @@ impl<E: Env> Pool<E> {
     }
 
     /// Replaces the learned addresses. The client stays with its node.
-    pub(super) fn learn(&self, members: impl Iterator<Item = String>) {
+    pub(super) fn learn(&self, ids: Vec<Uuid>, members: impl Iterator<Item = String>) {
         let mut state = self.state.lock();
+        state.ids = ids;
         let (mut addrs, current) = (self.given.clone(), state.addrs[state.current].clone());
         for addr in members.chain([current.clone()]) {
             if !addr.is_empty() && !addrs.contains(&addr) {
@@ -86,6 +99,12 @@ impl<E: Env> Pool<E> {
             state.current = addrs.iter().position(|addr| *addr == current).unwrap_or_default();
         }
         state.addrs = addrs;
+    }
+
+    /// Whether the client may use the node at `addr`, whose cluster has these `ids`.
+    pub(super) fn accepts(&self, addr: &str, ids: &[Uuid]) -> bool {
+        self.given.iter().any(|given| given == addr)
+            || self.state.lock().ids.iter().any(|id| ids.contains(id))
     }
 
     /// Keeps `connection` for a later request.
@@ -155,7 +174,8 @@ mod tests {
     #[test]
     fn a_client_forgets_removed_members_but_not_its_given_address() {
         let client = Remote::<()>::new(["proxy:1"]);
-        let learn = |addrs: [&str; 2]| client.pool.learn(addrs.into_iter().map(str::to_owned));
+        let learn =
+            |addrs: [&str; 2]| client.pool.learn(Vec::new(), addrs.into_iter().map(str::to_owned));
         learn(["a:1", "b:1"]);
         client.leave(client.connection(ANSWER_LIMIT).0);
         learn(["c:1", "a:1"]);

@@ -5,9 +5,9 @@ use hyper::Request;
 use super::calls::{Kind, build, from_json, to_json};
 use super::{ClientError, Remote};
 use crate::app::App;
-use crate::app::protocol::{PROPOSE, QUERY, VERSION_HEADER};
+use crate::app::protocol::{PROPOSE, QUERY, VERSION_HEADER, oldest_form};
 use crate::env::{Env, rt};
-use crate::machine::command::encode_command;
+use crate::http::idempotency::IDEMPOTENCY_KEY;
 
 impl<A: App, E: Env> Remote<A, E> {
     /// Applies `command` once, and returns its output. A majority then has the command on disk.
@@ -32,10 +32,16 @@ impl<A: App, E: Env> Remote<A, E> {
         command: &A::Command,
         key: &str,
     ) -> Result<A::Output, ClientError> {
-        let needed = encode_command::<A>(command, 1).err().unwrap_or(1);
+        let (needed, stored) = oldest_form::<A>(command);
+        let body = to_json(command)?;
+        if !from_json(&body).is_ok_and(|read| oldest_form::<A>(&read).1.len() == stored.len()) {
+            let reason =
+                "JSON would change the command; it cannot hold `Some(None)`, `Some(())` or NaN";
+            return Err(ClientError::InvalidRequest(reason.to_owned()));
+        }
         let head =
-            Request::post(PROPOSE).header("idempotency-key", key).header(VERSION_HEADER, needed);
-        from_json(&self.call(&build(head, to_json(command)?)?, Kind::Command).await?)
+            Request::post(PROPOSE).header(IDEMPOTENCY_KEY, key).header(VERSION_HEADER, needed);
+        from_json(&self.call(&build(head, body)?, Kind::Command).await?)
     }
 
     /// The answer to `query`, from a state with every command that was acknowledged before the call.

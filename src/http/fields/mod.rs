@@ -62,7 +62,7 @@ impl Reading {
         Self { synonyms, doubts: &[], ignored: Vec::new(), is_literal: false }
     }
 
-    /// A reading that skips unknown names without a note, whatever they resemble.
+    /// A reading that ignores all unknown names, whatever they resemble.
     pub(crate) fn literal() -> Self {
         Self { is_literal: true, ..Self::default() }
     }
@@ -113,6 +113,9 @@ impl Reading {
         known: &[&'static str],
     ) -> Result<Vec<Member<'a>>, FieldError> {
         let members = object.iter().map(|(name, value)| (name.as_str(), value));
+        if self.is_literal {
+            return Ok(members.collect());
+        }
         let (mut fields, mut others): (Vec<_>, Vec<_>) =
             members.partition(|(name, _)| known.contains(name));
         let present = names::given(object);
@@ -338,6 +341,7 @@ mod tests {
         ] {
             assert_eq!(read::<Order>(order).unwrap_err().to_string(), error);
         }
-        assert!(Reading::literal().read::<Order>(&typo).is_ok());
+        let mut literal = Reading::literal();
+        assert!(literal.read::<Order>(&typo).is_ok() && literal.ignored() == ["timeuot"]);
     }
 }

@@ -55,10 +55,7 @@ impl<'a> Deserializer<'a> for Reader<'a, '_> {
         visitor: V,
     ) -> Result<V::Value, FieldError> {
         match self.0 {
-            Value::Object(object)
-                if !self.1.is_literal
-                    && !object.keys().all(|key| known.contains(&key.as_str())) =>
-            {
+            Value::Object(object) if !object.keys().all(|key| known.contains(&key.as_str())) => {
                 let understood = self.1.understand(object, known)?;
                 self.1.ignore_all_but(understood.iter().map(|(name, _)| *name), known);
                 visitor.visit_map(Members::of(understood.into_iter(), self.1))

@@ -32,7 +32,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::env::Env;
+use crate::env::{Env, rt};
 use crate::remote::Remote;
 
 mod broker_session;
@@ -123,6 +123,6 @@ impl<E: Env> Client<E> {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, ClientError> {
-        self.remote.change(path, body).await
+        self.remote.post(path, body, Some(rt::random_uuid::<E>().to_string())).await
     }
 }
