@@ -6,6 +6,15 @@ use std::sync::OnceLock;
 /// Displays the name. It is `yakt`, unless a service's program has set its own.
 pub(crate) static PROGRAM: ProgramName = ProgramName(OnceLock::new());
 
+/// The names of the program and of its machine, if the library's command line runs. They keep the
+/// commands of one service away from another.
+#[cfg(feature = "http")]
+pub(crate) static SERVICE: OnceLock<String> = OnceLock::new();
+
+/// The header in which a node reports [`SERVICE`].
+#[cfg(feature = "http")]
+pub(crate) const SERVICE_HEADER: &str = "yakt-service";
+
 pub(crate) struct ProgramName(OnceLock<String>);
 
 impl ProgramName {

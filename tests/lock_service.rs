@@ -160,3 +160,21 @@ fn the_updates_of_a_node_that_could_not_start_end() {
         assert_eq!(node.status_updates().count().await, 1);
     });
 }
+
+#[cfg(feature = "cli")]
+#[test]
+fn yakt_checks_the_nodes_of_a_service_without_brokers() {
+    run(2, async {
+        let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
+        let (node, running) = start_alone(&ports, &directory).await;
+        acquire(&node, 7, None).await;
+        for (name, part) in [("health", "runs another service"), ("status", "leader 1")] {
+            let mut yakt = tokio::process::Command::new(env!("CARGO_BIN_EXE_yakt"));
+            let output = yakt.arg(name).arg(ports.http(1).to_string()).output().await.unwrap();
+            let said = String::from_utf8_lossy(&output.stdout);
+            assert!(output.status.success() && said.contains(part), "{output:?}");
+        }
+        node.stop();
+        running.await.unwrap().unwrap();
+    });
+}

@@ -59,8 +59,8 @@ fn key(text: &str) -> Result<String, Failure> {
 }
 
 /// A client that also finds the members that `flags` do not name.
-pub(super) fn open<A: App>(flags: &remote::Flags) -> Result<Remote<A>, Failure> {
-    let endpoints = flags.open()?;
+pub(super) async fn open<A: App>(flags: &remote::Flags) -> Result<Remote<A>, Failure> {
+    let endpoints = flags.open()?.verified().await?;
     Ok(Remote::new(endpoints.addrs).with_credentials(endpoints.credentials))
 }
 
@@ -68,7 +68,7 @@ pub(super) async fn run<A: App>(command: Command) -> Result<(), Failure> {
     match command {
         Command::Propose { json, key, remote } => {
             let command = read("command", json)?;
-            propose(&open::<A>(&remote)?, &command, key).await
+            propose(&open::<A>(&remote).await?, &command, key).await
         }
         Command::Query { json, follow: follows, stale, remote } => {
             let missing = |_| usage("give a query as JSON, or - for standard input".to_owned());
@@ -76,7 +76,7 @@ pub(super) async fn run<A: App>(command: Command) -> Result<(), Failure> {
                 Some(json) => read("query", json)?,
                 None => serde_json::from_str("null").map_err(missing)?,
             };
-            let remote = open::<A>(&remote)?;
+            let remote = open::<A>(&remote).await?;
             let remote = if stale { remote.with_stale_reads() } else { remote };
             if !follows {
                 let answer = remote.query(&query).await.map_err(explain)?;

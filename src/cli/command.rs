@@ -8,8 +8,8 @@ use clap::{ArgMatches, FromArgMatches, Subcommand};
 use tokio::runtime::Builder;
 
 use super::{
-    Failure, cert, common, config, exit, health, members, memory, node, print, recovery, status,
-    tokens, up,
+    Failure, cert, common, config, exit, health, members, memory, node, owner, print, recovery,
+    status, tokens, up,
 };
 use crate::config::{Layers, Setting};
 use crate::machine::Versions;
@@ -61,6 +61,7 @@ enum Command<S: Commands> {
 
 /// All commands of `S`. `--version` prints `release`, and the supported versions of the data.
 pub(super) fn define<S: Commands>(release: &str, about: &'static str) -> clap::Command {
+    owner::identify::<S::Machine>();
     let version = format!("{release}, {}", Versions::of::<S::Machine>());
     Command::<S>::augment_subcommands(clap::Command::new(PROGRAM.as_str()))
         .about(about)
@@ -106,7 +107,7 @@ impl Parsed {
         let result = match Command::<S>::from_arg_matches(&self.matches)? {
             Command::Node(args) => node::run::<S>(args).await,
             Command::Config(args) => config::run::<S>(&args, self.settings),
-            Command::Up(args) => up::run::<S, _>(args).await,
+            Command::Up(args) => up::run(args).await,
             Command::Health(args) => health::run::<S>(args).await,
             Command::Status(args) => status::run(args).await,
             Command::Cert(args) => cert::run(args),

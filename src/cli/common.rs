@@ -39,7 +39,7 @@ pub(super) struct Common {
 
 impl Common {
     pub(super) async fn open(&self) -> Result<Remote<()>, Failure> {
-        let mut remote = self.remote.open()?;
+        let mut remote = self.remote.open()?.verified().await?;
         if self.dry_run {
             // During an upgrade, the next node may run a release that would make the change.
             remote.addrs = vec![remote.first_node().await.1.to_owned()];

@@ -62,6 +62,8 @@ impl Findings {
 
 pub(super) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
     let remote = args.remote.open()?;
+    // A probe has no credentials.
+    let remote = if args.ready { remote } else { remote.verified().await? };
     let (node, addr) = remote.first_node().await;
     if args.ready {
         return match why_not_ready(&remote, addr).await? {

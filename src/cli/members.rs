@@ -60,7 +60,7 @@ struct Change {
 
 impl Change {
     async fn node(&self) -> Result<(Endpoints, Remote<()>, String), Failure> {
-        let remote = self.remote.open()?;
+        let remote = self.remote.open()?.verified().await?;
         let (node, addr) = remote.first_node().await;
         let addr = addr.to_owned();
         Ok((remote, if self.dry_run { dry(node).await? } else { node }, addr))

@@ -61,7 +61,4 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 /// The service that a program runs.
 trait Service: 'static {
     type Machine: Machine;
-
-    /// Whether the program is `yakt`, which also restores and recovers the data of other machines.
-    const IS_YAKT: bool = false;
 }

@@ -10,6 +10,7 @@ use super::{Failure, Service, owner};
 use crate::config::{ConfigError, LogFormat, NodeFlags, Setting};
 use crate::env::{Env, TokioEnv};
 use crate::node::{Node, NodeOptions, REQUEST_DEADLINE, RunError};
+use crate::program_name::PROGRAM;
 use crate::transport::Transport;
 
 /// The beginning of the names of a node's environment variables.
@@ -101,7 +102,7 @@ impl<S: Extension> Settings<S> {
 
 pub(super) async fn run<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
     let spared = super::memory::spare_address_space();
-    let log = args.flags.start_log()?;
+    let log = args.flags.start_log_of(owner::crate_of::<S::Machine>())?;
     if let Err(error) = spared {
         tracing::warn!(%error, "cannot save address space; set MALLOC_ARENA_MAX=1");
     }
@@ -123,14 +124,14 @@ async fn serve<S: Extension>(args: &Args<S::NodeFlags>) -> Result<(), Failure> {
     if let Some(fault) = Transport::of_client(&TokioEnv, options.tls.clone()).fault() {
         return Err(ConfigError::Usage(format!("TLS cannot be used: {fault}")).into());
     }
-    owner::check::<S>(&options.data)?;
+    owner::check(&options.data)?;
     options.connections =
         super::limits::connections(options.connections, S::connections(&mut further));
     options.quota = super::quota::choose(quota);
     tracing::info!(node = options.id, raft = %options.raft_addr, data = %options.data.display(), "starting");
     let node = Node::new(TokioEnv, options);
 
-    if !S::IS_YAKT {
+    if PROGRAM.is_of_service() {
         tokio::spawn(note_owner::<S>(node.clone()));
     }
     let stopping = node.clone();
@@ -159,7 +160,7 @@ async fn note_owner<S: Service>(node: Node<TokioEnv, S::Machine>) {
         tokio::time::sleep(READINESS_PAUSE).await;
     }
     let data = node.options().data.clone();
-    let noted = TokioEnv.blocking(move || owner::note::<S>(&data)).await;
+    let noted = TokioEnv.blocking(move || owner::note(&data)).await;
     if let Err(error) = noted.unwrap_or_else(|error| Err(error.into())) {
         tracing::warn!(%error, "other services will not recognise this data directory");
     }

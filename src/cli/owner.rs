@@ -1,16 +1,16 @@
-//! Keeps a program away from the data directory of another service.
+//! Keeps a program away from the data directory and the cluster of another service.
 //!
-//! All programs have the same default directory, and the bytes of one machine may happen to be valid
-//! for another. So a service notes two names in the directory: those of its program and of its
-//! machine. Another program needs one of them, so that an upgrade may rename the other. `yakt`
-//! notes nothing.
+//! All programs have the same default directory and ports, and the bytes of one machine may happen to
+//! be valid for another. So a service has two names: those of its program and of its machine. Its
+//! nodes report them, and note them in their directories. Another program needs one of the two, so
+//! that an upgrade may change the other. `yakt` notes nothing, and may call any cluster.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use super::Failure;
 use super::files::{PUBLIC, save};
-use super::{Failure, Service};
-use crate::program_name::PROGRAM;
+use crate::program_name::{PROGRAM, SERVICE};
 use crate::raft::CLAIMED_NAME;
 
 const FILE_NAME: &str = "yakt.service";
@@ -31,14 +31,28 @@ pub(super) fn is_claimed(data: &Path) -> bool {
     std::fs::metadata(data.join(CLAIMED_NAME)).is_ok_and(|file| file.len() > 0)
 }
 
-/// The name of the machine's type, without its module and its parameters.
-fn machine<S: Service>() -> &'static str {
-    let path = std::any::type_name::<S::Machine>().split('<').next().unwrap_or_default();
-    path.rsplit("::").next().unwrap_or_default()
+/// The crate that defines `M`.
+pub(super) fn crate_of<M>() -> &'static str {
+    std::any::type_name::<M>().split("::").next().unwrap_or_default()
+}
+
+/// Sets the names of this service. That of the machine `M` lacks its module and its parameters.
+pub(super) fn identify<M>() {
+    let path = std::any::type_name::<M>().split('<').next().unwrap_or_default();
+    let machine = format!("{}.{}", crate_of::<M>(), path.rsplit("::").next().unwrap_or_default());
+    let word = |name: &str| form_urlencoded::byte_serialize(name.as_bytes()).collect::<String>();
+    SERVICE.get_or_init(|| format!("{} {}", word(PROGRAM.as_str()), word(&machine)));
+}
+
+/// The program of the service with these `names`, if that is another service.
+pub(super) fn stranger(names: &str) -> Option<&str> {
+    let own = SERVICE.get()?.split_whitespace();
+    let differs = own.zip(names.split_whitespace()).all(|(own, other)| own != other);
+    names.split_whitespace().next().filter(|_| differs)
 }
 
 /// Fails if `dir` has the data of another service.
-pub(super) fn check<S: Service>(dir: &Path) -> Result<(), Failure> {
+pub(super) fn check(dir: &Path) -> Result<(), Failure> {
     if !is_claimed(dir) {
         return Ok(());
     }
@@ -47,20 +61,14 @@ pub(super) fn check<S: Service>(dir: &Path) -> Result<(), Failure> {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         read => read.map_err(|error| format!("cannot read {}: {error}", path.display()))?,
     };
-    let mut names = text.lines();
-    let program = names.next().unwrap_or_default();
-    if !S::IS_YAKT && (program == PROGRAM.as_str() || names.next() == Some(machine::<S>())) {
-        return Ok(());
-    }
+    let Some(program) = stranger(&text) else { return Ok(()) };
     Err(OtherService { dir: dir.to_owned(), program: program.to_owned() }.into())
 }
 
 /// Notes that `dir` has the data of this service.
-pub(super) fn note<S: Service>(dir: &Path) -> Result<(), Failure> {
-    if S::IS_YAKT {
-        return Ok(());
-    }
-    let (path, names) = (dir.join(FILE_NAME), format!("{PROGRAM}\n{}\n", machine::<S>()));
-    save(&path, names.as_bytes(), PUBLIC)
+pub(super) fn note(dir: &Path) -> Result<(), Failure> {
+    let Some(names) = SERVICE.get().filter(|_| PROGRAM.is_of_service()) else { return Ok(()) };
+    let path = dir.join(FILE_NAME);
+    save(&path, format!("{names}\n").as_bytes(), PUBLIC)
         .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }

@@ -155,7 +155,7 @@ impl<A: App> Program<A> {
             && let Some((_, handler)) =
                 self.own.into_iter().rfind(|(it, _)| it.find_subcommand(name).is_some())
         {
-            let remote = calls::open(&remote::Flags::from_arg_matches(flags)?);
+            let remote = calls::open(&remote::Flags::from_arg_matches(flags)?).await;
             return handler(parsed.matches, remote.map_err(|it| it as Box<dyn Error>)?).await;
         }
         parsed.run::<Of<A>>().await

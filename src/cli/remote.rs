@@ -1,14 +1,21 @@
 //! The options with which every command reaches a cluster, and signs in.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use super::Failure;
+use futures_util::future::join_all;
+
+use super::{Failure, owner};
 use crate::config::ConfigError;
 use crate::env::TokioEnv;
 use crate::node::MemberStatus;
+use crate::program_name::{PROGRAM, SERVICE_HEADER};
 use crate::remote::connection::Connection;
 use crate::remote::settings::{Opened, Settings, SettingsError, Url};
 use crate::remote::{ClientError, Credentials, Remote};
+
+/// Longest time that a node may take to name its service.
+const NAME_LIMIT: Duration = Duration::from_secs(1);
 
 // The ids differ from those of any field, because a service's own commands get these flags, too.
 #[derive(Clone, Default, clap::Args)]
@@ -110,6 +117,19 @@ pub(super) struct Endpoints {
 }
 
 impl Endpoints {
+    /// Fails if a node says that it runs another service. The command itself reports other failures.
+    pub(super) async fn verified(self) -> Result<Self, Failure> {
+        let ask = async |addr: &String| {
+            let request = hyper::Request::get("/cluster").body([].as_slice().into()).ok()?;
+            let answer = self.connection(addr).with_limit(NAME_LIMIT).send(request).await.ok()?;
+            let other = owner::stranger(answer.headers().get(SERVICE_HEADER)?.to_str().ok()?)?;
+            Some(format!("the node at {addr} runs the service {other:?}; give another --addr"))
+        };
+        let asked = self.addrs.iter().filter(|_| PROGRAM.is_of_service()).map(ask);
+        let refusal = join_all(asked).await.into_iter().flatten().next();
+        refusal.map_or(Ok(self), |text| Err(text.into()))
+    }
+
     /// A client that asks the given addresses in turn.
     pub(super) fn any_node(&self) -> Remote<()> {
         Remote::fixed(TokioEnv, self.addrs.clone()).with_credentials(self.credentials.clone())
@@ -142,7 +162,13 @@ impl Endpoints {
 pub(super) async fn dry(client: Remote<()>) -> Result<Remote<()>, Failure> {
     let cluster = client.cluster().await?;
     let is_old = |node: &&MemberStatus| {
-        node.versions.is_none() && cluster.active_version.is_none_or(|it| it.machine < 2)
+        // The version of a service says nothing about its release, so only the asked node counts.
+        let is_doubtful = if PROGRAM.is_of_service() {
+            node.id == cluster.node
+        } else {
+            cluster.active_version.is_none_or(|it| it.machine < 2)
+        };
+        node.versions.is_none() && is_doubtful
     };
     if let Some(old) = cluster.nodes.iter().find(is_old) {
         return Err(format!("node {} may run a release that would ignore --dry-run", old.id).into());

@@ -127,7 +127,7 @@ pub(super) fn reported(seen: &BTreeMap<NodeId, Seen>) -> Vec<String> {
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
-    let remote = args.remote.open()?;
+    let remote = args.remote.open()?.verified().await?;
     let cluster = remote.first_node().await.0.cluster().await?;
     if args.json {
         print::result(serde_json::to_string_pretty(&cluster)?)?;

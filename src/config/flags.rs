@@ -165,6 +165,12 @@ impl NodeFlags {
         Log::start(LOG_FILTER, self.log_format)
     }
 
+    /// Like [`start_log`](Self::start_log), and also shows the `info` lines of the crate `name`.
+    #[cfg(feature = "app")]
+    pub(crate) fn start_log_of(&self, name: &str) -> std::io::Result<Log> {
+        Log::start(&format!("{LOG_FILTER},{name}=info"), self.log_format)
+    }
+
     /// The form of log lines.
     pub const fn log_format(&self) -> LogFormat {
         self.log_format

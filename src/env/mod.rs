@@ -63,7 +63,7 @@ mod usage;
 pub use caught::{catch_panic, panic_message, panics_are_caught};
 pub use named_file::NamedFile;
 pub(crate) use pauses::Pauses;
-pub use text_file::{read_bytes, read_text};
+pub use text_file::read_text;
 pub use tokio_env::TokioEnv;
 pub use usage::Usage;
 

@@ -24,7 +24,7 @@ pub fn read_text(path: &Path) -> io::Result<String> {
 }
 
 /// Like [`read_text`], without decoding.
-pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
     if is_secret(&path.to_string_lossy()) && !path.exists() {
         let reason = "expected the name of a file, but got a token or a PEM text";
         return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));

@@ -1,6 +1,8 @@
 //! All programs of the manual in one, so that they compile Raft's code together. The environment
 //! variable `PROGRAM` selects one. A simulator's child processes inherit it.
 
+mod tally;
+
 use std::process::{ExitCode, Termination};
 
 macro_rules! programs {
@@ -17,6 +19,8 @@ macro_rules! programs {
         fn main() -> ExitCode {
             match std::env::var("PROGRAM").as_deref() {
                 $(Ok(stringify!($name)) => $name::start(),)*
+                Ok("tally") => tally::plain(),
+                Ok("extended") => tally::extended(),
                 _ => Err::<(), _>(concat!("set PROGRAM to one of:", $(" ", stringify!($name)),*)).report(),
             }
         }

@@ -10,6 +10,7 @@ mod client;
 #[path = "../processes/cluster.rs"]
 mod cluster;
 mod links;
+mod operations;
 #[path = "../processes/scratch.rs"]
 mod scratch;
 mod shell;

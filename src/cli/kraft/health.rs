@@ -21,7 +21,11 @@ impl Extension for Yakt {
                 if !lacks_metadata(remote, addr).await {
                     return Err(error.into());
                 }
-                (None, Findings::of_quorum(remote, addr).await?.outage)
+                return Ok(Findings {
+                    lines: vec!["metadata:   none; this cluster runs another service".to_owned()],
+                    json: Some(("metadata", serde_json::Value::Null)),
+                    ..Findings::of_quorum(remote, addr).await?
+                });
             }
             Err(error) => (
                 node.with_stale_reads().health().await.ok(),

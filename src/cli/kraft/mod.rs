@@ -90,8 +90,6 @@ enum Command {
 
 impl Service for Yakt {
     type Machine = State;
-
-    const IS_YAKT: bool = true;
 }
 
 impl Commands for Yakt {

@@ -37,18 +37,20 @@ pub(in crate::cli) async fn run<S: Service>(
         bar.set_length(Option::unwrap_or(total, received));
         bar.set_position(received);
     };
-    let remote = remote.open()?;
+    let remote = remote.open()?.verified().await?;
     let (node, addr) = remote.first_node().await;
     let downloaded = node.backup(show).await;
     bar.finish_and_clear();
     let bytes = downloaded.map_err(|error| needs_newer_node(error, addr))?;
     let backup = Backup::read(bytes.clone()).map_err(|error| format!("{addr}: {error}"))?;
-    target.write(&bytes).map_err(|error| about(name, error))?;
-    if !S::IS_YAKT
+    if PROGRAM.is_of_service()
         && let Err(reason) = backup.state::<S::Machine>()
     {
-        print::notice(format_args!("warning: {PROGRAM} cannot restore this backup: {reason}\n"));
+        return Err(
+            format!("nothing was written, as {PROGRAM} could not restore it: {reason}").into()
+        );
     }
+    target.write(&bytes).map_err(|error| about(name, error))?;
     let (summary, size) = (backup.summary(), HumanBytes(bytes.len() as u64));
     let wrote = format!(
         "wrote {}: {size}, cluster {} up to index {}, {}",

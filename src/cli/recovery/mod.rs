@@ -7,6 +7,7 @@ use std::path::Path;
 use super::{Failure, Service, table};
 use crate::env::TokioEnv;
 use crate::machine::Timestamp;
+use crate::program_name::PROGRAM;
 use crate::raft::Incompatible;
 use crate::recovery::{Backup, RecoveryError, Summary, Survivor};
 
@@ -45,12 +46,12 @@ pub(super) trait Extension: Service {
 }
 
 /// The state from `path`, if this program can run it. Only `yakt` continues with another one.
-fn runnable<S: Service, T>(
+fn runnable<T>(
     path: &Path,
     state: Result<T, Incompatible>,
 ) -> Result<Result<T, Incompatible>, Failure> {
     match state {
-        Err(reason) if !S::IS_YAKT => {
+        Err(reason) if PROGRAM.is_of_service() => {
             Err(about(path, format_args!("nothing was changed: {reason}")))
         }
         state => Ok(state),

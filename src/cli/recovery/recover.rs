@@ -46,8 +46,8 @@ pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure>
     let mut survivors = Vec::new();
     for dir in &args.dirs {
         S::check_recoverable(dir)?;
-        if !S::IS_YAKT {
-            owner::check::<S>(dir)?;
+        if PROGRAM.is_of_service() {
+            owner::check(dir)?;
         }
         survivors.push((dir, read_survivor(dir).await?));
     }
@@ -71,7 +71,7 @@ pub(in crate::cli) async fn run<S: Extension>(args: Args) -> Result<(), Failure>
     ))?;
     let seen: Vec<_> = survivors.iter().map(|(_, survivor)| survivor.node()).collect();
     let (dir, survivor) = survivors.swap_remove(0);
-    let state = runnable::<S, _>(dir, survivor.state::<S::Machine>())?;
+    let state = runnable(dir, survivor.state::<S::Machine>())?;
     print::result(describe(survivor.summary()))?;
     let unseen: Vec<_> =
         survivor.summary().members.iter().filter(|member| !seen.contains(&member.id)).collect();

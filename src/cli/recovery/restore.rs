@@ -37,10 +37,10 @@ pub(in crate::cli) async fn run<S: Extension>(
         return Err(about(&file, hint));
     }
     let backup = read_backup(&file)?;
-    let state = runnable::<S, _>(named(&file, "standard input"), backup.state::<S::Machine>())?;
+    let state = runnable(named(&file, "standard input"), backup.state::<S::Machine>())?;
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     backup.restore(&TokioEnv, &data, id).await.map_err(|error| explain(&data, error))?;
-    owner::note::<S>(&data)?;
+    owner::note(&data)?;
     let (summary, data) = (backup.summary(), data.display());
     print::result(format_args!(
         "restored the state of {} into {data}, for node {id}",

@@ -17,7 +17,7 @@ use self::secure::Secrets;
 use super::owner::{self, is_claimed};
 use super::remote::Endpoints;
 use super::signals::asked_to_stop;
-use super::{Failure, Service, print};
+use super::{Failure, print};
 use crate::config::{host_name, parse_size};
 use crate::program_name::PROGRAM;
 
@@ -79,9 +79,9 @@ pub(crate) struct Args<F: clap::Args> {
     further: F,
 }
 
-pub(super) async fn run<S: Service, F: Extension>(mut args: Args<F>) -> Result<(), Failure> {
+pub(super) async fn run(mut args: Args<impl Extension>) -> Result<(), Failure> {
     let mut nodes = plan(&args)?;
-    nodes.iter().try_for_each(|node| owner::check::<S>(&node.data))?;
+    nodes.iter().try_for_each(|node| owner::check(&node.data))?;
     std::fs::create_dir_all(&args.data)
         .map_err(|error| format!("cannot create {}: {error}", args.data.display()))?;
     let secrets = args.secure.then(|| Secrets::prepare(&args.data, args.nodes)).transpose()?;

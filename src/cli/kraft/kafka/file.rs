@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::env::read_bytes;
+use crate::env::text_file::read_bytes;
 use crate::kraft::kafka::{SecurityProtocol, parse_properties};
 use crate::kraft::metadata::ListenerName;
 

@@ -9,7 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use super::file::ControllerFile;
 use super::keystore::{self, Opening, Purpose};
 use crate::config::read_secret;
-use crate::env::read_bytes;
+use crate::env::text_file::read_bytes;
 use crate::transport::{Pem, TlsOptions, read_pem};
 
 /// The flags about the certificates of the listener.
