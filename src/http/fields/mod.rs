@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[derive(Debug, PartialEq, serde::Serialize, serde::Deserialize)]
-    enum Order {
+    enum Deed {
         Stop,
         Limit(Option<u8>),
         Move(i8, i8),
@@ -325,23 +325,23 @@ mod tests {
 
     #[test]
     fn a_command_is_read_as_serde_writes_it() {
-        let stock = Order::Stock { counts: [(-1, 2)].into(), timeout: None };
-        for order in [Order::Stop, Order::Limit(None), Order::Move(-1, 1), stock] {
-            assert_eq!(read::<Order>(&json!(order)).unwrap(), order);
+        let stock = Deed::Stock { counts: [(-1, 2)].into(), timeout: None };
+        for deed in [Deed::Stop, Deed::Limit(None), Deed::Move(-1, 1), stock] {
+            assert_eq!(read::<Deed>(&json!(deed)).unwrap(), deed);
         }
     }
 
     #[test]
     fn no_part_of_a_variant_is_dropped_silently() {
         let typo = json!({ "Stock": { "counts": {}, "timeuot": 1 } });
-        for (order, error) in [
+        for (deed, error) in [
             (&typo, r#"Stock: "timeuot" is unknown; did you mean timeout?"#),
             (&json!({ "Move": [1, 2, 3] }), "Move: the list has 3 items, not 2"),
             (&json!("Move"), r#"Move: it needs a value, as in {"Move": …}"#),
         ] {
-            assert_eq!(read::<Order>(order).unwrap_err().to_string(), error);
+            assert_eq!(read::<Deed>(deed).unwrap_err().to_string(), error);
         }
         let mut literal = Reading::literal();
-        assert!(literal.read::<Order>(&typo).is_ok() && literal.ignored() == ["timeuot"]);
+        assert!(literal.read::<Deed>(&typo).is_ok() && literal.ignored() == ["timeuot"]);
     }
 }

@@ -27,15 +27,13 @@
 //! | `console` | `/` `/console/{file}` |
 
 use axum::Router;
-use axum::http::{Method, Uri};
 use axum::routing::{MethodRouter, delete, get, post};
 
 use crate::env::Env;
 use crate::http::access::declare;
-use crate::http::{Code, Problem, cluster_routes, protect};
+use crate::http::{cluster_routes, protect, with_fallbacks};
 use crate::kraft::metadata::State;
 use crate::kraft::service::Service;
-use crate::quote::quoted;
 
 mod answer;
 mod broker_work;
@@ -104,11 +102,9 @@ pub fn router_of<E: Env>(service: &Service<E>) -> Router {
     for (method, path, need) in roles::all() {
         declare(service.node(), method, path, need);
     }
-    let router = routes(service)
-        .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
-        .method_not_allowed_fallback(no_such_method)
-        .fallback(no_such_path);
-    protect(service.node().clone(), router)
+    let router =
+        routes(service).fold(Router::new(), |router, (path, methods)| router.route(path, methods));
+    protect(service.node().clone(), with_fallbacks(router, "/docs lists the endpoints"))
 }
 
 /// Every path and its methods. A test compares this list with the API's description.
@@ -178,17 +174,6 @@ fn compressed<E: Env>(route: MethodRouter<Service<E>>) -> MethodRouter<Service<E
     #[cfg(feature = "compression")]
     let route = route.layer(compression::layer());
     route
-}
-
-async fn no_such_path(uri: Uri) -> Problem {
-    let detail = format!("there is no endpoint {}; /docs lists the endpoints", quoted(uri.path()));
-    Problem::new(Code::UNKNOWN_ENDPOINT, detail)
-}
-
-async fn no_such_method(method: Method, uri: Uri) -> Problem {
-    let method = quoted(method.as_str());
-    let detail = format!("{} does not take {method}; see the header Allow", quoted(uri.path()));
-    Problem::new(Code::METHOD_NOT_ALLOWED, detail)
 }
 
 #[cfg(test)]
