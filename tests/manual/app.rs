@@ -12,6 +12,14 @@ use super::cluster::{Cluster, Process, voters, wait_for};
 use super::scratch::{Directory, Ports};
 use super::{EMBEDDING, PROGRAMS, blocks, program, run, scratch, shell};
 
+mod readme {
+    include!(concat!(env!("OUT_DIR"), "/first/src/main.rs"));
+}
+
+mod embedding {
+    include!(concat!(env!("OUT_DIR"), "/locks/src/main.rs"));
+}
+
 /// The program `example` has version 1 of the locks, and `app` has version 2.
 fn start(cluster: &mut Cluster, id: u64, name: &str) {
     let mut node = cluster.command(id);
@@ -89,6 +97,32 @@ async fn a_client_outlives_the_only_node_that_it_was_given() {
     assert!(writer.query(&name).await.unwrap().is_none());
     let other = writer.propose_with_key(&acquire("b"), "k").await.unwrap_err();
     assert_eq!(other.code(), Some("idempotency_key_reused"));
+}
+
+#[tokio::test]
+async fn a_learned_address_of_another_cluster_gets_no_command() {
+    let other = started(1, "app");
+    let mut own = Cluster::plan(PROGRAMS.as_ref(), scratch(), 1);
+    let mut node = own.command(1);
+    node.env("PROGRAM", "app").args(["--http-advertise", &other.node(1).http.to_string()]);
+    own.run(1, node);
+    own.wait_until_ready(1);
+    let client = remote(&own, 1);
+    client.propose(&acquire("a")).await.unwrap();
+    assert!(format!("{client:?}").contains(&other.node(1).http.to_string()));
+    own.kill(1);
+    client.with_limit(Duration::from_secs(1)).propose(&acquire("b")).await.unwrap_err();
+    assert_eq!(Request::get("/locks").ask(other.node(1).http).expect(200), json!([]));
+}
+
+#[test]
+fn a_retry_is_recognised_in_any_spelling() {
+    let cluster = started(1, "app");
+    let respelt = json!({ "Acquire": { "Name": "a", "seconds": u64::MAX.to_string() } });
+    for body in [json!(acquire("a")), respelt] {
+        let request = Request::post("/propose", &body).key("k").header("yakt-retry-age", "1");
+        assert_eq!(request.ask(cluster.node(1).http).expect(200)["Granted"]["token"], 1);
+    }
 }
 
 #[test]
