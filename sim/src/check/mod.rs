@@ -9,6 +9,7 @@
 //! | 3 | the service's [`Judge`], with [`linear`] | answers to clients are consistent |
 //! | 3 | [`errors`], [`unsent`] | a server error is 503, or 504 if the outcome is unknown |
 //! | 3 | [`operators`], [`reports`] | answers to operators, and `/cluster`, match the [`facts`] |
+//! | 3 | `members` | each change of members is legal, has its request, and gets the right answer |
 //! | 3 | `removals` | a voter is removed only if a majority of the others runs |
 //! | 3 | `upgrades`, `backups` | a version is activated only when it may; backups are whole |
 //! | 4 | [`liveness`], [`spin`] | the cluster recovers in time; no loop retries without a pause |
@@ -32,6 +33,7 @@ use yakt::sync::Mutex;
 use self::addresses::AddressCheck;
 use self::facts::Facts;
 use self::judge::Judge;
+use self::members::MemberCheck;
 use self::raft::RaftCheck;
 use self::removals::RemovalCheck;
 use self::spin::{Act, SpinCheck};
@@ -52,6 +54,7 @@ pub mod facts;
 pub mod judge;
 pub mod linear;
 pub mod liveness;
+pub(crate) mod members;
 pub mod operators;
 pub mod raft;
 mod removals;
@@ -78,6 +81,7 @@ struct Seen {
     state: StateCheck,
     addresses: AddressCheck,
     facts: Facts,
+    members: MemberCheck,
     removals: RemovalCheck,
     spin: SpinCheck,
     upgrades: UpgradeCheck,
@@ -109,6 +113,7 @@ impl Watch {
             state: StateCheck::default(),
             addresses: AddressCheck::default(),
             facts: Facts::default(),
+            members: MemberCheck::default(),
             removals: RemovalCheck::default(),
             spin: SpinCheck::default(),
             upgrades: UpgradeCheck::default(),
@@ -163,6 +168,11 @@ impl Watch {
         let mut seen = self.lock();
         let judge: &mut dyn Any = seen.judge.as_mut();
         work(judge.downcast_mut().expect("the service has made this judge"))
+    }
+
+    /// Calls `work` with the checker of members.
+    pub(crate) fn with_members<T>(&self, work: impl FnOnce(&mut MemberCheck) -> T) -> T {
+        work(&mut self.lock().members)
     }
 
     /// The observer for one process of `node`.
@@ -271,6 +281,7 @@ impl Watch {
         if let Err(what) = checked {
             seen.report(Violation::safety(what));
         }
+        seen.judge_members(|members| members.observe(nanos(), node, step));
     }
 
     fn note_applied(&self, payload: &yakt::raft::Payload) {
@@ -333,7 +344,14 @@ impl Watch {
 
     /// The process of `node` has ended, or is about to be killed.
     pub(crate) fn ended(&self, node: NodeId) {
-        self.lock().removals.ended(nanos(), node);
+        let mut seen = self.lock();
+        seen.removals.ended(nanos(), node);
+        seen.upgrades.ended(nanos(), node);
+    }
+
+    /// The process of `node` has ended, because it takes itself for removed.
+    pub(crate) fn stops_removed(&self, node: NodeId) {
+        self.lock().judge_members(|members| members.stops_removed(nanos(), node));
     }
 
     /// The new process of `node` runs the earlier program of the service, or the present one.
@@ -397,7 +415,9 @@ impl Watch {
 
     /// The disk of `node` was lost with all its contents.
     pub fn disk_lost(&self, node: NodeId) {
-        self.lock().raft.disk_lost(node);
+        let mut seen = self.lock();
+        seen.raft.disk_lost(node);
+        seen.members.disk_lost(node);
     }
 
     /// Checks all answers to clients and operators, and the last `state`. The state is `None` if
@@ -431,6 +451,7 @@ impl Watch {
         let mut seen = self.lock();
         seen.judged = exchanges.len();
         seen.raft = RaftCheck::restored(founder, last);
+        seen.members = seen.members.restored();
         (seen.state, seen.facts, seen.removals, seen.upgrades) = Default::default();
         Ok(())
     }
@@ -455,6 +476,7 @@ impl Watch {
         operators::check(exchanges, &seen.facts).map_err(blaming("answers to operators"))?;
         seen.removals.finish(exchanges).map_err(blaming("removals"))?;
         reports::check(exchanges, &seen.facts).map_err(blaming("reports of nodes"))?;
+        seen.members.finish(exchanges, &seen.facts)?;
         unsent::check(exchanges, &seen.facts).map_err(blaming("unknown outcomes"))?;
         backups::check(exchanges, &seen.facts, |index| seen.state.digest_at(index))
             .map_err(blaming("backups"))?;
@@ -543,6 +565,12 @@ impl Seen {
         match &entry.payload {
             EntryPayload::Membership(members) => self.addresses.applied(node, members),
             _ => Ok(()),
+        }
+    }
+
+    fn judge_members(&mut self, judge: impl FnOnce(&mut MemberCheck) -> Result<(), String>) {
+        if let Err(what) = judge(&mut self.members) {
+            self.report(members::violation(&what));
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! - The active version rises only after a request that was not refused.
 //! - Each member has run the new program at some moment between that request and the activation.
+//! - Afterwards, only a node with the new program is admitted.
 //! - A request that succeeds with a later version was answered after its activation.
 //! - A program stops as outdated only after the activation is committed.
 
@@ -20,8 +21,7 @@ pub(crate) const UPGRADE_PATH: &str = "/cluster/upgrade";
 /// The programs of the nodes, and the versions in the log. Times are in nanoseconds.
 #[derive(Debug, Default)]
 pub(crate) struct UpgradeCheck {
-    /// The starts of each node's processes, and whether each runs the earlier program.
-    starts: BTreeMap<NodeId, Vec<(u64, bool)>>,
+    processes: BTreeMap<NodeId, Vec<Process>>,
     /// The version after the first command.
     founded: Option<Version>,
     /// When a node first applied an entry with a later version, and the index of this entry.
@@ -30,9 +30,28 @@ pub(crate) struct UpgradeCheck {
     stops: Vec<(u64, NodeId)>,
 }
 
+#[derive(Debug)]
+struct Process {
+    started: u64,
+    ended: Option<u64>,
+    /// Whether it runs the earlier program.
+    is_previous: bool,
+}
+
 impl UpgradeCheck {
     pub(super) fn runs(&mut self, now: u64, node: NodeId, is_previous: bool) {
-        self.starts.entry(node).or_default().push((now, is_previous));
+        self.ended(now, node);
+        self.processes.entry(node).or_default().push(Process {
+            started: now,
+            ended: None,
+            is_previous,
+        });
+    }
+
+    pub(super) fn ended(&mut self, now: u64, node: NodeId) {
+        if let Some(last) = self.processes.get_mut(&node).and_then(|all| all.last_mut()) {
+            last.ended.get_or_insert(now);
+        }
     }
 
     pub(super) fn stops_outdated(&mut self, now: u64, node: NodeId) {
@@ -53,15 +72,16 @@ impl UpgradeCheck {
 
     /// Whether the last process of `node` runs the earlier program. `None` if no node ever has.
     pub(super) fn is_previous(&self, node: NodeId) -> Option<bool> {
-        let is_upgrade = self.starts.values().flatten().any(|(_, is_previous)| *is_previous);
-        self.starts.get(&node)?.last().map(|(_, is_previous)| *is_previous).filter(|_| is_upgrade)
+        let is_upgrade = self.processes.values().flatten().any(|it| it.is_previous);
+        self.processes.get(&node)?.last().map(|it| it.is_previous).filter(|_| is_upgrade)
     }
 
     /// Whether a process with the new program may have run on `node` between the two moments.
     fn ran_new(&self, node: NodeId, from: u64, until: u64) -> bool {
-        let starts = self.starts.get(&node).map_or(&[][..], Vec::as_slice);
-        let first = starts.iter().rposition(|(at, _)| *at <= from).unwrap_or(0);
-        starts[first..].iter().any(|(at, is_previous)| *at <= until && !is_previous)
+        let mut processes = self.processes.get(&node).into_iter().flatten();
+        processes.any(|it| {
+            !it.is_previous && it.started <= until && it.ended.is_none_or(|end| end > from)
+        })
     }
 
     /// Checks the whole run.
@@ -96,10 +116,24 @@ impl UpgradeCheck {
         let members = members.map_or(BTreeSet::new(), |(.., members)| members.nodes.clone());
         match members.into_iter().find(|node| !self.ran_new(*node, asked, at)) {
             Some(node) => Err(format!(
-                "entry {index} raised the version, but member {node} has the old program"
+                "entry {index} raised the version, but member {node} has the old program, or is down"
             )),
-            None => Ok(()),
+            None => self.check_admissions(index, facts),
         }
+    }
+
+    /// Checks the nodes that have joined after the entry `activation`.
+    fn check_admissions(&self, activation: u64, facts: &Facts) -> Result<(), String> {
+        let mut left = BTreeMap::new();
+        for [(.., before), (at, index, after)] in facts.committed.array_windows() {
+            left.extend(before.nodes.difference(&after.nodes).map(|node| (*node, *at)));
+            for node in after.nodes.difference(&before.nodes).filter(|_| *index > activation) {
+                if !self.ran_new(*node, left.get(node).copied().unwrap_or(0), *at) {
+                    return Err(format!("entry {index} admits node {node} with the old program"));
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -148,5 +182,22 @@ mod tests {
         assert_eq!(check.finish(&request(200, 10), &facts), Ok(()));
         check.stops_outdated(8 * SECOND, 1);
         assert!(caught(&check, &request(200, 10)).contains("before any activation"));
+    }
+
+    #[test]
+    fn a_dead_node_and_an_old_program_do_not_support_the_version() {
+        let members = |nodes: &[NodeId]| crate::check::facts::Members {
+            nodes: nodes.iter().copied().collect(),
+            ..Default::default()
+        };
+        let committed =
+            vec![(0, 1, members(&[1, 2])), (20, 2, members(&[1])), (40, 4, members(&[1, 2]))];
+        let (facts, mut check) = (Facts { committed, ..Facts::default() }, UpgradeCheck::default());
+        check.runs(0, 2, false);
+        check.ended(10, 2);
+        assert!(check.ran_new(2, 5, 20) && !check.ran_new(2, 15, 20));
+        check.runs(30, 2, true);
+        assert!(check.check_admissions(3, &facts).unwrap_err().contains("admits node 2"));
+        assert_eq!(check.check_admissions(5, &facts), Ok(()));
     }
 }

@@ -111,6 +111,8 @@ struct Inner {
     copies: BTreeSet<NodeId>,
     /// Nodes that start with the earlier program of the service.
     previous: BTreeSet<NodeId>,
+    /// Nodes that start with the option `non_voter`.
+    non_voters: BTreeSet<NodeId>,
     /// The last leader.
     leader: Option<NodeId>,
     dependents: Option<Arc<dyn restore::Dependents>>,

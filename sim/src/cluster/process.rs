@@ -11,6 +11,7 @@ use yakt::raft::NodeId;
 use yakt::raft::storage::OpenError;
 
 use super::{Cluster, POLL_INTERVAL, Process};
+use crate::check::nanos;
 use crate::cluster::service::Server;
 use crate::record::Violation;
 use crate::record::coverage::{Count, Site};
@@ -48,6 +49,7 @@ impl Cluster {
         }
         let options = self.options(id);
         self.note_addr(id);
+        self.watch.with_members(|members| members.starts(nanos(), &options));
         let cluster = self.clone();
         self.watch.recorder().note(Some(host(id)), "start", || "starts".to_owned());
         drop(self.world.start(&host(id), move |env| {
@@ -84,9 +86,24 @@ impl Cluster {
         let ensemble = others.map(|other| self.raft_addr(other)).collect();
         let mut options = NodeOptions::new(id, self.raft_addr(id), http(id), "/data");
         options.ensemble = ensemble;
+        options.non_voter = self.starts_as_non_voter(id);
         options.raft = self.raft.clone();
         self.configure.iter().for_each(|configure| configure(&mut options));
         options.observed(self.watch.observer(id))
+    }
+
+    /// Sets the option `non_voter` for the next starts of node `id`.
+    pub(crate) fn set_non_voter(&self, id: NodeId, is_set: bool) {
+        let nodes = &mut self.lock().non_voters;
+        if is_set {
+            nodes.insert(id)
+        } else {
+            nodes.remove(&id)
+        };
+    }
+
+    pub(crate) fn starts_as_non_voter(&self, id: NodeId) -> bool {
+        self.lock().non_voters.contains(&id)
     }
 
     fn process_started(&self, id: NodeId, node: Arc<dyn Server>, is_previous: bool) -> u64 {
@@ -170,6 +187,9 @@ impl Cluster {
             Err(error) => error.to_string(),
         };
         self.watch.recorder().note(Some(host(id)), "exit", || format!("ended: {reason}"));
+        if matches!(result, Err(RunError::Removed(_))) {
+            self.watch.stops_removed(id);
+        }
         if !expected {
             self.watch.report(Violation::safety(format!(
                 "endurance: node {id} stopped by itself: {reason}"

@@ -48,6 +48,7 @@ impl Cluster {
             self.destroy(id);
         }
         let inner = &mut *self.lock();
+        inner.non_voters.clear();
         for nodes in
             [&mut inner.destroyed, &mut inner.replaced, &mut inner.relapsed, &mut inner.leaving]
         {

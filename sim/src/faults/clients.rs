@@ -7,8 +7,8 @@ use madsim::task::JoinHandle;
 use yakt::env::rt;
 use yakt::raft::NodeId;
 
-use super::operator::Operator;
 use super::stage::Stage;
+use crate::check::members::Order;
 use crate::load::client::Client;
 use crate::record::coverage::Site;
 use crate::record::hosts::http;
@@ -138,7 +138,7 @@ impl Stage {
         let (stage, number) = (self.clone(), self.next_client());
         let asking = self.world().start(&format!("burst{number}"), move |env| async move {
             // The answer is not needed here. The client records it for the checkers.
-            drop(stage.client(&env).send(&http(at), &Operator::removal(id)).await);
+            drop(stage.client(&env).send(&http(at), &Order::Removal.request(id)).await);
         });
         drop(asking.await);
     }

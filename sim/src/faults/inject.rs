@@ -212,6 +212,9 @@ impl Stage {
     async fn inject_later(&self, fault: LaterFault) {
         match fault {
             LaterFault::Steps(steps) => self.clone().take_steps(steps).await,
+            LaterFault::NonVoter { node, length } => {
+                self.replace_by_non_voter(self.resolve(Target::Node(node)), length).await;
+            }
             LaterFault::Restore => {
                 unreachable!("`start_faults` restores, because later faults wait")
             }

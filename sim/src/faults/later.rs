@@ -17,6 +17,9 @@ use crate::world::rng::{SeededRng, spread};
 /// One run in this many has slow storage.
 const SLOW_STORAGE_EVERY: u32 = 4;
 
+/// One run in this many has a non-voter.
+const NON_VOTER_EVERY: u32 = 5;
+
 /// The time in which members learn of each other's versions, in milliseconds.
 const REPORT_MILLIS: u64 = 1_500;
 
@@ -62,6 +65,8 @@ pub(crate) enum LaterFault {
     /// The disks of `count` nodes are slow together, as on shared storage. With `kill`, the leader
     /// dies after this time.
     SlowStorage { first: NodeId, count: u64, latency: u64, length: u64, kill: Option<u64> },
+    /// The node is replaced by a non-voter, which the operator promotes after `length`.
+    NonVoter { node: NodeId, length: u64 },
     /// Each step begins after the previous one has ended.
     Steps(Vec<Step>),
     /// The earlier faults end, and all nodes lose their disks. The operator restores the last
@@ -146,6 +151,17 @@ impl FullSchedule {
                 kill: rng.random_bool(0.7).then(|| rng.random_range(0..length / 2)),
             };
             later_faults.push(LaterPlanned { at: rng.random_range(0..=end), fault });
+        }
+        // A wrong clock must stay in the minority of the other voters.
+        let has_wrong_clock =
+            released.faults.iter().any(|it| matches!(it.fault, Fault::WrongClock { .. }));
+        if theme.families.contains(&Family::Operator)
+            && nodes >= 3 + u64::from(has_wrong_clock)
+            && rng.random_ratio(1, NON_VOTER_EVERY)
+        {
+            let (at, node) = (rng.random_range(0..=end / 2), rng.random_range(1..=nodes));
+            let fault = LaterFault::NonVoter { node, length: rng.random_range(0..=end - at) };
+            later_faults.push(LaterPlanned { at, fault });
         }
         Self { later_faults, ..released.into() }
     }

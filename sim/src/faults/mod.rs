@@ -39,6 +39,7 @@ mod inject;
 pub(crate) mod later;
 mod links;
 mod names;
+mod non_voter;
 mod operator;
 mod processes;
 mod relapse;

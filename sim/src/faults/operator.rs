@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
-use serde_json::json;
 use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::sync::Mutex;
 
 use crate::check::backups::BACKUP_PATH;
+use crate::check::members::Order;
 use crate::check::upgrades::UPGRADE_PATH;
 use crate::cluster::Cluster;
 use crate::load::client::Client;
@@ -90,11 +90,6 @@ impl Operator {
         asked.await.unwrap_or(false)
     }
 
-    /// The request that removes node `id`.
-    pub(super) fn removal(id: NodeId) -> Request {
-        Request { method: Method::DELETE, ..Request::get(format!("/cluster/nodes/{id}")) }
-    }
-
     /// Removes node `id` by `deadline`. With `killed`, the node is killed first, and stays down if
     /// the removal succeeds. Returns whether the node is certainly removed.
     pub(super) async fn remove(
@@ -113,7 +108,7 @@ impl Operator {
             self.cluster.hold(id);
             self.cluster.kill(id);
         }
-        let removed = self.ask(Self::removal(id), deadline, is_removed).await;
+        let removed = self.ask(Order::Removal.request(id), deadline, is_removed).await;
         self.cluster.watch().coverage().reach(Site::Removal, removed);
         if killed && !removed {
             self.cluster.release(id);
@@ -129,7 +124,7 @@ impl Operator {
         self.cluster.expect_removal(id);
         while !self.cluster.is_unrecoverable() {
             let soon = rt::now::<SimEnv>() + PATIENCE;
-            if self.ask(Self::removal(id), soon, is_removed).await {
+            if self.ask(Order::Removal.request(id), soon, is_removed).await {
                 self.cluster.note_removed(id);
                 self.cluster.watch().coverage().fire(Site::Replacement);
                 break;
@@ -158,7 +153,7 @@ impl Operator {
     pub(super) async fn transfer(&self, to: NodeId) {
         let _turn = self.turn.lock().await;
         self.note(format!("transfers leadership to node {to}"));
-        let request = Request::post("/cluster/leader", json!({ "node": to }));
+        let request = Order::Transfer.request(to);
         if !self.ask(request, rt::now::<SimEnv>(), |answer| answer.status.is_success()).await {
             return;
         }

@@ -11,7 +11,7 @@ use crate::record::hosts::host;
 use crate::world::env::SimEnv;
 
 /// How long the operator tries to remove a node that has not lost its disk.
-const REMOVAL_LIMIT: Duration = Duration::from_secs(20);
+pub(super) const REMOVAL_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long a rolling restart waits until a restarted node is ready.
 const READY_LIMIT: Duration = Duration::from_secs(10);
@@ -90,7 +90,7 @@ impl Stage {
     }
 
     /// Starts a removed node again, on an empty disk if `wiped`.
-    fn return_removed(&self, id: NodeId, wiped: bool) {
+    pub(super) fn return_removed(&self, id: NodeId, wiped: bool) {
         if wiped {
             self.cluster.destroy(id);
             self.cluster.note_removed(id);

@@ -43,6 +43,8 @@ sites! {
     SlowElection = "a leader was elected while most disks were slow", within 120, nodes 3;
     /// Fires: an otherwise healthy cluster on slow disks has replaced its leader in time.
     SlowSuccession = "a healthy cluster on slow disks replaced its leader", within 60, nodes 3;
+    /// Reached: the operator asks for the promotion of a non-voter. Fires: it succeeds.
+    Promotion = "a non-voter was promoted", within 120, nodes 3;
 }
 
 sites! {

@@ -120,6 +120,7 @@ pub(crate) async fn play_full(
         cluster.install(id, upgrades);
         cluster.world().disk(&host(id)).set_latency(micros(settings.disk_micros));
     }
+    cluster.watch().with_members(|members| members.knows_all_requests = true);
     cluster.form(cluster.size()).await?;
     let begun = rt::now::<SimEnv>();
     let over = begun + Duration::from_millis(settings.duration_millis);

@@ -45,12 +45,7 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("unknown_token", "see above"),
     ("token_conflict", "see above"),
     ("unknown_credential", "only the scenario `kafka` has SCRAM users"),
-    ("last_voter", "the operator of a run never removes the last voter"),
     ("POST /alter_configs answers 409 broker_closed", "the brokers of the fleet always return"),
-    (
-        "not_a_voter",
-        "a learner becomes a voter within milliseconds, before an operator can name it",
-    ),
 ];
 
 /// Name prefixes of the points that only the scenarios `kafka` and `secured`, or tests of processes,

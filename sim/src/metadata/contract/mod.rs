@@ -194,11 +194,10 @@ impl Contract {
     fn operation<'a>(&self, method: &str, path: &'a str) -> Option<(&Operation, Option<&'a str>)> {
         self.operations.iter().find_map(|operation| {
             let (known, template) = operation.name.split_once(' ')?;
-            let (start, is_template) = match template.split_once('{') {
-                Some((start, _)) => (start, true),
-                None => (template, false),
-            };
-            let rest = path.strip_prefix(start).filter(|_| known == method)?;
+            let (start, end) = template.split_once('{').unwrap_or((template, ""));
+            let (is_template, end) =
+                end.split_once('}').map_or((false, ""), |(_, end)| (true, end));
+            let rest = path.strip_prefix(start)?.strip_suffix(end).filter(|_| known == method)?;
             let fits =
                 if is_template { !rest.is_empty() && !rest.contains('/') } else { rest.is_empty() };
             fits.then_some((operation, is_template.then_some(rest)))

@@ -20,6 +20,7 @@ use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
+mod drills;
 mod quiet;
 mod slow_disks;
 

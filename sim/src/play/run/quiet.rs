@@ -18,6 +18,7 @@
 //!    still answer stale reads.
 //! 5. **Slow disks.** In one run of three, syncs take up to 500 ms, and the leader dies. A successor
 //!    commits an entry within 10 s: see `slow_disks`.
+//! 6. **Members.** An operator follows one procedure of the manual: see `drills`.
 
 use std::time::Duration;
 
@@ -43,7 +44,7 @@ const QUIET: Duration = Duration::from_secs(3);
 
 /// Tolerance beyond a node's deadline. It covers a round trip on the slowest link, including time
 /// queued behind other messages.
-const ANSWER_SLACK: Duration = Duration::from_millis(500);
+pub(super) const ANSWER_SLACK: Duration = Duration::from_millis(500);
 
 /// Tolerance between cluster time and real time, in thousandths. Clocks drift by up to 0.3
 /// thousandths. If cluster time is ahead of the clocks, it runs slower by 0.5 thousandths.
@@ -88,10 +89,10 @@ const LOST_MAJORITY_TIMEOUTS: u32 = 8;
 
 /// A request, its answer, and the times of both.
 #[derive(Debug)]
-struct Asked {
+pub(super) struct Asked {
     node: NodeId,
     request: Request,
-    answer: Result<Answer, NoAnswer>,
+    pub(super) answer: Result<Answer, NoAnswer>,
     begun: rt::Instant<SimEnv>,
     ended: rt::Instant<SimEnv>,
 }
@@ -130,8 +131,8 @@ impl Asked {
 }
 
 impl Run {
-    /// Runs the checks listed in the module documentation. The first always runs, and the
-    /// others are chosen at random.
+    /// Runs the checks listed in the module documentation. The first and the last always run, and
+    /// the others are chosen at random.
     pub(super) async fn check_quiet_end(&mut self) -> Result<(), Violation> {
         self.check_idle().await?;
         // In a smaller cluster, the loss of one node is the loss of the majority.
@@ -148,10 +149,10 @@ impl Run {
         if self.one_in(3) && has_spare_node {
             self.check_slow_disks().await?;
         }
-        Ok(())
+        self.drill_members().await
     }
 
-    async fn ask(&self, requests: Vec<(NodeId, Request)>) -> Vec<Asked> {
+    pub(super) async fn ask(&self, requests: Vec<(NodeId, Request)>) -> Vec<Asked> {
         let exchanges = self.cluster.exchanges().clone();
         let asked = self.cluster.world().start("quiet", move |env| async move {
             let ask = |(node, request): (NodeId, Request)| {
