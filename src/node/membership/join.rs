@@ -51,7 +51,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             };
             let _ = rt::timeout::<E, _>(self.stretch(CALL_LIMIT), called).await;
         }
-        let declines_vote = self.setup.options.non_voter || peer.began_as_non_voter();
+        let declines_vote = self.declines_vote(&peer);
         let applicant = Applicant { node: self.id(), peer: peer.clone(), declines_vote };
         let (mut answers, mut failed_moves) = (Answers::<E>::new(), 0);
         // One connection to each address, for all attempts.
@@ -111,6 +111,17 @@ impl<E: Env, M: Machine> Member<E, M> {
         let membership = image.membership.membership();
         (is_voter(membership, self.id()) || is_non_voter(membership, self.id()))
             && membership.get_node(&self.id()) == Some(peer)
+    }
+
+    /// A promoted node asks like any voter, so that it can also move among nodes of release 0.3.0.
+    fn declines_vote(&self, own: &Peer) -> bool {
+        if !own.began_as_non_voter() {
+            return self.setup.options.non_voter;
+        }
+        let image = self.images.borrow();
+        let members = image.membership.membership();
+        !is_voter(members, self.id())
+            || members.get_node(&self.id()).is_none_or(|known| known.directory != own.directory)
     }
 
     /// Whether this node has ever applied a membership.
