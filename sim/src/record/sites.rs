@@ -45,6 +45,8 @@ sites! {
     SlowSuccession = "a healthy cluster on slow disks replaced its leader", within 60, nodes 3;
     /// Reached: the operator asks for the promotion of a non-voter. Fires: it succeeds.
     Promotion = "a non-voter was promoted", within 120, nodes 3;
+    /// Reached: a run ends with a healthy cluster. Fires: its routes allow a drill of members.
+    Drill = "an operator followed a procedure for members", within 60, nodes 1;
 }
 
 sites! {

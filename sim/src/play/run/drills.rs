@@ -19,6 +19,7 @@ use crate::check::members::violation;
 use crate::load::client::PATIENCE;
 use crate::record::Violation;
 use crate::record::request::{Answer, Request};
+use crate::record::sites::LaterSite;
 use crate::world::env::SimEnv;
 
 /// Time for the last messages of an election or an admission.
@@ -45,7 +46,11 @@ impl Run {
         rt::sleep::<SimEnv>(CALM).await;
         // A service need not let the simulator use these routes.
         let answer = self.ask_once(1, &Transfer.validation(1)).await?;
-        if answer.is_some_and(|answer| matches!(answer.status.as_u16(), 401..=404)) {
+        let is_closed = answer.is_some_and(|it| {
+            matches!(it.status.as_u16(), 401..=404) && it.body["code"] != "unknown_member"
+        });
+        self.cluster.watch().coverage().reach_later(LaterSite::Drill, !is_closed);
+        if is_closed {
             return Ok(());
         }
         let mut nodes: Vec<_> = (1..=self.cluster.size()).collect();
