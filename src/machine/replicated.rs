@@ -116,9 +116,18 @@ impl<M> Replicated<M> {
         self.index = index;
     }
 
+    /// The remembered outcome that a command with `key` would get at the time `now`.
+    pub(crate) fn recall(&self, now: Timestamp, key: &IdempotencyKey) -> Option<Outcome> {
+        match self.answered.recall(now.max(self.last_stamp), key) {
+            Recall::Known(output) => Some(Outcome::Output(output)),
+            Recall::Reused => Some(Outcome::KeyReused),
+            Recall::Unknown => None,
+        }
+    }
+
     /// Whether a command with `key` would only get a remembered answer at the time `now`.
     pub(crate) fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool {
-        !matches!(self.answered.recall(now.max(self.last_stamp), key), Recall::Unknown)
+        self.recall(now, key).is_some()
     }
 
     /// Whether the applied entry at `index` has the term `term`. Also true if this entry is older

@@ -16,6 +16,7 @@ use crate::kraft::api::{ExportedController, KafkaMigration};
 use crate::kraft::metadata::{
     BrokerId, KafkaChange, KafkaMode, KafkaVoter, Phase, Rejection, RejectionCode, State, Switch,
 };
+use crate::machine::{self, Applied, Replicated};
 use crate::node::{Consistency, ProposeError, ReadError};
 
 pub(crate) mod examiner;
@@ -47,6 +48,20 @@ fn check_ids(ids: &[BrokerId], min: usize) -> Result<(), ServiceError> {
         return Err(ServiceError::Invalid(text));
     }
     Ok(())
+}
+
+/// Whether an earlier attempt with this key has taken its step. The checks of a later phase must not
+/// refuse its retry.
+fn is_repeated(state: &Replicated<State>, options: &WriteOptions) -> Result<bool, ProposeError> {
+    let key = options.idempotency.as_ref().filter(|_| !options.validate_only);
+    let stamp = state.last_stamp();
+    match key.and_then(|key| state.recall(stamp, key)) {
+        None => Ok(false),
+        Some(machine::Outcome::KeyReused) => Err(ProposeError::KeyReused),
+        Some(outcome) => {
+            Ok(matches!(Applied { stamp, outcome }.output::<State>(), Ok(Some(Ok(_)))))
+        }
+    }
 }
 
 /// Whether `wish` needs no further step. Fails if the phase does not allow it.
@@ -136,7 +151,10 @@ impl<E: Env> Service<E> {
     ) -> Outcome {
         check_ids(&controllers.iter().map(|it| it.id).collect::<Vec<_>>(), 1)?;
         let deadline = Deadline::from_now();
-        let state = &self.read_for_switch().await?.state;
+        let state = &self.read_for_switch(&options).await?.state;
+        if is_repeated(state, &options)? {
+            return self.take(state, None, options, &deadline).await;
+        }
         let (kafka, is_frozen) = (mode(state)?, matches!(state.phase(), Phase::Frozen(_)));
         if !is_frozen {
             state.check_control()?;
@@ -160,8 +178,13 @@ impl<E: Env> Service<E> {
         self.take(state, step, options, &deadline).await
     }
 
-    async fn read_for_switch(&self) -> Result<View<E>, ServiceError> {
-        let view = self.read(Consistency::Linearizable).await?;
+    async fn read_for_switch(&self, options: &WriteOptions) -> Result<View<E>, ServiceError> {
+        // The cluster time decides whether a key has expired.
+        let view = if options.idempotency.is_some() {
+            self.read_with_time(Consistency::Linearizable).await?
+        } else {
+            self.read(Consistency::Linearizable).await?
+        };
         mode(&view.state)?;
         if !view.state.keeps_leader_notes() {
             return Err(ProposeError::TooNew { needed: 3, active: 2 }.into());
@@ -186,8 +209,8 @@ impl<E: Env> Service<E> {
 
     async fn grant(&self, wish: Wish, options: WriteOptions) -> Outcome {
         let deadline = Deadline::from_now();
-        let state = &self.read_for_switch().await?.state;
-        if is_granted(state, &wish)? {
+        let state = &self.read_for_switch(&options).await?.state;
+        if is_repeated(state, &options)? || is_granted(state, &wish)? {
             return self.take(state, None, options, &deadline).await;
         }
         let step = self.examine(state, wish.clone(), &deadline).await?;
