@@ -30,6 +30,7 @@ mod kafka;
 #[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
 mod model;
 mod oracle;
+mod retries;
 mod secured;
 mod slow_disks;
 mod ten_minutes;
@@ -222,7 +223,7 @@ impl System for MetadataService {
         );
         let fleets = [fleet::SCENARIO, fleet::POLLING_SCENARIO, fleet::MIXED_SCENARIO];
         [
-            &[ten_minutes, watchers, secured, slow_disks],
+            &[ten_minutes, watchers, secured, slow_disks, retries::SCENARIO],
             &fleets[..],
             &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO, kafka::takeover::SCENARIO],
         ]

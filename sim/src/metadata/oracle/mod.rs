@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `reads` | lists, descriptions, snapshots and diffs |
 //! | `writes`, `intent` | a write became the command that it asks for, and got that answer |
+//! | `retries` | every attempt with an idempotency key gets the answer of the first command |
 //! | `watches` | a stream has exactly the records that its filter selects |
 //! | `kafka` | the fields and kinds that only Kafka mode shows |
 //! | `beliefs` | the statements of the library's client |
@@ -38,6 +39,7 @@ mod beliefs;
 mod intent;
 mod kafka;
 mod reads;
+mod retries;
 #[cfg(test)]
 mod tests;
 mod watches;
@@ -174,13 +176,24 @@ impl Oracle {
 
     /// Compares the nodes' `output` and `state` with the model after its last command.
     fn compare(&mut self, output: &Answer, state: &Metadata) -> Checked {
-        let (Some(last), model) = (self.log.last_mut(), &self.model) else { return Ok(()) };
+        let (Some((last, earlier)), model) = (self.log.split_last_mut(), &self.model) else {
+            return Ok(());
+        };
         // An election answers with its first record, and the model does not know their order.
         if let (Some(Change::ElectLeaders(_)), Ok(Some(record))) =
             (change_in(&last.command.content), output)
             && last.records.contains(record)
         {
             last.answer.clone_from(output);
+        }
+        // Its retry repeats that record.
+        if let (Some(Change::ElectLeaders(_)), Ok(Some(record))) =
+            (change_in(&last.command.content), &last.answer)
+            && last.records.is_empty()
+            && let Some(first) =
+                earlier.iter().rfind(|it| it.key() == last.key() && it.records.contains(record))
+        {
+            last.answer.clone_from(&first.answer);
         }
         let is_unread = matches!(
             (&last.command.content, &last.answer, output),
@@ -228,13 +241,10 @@ impl Oracle {
         if self.is_blind || self.log.is_empty() {
             return Ok(());
         }
-        let mut claims = Vec::new();
-        let mut first_attempts = BTreeMap::new();
+        self.check_retries(exchanges).map_err(|(number, what)| blame(exchanges, number, &what))?;
+        let (mut claims, first_attempts) = (Vec::new(), self.first_attempts(exchanges));
         for (number, exchange) in exchanges.iter().enumerate() {
-            let key = exchange.request.key.as_deref();
-            let begun = *key.map_or(&exchange.begun, |key| {
-                &*first_attempts.entry(key).or_insert(exchange.begun)
-            });
+            let begun = retries::key_of(exchange).map_or(exchange.begun, |key| first_attempts[key]);
             let found =
                 self.claims(exchange, begun).map_err(|what| blame(exchanges, number, &what))?;
             claims.extend(found.into_iter().map(|claim| (number, claim)));

@@ -1,8 +1,8 @@
 //! Histories that contradict the model.
 
 use hyper::StatusCode;
-use yakt::machine::Timestamp;
-use yakt::metadata::{Change, CreateTopic, Uuid};
+use yakt::machine::{IdempotencyKey, Timestamp};
+use yakt::metadata::{Change, CreateTopic, DeleteTopic, Uuid};
 
 use super::*;
 use crate::record::request::{self, Request};
@@ -33,15 +33,18 @@ fn history() -> (Oracle, Vec<Value>) {
 
 /// Whether the oracle accepts this answer to a request in `second`.
 fn accepts(second: u64, request: Request, status: u16, body: Value) -> bool {
+    history().0.check(&[exchange(second, request, status, body)], &[]).is_ok()
+}
+
+fn exchange(second: u64, request: Request, status: u16, body: Value) -> Exchange {
     let answer = request::Answer::new(StatusCode::from_u16(status).unwrap(), body);
-    let exchange = Exchange {
+    Exchange {
         request,
         begun: second * SECOND - SECOND / 10,
         ended: Some(second * SECOND + SECOND / 10),
         answer: Some(Ok(answer)),
         ..Exchange::answered(1, "", 200, Value::Null)
-    };
-    history().0.check(&[exchange], &[]).is_ok()
+    }
 }
 
 #[test]
@@ -106,4 +109,77 @@ fn a_false_statement_of_the_client_is_caught() {
     assert!(holds(Belief::Created("a".into())) && holds(Belief::NotCreated("c".into())));
     assert!(!holds(Belief::Created("b".into())) && !holds(Belief::NotCreated("b".into())));
     assert!(!holds(Belief::Active(Uuid::nil())) && !holds(Belief::Replaced(Uuid::nil())));
+}
+
+/// Judges `attempts` with the key `k`, as (second, topic to delete, status, body). In the log, that
+/// key deletes `a` in second 3, and again in second 700. A null body stands for the first output.
+fn retried(attempts: &[(u64, &str, u16, Value)]) -> Result<(), String> {
+    let (mut oracle, state) = (history().0, Metadata::default());
+    for (second, key) in [(3, "k"), (600, "x"), (650, "y"), (700, "k")] {
+        let command = Command {
+            clock: Timestamp::from_micros(second * 1_000_000),
+            key: IdempotencyKey::new(key, 0).ok(),
+            content: Proposed::Plain(Change::DeleteTopic(DeleteTopic {
+                topic: Uuid::from_u128(1),
+            })),
+        };
+        oracle.note(second * SECOND, 1, command, &state);
+    }
+    let first = oracle.log[2].answer.clone().unwrap().unwrap();
+    let exchanges = attempts.iter().map(|(second, topic, status, body)| {
+        let request = Request::delete(format!("/delete_topic/{topic}")).keyed("k");
+        exchange(*second, request, *status, if body.is_null() { &first } else { body }.clone())
+    });
+    oracle.check_retries(&exchanges.collect::<Vec<_>>()).map_err(|(_, what)| what)
+}
+
+const DELETED: (u64, &str, u16, Value) = (3, "a", 200, Value::Null);
+const LOST: (u64, &str, u16, Value) = (3, "a", 504, Value::Null);
+
+fn refusal(code: &str) -> Value {
+    json!({ "code": code })
+}
+
+#[track_caller]
+fn assert_caught(attempts: &[(u64, &str, u16, Value)], reason: &str) {
+    let what = retried(attempts).unwrap_err();
+    assert!(what.contains(reason), "{what}");
+}
+
+#[test]
+fn a_retry_that_is_answered_from_the_present_state_is_caught() {
+    assert_eq!(retried(&[LOST, (5, "a", 503, json!({})), (9, "a", 200, Value::Null)]), Ok(()));
+    assert_caught(&[DELETED, (9, "a", 404, refusal("unknown_topic"))], "another attempt got 200");
+    assert_caught(&[LOST, (9, "a", 404, refusal("unknown_topic"))], "has the output");
+    assert_caught(&[DELETED, (9, "a", 201, Value::Null)], "another attempt got 200");
+    assert_caught(&[DELETED, (9, "a", 400, refusal("invalid_field"))], "another attempt");
+    assert_caught(&[DELETED, (9, "a", 409, refusal("quota_exceeded"))], "already made");
+}
+
+#[test]
+fn a_refusal_that_is_not_remembered_is_caught() {
+    assert_eq!(retried(&[(1, "c", 400, refusal("invalid_path"))]), Ok(()));
+    assert_caught(&[(1, "c", 404, refusal("unknown_topic"))], "no command");
+    let reworded = json!({ "code": "unknown_topic", "detail": "other" });
+    assert_caught(
+        &[(700, "a", 404, refusal("unknown_topic")), (701, "a", 404, reworded)],
+        "another attempt",
+    );
+}
+
+#[test]
+fn a_key_belongs_to_one_request() {
+    let reused = || refusal("idempotency_key_reused");
+    assert_eq!(retried(&[DELETED, (9, "b", 409, reused())]), Ok(()));
+    assert_caught(&[DELETED, (9, "b", 200, Value::Null)], "belongs to another request");
+    assert_caught(&[LOST, (9, "a", 409, reused())], "no other request");
+}
+
+#[test]
+fn a_key_is_remembered_for_ten_minutes() {
+    let unknown = |second| (second, "a", 404, refusal("unknown_topic"));
+    assert_eq!(retried(&[DELETED, (602, "a", 200, Value::Null), unknown(700)]), Ok(()));
+    assert_caught(&[DELETED, unknown(602)], "another attempt");
+    assert_caught(&[DELETED, (660, "a", 200, Value::Null)], "no command");
+    assert_caught(&[DELETED, (700, "a", 200, Value::Null)], "has the output");
 }

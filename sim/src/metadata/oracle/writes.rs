@@ -7,9 +7,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
+use yakt::kraft::kafka::inspect::Proposed;
 use yakt::metadata::{
-    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, Layout, RegisterBroker, Session,
-    Uuid,
+    BrokerRef, Change, CreatePartitions, CreateTopic, DeleteTopic, KafkaChange, Layout,
+    RegisterBroker, Session, Uuid,
 };
 
 use super::{Checked, Claim, Logged, Oracle, intent, same};
@@ -20,7 +21,7 @@ use crate::record::exchanges::{Effect, Exchange};
 use crate::record::request::Answer;
 
 impl Logged {
-    fn has_answer(&self, answer: &Answer) -> bool {
+    pub(super) fn has_answer(&self, answer: &Answer) -> bool {
         match &self.answer {
             Ok(record) => answer.status.is_success() && record.as_ref() == Some(&answer.body),
             Err(code) => answer.body["code"] == *code,
@@ -85,9 +86,22 @@ impl Oracle {
 }
 
 /// Whether `exchange` may have caused the command `logged`.
-pub(in crate::metadata) fn asks_for(exchange: &Exchange, logged: &Change) -> bool {
+pub(in crate::metadata) fn asks_for(exchange: &Exchange, logged: &Proposed) -> bool {
     may_change(exchange)
-        && intent::of(exchange).is_some_and(|asked| intent::is_meant(&asked, logged))
+        && match logged {
+            Proposed::Plain(logged) => {
+                intent::of(exchange).is_some_and(|asked| intent::is_meant(&asked, logged))
+            }
+            Proposed::Kafka(KafkaChange::AlterScram { user, changes }) => {
+                let asked = intent::fields(exchange);
+                exchange.path() == "/alter_scram_user"
+                    && asked["name"] == *user
+                    && changes
+                        .iter()
+                        .all(|(_, keys)| keys.is_some() == asked["password"].is_string())
+            }
+            _ => false,
+        }
 }
 
 fn may_change(exchange: &Exchange) -> bool {

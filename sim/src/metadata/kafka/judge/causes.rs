@@ -65,8 +65,7 @@ pub(super) fn check(
 ) -> Result<usize, String> {
     let (mut unknown, memory) = (0, &mut Memory::default());
     for (at, step) in steps.iter().enumerate().filter(|(_, step)| !step.has_cause.get()) {
-        if matches!(&step.content, Proposed::Plain(change) if exchanges.iter().any(|it| asks_for(it, change)))
-        {
+        if exchanges.iter().any(|it| asks_for(it, &step.content)) {
             continue;
         }
         let is_cause = |call: &Call| {

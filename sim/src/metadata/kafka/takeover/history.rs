@@ -13,8 +13,10 @@ use yakt::kraft::kafka::protocol::quorum::Leader;
 use yakt::kraft::kafka::protocol::records::Voter;
 use yakt::machine::Inspect;
 use yakt::metadata::State;
+use yakt::raft::{LogEntry, Reply};
 
 use super::super::kraft::{BROKERS, Content, Key, Position, Replica, Role, Stored, is_node};
+use super::keys::Keys;
 use crate::check::judge::{Judge, machine};
 
 /// The end of a replica's log, and the voters there.
@@ -34,6 +36,7 @@ impl Disk {
 
 #[derive(Debug, Default)]
 pub(super) struct History {
+    pub(super) keys: Keys,
     disks: BTreeMap<i32, Disk>,
     /// The newest log whose voters were Kafka's controllers, and their ids.
     quorum: (Position, Vec<i32>),
@@ -201,6 +204,17 @@ impl History {
 }
 
 impl Judge for History {
+    fn answered(
+        &mut self,
+        _nanos: u64,
+        entry: &LogEntry,
+        reply: &Reply,
+        _state: &dyn Inspect,
+    ) -> Result<(), String> {
+        self.keys.applied(entry, reply);
+        Ok(())
+    }
+
     fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
         let state = machine::<State>(state);
         let end = state.next_offset().get().cast_signed();

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `plan`, `saboteur` | the commands and faults of a run, and their execution |
 //! | `operator`, `writer` | the requests for a switch, and for changes of the metadata |
+//! | `keys` | the operator's retries |
 //! | `estate`, `process`, `line` | Kafka's replicas, their processes, and their connections |
 //! | `history`, `end` | the rules at every step, and after the faults |
 
@@ -41,6 +42,7 @@ use crate::world::runtime::spawn;
 mod end;
 mod estate;
 mod history;
+mod keys;
 mod line;
 mod operator;
 mod plan;

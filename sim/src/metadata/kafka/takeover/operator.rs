@@ -9,6 +9,7 @@ use super::super::kraft::{directory, endpoint, host, now};
 use super::estate::{Estate, pause};
 use super::plan::Action;
 use crate::load::client::Client;
+use crate::record::exchanges::Effect;
 use crate::record::hosts::http;
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
@@ -31,6 +32,7 @@ impl Operator {
 
     /// Sends `request` to any running node, and returns the body of a success.
     pub(super) async fn send(&mut self, request: &Request) -> Result<Value, String> {
+        let request = &self.estate.history(|it| it.keys.keyed(request.clone()));
         let running = self.estate.cluster.running();
         let node = running.get(below(running.len().max(1))).ok_or("no node runs")?;
         match self.client.send(&http(*node), request).await {
@@ -66,6 +68,23 @@ impl Operator {
         while self.attempt(action).await.is_err() && now() < deadline {
             pause(ATTEMPT_INTERVAL).await;
         }
+        self.repeat_steps().await;
+    }
+
+    /// Repeats the last steps with their keys, as long as nodes answer.
+    async fn repeat_steps(&mut self) -> Option<()> {
+        for request in self.estate.history(|it| it.keys.retries()) {
+            let running = self.estate.cluster.running();
+            let node = running.get(below(running.len().max(1)))?;
+            let answer = self.client.send(&http(*node), &request).await.ok()?;
+            let Effect::Decided(answer) = Effect::of(&answer) else { return None };
+            if !answer.status.is_success() {
+                let what =
+                    format!("retries: {} was made, and now gets {}", request.path, answer.body);
+                self.estate.judge(|_| Err(what));
+            }
+        }
+        Some(())
     }
 
     async fn attempt(&mut self, action: &Action) -> Result<(), String> {

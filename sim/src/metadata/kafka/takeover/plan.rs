@@ -37,6 +37,8 @@ pub(super) enum Action {
     /// Like `Switch`, but a handback names at most this number of controllers.
     SwitchTo(usize),
     Freeze,
+    /// From now on, the operator sends idempotency keys, and repeats earlier steps.
+    UseKeys,
     /// Waits a few seconds at most. The replica that reaches the moment becomes the *witness*.
     Await(Moment),
     /// The next step does not wait for the end of this fault.
@@ -152,6 +154,9 @@ pub(super) fn extend(schedule: &mut FullSchedule) {
             add(at, vec![Action::Rush { via: draw_replica(rng), gap: spread(rng, 1, 20) }.into()]);
         }
         at += rng.random_range(COMMAND_MILLIS);
+    }
+    if rng.random() {
+        add(0, vec![Action::UseKeys.into()]);
     }
 }
 

@@ -84,6 +84,7 @@ impl Saboteur {
         let running =
             |victims| self.resolve(victims).into_iter().filter(|id| world.is_running(&host(*id)));
         match action {
+            Action::UseKeys => estate.history(|it| it.keys.are_used = true),
             Action::Switch | Action::SwitchTo(_) | Action::Freeze => {
                 let command = world.start(&self.next_host(), |env| async move {
                     Operator::new(env, estate).command(&action).await;

@@ -16,6 +16,7 @@ use crate::check::nanos;
 use crate::record::hosts;
 use crate::record::request::{Answer, NoAnswer, Request};
 use crate::world::env::SimEnv;
+use crate::world::rng::SeededRng;
 
 /// The time for which a tool reads a watch.
 const WATCH_TIME: Duration = Duration::from_millis(300);
@@ -116,16 +117,42 @@ impl Draw {
         let (path, body) = self.pick(&choices);
         Request::post(path, body)
     }
+
+    fn http_request(&mut self) -> Request {
+        let request = match self.pick(&["read", "configs", "write"]) {
+            "read" => Some(self.http_read()),
+            "configs" => self.http_configs(),
+            _ => None,
+        };
+        request.unwrap_or_else(|| self.http_write())
+    }
+
+    /// A change to a user who never signs in.
+    fn http_user(&mut self) -> Request {
+        let (field, value) = self.pick(&[("password", json!("secret")), ("delete", json!(true))]);
+        Request::post(
+            "/alter_scram_user",
+            json!({ "name": "absent", "mechanism": "SCRAM-SHA-256", field: value }),
+        )
+    }
 }
 
 impl Tool {
+    /// Gives a write a key. Then repeats an earlier write at any node.
+    pub(super) async fn ask_with_key(&mut self, node: NodeId, draw: &mut Draw, seed: u64) {
+        let mut request = if draw.one_in(10) { draw.http_user() } else { draw.http_request() };
+        if !request.method.is_safe() {
+            request = self.sent.keyed(&self.client, request);
+        }
+        drop(self.client.send(&hosts::http(node), &request).await);
+        if let Some(earlier) = self.sent.any(&mut SeededRng::new(!seed)) {
+            let node = seed % self.site.cluster.size() + 1;
+            drop(self.client.send(&hosts::http(node), &earlier).await);
+        }
+    }
+
     pub(super) async fn ask_by_http(&mut self, node: NodeId, draw: &mut Draw) {
-        let request = match draw.pick(&["read", "configs", "write"]) {
-            "read" => Some(draw.http_read()),
-            "configs" => draw.http_configs(),
-            _ => None,
-        };
-        let request = request.unwrap_or_else(|| draw.http_write());
+        let request = draw.http_request();
         // The client records the exchange, with or without an answer.
         drop(self.client.send(&hosts::http(node), &request).await);
     }

@@ -33,6 +33,7 @@ use crate::cluster::service::Pinned;
 use crate::load::client::Client;
 use crate::load::operation::{LEADER, Operation};
 use crate::load::{Demand, Session};
+use crate::metadata::retries::Sent;
 use crate::world::rng::SeededRng;
 
 mod access;
@@ -49,9 +50,9 @@ const OF_OPERATORS: &[(&str, u32)] = &[
     ("AlterPartitionReassignments", 3), ("IncrementalAlterConfigs", 9), ("AlterConfigs", 1),
     ("DescribeConfigs", 1), ("UpdateFeatures", 2), ("CreateAcls", 5), ("AlterClientQuotas", 1),
     ("AlterUserScramCredentials", 1), ("CreateDelegationToken", 1), ("RenewDelegationToken", 1),
-    ("ExpireDelegationToken", 1), ("trespass", 3), ("sign-in", 1), ("http", 8), ("watch", 1),
+    ("ExpireDelegationToken", 1), ("trespass", 3), ("sign-in", 1), ("http", 3), ("watch", 1),
     ("ApiVersions", 1), ("ControllerRegistration", 1), ("UnregisterController", 1), ("restricted", 2),
-    ("rights", 2), ("levels", 1), ("history", 1),
+    ("rights", 2), ("levels", 1), ("history", 1), ("keyed", 5),
 ];
 
 /// The kinds of the client that plays the puppets.
@@ -107,6 +108,7 @@ pub(super) struct Tool {
     /// A connection that has signed in with a password. It stays open, to outlast that password.
     signed: Link,
     client: Client,
+    sent: Sent,
 }
 
 impl Session for Tool {
@@ -122,7 +124,7 @@ impl Session for Tool {
 impl Tool {
     pub(super) fn new(client: Client, site: Arc<Site>) -> Self {
         let link = || Link::new(client.env().clone(), Arc::clone(&site)).waiting(PATIENCE);
-        Self { link: link(), signed: link(), site, client }
+        Self { link: link(), signed: link(), site, client, sent: Sent::default() }
     }
 
     async fn act(&mut self, node: NodeId, kind: &str, number: u64) {
@@ -144,8 +146,9 @@ impl Tool {
             "sign-in" => self.sign_in(addr, draw).await,
             "history" => self.read_history(node, draw).await,
             // Before Kafka mode, a request could succeed and keep the mode from starting.
-            "http" | "watch" if draw.image.voters.is_empty() => {}
+            "http" | "keyed" | "watch" if draw.image.voters.is_empty() => {}
             "http" => self.ask_by_http(node, draw).await,
+            "keyed" => self.ask_with_key(node, draw, number).await,
             "watch" => self.watch(node, draw).await,
             "ApiVersions" if draw.one_in(5) => {
                 let newer = quorum::ApiVersionsRequest::API.versions.end() + 1;
