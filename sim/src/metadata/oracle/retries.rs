@@ -161,7 +161,10 @@ impl Oracle {
             let is_wrong = answer.status == StatusCode::CONFLICT && uses.iter().any(is_made);
             return if is_wrong { Err("the change is already made".to_owned()) } else { Ok(()) };
         }
-        if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&answer.status) {
+        // These refusals concern the caller or the connection, which may differ between attempts.
+        if [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&answer.status)
+            || answer.body["code"] == "incomplete_body"
+        {
             return Ok(());
         }
         // If the key expires during the request, the answer may belong to either use.

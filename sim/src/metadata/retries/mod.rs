@@ -122,7 +122,8 @@ impl Player {
             Retry(_) => self.sent.any(rng).map(|it| writes::with_any_method(rng, it)),
             Reuse(_) => Some(self.write(rng)?.keyed(self.sent.any(rng)?.key?)),
             Validate(_) => {
-                let mut request = self.sent.any(rng)?;
+                // The model does not know which record of several elections comes first.
+                let mut request = self.sent.any(rng).filter(|it| it.path != "/elect_leaders")?;
                 request.path.push_str("?validateOnly=true");
                 Some(request)
             }

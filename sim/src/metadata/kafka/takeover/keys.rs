@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use yakt::machine::Timestamp;
+use yakt::machine::{IDEMPOTENCY_RETENTION, Timestamp};
 use yakt::metadata::State;
 use yakt::raft::{LogEntry, Payload, Reply};
 
 use crate::record::request::Request;
 
-/// The age up to which a step is repeated. Wrong clocks cannot make its key expire meanwhile.
+/// The age up to which a step is repeated, in cluster time.
 const AGE_MAX: Duration = Duration::from_secs(30);
 
 /// Largest number of retries after one command.
@@ -44,6 +44,13 @@ impl Keys {
         {
             self.taken.extend(self.open.remove(key.key()).map(|request| (applied.stamp, request)));
         }
+    }
+
+    /// Whether the key of `request` has not expired. A wrong clock can make it expire at any time.
+    pub(super) fn remembers(&self, request: &Request) -> bool {
+        self.taken.iter().any(|(at, it)| {
+            it == request && self.now.saturating_since(*at) <= IDEMPOTENCY_RETENTION
+        })
     }
 
     /// The requests of the last steps, whether the operator got their answers or not.

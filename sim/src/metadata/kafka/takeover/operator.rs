@@ -78,7 +78,8 @@ impl Operator {
             let node = running.get(below(running.len().max(1)))?;
             let answer = self.client.send(&http(*node), &request).await.ok()?;
             let Effect::Decided(answer) = Effect::of(&answer) else { return None };
-            if !answer.status.is_success() {
+            if !answer.status.is_success() && self.estate.history(|it| it.keys.remembers(&request))
+            {
                 let what =
                     format!("retries: {} was made, and now gets {}", request.path, answer.body);
                 self.estate.judge(|_| Err(what));
