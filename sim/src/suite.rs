@@ -305,6 +305,7 @@ mod tests {
             "watchers",
             "secured",
             "slow_disks",
+            "retries",
             "fleet",
             "polling_fleet",
             "mixed",
