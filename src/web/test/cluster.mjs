@@ -8,7 +8,14 @@ import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 
 const root = new URL("../../../", import.meta.url).pathname;
-const binary = process.env.YAKT_PROGRAM ?? process.env.YAKT ?? join(process.env.CARGO_TARGET_DIR ?? join(root, "target"), "debug/yakt");
+const built = (name) => join(process.env.CARGO_TARGET_DIR ?? join(root, "target"), "debug", name);
+let binary = process.env.YAKT_PROGRAM ?? process.env.YAKT ?? built("yakt");
+
+/** Makes all later clusters run `examples/app`, which is a part of the program of `tests/manual`. */
+export function useExample() {
+  binary = built("manual");
+  process.env.PROGRAM = "example";
+}
 
 /** The first port of a cluster. Its ports are among the 900 from `YAKT_TEST_PORT`. */
 const somePort = () => Number(process.env.YAKT_TEST_PORT ?? 20_000) + Math.floor(Math.random() * 850);
@@ -77,6 +84,12 @@ export class Cluster {
 
   /** The HTTP address of a node. */
   url(id) { return `http://127.0.0.1:${this.port + 10 * (id - 1) + 1}`; }
+
+  /** Starts a further node, which joins through node 1. */
+  join(id, flags = []) {
+    const place = ["-i", String(id), "-a", `127.0.0.1:${this.port + 10 * (id - 1)}`, "-e", `1/127.0.0.1:${this.port}`];
+    this.started.push(spawn(binary, ["node", ...place, "--data", join(this.data, `joined-${id}`), ...flags], { stdio: "ignore" }));
+  }
 
   /** Kills a node like `kill -9`. Returns a function that starts it again. */
   async kill(id) {

@@ -92,8 +92,9 @@ export const ballots = computed<readonly Vote[]>(() => {
 /** The roles of a node as the nodes remember them. */
 function pastSpans(id: number): Span[] {
   const terms = memories.value.get(id) ?? [];
+  const passive = members.value.some((node) => node.id === id && node.nonVoter) ? "learner" : "follower";
   const own = terms.flatMap(({ term, votedFor, leader, began, ended }): Span[] => [
-    { from: began, term, state: votedFor === id || leader === id ? "candidate" : "follower" },
+    { from: began, term, state: votedFor === id || leader === id ? "candidate" : passive },
     ...(ended !== null && (votedFor === id || leader === id) ? [{ from: ended, term, state: leader === id ? "leader" as const : "follower" as const }] : []),
   ]);
   // A node that is dead, or was restarted, does not tell of its reigns. The others do.

@@ -14,6 +14,8 @@ export interface Member {
   http: string;
   role: Role;
   voter: boolean;
+  /** Whether it has no vote until it is promoted. Any other member without a vote is catching up. */
+  nonVoter?: boolean;
   matched: number | null;
   unreachable?: unknown;
   versions?: { oldest: Version; newest: Version };

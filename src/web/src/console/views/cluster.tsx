@@ -104,7 +104,7 @@ function NodeRow({ node }: { node: Member }) {
   return (
     <tr data-node={node.id} data-state={state}>
       <th scope="row">Node {node.id}</th>
-      <td><RoleBadge state={state} />{!node.voter && <small> no vote</small>}</td>
+      <td><RoleBadge state={state} />{!node.voter && <small> {node.nonVoter ? "non-voter" : "no vote yet"}</small>}</td>
       {cell(status?.term)}
       {cell(status?.committed)}
       {cell(status?.applied)}
@@ -114,7 +114,9 @@ function NodeRow({ node }: { node: Member }) {
       <td>{status?.version || "–"}{versions && <small class="versions"> format {range("format")}, machine {range("machine")}</small>}</td>
       <td class="address"><a class="clipped" href={`${originAt(node.http)}/`} title={plain(node.http)}>{plain(node.http)}</a></td>
       <td class="actions">
-        <button class="quiet" disabled={leads || !node.voter || !status} aria-label={`Make leader: node ${node.id}`} onClick={() => transfer(node.id)}>Make leader</button>
+        {node.nonVoter
+          ? <button class="quiet" aria-label={`Promote node ${node.id}`} onClick={() => promote(node.id)}>Promote</button>
+          : <button class="quiet" disabled={leads || !node.voter || !status} aria-label={`Make leader: node ${node.id}`} onClick={() => transfer(node.id)}>Make leader</button>}
         <button class="quiet" disabled={!status} aria-label={`Snapshot on node ${node.id}`} onClick={() => snapshot(node)}>Snapshot</button>
         <button class="quiet risky" aria-label={`Remove node ${node.id}`} onClick={() => remove(node)}>Remove</button>
       </td>
@@ -150,13 +152,33 @@ function snapshot(node: Member) {
   });
 }
 
-function remove(node: Member) {
-  const voters = members.value.filter((other) => other.voter).length - (node.voter ? 1 : 0);
+const voterCount = (): number => members.value.filter((node) => node.voter).length;
+
+/** The failures that a cluster with this number of voters survives, in words. */
+function tolerance(voters: number): string {
   const spare = Math.max(0, Math.ceil(voters / 2) - 1);
+  return spare ? `Then the cluster still works if ${spare} of them fail${spare === 1 ? "s" : ""}.` : "Then the cluster stops if one of them fails.";
+}
+
+function promote(id: number) {
+  const voters = voterCount() + 1;
+  propose({
+    title: `Make node ${id} a voter?`,
+    effects: [
+      `The cluster will have ${plural(voters, "voter")}. ${tolerance(voters)}`,
+      "The node must run, and must have caught up. It becomes a non-voter again only if you replace it.",
+    ],
+    verb: "Promote it",
+    change: { method: "POST", path: `/cluster/nodes/${id}/promote` },
+  });
+}
+
+function remove(node: Member) {
+  const voters = voterCount() - (node.voter ? 1 : 0);
   propose({
     title: `Remove node ${node.id} from the cluster?`,
     effects: [
-      `${plural(voters, "voter")} remain${voters === 1 ? "s" : ""}. ${spare ? `Then the cluster still works if ${spare} of them fail${spare === 1 ? "s" : ""}.` : "Then the cluster stops if one of them fails."}`,
+      `${plural(voters, "voter")} remain${voters === 1 ? "s" : ""}. ${tolerance(voters)}`,
       "The process of the node stops soon. If it is started again on its data directory, it joins again.",
     ],
     verb: "Remove it",
