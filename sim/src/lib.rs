@@ -1,6 +1,8 @@
 //! Simulates YAKt nodes in a world in which one seed determines every event.
 //!
-//! To simulate your own service, implement [`Subject`] and call [`main`]. [`tests!`] makes `cargo
+//! [`check!`] runs a [`yakt::App`] under random faults, and [`Sim`] under those of your script.
+//!
+//! To simulate any other service, implement [`Subject`] and call [`main`]. [`tests!`] makes `cargo
 //! test` run the scenarios. [`subject`] has an example.
 //!
 //! A node is generic over [`yakt::env::Env`], and [`SimEnv`] implements that trait on [madsim]. The
@@ -22,6 +24,7 @@
 //! | module | subject |
 //! |---|---|
 //! | `metadata` | YAKt's metadata service, as a system under test |
+//! | `script` | scripted tests of an `App`: [`Sim`] |
 //! | `app` | an `App` as a system under test, for [`check!`] |
 //! | [`suite`] | the scenarios, as tests for `cargo test` |
 //! | [`subject`] | your own service, as a system under test |
@@ -82,6 +85,7 @@ pub mod record;
 pub mod report;
 #[doc(hidden)]
 pub mod runner;
+mod script;
 pub mod subject;
 pub mod suite;
 #[doc(hidden)]
@@ -94,6 +98,7 @@ pub use proptest;
 pub use self::{
     record::exchanges::Effect,
     record::request::{Answer, Request},
+    script::Sim,
     subject::{Call, Previous, Subject},
     world::clock::HostClock,
     world::disk::{CrashMode, CrashReport, FaultKind, SimDisk, SimFile},

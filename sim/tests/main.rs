@@ -12,6 +12,9 @@ mod env_contract;
 mod full_quota;
 mod layers;
 mod limits;
+#[allow(unreachable_pub, reason = "it is the library of another crate")]
+#[path = "../../examples/app/src/lib.rs"]
+mod locks;
 mod names;
 mod play;
 mod quiet;
@@ -19,6 +22,7 @@ mod recovery;
 mod report;
 mod rivals;
 mod runner;
+mod scripts;
 mod subject;
 mod time_limits;
 mod workload;

@@ -23,7 +23,7 @@ const REPLACEMENTS: &[(&str, &str)] = &[
 
 /// If `message` reports a missing tokio runtime, returns a sentence that names the call and its
 /// replacement.
-pub(super) fn explain(message: &str, place: Option<&Location<'_>>) -> Option<String> {
+pub(crate) fn explain(message: &str, place: Option<&Location<'_>>) -> Option<String> {
     if !message.starts_with(NO_RUNTIME) {
         return None;
     }

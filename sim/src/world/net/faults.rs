@@ -231,6 +231,12 @@ impl Network {
         self.with(|state, _| state.topology.is_plain(&a.into(), &b.into()))
     }
 
+    /// Whether packets pass both ways.
+    pub(crate) fn carries_between(&self, a: &str, b: &str) -> bool {
+        let (a, b) = (&a.into(), &b.into());
+        self.with(|state, _| state.topology.carries(a, b) && state.topology.carries(b, a))
+    }
+
     /// Sets the one-way latency of later writes. The bytes of a stream still stay in order.
     pub fn set_latency(&self, from: &str, to: &str, latency: Range<Duration>) {
         self.with(|state, _| {
