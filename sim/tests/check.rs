@@ -10,7 +10,9 @@ use std::time::{Duration, SystemTime};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use yakt::App;
+use yakt::env::{Env, rt};
 use yakt::machine::{Machine, Since, Timestamp};
+use yakt::node::{Node, REQUEST_DEADLINE};
 use yakt_sim::check;
 use yakt_sim::play::scenario::{Script, Sut};
 use yakt_sim::play::{Wants, find, play};
@@ -51,6 +53,10 @@ enum Flaw {
     NoSince,
     Tag,
     StaysDue,
+    /// Nodes propose `Expire`, whether it is due or not.
+    Early,
+    /// The quota refuses `Expire`.
+    Refused,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -107,7 +113,7 @@ impl<R: Release> Leases<R> {
             Flaw::Panic => assert!(!self.held.contains_key(&name), "it is held"),
             Flaw::NoSince => self.release.note(name),
             Flaw::Tag => self.tagged = Some(Tagged::One),
-            Flaw::SkipInQuery | Flaw::PanicInQuery | Flaw::PanicInDue | Flaw::StaysDue => {}
+            _ => {}
         }
         None
     }
@@ -134,6 +140,10 @@ impl<R: Release> Machine for Leases<R> {
         }
     }
 
+    fn growth_bytes(&self, command: &Command) -> u64 {
+        u64::from(self.flaw == Some(Flaw::Refused) && matches!(command, Command::Expire)) << 60
+    }
+
     fn upgrade_to(&mut self, _now: Timestamp, _version: u32) {
         self.release.upgrade();
     }
@@ -157,6 +167,19 @@ impl<R: Release> App for Leases<R> {
         assert!(self.flaw != Some(Flaw::PanicInDue), "no time");
         Some((*self.held.values().min()?, Command::Expire))
     }
+
+    fn routes<E: Env>(node: &Node<E, Self>) -> axum::Router<Node<E, Self>> {
+        let node = node.clone();
+        rt::detach::<E>(async move {
+            loop {
+                rt::sleep::<E>(Duration::from_secs(1)).await;
+                if node.image().is_some_and(|state| state.flaw == Some(Flaw::Early)) {
+                    _ = node.propose(&Command::Expire, None, REQUEST_DEADLINE).await;
+                }
+            }
+        });
+        axum::Router::new()
+    }
 }
 
 fn takes() -> impl Strategy<Value = Command> {
@@ -178,7 +201,7 @@ check!(
 
 /// The first failure within 20 seeds.
 fn failure(system: Sut) -> String {
-    let scenario = find(system, "upgrade").or_else(|| find(system, "check")).unwrap();
+    let scenario = find(system, "check_upgrade").or_else(|| find(system, "check")).unwrap();
     let failure = (1..=20).find_map(|seed| {
         let run = || play(system, Script::Seed(scenario, seed), Wants::default()).outcome.verdict;
         match catch_unwind(AssertUnwindSafe(run)) {
@@ -217,6 +240,8 @@ mistakes! {
     a_panic_in_a_query_is_named: PanicInQuery, "a panic in `query`", "the query false", 1;
     a_panic_in_due_is_named: PanicInDue, "a panic in `due`", "PanicInDue", 1;
     an_attribute_that_postcard_cannot_read_is_named: Tag, "postcard", "`tag`", 1;
+    an_early_command_is_found: Early, "timers: ", "is not due", 0;
+    a_due_command_must_be_applied: Refused, "timers: ", "is not applied", 0;
     a_command_that_stays_due_is_named: StaysDue, "stays due", "due: \"Expire\"", 3;
 }
 

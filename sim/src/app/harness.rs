@@ -15,11 +15,11 @@ use std::{env, fs, process};
 use serde_json::{Value, json};
 
 use super::mistake::guarded;
-use super::system::CHECK;
+use super::system::{CHECK, CHECK_UPGRADE};
 use crate::check::linear::brief;
 use crate::cli::shrink::{Search, Size};
 use crate::cli::{self, file_stem, output};
-use crate::faults::later::{FullSchedule, UPGRADE};
+use crate::faults::later::FullSchedule;
 use crate::faults::shrink::{FullTrial, shrink_full};
 use crate::play::scenario::Sut;
 use crate::runner::groups::Case;
@@ -124,7 +124,8 @@ fn folder() -> PathBuf {
 }
 
 fn plan(system: Sut) -> Plan {
-    let pieces = [CHECK.name, UPGRADE].into_iter().flat_map(|name| Piece::find(system, name));
+    let pieces =
+        [CHECK.name, CHECK_UPGRADE.name].into_iter().flat_map(|name| Piece::find(system, name));
     let is_selected = Seeds::from_env(0).count > 0;
     Plan {
         pieces: pieces.collect(),
@@ -190,9 +191,10 @@ fn shrink(
     mut best: FullSchedule,
     failure: &Failure,
 ) -> Result<FullSchedule, Box<dyn Error>> {
-    let cuts: [fn(&mut FullSchedule); 6] = [
+    let cuts: [fn(&mut FullSchedule); 7] = [
         |it| (it.released.faults, it.later_faults) = Default::default(),
         |it| it.released.clients.iter_mut().flatten().for_each(|it| it.not_before = 0),
+        |it| it.released.clients.iter_mut().flatten().for_each(|it| it.pause = 1_000),
         |it| {
             it.released.settings.duration_millis =
                 (it.released.settings.duration_millis / 2).max(500);

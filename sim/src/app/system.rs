@@ -24,6 +24,7 @@ use crate::check::judge::Judge;
 use crate::check::linear::brief;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Pinned, Server, Service};
+use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
 use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
 use crate::load::client::Client;
@@ -49,6 +50,16 @@ pub(super) const CHECK: Theme = Theme {
     nodes: NODES,
     is_varied: false,
 };
+
+/// Like [`CHECK`], while an operator upgrades the cluster.
+pub(super) const CHECK_UPGRADE: Theme =
+    Theme { name: "check_upgrade", duration: (Duration::from_secs(20), CHECK.duration.1), ..CHECK };
+
+/// Limits of such a run. Its cost grows with the number of heartbeats, and with the square of the
+/// number of commands.
+const MILLIS_MAX: u64 = 45_000;
+const HEARTBEAT_MILLIS_MIN: u64 = 100;
+const OPERATIONS_MAX: usize = 600;
 
 /// One seed in this many has a restore.
 const RESTORE_EVERY: u64 = 3;
@@ -214,7 +225,29 @@ impl System for AppSystem {
 
     fn scenarios(&'static self) -> Vec<Scenario> {
         let about = "like swarm, but shorter, and some runs restore a backup";
-        vec![Scenario::extended(self, CHECK, about, add_restore)]
+        let check = Scenario::extended(self, CHECK, about, |schedule| {
+            shorten(schedule);
+            add_restore(schedule);
+        });
+        let upgrade = Scenario::extended(self, CHECK_UPGRADE, "like upgrade, but shorter", shorten);
+        if self.has_previous() { vec![check, upgrade] } else { vec![check] }
+    }
+}
+
+fn shorten(schedule: &mut FullSchedule) {
+    let Schedule { settings, faults, clients, .. } = &mut schedule.released;
+    settings.heartbeat_millis = settings.heartbeat_millis.max(HEARTBEAT_MILLIS_MIN);
+    settings.duration_millis = settings.duration_millis.min(MILLIS_MAX);
+    faults.retain(|planned| planned.at < settings.duration_millis);
+    while clients.len() > 1 && clients.iter().map(Vec::len).sum::<usize>() > OPERATIONS_MAX {
+        clients.pop();
+    }
+    // A restore or an upgrade should find the first client still at work.
+    if let Some(first) = clients.first_mut() {
+        let pause = 1_000 * settings.duration_millis / first.len().max(1) as u64;
+        for operation in first {
+            (operation.pause, operation.not_before) = (pause, 0);
+        }
     }
 }
 
