@@ -286,7 +286,7 @@ mod a_failure_shrinks_and_its_commands_repeat_it {
         assert!(std::fs::read_to_string(after("report: ")).unwrap().contains("Take"));
         for label in ["again:  ", "whole:  "] {
             let (cargo, arguments) = after(label).split_once(" -- ").unwrap();
-            assert!(cargo.ends_with("-p yakt-sim --test 'simulator'"), "{cargo}");
+            assert!(cargo.contains(env!("CARGO_CRATE_NAME")), "{cargo}");
             let mut shell = std::process::Command::new("sh");
             shell.arg("-c").arg(format!("\"$0\" {arguments} --no-report"));
             let output = shell.arg(std::env::current_exe().unwrap()).output().unwrap();

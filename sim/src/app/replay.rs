@@ -187,7 +187,8 @@ impl Replay {
         }
         let proposal = Proposal { clock: stamp, key: None, command: proposal.command.clone() };
         let is_of_client = key.is_some() || self.exchanges.is_none();
-        let (event, count) = (Event { proposal, is_of_client }, self.links.len());
+        let count = self.links.len();
+        let mut event = Event { proposal, is_of_client, is_upgrade: false };
         let before = self.states(count);
         let is_examined = count.is_multiple_of(1 + before.present.bytes().len() / EXAMINED_BYTES);
         let stepped = self.examiner.step(before, &event.proposal, usize::from(is_examined));
@@ -197,6 +198,8 @@ impl Replay {
             (None, Some(command)) if !is_of_client => self.check_due(id, stamp, command)?,
             (None, _) => {}
         }
+        event.is_upgrade =
+            stepped.states.present.active_version() != self.states(count).present.active_version();
         let outcome = stepped.outcome.clone();
         self.links.push(Link { index: id.index, key, event, stepped });
         Ok(outcome)

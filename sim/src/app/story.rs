@@ -22,6 +22,8 @@ pub(super) struct Event {
     /// It has no key, and its clock is the entry's stamp.
     pub(super) proposal: Proposal,
     pub(super) is_of_client: bool,
+    /// An upgrade is never removed, because later commands may need its version.
+    pub(super) is_upgrade: bool,
 }
 
 /// Describes `mistake`, which shows at the last of `events`, with the fewest of them.
@@ -31,10 +33,7 @@ pub(super) fn tell(
     events: &[Event],
     mut mistake: Mistake,
 ) -> String {
-    let Some((last, earlier)) = events.split_last() else { return mistake.to_string() };
-    // Upgrades stay, because later commands may need their version.
-    let (fixed, mut kept): (Vec<_>, Vec<_>) =
-        earlier.iter().partition(|it| matches!(start.present.command(&it.proposal), Ok(None)));
+    let (fixed, mut kept): (Vec<_>, Vec<_>) = events.iter().partition(|it| it.is_upgrade);
     let rounds = if mistake.cause == Cause::HashOrder { ROUNDS_THOROUGH } else { 1 };
     let mut steps = 0;
     loop {
@@ -42,7 +41,7 @@ pub(super) fn tell(
         kept = minimal(kept, |commands| {
             steps += commands.len() + rounds;
             (steps < STEPS_MAX).then(|| {
-                let found = find(examiner, start, &merged(&fixed, commands, last), rounds);
+                let found = find(examiner, start, &merged(&fixed, commands), rounds);
                 found.filter(|it| it.cause == mistake.cause).map(|it| mistake = it).is_some()
             })
         });
@@ -50,7 +49,7 @@ pub(super) fn tell(
             break;
         }
     }
-    let lines = lines(start, &merged(&fixed, &kept, last));
+    let lines = lines(start, &merged(&fixed, &kept));
     let (omitted, shown) = lines.split_at(lines.len().saturating_sub(LINES_MAX));
     match omitted.len() {
         _ if shown.is_empty() => format!("{mistake}\nThe empty state shows it."),
@@ -59,8 +58,8 @@ pub(super) fn tell(
     }
 }
 
-fn merged<'a>(fixed: &[&'a Event], commands: &[&'a Event], last: &'a Event) -> Vec<&'a Event> {
-    let mut all = [fixed, commands, &[last]].concat();
+fn merged<'a>(fixed: &[&'a Event], commands: &[&'a Event]) -> Vec<&'a Event> {
+    let mut all = [fixed, commands].concat();
     all.sort_by_key(|event| event.proposal.clock);
     all
 }
@@ -68,7 +67,7 @@ fn merged<'a>(fixed: &[&'a Event], commands: &[&'a Event], last: &'a Event) -> V
 /// The mistake at the last of `events`, if they are a possible log.
 fn find(examiner: &Examiner, start: &States, events: &[&Event], rounds: usize) -> Option<Mistake> {
     let mut states = vec![start.clone()];
-    for Event { proposal, is_of_client } in events {
+    for Event { proposal, is_of_client, .. } in events {
         if !is_of_client && let Ok(Some(command)) = start.present.command(proposal) {
             states.iter().rfind(|it| it.is_due(&command, proposal.clock, &examiner.present))?;
         }
@@ -85,7 +84,7 @@ fn find(examiner: &Examiner, start: &States, events: &[&Event], rounds: usize) -
 fn lines(start: &States, events: &[&Event]) -> Vec<String> {
     let (mut state, mut lines) = (start.present.clone(), Vec::new());
     let mut first: Option<Timestamp> = None;
-    for (place, Event { proposal, is_of_client }) in events.iter().enumerate() {
+    for (place, Event { proposal, is_of_client, .. }) in events.iter().enumerate() {
         let (before, mut output) = (state.clone(), None);
         if let Ok(Ok((after, applied))) = before.after(proposal) {
             output = after.output(&applied).ok().flatten().map(|it| format!(" → {}", brief(it)));

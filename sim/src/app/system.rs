@@ -41,7 +41,7 @@ use crate::world::trace::fnv1a;
 
 /// All faults, in runs that are short enough for `cargo test`.
 pub(super) const CHECK: Theme = Theme {
-    name: "check",
+    name: crate::play::CHECK,
     duration: (Duration::from_secs(8), Duration::from_secs(40)),
     duration_long: None,
     operations_max: 200,
@@ -59,7 +59,12 @@ pub(super) const CHECK_UPGRADE: Theme =
 /// number of commands.
 const MILLIS_MAX: u64 = 45_000;
 const HEARTBEAT_MILLIS_MIN: u64 = 100;
-const OPERATIONS_MAX: usize = 600;
+const OPERATIONS_MAX: usize = 700;
+
+/// The time before the faults, which may stop a cluster for a whole run. The first client uses it
+/// for this many operations, with this pause in microseconds.
+const CALM_MILLIS: u64 = 2_000;
+const CALM_PLAN: (usize, u64) = (100, 5_000);
 
 /// One seed in this many has a restore.
 const RESTORE_EVERY: u64 = 3;
@@ -180,7 +185,14 @@ impl Clients for AppSystem {
 
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
         let mut next = operations(rng, &self.commands, &self.queries);
-        plans::draw(rng, demand, &mut next)
+        // The others may send little, or finish before a restore or an upgrade.
+        let pause = 1_000 * demand.duration.min(MILLIS_MAX) / demand.operations_max.max(1) as u64;
+        let steady = (demand.operations_max, pause.max(1));
+        let first =
+            [CALM_PLAN, steady].map(|plan| plans::draw_client(rng, plan, demand.nodes, &mut next));
+        let mut clients = vec![first.concat()];
+        clients.extend(plans::draw(rng, demand, &mut next));
+        clients
     }
 
     fn draw_steady(
@@ -238,16 +250,15 @@ fn shorten(schedule: &mut FullSchedule) {
     let Schedule { settings, faults, clients, .. } = &mut schedule.released;
     settings.heartbeat_millis = settings.heartbeat_millis.max(HEARTBEAT_MILLIS_MIN);
     settings.duration_millis = settings.duration_millis.min(MILLIS_MAX);
+    for planned in faults.iter_mut() {
+        planned.at += CALM_MILLIS;
+    }
+    for operation in clients.iter_mut().flatten().filter(|it| it.not_before > 0) {
+        operation.not_before += 1_000 * CALM_MILLIS;
+    }
     faults.retain(|planned| planned.at < settings.duration_millis);
     while clients.len() > 1 && clients.iter().map(Vec::len).sum::<usize>() > OPERATIONS_MAX {
         clients.pop();
-    }
-    // A restore or an upgrade should find the first client still at work.
-    if let Some(first) = clients.first_mut() {
-        let pause = 1_000 * settings.duration_millis / first.len().max(1) as u64;
-        for operation in first {
-            (operation.pause, operation.not_before) = (pause, 0);
-        }
     }
 }
 

@@ -51,7 +51,8 @@ pub(crate) fn draw_steady(
     (0..clients).map(|_| draw_client(rng, many, nodes, next)).collect()
 }
 
-fn draw_client(
+/// `count` operations with the mean `pause`.
+pub(crate) fn draw_client(
     rng: &mut SeededRng,
     (count, pause): (usize, u64),
     nodes: NodeId,

@@ -50,6 +50,10 @@ const fn drawn(theme: Theme, about: &'static str) -> (&'static str, &'static str
     (theme.name, about, Source::Drawn(theme))
 }
 
+/// The start of the names of the short scenarios of `check!`. They omit the quiet end of a run, which
+/// tests only the library.
+pub(crate) const CHECK: &str = "check";
+
 /// All faults. Most runs take less than two minutes of virtual time.
 const SWARM: Theme = Theme {
     name: "swarm",
@@ -252,7 +256,8 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
             let run = run.with_options(settings.raft());
             let cluster = run.cluster.knowing_founder_only(settings.founder_only);
             // Those checks would double the cost of a takeover's run, and meet no switch.
-            let ends_quietly = schedule.released.scenario != TAKEOVER;
+            let name = &schedule.released.scenario;
+            let ends_quietly = name != TAKEOVER && !name.starts_with(CHECK);
             let run = Run { cluster, ends_quietly, ..run };
             play_schedule(run, schedule).await
         }
