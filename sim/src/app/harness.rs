@@ -33,6 +33,9 @@ const TEST: &str = "simulation";
 const SEEDS: u64 = 20;
 const SWEEP_TIME: Duration = Duration::from_secs(20);
 
+/// Even a slow build runs this many seeds, so that one of them has a restore.
+const SEEDS_MIN: u64 = super::system::RESTORE_EVERY;
+
 /// The time after which the search for a smaller schedule starts no run.
 const SHRINK_TIME: Duration = Duration::from_secs(20);
 
@@ -101,19 +104,26 @@ pub fn test(system: Sut, module: &str) -> Result<(), Box<dyn Error>> {
     suite::schedules(&kept)?.iter().try_for_each(|path| suite.replay(path))?;
 
     let (runner, plan) = (Runner::for_system(system)?, plan(system));
-    let sweep = runner.sweep(&plan, &mut |_, _| {})?;
+    let mut sweep = runner.sweep(&plan, &mut |_, _| {})?;
+    let done = sweep.runs / plan.pieces.len() as u64;
+    if plan.time.is_some() && sweep.failed == 0 && done < SEEDS_MIN.min(plan.seeds.count) {
+        let seeds = Seeds { base: plan.seeds.at(done), count: SEEDS_MIN - done };
+        sweep = runner
+            .sweep(&Plan { seeds, time: None, twice_every: 0, ..plan.clone() }, &mut |_, _| {})?;
+        sweep.runs += done * plan.pieces.len() as u64;
+    }
     let failures = sweep.groups.iter().filter_map(|(_, it)| Some((it.cases.first()?, &it.example)));
     if let Some((case, failure)) = failures.min_by_key(|(case, _)| **case) {
         return Err(describe(system, &runner, *case, failure, (&name, &kept))?.into());
     }
     if sweep.runs < plan.runs() {
         output::print_error(format_args!(
-            "{name}: {SWEEP_TIME:?} sufficed for {} of {} runs; YAKT_SEEDS={SEEDS} runs all",
+            "{name}: the time limit allowed {} of {} runs; YAKT_SEEDS={SEEDS} runs all",
             sweep.runs,
             plan.runs()
         ));
     }
-    println!("{name}: {} runs, {} answered calls", sweep.runs, sweep.operations);
+    println!("{name}: {} runs", sweep.runs);
     Ok(())
 }
 

@@ -67,8 +67,8 @@ pub(crate) use self::replay::judge;
 /// | `previous` | the `App` of the previous release, from which the cluster is upgraded |
 /// | `nodes` | the number of nodes, from 1 to 9; 5 by default |
 ///
-/// The test runs 20 seeds, but starts no run after 20 s. `YAKT_SEEDS=500` runs 500 seeds without a
-/// time limit. The crate's README describes the checks, and the output of a failure.
+/// The test runs 20 seeds, or as many as fit into 20 s, but at least three. `YAKT_SEEDS=500` runs
+/// 500 seeds without a time limit. The crate's README describes the checks and the failures.
 #[macro_export]
 macro_rules! check {
     (@options [$check:expr, $commands:expr, $queries:expr] $(,)?) => {

@@ -67,7 +67,7 @@ const CALM_MILLIS: u64 = 2_000;
 const CALM_PLAN: (usize, u64) = (100, 5_000);
 
 /// One seed in this many has a restore.
-const RESTORE_EVERY: u64 = 3;
+pub(super) const RESTORE_EVERY: u64 = 3;
 
 /// The number of values from which the probes are selected.
 const PROBES: usize = 64;

@@ -160,7 +160,7 @@ pub(super) fn check(
             check_key(&calls, &executions)?;
         }
     }
-    let unknown = pair(open, requests)?;
+    let unknown = pair(&open, &requests)?;
     check_reads(&reads, timeline)?;
     Ok(unknown)
 }
@@ -188,30 +188,51 @@ fn check_key(calls: &[&Call<'_>], executions: &[&Execution]) -> Result<(), Viola
 
 /// Pairs the calls whose keys only `Remote` knows with `requests`, the executions of each such key.
 ///
-/// Each request, in order, takes the fitting acknowledged call that ends first, and otherwise a call
-/// with an unknown outcome. This finds a pairing if one exists: the calls that are left fit every
-/// later request that the taken one fits.
-fn pair(mut calls: Vec<&Call<'_>>, mut requests: Vec<Vec<&Execution>>) -> Result<usize, Violation> {
-    requests.sort_by_key(|executions| executions[0].at);
-    calls.sort_by_key(|call| (call.result == Told::Unknown, call.ended));
-    let (mut unknown, mut unpaired) = (0, None);
-    for executions in requests {
-        let first = executions[0];
-        let fits = |call: &&Call<'_>| {
-            let is_answer = |it: &&Execution| it.at <= call.ended && call.got(&it.output);
-            call.begun <= first.at
-                && call.body == first.command
-                && (call.result == Told::Unknown || executions.iter().any(is_answer))
-        };
-        match calls.iter().position(fits) {
-            Some(place) => unknown += usize::from(calls.remove(place).result == Told::Unknown),
-            None => unpaired = unpaired.or(Some(first)),
+/// Every acknowledged call needs a request, and every request needs a call. If each of the two is
+/// possible, one pairing achieves both (Mendelsohn and Dulmage, 1958).
+fn pair(calls: &[&Call<'_>], requests: &[Vec<&Execution>]) -> Result<usize, Violation> {
+    let fits = |call: &Call<'_>, executions: &[&Execution]| {
+        call.begun <= executions[0].at
+            && (call.result == Told::Unknown
+                || executions.iter().any(|it| it.at <= call.ended && call.got(&it.output)))
+            && call.body == executions[0].command
+    };
+    let mut answered = calls.to_vec();
+    answered.retain(|call| matches!(call.result, Told::Answer(_) | Told::KeyReused));
+    if let Some(call) =
+        unpaired(answered.len(), requests.len(), &|call, it| fits(answered[call], &requests[it]))
+    {
+        return Err(answered[call].blame("commands", "the log has no such command and result then"));
+    }
+    match unpaired(requests.len(), calls.len(), &|it, call| fits(calls[call], &requests[it])) {
+        Some(request) => Err(unasked(requests[request][0])),
+        None => Ok(requests.len() - answered.len()),
+    }
+}
+
+/// The first of `count` items that cannot have one of the `partners` for itself (Kuhn's algorithm).
+fn unpaired(count: usize, partners: usize, fits: &dyn Fn(usize, usize) -> bool) -> Option<usize> {
+    fn place(
+        item: usize,
+        choices: &[Vec<usize>],
+        owners: &mut [Option<usize>],
+        tried: &mut [bool],
+    ) -> bool {
+        for &partner in &choices[item] {
+            let owner = owners[partner];
+            if !std::mem::replace(&mut tried[partner], true)
+                && owner.is_none_or(|owner| place(owner, choices, owners, tried))
+            {
+                owners[partner] = Some(item);
+                return true;
+            }
         }
+        false
     }
-    match calls.iter().find(|call| matches!(call.result, Told::Answer(_) | Told::KeyReused)) {
-        Some(call) => Err(call.blame("commands", "the log has no such command and result then")),
-        None => unpaired.map_or(Ok(unknown), |execution| Err(unasked(execution))),
-    }
+    let choices: Vec<Vec<usize>> =
+        (0..count).map(|item| (0..partners).filter(|it| fits(item, *it)).collect()).collect();
+    let mut owners = vec![None; partners];
+    (0..count).find(|item| !place(*item, &choices, &mut owners, &mut vec![false; partners]))
 }
 
 fn unasked(Execution { at, command, .. }: &Execution) -> Violation {

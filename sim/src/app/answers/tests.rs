@@ -102,3 +102,9 @@ fn followed_answers_may_lag_but_only_advance() {
     let rule = |next| broken(&[call(FOLLOW, 20, 25, 2), call(FOLLOW, 50, 55, next)], &[]);
     assert_eq!([1, 2, 3, 5, 6].map(rule), ["followers", "followers", "", "", "followers"]);
 }
+
+#[test]
+fn a_call_that_outlasts_a_restore_may_have_its_second_output() {
+    let calls = [call(PROPOSE, 10, 60, 2), call(PROPOSE, 11, 50, 1)];
+    assert_eq!(broken(&calls, &[(15, "a", 1), (40, "b", 1), (45, "a", 2)]), "");
+}
