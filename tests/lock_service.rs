@@ -166,13 +166,30 @@ fn the_updates_of_a_node_that_could_not_start_end() {
 fn yakt_checks_the_nodes_of_a_service_without_brokers() {
     run(2, async {
         let (ports, directory) = (Ports::new(), Directory::new(&std::env::temp_dir()));
-        let (node, running) = start_alone(&ports, &directory).await;
-        acquire(&node, 7, None).await;
-        for (name, part) in [("health", "runs another service"), ("status", "leader 1")] {
-            let mut yakt = tokio::process::Command::new(env!("CARGO_BIN_EXE_yakt"));
-            let output = yakt.arg(name).arg(ports.http(1).to_string()).output().await.unwrap();
-            let said = String::from_utf8_lossy(&output.stdout);
-            assert!(output.status.success() && said.contains(part), "{output:?}");
+        let (http, admin) = (ports.http(1).to_string(), "a".repeat(40));
+        let mut options =
+            NodeOptions::new(1, ports.raft(1).to_string(), &http, directory.path().join("1"));
+        options.authenticates = true;
+        options.admin_token = Some(yakt::access::Secret::new(admin.clone()));
+        let node = Node::<_, Locks>::new(TokioEnv, options);
+        let serving = (node.clone(), http.clone(), yakt::http::cluster_router(node.clone()));
+        let running =
+            tokio::spawn(
+                async move { yakt::server::serve(serving.0, &serving.1, serving.2).await },
+            );
+        let yakt = |line: &str, token: &str| {
+            let mut yakt = std::process::Command::new(env!("CARGO_BIN_EXE_yakt"));
+            yakt.args(line.split(' ')).args(["--addr", &http, "--token", token]);
+            let output = tokio::task::block_in_place(|| yakt.output()).unwrap();
+            assert!(output.status.success(), "{output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        while node.status().active_version.is_none_or(|it| it.format < 5) {
+            tokio::time::sleep(Duration::from_millis(2)).await;
+        }
+        for token in [yakt("tokens create reader --role read", &admin), admin] {
+            assert!(yakt("health", &token).contains("runs another service"));
+            assert!(yakt("status", &token).contains("leader 1"));
         }
         node.stop();
         running.await.unwrap().unwrap();

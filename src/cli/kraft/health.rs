@@ -17,7 +17,7 @@ impl Extension for Yakt {
         let node = Client::of(remote.node(addr));
         let (health, outage) = match node.health().await {
             Ok(health) => (Some(health), None),
-            Err(error) if matches!(error.code(), Some("unknown_endpoint") | None) => {
+            Err(error) if matches!(error.code(), Some("unknown_endpoint" | "forbidden") | None) => {
                 if !lacks_metadata(remote, addr).await {
                     return Err(error.into());
                 }
@@ -41,13 +41,16 @@ impl Extension for Yakt {
     }
 }
 
-/// Whether the node at `addr` runs another service. Every release of the metadata has this route.
+/// Whether the node at `addr` runs another service. Every release of the metadata has this route, for
+/// every role. An unknown route is forbidden to all but admins.
 async fn lacks_metadata(remote: &Endpoints, addr: &str) -> bool {
     let Ok(request) = Request::get("/get_active_brokers").body([].as_slice().into()) else {
         return false;
     };
     let answer = remote.connection(addr).send(request).await;
-    answer.is_ok_and(|answer| answer.status() == StatusCode::NOT_FOUND)
+    answer.is_ok_and(|answer| {
+        matches!(answer.status(), StatusCode::NOT_FOUND | StatusCode::FORBIDDEN)
+    })
 }
 
 fn lines(it: &Health) -> Vec<String> {
