@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use hyper::StatusCode;
@@ -42,8 +43,8 @@ const BATCH: usize = 256;
 /// A further follower replaces the oldest one.
 const FOLLOWERS_MAX: usize = 3;
 
-/// The pause of a follower after an error.
-const FOLLOW_PAUSE: Duration = Duration::from_millis(200);
+/// The pause of a client after an error.
+const ERROR_PAUSE: Duration = Duration::from_millis(200);
 
 /// The end of a run waits for a command that is due within this time.
 const TIMER_WAIT_MAX: Duration = Duration::from_mins(1);
@@ -147,14 +148,43 @@ impl Crowd {
             loop {
                 match crowd.record(&env, &request, answers.next_json()).await {
                     Some(answer) => *follower.last.lock() = Some(answer),
-                    None => rt::sleep::<SimEnv>(FOLLOW_PAUSE).await,
+                    None => rt::sleep::<SimEnv>(ERROR_PAUSE).await,
                 }
             }
         }));
     }
 
-    /// Checks that a calm cluster applies its next due command, and informs all followers.
-    pub(super) async fn end(&self) -> Result<(), Violation> {
+    /// Checks that `Remote` gets a command and a query through. Under faults, any call may fail.
+    async fn call_once_more(self: &Arc<Self>) -> Result<(), Violation> {
+        let (service, is_served) = (self.cluster.service(), Arc::new(AtomicBool::new(false)));
+        let requests = [Request { key: None, ..service.write("last") }, service.probe()];
+        let (crowd, served) = (Arc::clone(self), Arc::clone(&is_served));
+        drop(self.cluster.world().start("last-client", move |env| async move {
+            let caller = crowd.caller(&env, 1, false);
+            for request in &requests {
+                let body = request.body.clone().unwrap_or_default();
+                loop {
+                    let call = if request.path == PROPOSE {
+                        caller.propose_json(&body, None)
+                    } else {
+                        caller.query_json(&body)
+                    };
+                    if crowd.record(&env, request, call).await.is_some() {
+                        break;
+                    }
+                    rt::sleep::<SimEnv>(ERROR_PAUSE).await;
+                }
+            }
+            served.store(true, Relaxed);
+        }));
+        let what = || "clients: a calm cluster does not serve `Remote`".to_owned();
+        self.expect(Duration::ZERO, &|_| is_served.load(Relaxed), &what).await
+    }
+
+    /// Checks that a calm cluster serves clients, applies its next due command, and informs all
+    /// followers.
+    pub(super) async fn end(self: &Arc<Self>) -> Result<(), Violation> {
+        self.call_once_more().await?;
         let (timer, now, fired) = self.judge(|it| (it.timer(), it.now(), it.fired));
         if let Some((at, command)) = timer.as_ref().filter(|(at, _)| *at <= now + TIMER_WAIT_MAX) {
             let is_done = |it: &mut Replay| it.fired > fired || it.timer() != timer;

@@ -210,7 +210,7 @@ impl Clients for AppSystem {
         let crowd = Arc::new(Crowd { cluster: cluster.clone(), program, connect, followers });
         let is_mixed = cluster.runs_previous(1);
         crowd.judge(|it| {
-            (it.exchanges, it.is_mixed) = (Some(cluster.exchanges().clone()), is_mixed)
+            (it.exchanges, it.is_mixed) = (Some(cluster.exchanges().clone()), is_mixed);
         });
         cluster.attach(Arc::clone(&crowd));
         cluster.set_dependents(crowd);
