@@ -28,7 +28,7 @@ use axum::routing::{MethodRouter, get};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::access::declare;
-use super::description::refusals;
+
 use super::extract::path_text;
 use super::{Code, Problem};
 use crate::access::Need;
@@ -37,7 +37,8 @@ use crate::machine::Machine;
 use crate::node::{ClusterStatus, Node};
 use crate::quote::quoted;
 
-refusals! {
+#[cfg(feature = "metadata")]
+super::description::refusals! {
     FileRefusals: [Code::INVALID_PATH, Code::UNKNOWN_ENDPOINT];
 }
 
@@ -138,7 +139,7 @@ pub(crate) fn page(views: &str, status: &ClusterStatus, headers: &HeaderMap) -> 
 /// Read a file of the console
 ///
 /// The name of a file contains a hash of its content. The content is always in gzip.
-#[utoipa::path(
+#[cfg_attr(feature = "metadata", utoipa::path(
     get,
     path = "/console/{file}",
     operation_id = "consoleFile",
@@ -148,7 +149,7 @@ pub(crate) fn page(views: &str, status: &ClusterStatus, headers: &HeaderMap) -> 
         (status = 200, description = "The file.", body = String, content_type = "text/javascript"),
         FileRefusals,
     )
-)]
+))]
 pub(crate) async fn file(mut parts: Parts) -> Result<Response, Problem> {
     let name = path_text(&mut parts, &()).await?;
     let Some(file) = FILES.iter().find(|file| file.hashed_name() == name) else {
