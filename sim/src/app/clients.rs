@@ -184,7 +184,6 @@ impl Crowd {
     /// Checks that a calm cluster serves clients, applies its next due command, and informs all
     /// followers.
     pub(super) async fn end(self: &Arc<Self>) -> Result<(), Violation> {
-        self.call_once_more().await?;
         let (timer, now, fired) = self.judge(|it| (it.timer(), it.now(), it.fired));
         if let Some((at, command)) = timer.as_ref().filter(|(at, _)| *at <= now + TIMER_WAIT_MAX) {
             let is_done = |it: &mut Replay| it.fired > fired || it.timer() != timer;
@@ -206,7 +205,7 @@ impl Crowd {
             self.cluster.world().kill(&follower.host());
         }
         self.judge(|it| it.is_ending = true);
-        Ok(())
+        self.call_once_more().await
     }
 
     /// Waits until `holds`, for `wait` and the time of a recovery.

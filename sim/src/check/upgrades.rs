@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_dead_node_and_an_old_program_do_not_support_the_version() {
-        let members = |nodes: &[NodeId]| crate::check::facts::Members {
+        let members = |nodes: &[NodeId]| Members {
             nodes: nodes.iter().copied().collect(),
             ..Default::default()
         };
