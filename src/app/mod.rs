@@ -123,6 +123,10 @@ pub fn router<E: Env, A: App>(node: Node<E, A>) -> Router {
     declare(&node, Method::POST, PROPOSE, Need::Read);
     declare_posted_read(&node, QUERY);
     declare_posted_read(&node, FOLLOW);
+    // A caller with the wrong method gets 405, and is not asked for the role `admin`.
+    for path in [PROPOSE, QUERY, FOLLOW] {
+        declare(&node, Method::GET, path, Need::Read);
+    }
     let queries = Queries::new(node.clone());
     let calls = [
         (PROPOSE, post(commands::propose::<E, A>)),

@@ -55,6 +55,9 @@ pub(super) enum Command {
 
 fn key(text: &str) -> Result<String, Failure> {
     IdempotencyKey::new(text, 0)?;
+    if !text.is_ascii() {
+        return Err("an idempotency key must consist of ASCII characters".into());
+    }
     Ok(text.to_owned())
 }
 

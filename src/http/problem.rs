@@ -169,7 +169,10 @@ impl From<MemberError> for Problem {
             }
             MemberError::NotVoter(id) => {
                 let detail = format!("node {id} does not vote yet, and only a voter can lead");
-                Self::new(Code::NOT_A_VOTER, format!("{detail}; try again later"))
+                Self::new(
+                    Code::NOT_A_VOTER,
+                    format!("{detail}; try again later, or promote it if it is a non-voter"),
+                )
             }
             MemberError::NoLeader => Self::no_leader(),
             MemberError::NotNow(reason) => {

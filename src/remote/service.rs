@@ -32,6 +32,10 @@ impl<A: App, E: Env> Remote<A, E> {
         command: &A::Command,
         key: &str,
     ) -> Result<A::Output, ClientError> {
+        if !key.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+            let reason = "an idempotency key must consist of printable ASCII characters";
+            return Err(ClientError::InvalidRequest(reason.to_owned()));
+        }
         let (needed, stored) = oldest_form::<A>(command);
         let body = to_json(command)?;
         if !from_json(&body).is_ok_and(|read| oldest_form::<A>(&read).1.len() == stored.len()) {

@@ -97,6 +97,8 @@ async fn a_client_outlives_the_only_node_that_it_was_given() {
     assert!(writer.query(&name).await.unwrap().is_none());
     let other = writer.propose_with_key(&acquire("b"), "k").await.unwrap_err();
     assert_eq!(other.code(), Some("idempotency_key_reused"));
+    let accent = writer.propose_with_key(&acquire("b"), "é").await.unwrap_err();
+    assert!(accent.to_string().contains("ASCII"), "{accent}");
 }
 
 #[tokio::test]
@@ -169,6 +171,10 @@ fn a_reader_may_query_but_not_propose() {
     });
     for path in ["/propose", "/query", "/follow"] {
         ask("wrong", path, json!("Expire")).expect(401);
+        Request::get(path)
+            .header("Authorization", &format!("Bearer {reader}"))
+            .ask(cluster.node(1).http)
+            .expect(405);
     }
     ask(&reader, "/propose", json!(acquire("a"))).expect(403);
     assert_eq!(ask(&reader, "/query", json!("a")).expect(200), json!(null));

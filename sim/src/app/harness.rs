@@ -95,7 +95,9 @@ pub fn test(system: Sut, module: &str) -> Result<(), Box<dyn Error>> {
         process::exit(0);
     }
     // `--` takes the place of the program's name.
-    let arguments: Vec<OsString> = env::args_os().skip_while(|it| it != "--").collect();
+    let mut arguments: Vec<OsString> = env::args_os().skip_while(|it| it != "--").collect();
+    // `cargo test -q` appends this flag.
+    arguments.pop_if(|it| it == "--quiet");
     if arguments.len() > 1 {
         process::exit(cli::run_arguments(system, arguments).into());
     }

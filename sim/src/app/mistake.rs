@@ -95,7 +95,7 @@ impl Display for Cause {
             Self::Clock(function) => write!(f, "a clock in {function}"),
             Self::LostField => f.write_str("a field that a snapshot loses"),
             Self::Panic(function) => write!(f, "a panic in {function}"),
-            Self::MissingSince => f.write_str("a missing `Since`"),
+            Self::MissingSince => f.write_str("a missing `Since`, `version_of` or `upgrade_to`"),
             Self::Postcard => f.write_str("a serde attribute that postcard cannot read"),
             Self::Json => f.write_str("a value that does not survive JSON"),
             Self::Rule(text) => {
