@@ -25,8 +25,13 @@ type Member = (Node<TokioEnv, Locks>, JoinHandle<Result<(), RunError>>);
 /// Longest time that a test may take. It only ends a hang, so it leaves room for a busy machine.
 const DEADLINE: Duration = Duration::from_mins(3);
 
+/// The tests run one at a time. A child process holds all sockets until it has started its program,
+/// so another test could not bind its port again.
+static TURN: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
 /// Runs `test` on several threads, and fails if it does not end.
 fn run(threads: usize, test: impl Future<Output = ()> + Send + 'static) {
+    let _turn = TURN.lock();
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let runtime = builder.worker_threads(threads).enable_all().build().unwrap();
     let (sender, ended) = std::sync::mpsc::channel();
