@@ -20,7 +20,7 @@ use crate::kraft::metadata::{
 /// A controller in the form of `controller.quorum.voters`: `ID@HOST:PORT`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the form explains the fields")]
+#[allow(missing_docs, reason = "the form explains the fields")]
 pub struct Controller {
     pub id: BrokerId,
     pub host: Host,
