@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use super::idempotency::Recall;
-use super::{IdempotencyKey, Machine, Replicated, command};
+use super::{Applied, IdempotencyKey, Machine, Replicated};
 
 impl<M: Machine> Replicated<M> {
     /// The output that a command with `key` has had.
     pub(crate) fn remembered_output(&self, key: &IdempotencyKey) -> Option<M::Output> {
-        let Recall::Known(output) = self.answered.recall(self.last_stamp, key) else { return None };
-        command::decode::<M, _>(&output).ok()
+        let stamp = self.last_stamp;
+        Applied { stamp, outcome: self.recall(stamp, key)? }.output::<M>().ok()?
     }
 
     /// Whether the table has had room for all keys of the last `time`.
