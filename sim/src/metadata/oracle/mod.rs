@@ -56,6 +56,9 @@ pub(super) struct Oracle {
     model: Model,
     /// The entries that have a proposal. *State n* is the state after the first n of them.
     log: Vec<Logged>,
+    /// The number of entries of `log` that came from a backup. They were judged at its restore,
+    /// together with their requests.
+    inherited: usize,
     /// The index of the last entry that the model has seen.
     index: Option<u64>,
     /// The length of `log` at the last comparison of whole states.
@@ -145,6 +148,7 @@ impl Oracle {
     /// Returns to the entry at `index`, because the nodes start from a backup that ends there.
     pub(super) fn restored(&mut self, index: u64) {
         self.log.retain(|logged| logged.index <= index);
+        self.inherited = self.log.len();
         (self.model, self.index, self.compared) = (Model::default(), Some(index), 0);
         self.log.iter().for_each(|logged| logged.repeat(&mut self.model));
     }

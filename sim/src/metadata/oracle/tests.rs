@@ -183,3 +183,30 @@ fn a_key_is_remembered_for_ten_minutes() {
     assert_caught(&[DELETED, (660, "a", 200, Value::Null)], "no command");
     assert_caught(&[DELETED, (700, "a", 200, Value::Null)], "has the output");
 }
+
+#[test]
+fn a_refused_retry_is_blamed_only_for_a_change_since_the_restore() {
+    let create = |oracle: &mut Oracle, second: u64, name: &str| {
+        let command = Command {
+            clock: Timestamp::from_micros(second * 1_000_000),
+            key: IdempotencyKey::new(name, 0).ok(),
+            content: Proposed::Plain(creation(second, name)),
+        };
+        oracle.index = Some(second);
+        oracle.note(second * SECOND, 1, command, &Metadata::default());
+    };
+    let blamed = |oracle: &Oracle| {
+        ["kept", "lost"].map(|name| {
+            let request = Request::post("/create_topic", json!({ "name": name })).keyed(name);
+            oracle.check(&[exchange(9, request, 503, json!({}))], &[]).is_err()
+        })
+    };
+    let mut oracle = Oracle::default();
+    create(&mut oracle, 1, "kept");
+    create(&mut oracle, 2, "lost");
+    assert_eq!(blamed(&oracle), [true, true]);
+    oracle.restored(1);
+    assert_eq!(blamed(&oracle), [false, false]);
+    create(&mut oracle, 9, "lost");
+    assert_eq!(blamed(&oracle), [false, true]);
+}

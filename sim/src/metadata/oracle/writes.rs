@@ -77,7 +77,7 @@ impl Oracle {
             let Some(key) = exchange.request.key.as_deref() else { continue };
             keys.entry(key).or_insert((number, false)).1 |= may_change(exchange);
         }
-        let changes = self.log.iter().filter(|logged| !logged.records.is_empty());
+        let changes = self.log[self.inherited..].iter().filter(|logged| !logged.records.is_empty());
         let mut used = changes.filter_map(|logged| keys.get(logged.command.key.as_ref()?.key()));
         used.find(|(_, may_change)| !may_change).map_or(Ok(()), |(number, _)| {
             Err((*number, "a request that must change nothing has changed the metadata".to_owned()))
