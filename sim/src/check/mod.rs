@@ -88,7 +88,7 @@ struct Seen {
     /// The snapshot work of each node.
     busy: BTreeMap<NodeId, Busy>,
     installs: u64,
-    /// The number of exchanges before the last restore. They are judged already.
+    /// The number of exchanges with clusters that are lost. They are judged already.
     judged: usize,
     violation: Option<Violation>,
 }
@@ -440,16 +440,18 @@ impl Watch {
     }
 
     /// Judges the `exchanges` with a lost cluster. Then expects that `founder` begins a new one from
-    /// a backup that ends with `last`.
+    /// a backup that ends with `last`. The requests after the first `before_loss` belong to the new
+    /// cluster, because one that is still connecting may reach it.
     pub(crate) fn restored(
         &self,
         exchanges: &[Exchange],
+        before_loss: usize,
         founder: NodeId,
         last: EntryId,
     ) -> Result<(), Violation> {
         self.judge(exchanges, None)?;
         let mut seen = self.lock();
-        seen.judged = exchanges.len();
+        seen.judged = before_loss;
         seen.raft = RaftCheck::restored(founder, last);
         seen.members = seen.members.restored();
         (seen.state, seen.facts, seen.removals, seen.upgrades) = Default::default();

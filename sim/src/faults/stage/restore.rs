@@ -20,7 +20,7 @@ use crate::world::env::SimEnv;
 /// Longest time for a backup.
 const BACKUP_LIMIT: Duration = Duration::from_secs(3);
 
-/// The time without nodes. Every request of a broker ends within it.
+/// The time without nodes. Every request of a broker ends within it, and every attempt to connect.
 const OUTAGE: Duration = Duration::from_secs(3);
 
 impl Stage {
@@ -69,6 +69,7 @@ impl Stage {
         let (cluster, last) = (&self.cluster, backup.summary().last);
         cluster.lose_all();
         dependents.lose_nodes();
+        let before_loss = cluster.exchanges().all().len();
         rt::sleep::<SimEnv>(OUTAGE).await;
         self.note("operator", Some(FOUNDER), || format!("restores entry {}", last.index));
         let restore =
@@ -78,7 +79,7 @@ impl Stage {
             return Err(Violation::safety(format!("backups: a restore ends with {restored:?}")));
         }
         let entry = EntryId::new_term_index(last.term, last.index);
-        cluster.watch().restored(&cluster.exchanges().all(), FOUNDER, entry)?;
+        cluster.watch().restored(&cluster.exchanges().all(), before_loss, FOUNDER, entry)?;
         dependents.restored(last.index);
         (1..=cluster.size()).for_each(|id| cluster.release(id));
         cluster.settle_under_load(cluster.size()).await?;
