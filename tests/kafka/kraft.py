@@ -176,11 +176,13 @@ class KraftCase(ManualCase):
     def populate(self):
         """Writes many kinds of records."""
         self.create_in_kafka("orders", self.brokers, self.brokers[::-1])
+        configs = "retention.ms=-1,min.insync.replicas=1,segment.ms=600000"
+        self.admin("ConfigCommand", f"--alter --topic orders --add-config {configs}")
+        # The tool deletes a config only if a broker shows it. A broker that has the next topic does.
         self.create_in_kafka("deleted", self.brokers)
         self.admin("TopicCommand", "--delete --topic deleted")
         self.admin("TopicCommand", "--alter --topic orders --partitions 3")
         for change in (
-            "--topic orders --add-config retention.ms=-1,min.insync.replicas=1,segment.ms=600000",
             "--topic orders --delete-config segment.ms",
             "--broker-defaults --add-config log.retention.ms=864000000",
             f"--broker {self.brokers[0].number} --add-config listener.name.other.ssl.key.password=key-secret",
