@@ -9,6 +9,7 @@ mod check;
 mod cluster;
 mod command_line;
 mod env_contract;
+mod founding;
 mod full_quota;
 mod layers;
 mod limits;

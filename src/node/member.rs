@@ -87,6 +87,8 @@ pub(super) struct TaskState<E: Env> {
     pub(super) stalled: AtomicBool,
     /// Held by a leader during a change of members, because Raft allows one at a time (Raft §6).
     pub(super) changing_members: Mutex<()>,
+    /// Held by a founder while it commits the first command, so that waiting requests share it.
+    pub(super) founding: Mutex<()>,
     /// Rate-limits the log line about another process that runs on a copy of this node's directory.
     pub(super) copy_lines: crate::sync::Mutex<Quiet<rt::Instant<E>>>,
     /// When this leader was first asked to commit a member's new address: the term and the time.
@@ -130,6 +132,7 @@ impl<E: Env> Default for TaskState<E> {
             clocks: Clocks::default(),
             stalled: AtomicBool::default(),
             changing_members: Mutex::default(),
+            founding: Mutex::default(),
             copy_lines: crate::sync::Mutex::default(),
             first_move: crate::sync::Mutex::default(),
             reports: crate::sync::Mutex::default(),

@@ -538,7 +538,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Whether this node is a member, knows a live leader, has applied all entries that it knows to
-    /// be committed, and is not stopping.
+    /// be committed, and is not stopping. Unlike [`serves`](Self::serves), it may be true before a
+    /// new cluster has activated its version.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.member().is_some_and(Member::is_ready)

@@ -36,7 +36,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
         let read = async {
             loop {
-                if let Some(image) = self.barrier().await {
+                if let Some((_, image)) = self.read_barrier().await {
                     return image;
                 }
                 rt::sleep::<E>(RETRY_PAUSE).await;
@@ -65,7 +65,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
         let read = async {
             loop {
-                if let Some((ReadIndex { now, .. }, image)) = self.barrier_index().await {
+                if let Some((ReadIndex { now, .. }, image)) = self.read_barrier().await {
                     let last = image.state.last_stamp();
                     let lag = now.saturating_since(last);
                     if lag <= TIME_RESOLUTION && agree(last, now.max(last)) {
@@ -85,8 +85,17 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Whether the leader commits entries. `None` without a proof of leadership within `limit`.
     pub(super) async fn leader_commits(&self, limit: Duration) -> Option<bool> {
-        let proved = rt::timeout::<E, _>(limit, self.barrier_index()).await.flatten();
+        let proved = rt::timeout::<E, _>(limit, self.read_barrier()).await.flatten();
         proved.map(|(read_index, _)| read_index.commits)
+    }
+
+    /// The barrier of a caller's read. A new cluster has the oldest version until its first
+    /// command, and no caller should act on that version.
+    async fn read_barrier(&self) -> Option<(ReadIndex, AppliedStateRef<E, M>)> {
+        if self.has_no_command() && !Box::pin(self.begin_at_newest()).await {
+            return None;
+        }
+        self.barrier_index().await
     }
 
     /// Waits until this node has applied every entry that was committed at the time of the call,

@@ -216,8 +216,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         if self.setup.options.non_voter && !self.own_peer().began_as_non_voter() {
             tracing::warn!("--non-voter has no effect, because this data directory is a voter's");
         }
-        // The first write or request to join repeats this, if it fails. Without the limit, a node
-        // that is removed meanwhile would wait for entries, and never learn of its removal.
+        // The next read, write or request to join repeats this, if it fails. Without the limit, a
+        // node that is removed meanwhile would wait for entries, and never learn of its removal.
         rt::timeout::<E, _>(self.stretch(REQUEST_DEADLINE), self.begin_at_newest()).await;
         Ok(())
     }

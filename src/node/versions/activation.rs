@@ -173,7 +173,9 @@ impl<E: Env, M: Machine> Member<E, M> {
         if !is_alone || image.state.position().is_some() {
             return true;
         }
-        matches!(self.activate(newest, term).await, AttemptResult::Applied(_))
+        let _founding = self.shared.founding.lock().await;
+        !self.has_no_command()
+            || matches!(self.activate(newest, term).await, AttemptResult::Applied(_))
     }
 
     /// Takes the next step to remove the entries up to the last upgrade of the machine from the
