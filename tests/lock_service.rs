@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
 #![expect(clippy::disallowed_methods, reason = "it uses real sockets and disks")]
 
+#[path = "processes/busy_disk.rs"]
+mod busy_disk;
 #[path = "released/0.2.0/examples/lock_service/locks.rs"]
 mod locks;
 #[path = "processes/scratch.rs"]
@@ -185,7 +187,7 @@ fn yakt_checks_the_nodes_of_a_service_without_brokers() {
         let yakt = |line: &str, token: &str| {
             let mut yakt = std::process::Command::new(env!("CARGO_BIN_EXE_yakt"));
             yakt.args(line.split(' ')).args(["--addr", &http, "--token", token]);
-            let output = tokio::task::block_in_place(|| yakt.output()).unwrap();
+            let output = tokio::task::block_in_place(|| busy_disk::output(&mut yakt));
             assert!(output.status.success(), "{output:?}");
             String::from_utf8(output.stdout).unwrap()
         };

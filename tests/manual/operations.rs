@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::cluster::{Process, wait_for};
 use super::scratch::{Directory, Ports};
-use super::{program, scratch};
+use super::{busy_disk, program, scratch};
 
 const ADD: &str = r#"propose '{"Add": {"name": "007", "amount": 2}}'"#;
 
@@ -34,7 +34,7 @@ impl Site {
     /// Checks the exit code of `line`, and that its output contains `part`. Returns the output.
     #[track_caller]
     fn expect(&self, line: &str, code: i32, part: &str) -> String {
-        let output = self.command(line).output().expect("the program");
+        let output = busy_disk::output(&mut self.command(line));
         let said = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
         assert!(
             output.status.code() == Some(code) && said.contains(part),

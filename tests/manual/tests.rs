@@ -5,6 +5,8 @@
 
 mod app;
 mod blocks;
+#[path = "../processes/busy_disk.rs"]
+mod busy_disk;
 #[path = "../processes/client.rs"]
 mod client;
 #[path = "../processes/cluster.rs"]

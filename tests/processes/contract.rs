@@ -470,7 +470,10 @@ fn a_request_with_a_key_is_made_once_wherever_it_is_repeated() {
 fn the_cluster_is_described_by_every_node() {
     let shared = Shared::new();
     for node in shared.cluster().nodes() {
-        let view = get(node.http, "/cluster");
+        let view = crate::cluster::wait_for("the disk is fast", || {
+            let view = get(node.http, "/cluster");
+            (!crate::busy_disk::is_reported(&view.to_string())).then_some(view)
+        });
         let members = [
             ("clusterId", Kind::Uuid),
             ("node", Integer),

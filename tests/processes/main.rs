@@ -47,6 +47,7 @@
 mod bad_input;
 #[path = "../manual/blocks.rs"]
 mod blocks;
+mod busy_disk;
 #[allow(dead_code, reason = "benches/failover.rs uses the rest")]
 mod client;
 mod cluster;

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::{blocks, shell};
+use crate::{blocks, busy_disk, shell};
 
 const OPERATIONS: &str = concat!(
     include_str!("../../docs/operations/backup.md"),
@@ -61,7 +61,7 @@ fn text(output: &Output) -> String {
 
 /// The output of `yakt` with `args`, which must succeed.
 pub(crate) fn succeeds(cluster: &Cluster, args: &[&str]) -> String {
-    let output = yakt(cluster, args).output().expect("the binary");
+    let output = busy_disk::output(&mut yakt(cluster, args));
     assert!(output.status.success(), "{args:?}: {}", text(&output));
     text(&output)
 }

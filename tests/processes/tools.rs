@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, Process, wait_for};
-use crate::{procedure, scratch_dir, yakt};
+use crate::{busy_disk, procedure, scratch_dir, yakt};
 
 /// Runs commands about the node at the first port of `cluster`.
 struct Operator(Cluster);
@@ -22,7 +22,7 @@ impl Operator {
 
     /// Whether the command succeeds, and its output with single spaces.
     fn run(&self, line: &str) -> (bool, String) {
-        let output = self.command(line).output().unwrap();
+        let output = busy_disk::output(&mut self.command(line));
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         (
             output.status.success(),

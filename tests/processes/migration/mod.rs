@@ -97,6 +97,13 @@ impl Pair {
         ends(self.spawn(line, self.cluster.up().last().expect("a node").id), code, expected);
     }
 
+    #[track_caller]
+    fn assert_healthy(&self, expected: &str) {
+        let addr = self.cluster.node(1).http.to_string();
+        let said = procedure::succeeds(&self.cluster, &["health", &addr]);
+        assert!(said.contains(expected), "{said}");
+    }
+
     fn freeze(&self) -> Response {
         let controller = json!({ "id": ID, "directory": Uuid::max(), "host": "127.0.0.1", "port": self.kafka.addr.port() });
         self.ask(&Request::post("/freeze_kafka", &json!({ "controllers": [controller] })))
@@ -116,7 +123,7 @@ fn ends(mut command: Process, code: i32, expected: &str) {
 fn a_shadow_is_healthy_while_it_follows_and_only_reads() {
     let pair = Pair::new(1, "");
     pair.run(CHECK, 0, "all checks passed");
-    pair.run("health", 0, "offset 2, lag 0");
+    pair.assert_healthy("offset 2, lag 0");
     pair.run("topics create t", 1, "not_in_control");
     pair.run("kafka thaw --yes", 1, "not_in_control");
     assert_eq!(pair.freeze().expect(409)["code"], "not_in_control");
@@ -298,7 +305,7 @@ fn a_signpost_is_needed_until_the_brokers_name_the_nodes() {
     pair.run("kafka status", 0, "A need is assumed");
     pair.configure(&format!("controller.quorum.voters=100@{}", pair.kafka.addr));
     pair.run("kafka retire 100", 1, "broker 1: controller 100 is needed");
-    pair.run("health", 0, "leading");
+    pair.assert_healthy("leading");
 
     pair.kafka.script().is_down = true;
     pair.reports("silent_signpost");

@@ -13,7 +13,7 @@ use yakt::transport::{TlsOptions, Transport};
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
 use crate::procedure::{self, refuses, succeeds};
-use crate::{scratch_dir, yakt};
+use crate::{busy_disk, scratch_dir, yakt};
 
 mod authorities;
 mod files;
@@ -71,7 +71,7 @@ fn single(flags: &[&str]) -> Cluster {
 fn attempt(cluster: &Cluster, line: &str, flags: &[&str]) -> Result<String, String> {
     let mut command = procedure::yakt(cluster, &words(line));
     let output =
-        command.args(flags).env("YAKT_ADDR", cluster.node(1).http.to_string()).output().unwrap();
+        busy_disk::output(command.args(flags).env("YAKT_ADDR", cluster.node(1).http.to_string()));
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     if output.status.success() { Ok(text) } else { Err(text) }
 }
