@@ -132,6 +132,29 @@ fn a_drain_keeps_its_limit_and_can_be_resumed_and_cancelled() {
 }
 
 #[test]
+fn a_resumed_job_ends_when_an_earlier_move_is_cancelled() {
+    for job in ["brokers drain 1", "rebalance"] {
+        let operator = Operator::with_brokers(3);
+        operator.post("/create_topic", &json!({ "name": "t", "assignments": vec![[1]; 9] }));
+        let topic = Request::get("/get_topic_by_name/t").ask(operator.0.node(1).http).expect(200);
+        let reassign = |replicas: Value| {
+            let topic = &topic["fields"]["topicUUID"];
+            let request = json!({ "topicUUID": topic, "partitionId": 0, "replicas": replicas });
+            operator.post("/reassign_partition", &request);
+        };
+        let moving = || operator.json("partitions moves").as_array().unwrap().len();
+        reassign(json!([2]));
+        let log = operator.0.directory.path().join("job.log");
+        let mut run = Process::start(&mut operator.command(&format!("{job} --max-moves 2")), &log);
+        wait_for("a second move begins", || (moving() == 2).then_some(()));
+        reassign(Value::Null);
+        assert_eq!(run.wait().code(), Some(1));
+        assert!(run.log().contains("was cancelled"), "{}", run.log());
+        assert_eq!(moving(), 1);
+    }
+}
+
+#[test]
 fn changes_follow_their_options_and_text_stays_text() {
     let operator = Operator::with_brokers(1);
     operator.expect(true, "configs set brokers num.partitions=4", "1 config");

@@ -16,7 +16,7 @@ use crate::kraft::api::{
     ElectionType, MovePlan, PartitionName, PlannedMove, ReassignPartitionRequest,
 };
 use crate::kraft::client::{Client, ClientError};
-use crate::kraft::metadata::{BrokerId, BrokerRef};
+use crate::kraft::metadata::{BrokerId, BrokerRef, PartitionRecord};
 
 /// Pause between two looks at the moves.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -253,11 +253,25 @@ impl Job<'_> {
         Ok(now.is_some_and(|it| it.fields.replicas == planned.replicas))
     }
 
+    /// Fails unless the move that `earlier` shows has reached its target.
+    async fn check_completed(&self, earlier: &PartitionRecord) -> Result<(), Failure> {
+        let Some(now) = self.client.partition(name_of(earlier)).await? else { return Ok(()) };
+        let holds = |id: &BrokerId| now.fields.replicas.contains(id);
+        if earlier.adding.iter().all(holds) && !earlier.removing.iter().any(holds) {
+            return Ok(());
+        }
+        Err("a move that was already running was cancelled or changed; no further move begins"
+            .into())
+    }
+
     /// Makes the `waiting` moves, and waits for the end of all moves that concern this job. Returns
     /// whether there was any.
     async fn carry_out(&mut self, mut waiting: VecDeque<PlannedMove>) -> Result<bool, Failure> {
         let (mut begun, mut shown) = (BTreeMap::<PartitionName, PlannedMove>::new(), None);
         let mut has_worked = !waiting.is_empty();
+        // `--cancel` may reach these first, and new moves must not take their places.
+        let mut inherited = self.client.reassignments().await?;
+        inherited.retain(|it| self.concerns(&it.fields.removing));
         loop {
             let running = self.client.reassignments().await?;
             let own: BTreeSet<_> = running
@@ -266,6 +280,9 @@ impl Job<'_> {
                 .filter(|it| self.concerns(&it.replicas))
                 .map(name_of)
                 .collect();
+            for ended in inherited.extract_if(.., |it| !own.contains(&name_of(&it.fields))) {
+                self.check_completed(&ended.fields).await?;
+            }
             for (name, planned) in
                 begun.extract_if(.., |name, _| !own.contains(name)).collect::<Vec<_>>()
             {
