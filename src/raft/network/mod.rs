@@ -35,6 +35,7 @@ mod local;
 pub mod message;
 mod moves;
 pub mod names;
+mod own_ballot;
 mod peer;
 mod peers;
 mod pipeline;

@@ -14,13 +14,14 @@ use openraft::errors::{
 };
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::client::{CallError, Channel};
 use super::commit_notices::coalesce;
 use super::message::{Request, Response};
+use super::own_ballot::Caller;
 use super::peers::Network;
 use crate::env::{Env, rt};
 use crate::probe::buggify;
@@ -75,11 +76,19 @@ impl<E: Env> PeerClient<E> {
         Request::Append { request, acknowledged }
     }
 
-    /// Records the entry that the peer has acknowledged to the leader of `vote`.
-    fn note(&self, vote: Ballot, result: &StreamAppendResult<TypeConfig<E>>) {
-        if let Ok(Some(id)) = result {
-            self.network.note_acknowledged(self.peer.directory, vote, *id);
+    /// Records the entry that the peer has acknowledged to the leader of `vote`. Returns the result
+    /// for openraft.
+    fn receive(
+        &self,
+        vote: Ballot,
+        mut result: StreamAppendResult<TypeConfig<E>>,
+    ) -> StreamAppendResult<TypeConfig<E>> {
+        match &mut result {
+            Ok(Some(id)) => self.network.note_acknowledged(self.peer.directory, vote, *id),
+            Err(StreamAppendError::HigherVote(it)) => Caller::of(vote).disown(it, self.target),
+            Ok(None) | Err(StreamAppendError::Conflict(_)) => {}
         }
+        result
     }
 
     fn append_deadline(&self) -> Duration {
@@ -134,7 +143,10 @@ impl<E: Env> PeerClient<E> {
         let mut answer = self.bulk.call(begin, limit).await;
         loop {
             match answer.map_err(|error| wrap(error, limit))? {
-                Response::SnapshotInstalled(response) => return Ok(response),
+                Response::SnapshotInstalled(mut response) => {
+                    Caller::of(vote).disown(&mut response.vote, self.target);
+                    return Ok(response);
+                }
                 Response::SnapshotReceived => {}
                 other => return Err(unexpected(&other)),
             }
@@ -211,10 +223,7 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         match answer
             .map_err(|error| self.error(error, RPCTypes::AppendEntries, self.append_deadline()))?
         {
-            Response::Append(result) => {
-                self.note(vote, &result);
-                Ok(result.into())
-            }
+            Response::Append(result) => Ok(self.receive(vote, result).into()),
             other => Err(unexpected(&other)),
         }
     }
@@ -266,10 +275,7 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
                 })
                 .buffered(if buggify!("a short pipeline") { 2 } else { PIPELINE_DEPTH_MAX })
                 .map(move |(vote, answer)| match answer? {
-                    Response::Append(result) => {
-                        peer.note(vote, &result);
-                        Ok(result)
-                    }
+                    Response::Append(result) => Ok(peer.receive(vote, result)),
                     other => Err(unexpected(&other)),
                 });
             let answers: BoxStream<'s, _> = Box::pin(answers);
@@ -283,12 +289,15 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig<E>>, Rpc<E>> {
         let sent = self.network.canvass.lock().take(&rpc, self.peer.directory);
-        match sent {
+        let caller = Caller::of(rpc.vote);
+        let mut answer = match sent {
             Some(answer) => {
                 answer.await.map_err(|reason| Unreachable::new(&io::Error::other(reason)).into())
             }
             None => self.vote_call(Request::Vote(rpc), &option).await,
-        }
+        }?;
+        caller.disown(&mut answer.vote, self.target);
+        Ok(answer)
     }
 
     async fn pre_vote(
@@ -298,7 +307,10 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
     ) -> Result<VoteResponse<TypeConfig<E>>, Rpc<E>> {
         let term = rpc.vote.leader_id.term;
         self.network.canvass.lock().note_pre_vote(term, self.target, false);
-        let answer = self.vote_call(Request::PreVote(rpc), &option).await?;
+        // A pre-vote is about the term after the caller's.
+        let caller = Caller { node: self.network.id, term: term.saturating_sub(1) };
+        let mut answer = self.vote_call(Request::PreVote(rpc), &option).await?;
+        caller.disown(&mut answer.vote, self.target);
         self.network.canvass.lock().note_pre_vote(term, self.target, true);
         Ok(answer)
     }
