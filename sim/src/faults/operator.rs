@@ -9,6 +9,7 @@ use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::sync::Mutex;
 
+use super::{Fault, Planned, Target};
 use crate::check::backups::BACKUP_PATH;
 use crate::check::members::Order;
 use crate::check::upgrades::UPGRADE_PATH;
@@ -40,11 +41,27 @@ pub(super) struct Operator {
     cluster: Cluster,
     turn: Arc<tokio::sync::Mutex<()>>,
     busy: Arc<Mutex<String>>,
+    /// The node whose clock the schedule sets far ahead.
+    fast_clock: Option<NodeId>,
 }
 
 impl Operator {
-    pub(super) fn new(cluster: Cluster) -> Self {
-        Self { cluster, turn: Arc::default(), busy: Arc::default() }
+    pub(super) fn new(cluster: Cluster, faults: &[Planned]) -> Self {
+        let fast_clock = faults.iter().find_map(|planned| match planned.fault {
+            Fault::WrongClock { target: Target::Node(id), seconds: 1.., .. } => Some(id),
+            _ => None,
+        });
+        Self { cluster, turn: Arc::default(), busy: Arc::default(), fast_clock }
+    }
+
+    /// Whether the removal of `id` could make the node with the fast clock the only voter. Cluster
+    /// time would rightly follow that clock, and keys would expire while clients still repeat them.
+    /// A schedule cannot rule this out, because faults delay the return of removed nodes.
+    fn leaves_fast_clock_alone(&self, id: NodeId) -> bool {
+        self.fast_clock.filter(|fast| *fast != id).is_some_and(|fast| {
+            let memberships = self.cluster.watch().voters_since(Duration::ZERO);
+            memberships.iter().any(|voters| voters.iter().all(|it| [id, fast].contains(it)))
+        })
     }
 
     /// The operator's current task, for the message of a violation.
@@ -99,7 +116,7 @@ impl Operator {
         deadline: rt::Instant<SimEnv>,
     ) -> bool {
         let _turn = self.turn.lock().await;
-        if rt::now::<SimEnv>() >= deadline {
+        if rt::now::<SimEnv>() >= deadline || self.leaves_fast_clock_alone(id) {
             return false;
         }
         self.note(format!("removes node {id}"));

@@ -126,7 +126,7 @@ pub(crate) async fn play_full(
     let over = begun + Duration::from_millis(settings.duration_millis);
     let stage = Stage {
         cluster: cluster.clone(),
-        operator: Operator::new(cluster.clone()),
+        operator: Operator::new(cluster.clone(), &faults),
         settings: Arc::new(settings),
         clients: Arc::default(),
         acknowledged: Arc::default(),
