@@ -6,7 +6,8 @@
 //! later term a second time with another log.
 //!
 //! So openraft gets a ballot for the answering peer instead, and follows in that term. This elects
-//! nobody, because the peer has already voted in that term, and cannot stand in it.
+//! nobody, because the peer has already voted in that term, and can no longer win it.
+//! A node learns of such a term only from a peer that has seen it.
 
 use crate::raft::types::{Ballot, NodeId, Term};
 
@@ -22,11 +23,15 @@ impl Caller {
         Self { node: sent.leader_id.voted_for, term: sent.leader_id.term }
     }
 
-    /// Replaces the ballot that `peer` has answered, if it names the caller in a later term.
+    /// Whether `answered` names the caller in a later term.
+    pub(super) const fn has_forgotten(self, answered: Ballot) -> bool {
+        answered.leader_id.voted_for == self.node && answered.leader_id.term > self.term
+    }
+
+    /// Replaces the ballot that `peer` has answered, if the caller has forgotten it.
     pub(super) fn disown(self, answered: &mut Ballot, peer: NodeId) {
-        let named = answered.leader_id;
-        if named.voted_for == self.node && named.term > self.term {
-            *answered = Ballot::new(named.term, peer);
+        if self.has_forgotten(*answered) {
+            *answered = Ballot::new(answered.leader_id.term, peer);
         }
     }
 }

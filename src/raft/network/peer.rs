@@ -310,6 +310,8 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         // A pre-vote is about the term after the caller's.
         let caller = Caller { node: self.network.id, term: term.saturating_sub(1) };
         let mut answer = self.vote_call(Request::PreVote(rpc), &option).await?;
+        // openraft ignores the ballot of a grant, and would stand in the forgotten term again.
+        answer.vote_granted &= !caller.has_forgotten(answer.vote);
         caller.disown(&mut answer.vote, self.target);
         self.network.canvass.lock().note_pre_vote(term, self.target, true);
         Ok(answer)
