@@ -26,6 +26,7 @@ mod runner;
 mod scripts;
 mod subject;
 mod time_limits;
+mod watches;
 mod workload;
 
 /// As in the program `sim`.

@@ -156,11 +156,14 @@ impl<A, E: Env> Remote<A, E> {
         request: Request<Bytes>,
         kind: Kind,
     ) -> Result<Bytes, ClientError> {
-        let is_change = kind != Kind::Read;
+        let (is_change, is_new) = (kind != Kind::Read, !connection.is_open());
         self.check_cluster(&mut connection).await?;
         let answer = connection.send(request).await;
         let answer = answer.map_err(|error| error.of_request(connection.addr(), is_change))?;
         self.pool.keep(connection);
+        if is_new {
+            self.pool.reconnected.send_replace(());
+        }
         let status = answer.status();
         if status.is_success() {
             return Ok(answer.into_body());

@@ -27,6 +27,8 @@ pub(super) struct Pool<E: Env> {
     state: Mutex<PoolState<E>>,
     /// Notified when the client chooses another address.
     moved: watch::Sender<()>,
+    /// Notified when a node answers a call over a new connection.
+    pub(super) reconnected: watch::Sender<()>,
 }
 
 /// The index of the address that a request went to.
@@ -55,8 +57,14 @@ impl<E: Env> Pool<E> {
             inquired: None,
             idle: Vec::new(),
         };
-        let (state, moved) = (Mutex::new(state), watch::Sender::new(()));
-        Self { given, learns: false, credentials: Credentials::default(), state, moved }
+        Self {
+            given,
+            learns: false,
+            credentials: Credentials::default(),
+            state: Mutex::new(state),
+            moved: watch::Sender::new(()),
+            reconnected: watch::Sender::new(()),
+        }
     }
 
     pub(super) fn learning(self) -> Self {
@@ -127,10 +135,19 @@ impl<A, E: Env> Remote<A, E> {
         idle.retain(Connection::is_open);
         let connection = match idle.iter().position(|idle| idle.addr() == addr) {
             Some(place) => idle.swap_remove(place),
-            None => Connection::new(self.env.clone(), addr)
-                .with_credentials(self.pool.credentials.clone()),
+            None => self.connection_to(addr),
         };
         (asked, connection.with_limit(limit))
+    }
+
+    /// Like [`connection`](Self::connection), but leaves the idle connections to the calls.
+    pub(crate) fn new_connection(&self) -> (Asked, Connection<E>) {
+        let state = self.pool.state.lock();
+        (Asked(state.current), self.connection_to(&state.addrs[state.current]))
+    }
+
+    fn connection_to(&self, addr: &str) -> Connection<E> {
+        Connection::new(self.env.clone(), addr).with_credentials(self.pool.credentials.clone())
     }
 
     /// Switches to the next address after a request to the node `failed` went unserved. Does
@@ -149,6 +166,12 @@ impl<A, E: Env> Remote<A, E> {
     /// Notified when the client chooses another address.
     pub(crate) fn moves(&self) -> watch::Receiver<()> {
         self.pool.moved.subscribe()
+    }
+
+    /// Notified when a node answers a call over a new connection. Such a call succeeds even if the
+    /// node's machine has restarted, and has forgotten the older connections.
+    pub(crate) fn reconnections(&self) -> watch::Receiver<()> {
+        self.pool.reconnected.subscribe()
     }
 }
 

@@ -14,13 +14,18 @@ use crate::env::Env;
 use crate::env::rt::{self, Select2};
 use crate::kraft::metadata::{Record, RecordOffset};
 use crate::remote::events::{Buffer, Message};
-use crate::remote::{ANSWER_LIMIT, Asked, RETRY_PAUSE, Remote, build};
+use crate::remote::{Asked, RETRY_PAUSE, Remote, build};
 
 /// The watch reconnects if its node sends nothing for this long. A healthy node sends an event at
 /// least every 15 s. This limit is seldom reached: if the client's other requests have to move to
 /// another node, the watch moves with them. (Found by simulation: a node lost power, and the
 /// brokers watching it missed leader changes for 40 s.)
 const SILENCE_MAX: Duration = Duration::from_secs(40);
+
+/// Replaces [`SILENCE_MAX`] once a call has needed a new connection. The node's machine may have
+/// restarted between two calls, and a connection that only reads would not notice that. A node
+/// reports the progress of a filter within a second, so that report comes first.
+const SILENCE_IN_DOUBT_MAX: Duration = Duration::from_millis(1_500);
 
 /// A watch waits at least this long for the first answer of a node, even if the client's other
 /// requests move to another node. Under overload, those requests may move many times a second.
@@ -87,6 +92,8 @@ struct Open {
     buffer: Buffer,
     /// Notified when the client switches to another node.
     moves: watch::Receiver<()>,
+    /// See [`SILENCE_IN_DOUBT_MAX`].
+    doubts: watch::Receiver<()>,
 }
 
 impl<E: Env> std::fmt::Debug for Watch<E> {
@@ -146,8 +153,9 @@ impl<E: Env> Watch<E> {
                 self.open = None;
             }
             // Subscribe before choosing a node, so that the watch notices every later switch.
-            let mut moves = self.client.moves();
-            let (asked, connection) = self.client.connection(ANSWER_LIMIT);
+            let (mut moves, doubts) = (self.client.moves(), self.client.reconnections());
+            // Taking an idle connection would make the next call raise a doubt, again and again.
+            let (asked, connection) = self.client.new_connection();
             let connecting = Box::pin(self.connect(connection));
             let moved = Box::pin(async {
                 rt::sleep::<E>(FIRST_ANSWER_MIN).await;
@@ -157,7 +165,8 @@ impl<E: Env> Watch<E> {
                 Select2::First(body) => body,
                 Select2::Second(_) => continue,
             };
-            let open = body.map(|body| Open { asked, body, buffer: Buffer::default(), moves });
+            let open =
+                body.map(|body| Open { asked, body, buffer: Buffer::default(), moves, doubts });
             match open.map(|open| self.open = Some(open)) {
                 // The last snapshot was interrupted, so the caller must discard its objects. The
                 // node might not send another `snapshot` event: if it still has all records, it
@@ -184,11 +193,18 @@ impl<E: Env> Watch<E> {
         })
     }
 
-    /// Waits for more text. Returns false if the connection is lost, or if the client has moved to
-    /// another node.
+    /// Waits for more text. Returns false if the connection is lost or may be, or if the client has
+    /// moved to another node.
     async fn receive(&mut self) -> bool {
-        let Some(Open { body, buffer, moves, .. }) = &mut self.open else { return false };
-        let frame = rt::race::<E, _, _>(body.frame(), moves.changed());
+        let Some(Open { body, buffer, moves, doubts, .. }) = &mut self.open else { return false };
+        let is_partial = self.is_partial;
+        let doubted = async {
+            // A snapshot would begin again, so a busy node might never finish it.
+            rt::sleep::<E>(if is_partial { SILENCE_MAX } else { SILENCE_IN_DOUBT_MAX }).await;
+            doubts.changed().await
+        };
+        let abandoned = rt::race::<E, _, _>(moves.changed(), doubted);
+        let frame = rt::race::<E, _, _>(body.frame(), abandoned);
         let Some(Select2::First(Some(Ok(frame)))) = rt::timeout::<E, _>(SILENCE_MAX, frame).await
         else {
             return false;

@@ -1,0 +1,73 @@
+//! A client's watch whose connection dies without a notice, while its calls succeed.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use yakt::client::{Client, Event, Watch};
+use yakt::env::rt;
+use yakt::metadata::RecordOffset;
+use yakt_sim::cluster::Cluster;
+use yakt_sim::metadata::SYSTEM;
+use yakt_sim::record::hosts::http;
+use yakt_sim::record::recorder::Recorder;
+use yakt_sim::world::disk::CrashMode;
+use yakt_sim::{SimEnv, World, WorldConfig, simulate};
+
+/// The time between two calls. A node restarts within half of it.
+const PAUSE: Duration = Duration::from_secs(8);
+
+async fn next_batch(watch: &mut Watch<SimEnv>, limit: Duration) -> Option<()> {
+    let batch = async { while !matches!(watch.next().await.unwrap(), Event::Batch { .. }) {} };
+    rt::timeout::<SimEnv, _>(limit, batch).await
+}
+
+/// Creates three topics. The watch must show each within two seconds.
+async fn create_and_watch(env: SimEnv, calls_first: bool) {
+    let client = Client::new(env, [http(1)]);
+    if calls_first {
+        client.get::<Value>("/cluster").await.unwrap();
+    }
+    let mut watch = client.watch(RecordOffset::ZERO, "kinds=TopicRecord");
+    for name in ["a", "b", "c"] {
+        assert_eq!(next_batch(&mut watch, PAUSE).await, None, "a record came twice");
+        client.change::<Value>("/create_topic", &json!({ "name": name })).await.unwrap();
+        assert_eq!(
+            next_batch(&mut watch, Duration::from_secs(2)).await,
+            Some(()),
+            "no record of {name}"
+        );
+    }
+}
+
+/// Returns the number of the client's connections.
+async fn play(calls_first: bool, loses_power: bool) -> u64 {
+    let world = World::new(WorldConfig::default());
+    let cluster = Cluster::new(SYSTEM, world.clone(), Recorder::new(false)).with_size(1);
+    cluster.start(1);
+    rt::sleep::<SimEnv>(PAUSE).await;
+    let client = world.start("client", move |env| create_and_watch(env, calls_first));
+    rt::sleep::<SimEnv>(PAUSE / 2).await;
+    if loses_power {
+        cluster.crash(1, CrashMode::LoseUnsynced);
+        cluster.start(1);
+    }
+    client.await.unwrap();
+    world.net().connects("client")
+}
+
+#[test]
+fn a_watch_notices_a_restart_between_two_calls() {
+    simulate(1, || play(true, true));
+}
+
+#[test]
+fn a_watch_notices_a_restart_before_the_first_call() {
+    simulate(1, || play(false, true));
+}
+
+#[test]
+fn a_quiet_watch_keeps_its_connection_while_the_calls_keep_theirs() {
+    simulate(1, || async { assert_eq!(play(true, false).await, 2) });
+}
