@@ -23,9 +23,9 @@ use crate::remote::{Asked, RETRY_PAUSE, Remote, build};
 const SILENCE_MAX: Duration = Duration::from_secs(40);
 
 /// Replaces [`SILENCE_MAX`] once a call has needed a new connection. The node's machine may have
-/// restarted between two calls, and a connection that only reads would not notice that. A node
-/// reports the progress of a filter within a second, so that report comes first.
-const SILENCE_IN_DOUBT_MAX: Duration = Duration::from_millis(1_500);
+/// restarted between two calls, and a connection that only reads would not notice that. It exceeds
+/// the second after which a node reports the progress of a filter.
+const PATIENCE_MIN: Duration = Duration::from_millis(1_500);
 
 /// A watch waits at least this long for the first answer of a node, even if the client's other
 /// requests move to another node. Under overload, those requests may move many times a second.
@@ -57,7 +57,8 @@ pub enum Event {
 }
 
 /// Follows the records of the metadata. If the connection is lost, the watch continues from the
-/// same place, at any node.
+/// same place, at any node. It leaves a silent node after 40 s. If the same [`Client`] also makes
+/// calls, such as a broker's heartbeats, they reveal a lost node sooner.
 ///
 /// ```no_run
 /// # async fn example(client: yakt::client::Client<yakt::env::TokioEnv>)
@@ -82,18 +83,23 @@ pub struct Watch<E: Env> {
     has_place: bool,
     /// Whether the last snapshot is incomplete.
     is_partial: bool,
-    open: Option<Open>,
+    /// See [`PATIENCE_MIN`]. It doubles whenever it runs out, until a node completes a batch, a
+    /// snapshot or a report. Otherwise, a busy node might have to begin the same work for ever.
+    patience: Duration,
+    open: Option<Open<E>>,
 }
 
 /// An open event stream from a node.
-struct Open {
+struct Open<E: Env> {
     asked: Asked,
     body: Incoming,
     buffer: Buffer,
     /// Notified when the client switches to another node.
     moves: watch::Receiver<()>,
-    /// See [`SILENCE_IN_DOUBT_MAX`].
+    /// See [`PATIENCE_MIN`].
     doubts: watch::Receiver<()>,
+    /// When the wait for more text began. It outlasts a cancelled call of [`Watch::next`].
+    awaited: Option<rt::Instant<E>>,
 }
 
 impl<E: Env> std::fmt::Debug for Watch<E> {
@@ -115,6 +121,7 @@ impl<E: Env> Client<E> {
             history: None,
             has_place: false,
             is_partial: false,
+            patience: PATIENCE_MIN,
             open: None,
         }
     }
@@ -165,8 +172,14 @@ impl<E: Env> Watch<E> {
                 Select2::First(body) => body,
                 Select2::Second(_) => continue,
             };
-            let open =
-                body.map(|body| Open { asked, body, buffer: Buffer::default(), moves, doubts });
+            let open = body.map(|body| Open {
+                asked,
+                body,
+                buffer: Buffer::default(),
+                moves,
+                doubts,
+                awaited: None,
+            });
             match open.map(|open| self.open = Some(open)) {
                 // The last snapshot was interrupted, so the caller must discard its objects. The
                 // node might not send another `snapshot` event: if it still has all records, it
@@ -196,19 +209,24 @@ impl<E: Env> Watch<E> {
     /// Waits for more text. Returns false if the connection is lost or may be, or if the client has
     /// moved to another node.
     async fn receive(&mut self) -> bool {
-        let Some(Open { body, buffer, moves, doubts, .. }) = &mut self.open else { return false };
-        let is_partial = self.is_partial;
+        let Some(Open { body, buffer, moves, doubts, awaited, .. }) = &mut self.open else {
+            return false;
+        };
+        let (now, patience) = (rt::now::<E>(), &mut self.patience);
+        let silence = now - *awaited.get_or_insert(now);
         let doubted = async {
-            // A snapshot would begin again, so a busy node might never finish it.
-            rt::sleep::<E>(if is_partial { SILENCE_MAX } else { SILENCE_IN_DOUBT_MAX }).await;
-            doubts.changed().await
+            rt::sleep::<E>(patience.saturating_sub(silence)).await;
+            let doubt = doubts.changed().await;
+            *patience = SILENCE_MAX.min(*patience * 2);
+            doubt
         };
         let abandoned = rt::race::<E, _, _>(moves.changed(), doubted);
-        let frame = rt::race::<E, _, _>(body.frame(), abandoned);
-        let Some(Select2::First(Some(Ok(frame)))) = rt::timeout::<E, _>(SILENCE_MAX, frame).await
+        let abandoned = rt::timeout::<E, _>(SILENCE_MAX.saturating_sub(silence), abandoned);
+        let Select2::First(Some(Ok(frame))) = rt::race::<E, _, _>(body.frame(), abandoned).await
         else {
             return false;
         };
+        *awaited = None;
         if let Some(piece) = frame.data_ref() {
             buffer.push(piece);
         }
@@ -247,7 +265,8 @@ impl<E: Env> Watch<E> {
         }
         let invalid = |error: &dyn std::fmt::Display| ClientError::Invalid(error.to_string());
         match message.event.as_str() {
-            "batch" | "snapshot" | "objects" | "ready" | "progress" => {}
+            "batch" | "ready" | "progress" => self.patience = PATIENCE_MIN,
+            "snapshot" | "objects" => {}
             "end" => {
                 tracing::info!(reason = message.data, "the node ended a watch; connecting again");
                 if let Some(open) = self.open.take() {
