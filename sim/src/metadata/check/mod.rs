@@ -95,7 +95,7 @@ impl Judge for MetadataJudge {
         // An undecided search must not hide a violation that the model finds.
         if judged.as_ref().err().is_none_or(Violation::is_undecided) {
             self.oracle
-                .check(exchanges, &[])
+                .check(exchanges, &[], facts)
                 .map_err(|blame| Violation::blaming("model", blame))?;
         }
         Ok(judged?.unknown_effects)

@@ -86,12 +86,12 @@ impl Judge for FleetJudge {
         self.metadata.installed(index, state);
     }
 
-    fn finish(&self, exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
+    fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
         let oracle = &self.metadata.oracle;
-        oracle.check(exchanges, &[]).map_err(|blame| Violation::blaming("model", blame))?;
+        oracle.check(exchanges, &[], facts).map_err(|blame| Violation::blaming("model", blame))?;
         let (served, beliefs) = tap::take(exchanges);
-        let checked = oracle.check(&served, &beliefs);
+        let checked = oracle.check(&served, &beliefs, facts);
         checked.map_err(|(_, what)| Violation::safety(format!("model: {what}")))?;
         Ok(0)
     }

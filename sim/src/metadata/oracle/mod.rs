@@ -30,6 +30,7 @@ pub(super) use self::writes::{asks_for, placement_by_proposer};
 use super::Metadata;
 use super::model::kafka::records::same_records;
 use super::model::{Answer, Command, Model, Placed, change_in, placed};
+use crate::check::facts::Facts;
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
 use crate::record::Blame;
@@ -241,6 +242,7 @@ impl Oracle {
         &self,
         exchanges: &[Exchange],
         beliefs: &[(u64, Belief)],
+        facts: &Facts,
     ) -> Result<(), Blame> {
         if self.is_blind || self.log.is_empty() {
             return Ok(());
@@ -249,8 +251,9 @@ impl Oracle {
         let (mut claims, first_attempts) = (Vec::new(), self.first_attempts(exchanges));
         for (number, exchange) in exchanges.iter().enumerate() {
             let begun = retries::key_of(exchange).map_or(exchange.begun, |key| first_attempts[key]);
-            let found =
-                self.claims(exchange, begun).map_err(|what| blame(exchanges, number, &what))?;
+            let found = self
+                .claims(exchange, begun, facts)
+                .map_err(|what| blame(exchanges, number, &what))?;
             claims.extend(found.into_iter().map(|claim| (number, claim)));
         }
         self.check_keys(exchanges).map_err(|(number, what)| blame(exchanges, number, &what))?;
@@ -260,7 +263,12 @@ impl Oracle {
     }
 
     /// The claims of one answer. `begun` is the start of the request's first attempt.
-    fn claims<'a>(&'a self, exchange: &'a Exchange, begun: u64) -> Result<Vec<Claim<'a>>, String> {
+    fn claims<'a>(
+        &'a self,
+        exchange: &'a Exchange,
+        begun: u64,
+        facts: &Facts,
+    ) -> Result<Vec<Claim<'a>>, String> {
         let Effect::Decided(answer) = exchange.effect() else {
             return Ok(Vec::new());
         };
@@ -273,6 +281,8 @@ impl Oracle {
             self.claims_of_watch(exchange, answer)
         } else if exchange.request.method == Method::GET {
             Ok(self.claim_of_read(exchange, answer, states)?.into_iter().collect())
+        } else if exchange.path() == "/broker_heartbeat" {
+            Ok(vec![self.claim_of_heartbeat(exchange, answer, states, facts)])
         } else {
             Ok(self.claim_of_write(exchange, answer, states)?.into_iter().collect())
         }

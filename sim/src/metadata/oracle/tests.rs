@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use yakt::machine::{IdempotencyKey, Timestamp};
-use yakt::metadata::{Change, CreateTopic, DeleteTopic, Uuid};
+use yakt::metadata::{Change, CreateTopic, DeleteTopic, RegisterBroker, UnregisterBroker, Uuid};
 
 use super::*;
 use crate::record::request::{self, Request};
@@ -33,7 +33,7 @@ fn history() -> (Oracle, Vec<Value>) {
 
 /// Whether the oracle accepts this answer to a request in `second`.
 fn accepts(second: u64, request: Request, status: u16, body: Value) -> bool {
-    history().0.check(&[exchange(second, request, status, body)], &[]).is_ok()
+    history().0.check(&[exchange(second, request, status, body)], &[], &Facts::default()).is_ok()
 }
 
 fn exchange(second: u64, request: Request, status: u16, body: Value) -> Exchange {
@@ -105,7 +105,9 @@ fn a_watch_that_skips_a_record_or_ignores_its_filter_is_caught() {
 
 #[test]
 fn a_false_statement_of_the_client_is_caught() {
-    let holds = |belief| history().0.check(&[], &[(SECOND + SECOND / 2, belief)]).is_ok();
+    let holds = |belief| {
+        history().0.check(&[], &[(SECOND + SECOND / 2, belief)], &Facts::default()).is_ok()
+    };
     assert!(holds(Belief::Created("a".into())) && holds(Belief::NotCreated("c".into())));
     assert!(!holds(Belief::Created("b".into())) && !holds(Belief::NotCreated("b".into())));
     assert!(!holds(Belief::Active(Uuid::nil())) && !holds(Belief::Replaced(Uuid::nil())));
@@ -198,7 +200,7 @@ fn a_refused_retry_is_blamed_only_for_a_change_since_the_restore() {
     let blamed = |oracle: &Oracle| {
         ["kept", "lost"].map(|name| {
             let request = Request::post("/create_topic", json!({ "name": name })).keyed(name);
-            oracle.check(&[exchange(9, request, 503, json!({}))], &[]).is_err()
+            oracle.check(&[exchange(9, request, 503, json!({}))], &[], &Facts::default()).is_err()
         })
     };
     let mut oracle = Oracle::default();
@@ -209,4 +211,40 @@ fn a_refused_retry_is_blamed_only_for_a_change_since_the_restore() {
     assert_eq!(blamed(&oracle), [false, false]);
     create(&mut oracle, 9, "lost");
     assert_eq!(blamed(&oracle), [false, true]);
+}
+
+#[test]
+fn only_an_accepted_heartbeat_may_miss_what_its_leader_has_not_applied() {
+    let uuid = Uuid::from_u128(1);
+    let registration = Change::RegisterBroker(RegisterBroker {
+        uuid,
+        broker_id: 1_u32.try_into().unwrap(),
+        host: "b1".parse().unwrap(),
+        port: "9092".parse().unwrap(),
+        security_protocol: yakt::metadata::SecurityProtocol::default(),
+        rack_id: yakt::metadata::RackId::default(),
+        session: None,
+    });
+    let removal = Change::UnregisterBroker(UnregisterBroker { broker: uuid.into(), epoch: None });
+    let (mut oracle, mut facts) = (Oracle::default(), Facts::default());
+    facts.leads(0, 1, 1);
+    // A follower applies the changes in seconds 10 and 20, and the leader five seconds later.
+    for (second, change) in [(10, registration), (20, removal)] {
+        let clock = Timestamp::from_micros(second * 1_000_000);
+        let command = Command { clock, key: None, content: Proposed::Plain(change) };
+        oracle.index = Some(second);
+        oracle.note(second * SECOND, 1, command, &Metadata::default());
+        facts.lives.get_mut(&1).unwrap().applied.push(((second + 5) * SECOND, second));
+    }
+    let allows = |facts: &Facts, second, status, body| {
+        let beat = Request::post("/broker_heartbeat", json!({ "brokerId": 1, "brokerEpoch": 0 }));
+        oracle.check(&[exchange(second, beat, status, body)], &[], facts).is_ok()
+    };
+    let may_accept =
+        |facts: &Facts, second| allows(facts, second, 200, json!({ "isFenced": false }));
+    let may_refuse = |second| allows(&facts, second, 409, refusal("stale_broker_epoch"));
+    assert_eq!([9, 16, 22, 26].map(|it| may_accept(&facts, it)), [false, true, true, false]);
+    assert_eq!([9, 12, 22].map(may_refuse), [true, false, true]);
+    facts.leads(21 * SECOND, 2, 2);
+    assert!(!may_accept(&facts, 22), "a replaced leader has answered");
 }

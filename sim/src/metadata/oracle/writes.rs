@@ -14,7 +14,9 @@ use yakt::metadata::{
 };
 
 use super::{Checked, Claim, Logged, Oracle, intent, same};
+use crate::check::facts::Facts;
 use crate::check::linear::brief;
+use crate::check::operators::SLACK_NANOS;
 use crate::metadata::model::{Model, change_in};
 use crate::record::Blame;
 use crate::record::exchanges::{Effect, Exchange};
@@ -30,6 +32,30 @@ impl Logged {
 }
 
 impl Oracle {
+    /// A leader accepts a heartbeat without waiting for the changes that it still has to apply
+    /// (decision 0010), although a follower may have applied them. A refusal ends the broker's
+    /// session, so it must fit the latest state.
+    pub(super) fn claim_of_heartbeat<'a>(
+        &self,
+        exchange: &'a Exchange,
+        answer: &'a Answer,
+        states: RangeInclusive<usize>,
+        facts: &Facts,
+    ) -> Claim<'a> {
+        let ((mut first, last), begun) =
+            (states.into_inner(), exchange.begun.saturating_sub(SLACK_NANOS));
+        if answer.status.is_success()
+            && !exchange.only_validates()
+            && let Some((term, (_, leader))) = facts.leaders.iter().rfind(|(_, it)| it.0 <= begun)
+            && let Some(life) = facts.lives.get(leader)
+        {
+            let applied = life.applied_until(begun);
+            let is_pending = |it: &&Logged| it.term == *term && it.index > applied;
+            first -= self.log[..first].iter().rev().take_while(is_pending).count();
+        }
+        Claim::new(first..=last, |model| check_heartbeat(model, exchange, answer))
+    }
+
     /// The claim of a write. `None` if the log alone explains the answer, or if the write is not
     /// about the metadata.
     pub(super) fn claim_of_write<'a>(
@@ -38,9 +64,6 @@ impl Oracle {
         answer: &'a Answer,
         states: RangeInclusive<usize>,
     ) -> Result<Option<Claim<'a>>, String> {
-        if exchange.path() == "/broker_heartbeat" {
-            return Ok(Some(Claim::new(states, |model| check_heartbeat(model, exchange, answer))));
-        }
         let during = &self.log[*states.start()..*states.end()];
         let mut answering = during.iter().filter(|logged| logged.has_answer(answer));
         if let Some(topic) = exchange.path().strip_prefix("/delete_topic/") {

@@ -163,9 +163,9 @@ impl Judge for RetryJudge {
         self.0.applied(nanos, entry, reply, machine::<State>(state))
     }
 
-    fn finish(&self, exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
+    fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
-        self.0.check(exchanges, &[]).map_err(|blame| Violation::blaming("model", blame))?;
+        self.0.check(exchanges, &[], facts).map_err(|blame| Violation::blaming("model", blame))?;
         Ok(0)
     }
 }

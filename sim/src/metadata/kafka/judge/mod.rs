@@ -235,9 +235,11 @@ impl Judge for KafkaJudge {
         self.note_step(nanos)
     }
 
-    fn finish(&self, exchanges: &[Exchange], _facts: &Facts) -> Result<usize, Violation> {
+    fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         self.verdict()?;
-        self.oracle.check(exchanges, &[]).map_err(|blame| Violation::blaming("model", blame))?;
+        self.oracle
+            .check(exchanges, &[], facts)
+            .map_err(|blame| Violation::blaming("model", blame))?;
         causes::check(&self.steps, &self.open, exchanges)
             .map_err(|what| Violation::safety(format!("kafka: {what}")))
     }
