@@ -86,7 +86,7 @@ pub(super) fn encode(state: &State, epoch: i32) -> Bytes {
     // A snapshot counts as committed, so it never has a seal that may be cut off.
     let voters = state.kafka().and_then(|kafka| match &kafka.succession {
         Succession { phase: Phase::Leading | Phase::Frozen(_), .. } => {
-            Some(render::voters(kafka.controllers()))
+            Some(render::record(state, kafka.controllers_entry()))
         }
         old => old.is_dynamic.then(|| render::kafka_voters(&old.voters)),
     });

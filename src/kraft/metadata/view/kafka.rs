@@ -88,10 +88,6 @@ impl State {
 }
 
 impl KafkaMode {
-    pub(crate) fn controllers_entry(&self) -> Entry {
-        Entry::Controllers(Arc::clone(&self.controllers))
-    }
-
     /// The entries of the objects that only Kafka mode has, without the controllers.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Entry> {
         let clients = self.client_configs().map(|(resource, name, value)| {

@@ -31,6 +31,34 @@ fn only_a_leading_cluster_takes_an_offset_and_nothing_thaws_a_handback() {
 }
 
 #[test]
+fn a_snapshot_has_the_voters_of_the_log_while_the_nodes_change() {
+    fn change_nodes(shadow: &mut Shadow, node: u64) {
+        let at = |addr| KafkaChange::Announce(KafkaOptions::new(addr).controller(node).unwrap());
+        for change in [at("joined:1"), at("moved:1"), KafkaChange::Retire(node - 1)] {
+            shadow.run(&change).unwrap();
+            let is_voters = |it: &LogRecord| matches!(it, LogRecord::Voters(_));
+            let snapshot = Batch::read_all(&snapshots::encode(&shadow.state, 0)).unwrap();
+            assert_eq!(
+                snapshot.into_iter().flat_map(|it| it.records).find(is_voters),
+                shadow.log(0).iter().map(|it| it.decode().unwrap()).rfind(is_voters),
+                "{:?}",
+                shadow.state.phase()
+            );
+        }
+    }
+    let mut shadow = Shadow::new();
+    shadow.step(Switch::Stand).and_then(|()| shadow.seal(9)).unwrap();
+    change_nodes(&mut shadow, 2);
+    let freeze = || Switch::Freeze(voters());
+    let steps =
+        [Switch::Lead, freeze(), freeze(), Switch::Thaw, freeze(), Switch::Thaw, hand_back()];
+    for (step, node) in steps.into_iter().zip(3..) {
+        shadow.step(step).unwrap();
+        change_nodes(&mut shadow, node);
+    }
+}
+
+#[test]
 fn a_step_from_before_a_seal_cannot_undo_it() {
     let mut shadow = Shadow::new();
     shadow.step(Switch::Stand).unwrap();

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::KafkaMode;
 use super::epochs::Epochs;
+use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{Entry, State};
 use crate::kraft::metadata::{
     BrokerId, Claim, KafkaClusterId, KafkaVoter, Parcel, Piece, Position, RecordOffset, Switch,
@@ -57,6 +58,8 @@ pub(crate) struct Succession {
     pub(crate) is_dynamic: bool,
     /// The signposts, while `voters` has those of an export.
     signposts: Vec<KafkaVoter>,
+    /// The nodes when the last freeze began.
+    frozen_nodes: Controllers,
     /// The last known leader of Kafka, and its epoch.
     pub(crate) leader: Option<(BrokerId, i32)>,
     /// Whether the signposts are left alone, because the cluster may be older than a handback.
@@ -110,6 +113,15 @@ impl Succession {
 }
 
 impl KafkaMode {
+    /// The nodes that a snapshot names. During a freeze they change without a record, and a snapshot
+    /// must equal the records that it replaces.
+    pub(crate) fn controllers_entry(&self) -> Entry {
+        Entry::Controllers(Arc::clone(match self.succession.phase {
+            Phase::Frozen(_) => &self.succession.frozen_nodes,
+            _ => &self.controllers,
+        }))
+    }
+
     /// Whether a broker with this epoch registered before the last restore or recovery. It may know
     /// records that are lost. A rescue judges a broker by its position instead.
     pub(crate) fn is_lost(&self, broker_epoch: RecordOffset) -> bool {
@@ -290,6 +302,7 @@ impl State {
             Switch::Freeze(voters) => {
                 let before = std::mem::replace(&mut own.voters, voters.clone());
                 if own.phase == Phase::Leading {
+                    own.frozen_nodes = Arc::clone(&kafka.controllers);
                     (own.signposts, own.phase) =
                         (before, Phase::Frozen(kafka.epochs.out_of_reach(self.term)));
                 }
