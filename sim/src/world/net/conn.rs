@@ -96,6 +96,8 @@ pub(super) struct End {
     /// was sent, or when the link stopped carrying it. Only an arrival ends the series, even if the
     /// link heals and breaks several times.
     pub(super) held_since: Option<Instant>,
+    /// When the peer last sent data to this end.
+    pub(super) last_sent: Option<Instant>,
     /// The number of bytes in `arrived` and `flight`, bounded by the window.
     pub(super) unread_bytes: usize,
     pub(super) reader: Option<Waker>,
@@ -115,6 +117,7 @@ impl End {
             arrived: VecDeque::new(),
             flight: VecDeque::new(),
             held_since: None,
+            last_sent: None,
             unread_bytes: 0,
             reader: None,
             writer: None,
@@ -126,6 +129,9 @@ impl End {
     pub(super) fn push(&mut self, now: Instant, arrival: Arrival, payload: Payload) {
         if arrival == Arrival::Held {
             self.held_since.get_or_insert(now);
+        }
+        if matches!(payload, Payload::Data(_)) {
+            self.last_sent = Some(now);
         }
         let last = self.flight.back().map(|segment| segment.arrival);
         let arrival = match (arrival, last) {

@@ -44,6 +44,13 @@ impl SimStream {
         self.conn
     }
 
+    /// The time since the peer's last write. Everything that this end has read is at least as old.
+    #[cfg(feature = "metadata")]
+    pub(crate) fn age_of_data(&self) -> Option<std::time::Duration> {
+        self.net
+            .with(|state, now| Some(now - state.conns.get(&self.conn)?.ends[self.side].last_sent?))
+    }
+
     /// Whether the peer's host has lost power and forgotten this connection.
     pub(super) fn peer_vanished(&self) -> bool {
         self.net.with(|state, _| match state.conns.get(&self.conn) {

@@ -6,6 +6,7 @@
 //! 4. The shadow between them refuses a change, and sends only reads.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::super::kraft::{BROKERS, Key, now};
 use super::estate::pause;
@@ -13,6 +14,7 @@ use super::operator::{ATTEMPT_INTERVAL, Operator};
 use super::plan::Fault;
 use super::saboteur::Saboteur;
 use super::writer::Writer;
+use crate::check::nanos;
 use crate::record::Violation;
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
@@ -92,7 +94,7 @@ impl End {
         if phase == "leading" {
             self.switch(phase, "shadow").await?;
             self.check_service().await?;
-            estate.history(|it| it.is_switching = false);
+            estate.history(|it| it.switching_until = Duration::from_nanos(nanos()));
             pause(WATCH_MILLIS).await;
         }
         let change = estate.cluster.service().write("shadowed");

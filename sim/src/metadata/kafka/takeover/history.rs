@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use yakt::kraft::kafka::inspect;
 use yakt::kraft::kafka::protocol::batch::Batch;
@@ -53,8 +54,8 @@ pub(super) struct History {
     pub(super) present: BTreeSet<Key>,
     pub(super) absent: BTreeSet<Key>,
     producer_ids: Vec<Range<i64>>,
-    /// Whether the operator has given the nodes a reason to send more than reads.
-    pub(super) is_switching: bool,
+    /// Until this time of the run, the operator has given the nodes a reason to send more than reads.
+    pub(super) switching_until: Duration,
     /// Whether all brokers are active, and no fault excuses a fencing.
     pub(super) is_calm: bool,
 }
@@ -197,9 +198,14 @@ impl History {
         Ok(())
     }
 
-    /// A node has sent Kafka the request `name`, which is no read.
-    pub(super) fn disturbed(&self, name: &str) -> Result<(), String> {
-        if self.is_switching { Ok(()) } else { Err(format!("only reads: a shadow sends a {name}")) }
+    /// A node has sent Kafka the request `name`, which is no read. After a cut, it may arrive many
+    /// seconds after it was `sent`.
+    pub(super) fn disturbed(&self, name: &str, sent: Duration) -> Result<(), String> {
+        if sent < self.switching_until {
+            Ok(())
+        } else {
+            Err(format!("only reads: a shadow sends a {name}"))
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The operator, who uses only the HTTP routes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -54,7 +55,7 @@ impl Operator {
 
     /// Begins the step out of `phase`. Without `controllers`, the cluster chooses them.
     pub(super) async fn leave(&mut self, phase: &str, controllers: &[i32]) -> Result<(), String> {
-        self.estate.history(|it| it.is_switching = true);
+        self.estate.history(|it| it.switching_until = Duration::MAX);
         let request = match phase {
             "shadow" => Request::post("/take_over_kafka", json!({})),
             "frozen" => Request::post("/thaw_kafka", json!({})),

@@ -1,5 +1,7 @@
 //! Histories that break the rules of the judge, and answers that stop Kafka.
 
+use std::time::Duration;
+
 use yakt::kraft::kafka::protocol::batch::BatchWriter;
 use yakt::kraft::kafka::protocol::code;
 use yakt::kraft::kafka::protocol::quorum::{EpochEnd, FetchedPartition, Leader};
@@ -99,7 +101,10 @@ fn an_epoch_has_one_leader_and_a_shadow_only_reads() {
     let mut history = history(&[]);
     assert_eq!(history.named(&Leader { id: 1, epoch: 2 }), Ok(()));
     assert_breaks(history.named(&Leader { id: NODE, epoch: 2 }), "one leader");
-    assert_breaks(history.disturbed("VoteRequest"), "only reads");
+    assert_breaks(history.disturbed("VoteRequest", Duration::ZERO), "only reads");
+    history.switching_until = Duration::from_secs(2);
+    assert_eq!(history.disturbed("VoteRequest", Duration::from_secs(1)), Ok(()));
+    assert_breaks(history.disturbed("VoteRequest", Duration::from_secs(2)), "only reads");
 }
 
 #[test]

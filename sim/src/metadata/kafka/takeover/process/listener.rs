@@ -10,6 +10,7 @@ use yakt::kraft::kafka::protocol::{
 };
 
 use super::Process;
+use crate::check::nanos;
 use crate::metadata::kafka::kraft::{Replica, addr};
 use crate::metadata::kafka::site::CLUSTER_ID;
 use crate::metadata::kafka::takeover::line::{read_frame, write_frame};
@@ -42,18 +43,20 @@ impl Process {
     async fn converse(&self, mut stream: SimStream, is_node: bool) -> io::Result<()> {
         loop {
             let frame = read_frame(&mut stream).await?;
-            write_frame(&mut stream, &self.answer(&frame, is_node).await).await?;
+            let sent = Duration::from_nanos(nanos())
+                .saturating_sub(stream.age_of_data().unwrap_or_default());
+            write_frame(&mut stream, &self.answer(&frame, is_node, sent).await).await?;
         }
     }
 
-    async fn answer(&self, frame: &[u8], is_node: bool) -> Vec<u8> {
+    async fn answer(&self, frame: &[u8], is_node: bool, sent: Duration) -> Vec<u8> {
         let ((header, body), mut bytes) =
             (Header::read(frame).expect("a well-formed header"), Vec::new());
         macro_rules! serve {
             ($is_read:literal: $($kind:ty, $request:pat => $answer:expr;)*) => {$(
                 if header.key == <$kind>::API.key {
                     if is_node && !$is_read {
-                        self.estate.judge(|history| history.disturbed(<$kind>::API.name));
+                        self.estate.judge(|history| history.disturbed(<$kind>::API.name, sent));
                     }
                     let $request = header.body::<$kind>(body).expect("a well-formed request");
                     header.respond::<$kind>(&$answer, &mut bytes);
