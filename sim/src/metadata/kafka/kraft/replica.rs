@@ -134,6 +134,11 @@ impl Replica {
         self.log.content_at(self.high_watermark.unwrap_or(0))
     }
 
+    /// Without the file `quorum-state`, the next process begins in the last epoch of its log.
+    pub(crate) fn delete_quorum_state(&mut self) {
+        self.enter_epoch(self.log.position().epoch);
+    }
+
     fn enter_epoch(&mut self, epoch: i32) {
         (self.epoch, self.leader, self.voted, self.leader_endpoint) = (epoch, None, None, None);
     }
