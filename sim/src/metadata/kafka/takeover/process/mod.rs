@@ -119,15 +119,16 @@ impl Process {
             self.estate.cluster.world().kill(&host(self.id));
             return pending().await;
         }
-        // Nor can a node prevent the exit of a broker that has lost the record of a handback, and
+        // Nor can a node prevent the exit of a replica that lacks the record of a handback, and
         // then asks Kafka's leader first. The operator follows the manual.
         if error == code::NONE
-            && BROKERS.contains(&self.id)
             && node_of(&from.host).is_none()
             && self
                 .look(|it| it.turn == turn && it.role == Role::Unattached && it.current() == named)
         {
-            self.estate.step(self.id, Replica::delete_quorum_state);
+            if BROKERS.contains(&self.id) {
+                self.estate.step(self.id, Replica::delete_quorum_state);
+            }
             self.estate.cluster.world().kill(&host(self.id));
             return pending().await;
         }
