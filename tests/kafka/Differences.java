@@ -4,12 +4,16 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.stream.IntStream;
 import org.apache.kafka.common.DirectoryId;
+import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.Uuid;
 import org.apache.kafka.common.message.BrokerHeartbeatRequestData;
 import org.apache.kafka.common.message.BrokerRegistrationRequestData;
+import org.apache.kafka.common.message.ElectLeadersRequestData;
+import org.apache.kafka.common.message.ElectLeadersResponseData;
 import org.apache.kafka.common.message.UnregisterBrokerRequestData;
 import org.apache.kafka.common.protocol.ApiMessage;
+import org.apache.kafka.common.protocol.Errors;
 import org.apache.kafka.image.MetadataImage;
 import org.apache.kafka.metadata.PartitionRegistration;
 import org.apache.kafka.metadata.Replicas;
@@ -117,6 +121,26 @@ class Differences {
       return Optional.of("a replica in a new directory keeps its place");
     }
     return Optional.empty();
+  }
+
+  /**
+   * Turns Kafka's answer for a partition with a {@link #reason} into the one that YAKt must give.
+   * Kafka reports success for any change by an election, even if it has elected nobody.
+   */
+  void correctElection(ApiMessage request, ApiMessage answer, TopicPartition name) {
+    if (request instanceof ElectLeadersRequestData election
+        && answer instanceof ElectLeadersResponseData results
+        && find(before, name).leader == find(after, name).leader) {
+      var failure =
+          election.electionType() == ElectionType.PREFERRED.value
+              ? Errors.PREFERRED_LEADER_NOT_AVAILABLE
+              : Errors.ELIGIBLE_LEADERS_NOT_AVAILABLE;
+      results.replicaElectionResults().stream()
+          .filter(topic -> topic.topic().equals(name.topic()))
+          .flatMap(topic -> topic.partitionResult().stream())
+          .filter(it -> it.partitionId() == name.partition() && it.errorCode() == 0)
+          .forEach(it -> it.setErrorCode(failure.code()));
+    }
   }
 
   private static boolean moves(PartitionRegistration it) {

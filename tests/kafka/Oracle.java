@@ -40,26 +40,20 @@ public class Oracle {
     late.follow();
     for (int step = 0; step < Integer.parseInt(args[4]); step++) {
       long seed = seeds.nextLong();
-      var next = new SecurityRequests(seed, both.get(0).image, args[2]).draw().body();
+      var drawn = new SecurityRequests(seed, both.get(0).image, args[2]).draw();
+      var next = drawn.body();
       if (differences.breaksKafka(next)) {
         continue;
       }
-      var answers = new ArrayList<JsonNode>();
+      var answers = new ArrayList<ApiMessage>();
       // A failed test shows the end of the output, so the difference comes last.
       var story = new StringBuilder(String.join("\n", both.get(0).metadata()) + "\nstep " + step);
       for (var controller : both) {
         var request = new SecurityRequests(seed, controller.image, args[2]).draw();
         var answer = controller.call(request.body(), request.version(), request.isForwarded());
         controller.follow();
-        answers.add(comparable(json(answer, request.version())));
+        answers.add(answer);
         story.append("\n" + request + "\n  -> " + answer);
-        answers
-            .get(0)
-            .findValues("errorCode")
-            .forEach(code -> reached.add(answer.apiKey() + ":" + code));
-      }
-      if (!answers.get(0).equals(answers.get(1))) {
-        throw new AssertionError(story + "\nthe answers differ");
       }
       differences.advance(next, both.get(0).image);
       var topics = new TreeSet<String>();
@@ -74,10 +68,16 @@ public class Oracle {
             Optional.ofNullable(partition)
                 .flatMap(differences::reason)
                 .orElseThrow(() -> new AssertionError(story + "\n" + String.join("\n", lines)));
+        differences.correctElection(next, answers.get(0), partition);
         if (topics.add(partition.topic())) {
           excused.merge(reason, 1, Integer::sum);
         }
       }
+      var expected = comparable(json(answers.get(0), drawn.version()));
+      if (!expected.equals(comparable(json(answers.get(1), drawn.version())))) {
+        throw new AssertionError(story + "\nthe answers differ");
+      }
+      expected.findValues("errorCode").forEach(code -> reached.add(next.apiKey() + ":" + code));
       // After an intended difference, both continue without that topic.
       if (!topics.isEmpty()) {
         var deletion = new DeleteTopicsRequestData().setTopicNames(List.copyOf(topics));
