@@ -18,6 +18,8 @@ import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.FetchSnapshotRequestData;
 import org.apache.kafka.common.message.FetchSnapshotResponseData;
+import org.apache.kafka.common.metadata.RemoveUserScramCredentialRecord;
+import org.apache.kafka.common.metadata.UserScramCredentialRecord;
 import org.apache.kafka.common.protocol.ApiKeys;
 import org.apache.kafka.common.protocol.ApiMessage;
 import org.apache.kafka.common.protocol.ByteBufferAccessor;
@@ -31,6 +33,8 @@ import org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuild
 import org.apache.kafka.image.MetadataDelta;
 import org.apache.kafka.image.MetadataImage;
 import org.apache.kafka.image.MetadataProvenance;
+import org.apache.kafka.image.ScramDelta;
+import org.apache.kafka.image.ScramImage;
 import org.apache.kafka.metadata.MetadataRecordSerde;
 
 /**
@@ -42,6 +46,12 @@ class Controller {
   long offset;
   int epoch;
   int lastEpoch;
+
+  /**
+   * The credentials, applied record by record. Kafka's ScramDelta may drop a new user if the same
+   * delta removes the last other one, so those of `image` depend on how records are grouped.
+   */
+  private ScramImage users = ScramImage.EMPTY;
 
   /** The result of `metadata`, until the next record arrives. */
   private TreeSet<String> lines;
@@ -139,6 +149,7 @@ class Controller {
               : ((UnalignedMemoryRecords) records).buffer());
     }
     image = MetadataImage.EMPTY;
+    users = ScramImage.EMPTY;
     offset = 0;
     replay(MemoryRecords.readableRecords(all.flip()));
     offset = end;
@@ -163,12 +174,23 @@ class Controller {
           // Kafka's controller writes its first records in a transaction.
           if (!message.getClass().getSimpleName().endsWith("TransactionRecord")) {
             delta.replay(message);
+            replayUser(message);
           }
         }
       }
       lastEpoch = batch.partitionLeaderEpoch();
     }
     image = delta.apply(new MetadataProvenance(offset, lastEpoch, 0, true));
+  }
+
+  private void replayUser(ApiMessage message) {
+    var delta = new ScramDelta(users);
+    if (message instanceof UserScramCredentialRecord it) {
+      delta.replay(it);
+    } else if (message instanceof RemoveUserScramCredentialRecord it) {
+      delta.replay(it);
+    }
+    users = delta.apply();
   }
 
   /** The metadata, without the values that each controller chooses freely. */
@@ -251,7 +273,7 @@ class Controller {
       var entity = new TreeMap<>(entry.getKey().entries());
       lines.add("quota " + entity + new TreeMap<>(entry.getValue().quotas()));
     }
-    for (var mechanism : image.scram().mechanisms().entrySet()) {
+    for (var mechanism : users.mechanisms().entrySet()) {
       mechanism
           .getValue()
           .forEach(

@@ -91,8 +91,6 @@ public class Oracle {
     for (var broker : List.of(late, new Controller(Integer.parseInt(args[1])))) {
       broker.follow();
       var lines = unequal(both.get(0), broker);
-      // Kafka's ScramDelta may drop a user if the same records remove the last other one.
-      lines.removeIf(line -> broker == late && line.startsWith("Kafka has user"));
       if (!lines.isEmpty()) {
         throw new AssertionError("a late broker differs: " + lines);
       }
