@@ -13,6 +13,13 @@ x-node: &node
     - --tls-ca=/etc/yakt/ca.pem
     - --auth
     - --admin-token-file=/etc/yakt/admin.token
+    # Only Kafka needs the other flags. Name the release of your oldest broker.
+    - --kafka=0.0.0.0:5012
+    - --kafka-release=4.4
+    - --kafka-authorizer
+    # All brokers have one principal, so a new broker needs no restart of the nodes.
+    - --kafka-ssl-principal-mapping-rules=RULE:CN=[^,]+,OU=yakt-(node|broker-[0-9]+)/yakt-server/,DEFAULT
+    - --kafka-super-users=User:yakt-server;User:CN=admin,OU=yakt-admin
   # These are for commands such as `docker compose exec yakt-1 yakt status`.
   environment:
     YAKT_ADDR: "localhost:5011"

@@ -15,6 +15,9 @@ spec:
       port: 5010
     - name: https
       port: 5011
+    # Brokers must reach the leader by its own name, so the Service `api` lacks this port.
+    - name: kafka
+      port: 5012
 ---
 # Clients use this Service, which leads only to nodes that are ready.
 apiVersion: v1
@@ -100,6 +103,13 @@ spec:
             - --auth
             - --admin-token-file=/etc/yakt/admin.token
             - --log-format=json
+            # Only Kafka needs the other flags. Name the release of your oldest broker.
+            - --kafka=0.0.0.0:5012
+            - --kafka-release=4.4
+            - --kafka-authorizer
+            # All brokers have one principal, so a new broker needs no restart of the nodes.
+            - --kafka-ssl-principal-mapping-rules=RULE:CN=[^,]+,OU=yakt-(node|broker-[0-9]+)/yakt-server/,DEFAULT
+            - --kafka-super-users=User:yakt-server;User:CN=admin,OU=yakt-admin
           # These are for commands such as `kubectl exec yakt-0 -- yakt status`.
           env:
             - name: YAKT_ADDR
@@ -113,6 +123,8 @@ spec:
               containerPort: 5010
             - name: https
               containerPort: 5011
+            - name: kafka
+              containerPort: 5012
           # A node may need minutes to load a large snapshot.
           startupProbe:
             httpGet:

@@ -25,7 +25,7 @@ import files
 PROGRAM = os.environ["YAKT_PROGRAM"]
 # These ports are below the range from which the system chooses.
 RAFT = int(os.environ.get("YAKT_DEPLOY_PORT", "29010"))
-HTTP, KAFKA, PROXY, PROMETHEUS = RAFT + 1, RAFT + 2, RAFT + 3, RAFT + 4
+HTTP, KAFKA, PROXY, PROMETHEUS, BROKER = range(RAFT + 1, RAFT + 6)
 PATIENCE = 120
 NETWORKS = itertools.count(1)
 
@@ -65,7 +65,9 @@ class Host:
 
     def local(self, text):
         """`text` with this host's paths, ports and address."""
-        text = text.replace("/usr/local/bin/yakt", PROGRAM).replace("0.0.0.0", self.ip)
+        # With 0.0.0.0, a node advertises its name. With an address, it would advertise that.
+        text = text.replace("--kafka=0.0.0.0", f"--kafka={self.name}")
+        text = text.replace("/usr/local/bin/yakt", PROGRAM).replace("0.0.0.0", self.ip).replace(":9092", f":{BROKER}")
         text = re.sub(r"(?<![\w/.-])/(etc|var|data)\b", lambda path: f"{self.root}{path[0]}", text)
         return re.sub(r":501([012])\b", lambda port: f":{RAFT + int(port[1])}", text)
 

@@ -4,15 +4,46 @@ import json
 import shutil
 
 import files
-from harness import HTTP, Case, output, until
+from harness import BROKER, HTTP, KAFKA, Case, output, until
+from kafka import CLUSTER_AUTHORIZATION_FAILED, Broker, describe_controllers, slow
 
 IMAGE = files.image()
 ENTRYPOINT = json.loads(IMAGE["ENTRYPOINT"][-1])
 VARIABLES = dict(it.split("=", 1) for it in IMAGE["ENV"])
 
 
-class Compose(Case):
-    def test_five_containers_form_a_cluster_and_only_a_stopped_one_is_unhealthy(self):
+class Containers(Case):
+    """The checks that both engines share."""
+
+    def assert_admits_brokers(self, engine):
+        site, settings = self.site, Broker(self.site, engine).settings
+        servers = settings["controller.quorum.bootstrap.servers"].split(",")
+        self.assertEqual(servers, [f"{node.name}:{KAFKA}" for node in site.nodes])
+        for name in ("super.users", "ssl.principal.mapping.rules"):
+            self.assertIn(f"--kafka-{name.replace('.', '-')}={settings[name]}", site.nodes[0].command)
+        # A client does not become a super user by its name.
+        output(site.shell("yakt cert broker 27 --dir pki; yakt cert client yakt-server --dir pki"))
+        for node in site.nodes:
+            errors = [describe_controllers(node, user) for user in ("broker-1", "broker-27", "yakt-server")]
+            self.assertEqual(errors, [0, 0, CLUSTER_AUTHORIZATION_FAILED])
+
+    def assert_serves_a_real_broker(self, engine):
+        site = self.site
+        site.start()
+        broker = Broker(site, engine)
+        broker.start()
+        # The broker must find the next leader by its name.
+        site.nodes[until("a node leads", lambda: site.nodes[0].cluster()["leader"]) - 1].stop()
+        created = site.shell(files.readme(f"{engine} broker") + files.readme("broker use"))
+        self.assertIn("Created topic orders", output(created))
+        topic = f"--bootstrap-server {broker.name}:{BROKER} --command-config pki/admin.properties --topic orders"
+        output(site.shell(f"echo hello | kafka-console-producer.sh {topic} --sync"))
+        read = site.shell(f"kafka-console-consumer.sh {topic} --partition 0 --offset 0 --max-messages 1")
+        self.assertIn("hello", output(read).splitlines())
+
+
+class Compose(Containers):
+    def add_containers(self):
         site, (compose,) = self.site, files.yaml("compose.yaml")
         output(site.shell(files.readme("compose")))
         volumes = []
@@ -26,19 +57,28 @@ class Compose(Case):
                 else:
                     node.path(target).symlink_to(site.operator.root / source)
         self.assertEqual(sorted(volumes), [(name, VARIABLES["YAKT_NODE_DATA"]) for name in compose["volumes"]])
+        return compose
 
+    @slow
+    def test_a_real_broker_stores_a_message(self):
+        self.add_containers()
+        self.assert_serves_a_real_broker("compose")
+
+    def test_five_containers_form_a_cluster_and_only_a_stopped_one_is_unhealthy(self):
+        site, compose = self.site, self.add_containers()
         form, *check = compose["x-node"]["healthcheck"]["test"]
         self.assertEqual(form, "CMD")
         site.start()
         self.assert_secured(site.nodes[0])
         self.assertIn("yakt-5", output(site.nodes[0].execute("yakt", "status")))
+        self.assert_admits_brokers("compose")
         site.nodes[4].stop()
         self.assertNotEqual(site.nodes[4].execute(*check).returncode, 0)
         for node in site.nodes[:4]:
             until(f"{node.name} is healthy", lambda node=node: node.execute(*check).returncode == 0)
 
 
-class Kubernetes(Case):
+class Kubernetes(Containers):
     def setUp(self):
         self.headless, self.api, self.budget, self.set = files.yaml("kubernetes.yaml")
         self.pod = self.set["spec"]["template"]["spec"]
@@ -70,6 +110,14 @@ class Kubernetes(Case):
 
         until("node 1 is removed", is_removed)
 
+    def write_config(self, pod):
+        """Kafka mode refuses a topic while no broker runs."""
+        until("Kafka mode is on", lambda: "cluster id" in pod.execute("yakt", "kafka", "status").stdout)
+        output(pod.execute("yakt", "configs", "set", "brokers", "num.partitions=17"))
+
+    def assert_has_config(self, pod):
+        self.assertRegex(output(pod.execute("yakt", "configs", "describe", "brokers")), r"num\.partitions +17")
+
     def passes(self, pod, probe):
         request = self.container[probe]["httpGet"]
         ports = {it["name"]: it["containerPort"] for it in self.container["ports"]}
@@ -91,16 +139,26 @@ class Kubernetes(Case):
         self.assertEqual(self.headless["spec"]["clusterIP"], "None")
         self.assertIs(self.headless["spec"]["publishNotReadyAddresses"], True)
         self.assertLess(self.budget["spec"]["maxUnavailable"], spec["replicas"] / 2)
+        ports = {it["name"]: it["containerPort"] for it in self.container["ports"]}
+        self.assertEqual({it["name"]: it["port"] for it in self.headless["spec"]["ports"]}, ports)
+        self.assertEqual(IMAGE["EXPOSE"], [" ".join(map(str, ports.values()))])
+        self.assertIn(f"--kafka=0.0.0.0:{ports['kafka']}", self.container["args"])
         user = self.pod["securityContext"]
         self.assertEqual(IMAGE["USER"], [f"{user['runAsUser']}:{user['runAsGroup']}"])
         self.assertNotEqual(user["runAsUser"], 0)
+
+    @slow
+    def test_a_real_broker_stores_a_message(self):
+        self.add_pods()
+        self.assert_serves_a_real_broker("kubernetes")
 
     def test_the_pods_return_after_a_full_stop(self):
         site, pods = self.site, self.add_pods()
         cluster = site.start()
         self.assert_secured(pods[0])
         pods[0].connect(HTTP, f"{self.api['metadata']['name']}.{self.api['metadata']['namespace']}.svc").close()
-        site.create_topic(pods[0], "orders")
+        self.assert_admits_brokers("kubernetes")
+        self.write_config(pods[0])
         for pod in pods:
             pod.child.terminate()
         self.assertEqual([pod.wait() for pod in pods], [0] * 5)
@@ -116,12 +174,12 @@ class Kubernetes(Case):
         self.assertEqual(site.wait_for_cluster(), cluster)
         for pod in pods:
             until("the pod is ready", lambda pod=pod: self.passes(pod, "readinessProbe"))
-        self.assertTrue(site.has_topic(pods[4], "orders"))
+        self.assert_has_config(pods[4])
 
     def test_the_first_pod_with_an_emptied_volume_joins_and_founds_no_second_cluster(self):
         site, (first, *others) = self.site, self.add_pods()
         cluster = site.start()
-        site.create_topic(first, "orders")
+        self.write_config(first)
         first.stop()
         self.remove_node_1(others[0])
         self.give_empty_volume(first)
@@ -137,7 +195,7 @@ class Kubernetes(Case):
         for pod in others:
             pod.start()
         self.assertEqual(site.wait_for_cluster(), cluster)
-        self.assertTrue(site.has_topic(first, "orders"))
+        self.assert_has_config(first)
 
     def test_a_pod_that_lost_its_volume_is_refused_until_its_member_is_removed(self):
         site, (first, second, *_) = self.site, self.add_pods()

@@ -1,0 +1,68 @@
+"""Kafka's side of the containers' examples: single requests to a node, and a real broker."""
+
+import functools
+import os
+import re
+import shlex
+import shutil
+import struct
+import unittest
+
+import files
+from harness import KAFKA, Host, output, run, until
+
+CLUSTER_AUTHORIZATION_FAILED = 31
+# Version 1 of Kafka's request DescribeCluster, for the controllers, without a client id.
+DESCRIBE_CONTROLLERS = struct.pack(">ihhihx?bx", 14, 60, 1, 1, -1, False, 2)
+SCRIPTS = {
+    "kafka-storage.sh": "kafka.tools.StorageTool",
+    "kafka-server-start.sh": "kafka.Kafka",
+    "kafka-topics.sh": "org.apache.kafka.tools.TopicCommand",
+    "kafka-console-producer.sh": "org.apache.kafka.tools.ConsoleProducer",
+    "kafka-console-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleConsumer",
+}
+
+slow = unittest.skipUnless(os.environ.get("YAKT_SLOW"), "`.ci/release brokers` runs it")
+
+
+def describe_controllers(node, user):
+    """The error code that the owner of a certificate gets."""
+    with node.connect(KAFKA, identity=node.site.pki / f"{user}.pem") as kafka, kafka.makefile("rb") as answer:
+        kafka.sendall(DESCRIBE_CONTROLLERS)
+        return struct.unpack(">13xh", answer.read(15))[0]
+
+
+@functools.cache
+def classpath():
+    done = run([files.EXAMPLES.parent / "kafka/classpath", "4.4.0"])
+    output(done)
+    return done.stdout
+
+
+class Broker(Host):
+    """The container of the README's broker, with its mounted folder. `engine` names a block of the README."""
+
+    def __init__(self, site, engine):
+        variables, node = files.readme(f"{engine} broker"), site.nodes[0]
+        super().__init__(site, re.search(r"host=(\S+)", variables)[1])
+        assert f" {node.name.split('.')[0]}" in variables, "the README enters another container"
+        until("all nodes are controllers", lambda: node.execute("yakt", "kafka", "status").stdout.count("CONTROLLER") == 5)
+        shutil.copy(files.EXAMPLES / "broker.properties", site.operator.root)
+        enter = shlex.join(["env", *(f"{name}={value}" for name, value in node.environment().items())])
+        output(site.shell(f'{variables}in_node() {{ {enter} "$@"; }}\n{files.readme("broker files")}'))
+        shutil.copytree(site.pki / "broker-1", self.path("/etc/yakt"))
+        file = self.path("/etc/yakt/server.properties")
+        file.write_text(self.local(file.read_text().replace(str(node.root), "")))
+        self.settings = dict(line.split("=", 1) for line in files.lines(file.read_text()))
+
+    def start(self):
+        hosts = self.environment()["NSS_WRAPPER_HOSTS"]
+        java = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", f"-Djdk.net.hosts.file={hosts}"]
+        for name, main in SCRIPTS.items():
+            script = self.site.folder / "bin" / name
+            script.write_text(f'#!/bin/sh\nLD_PRELOAD= exec {shlex.join(java)} -cp {classpath()} {main} "$@"\n')
+            script.chmod(0o755)
+        self.command = ["sh", "-ec", files.readme("broker start")]
+        super().start()
+        until("the broker starts", lambda: "Kafka Server started" in self.log() or self.child.poll() is not None)
+        assert self.child.poll() is None, self.log()[-3000:]
