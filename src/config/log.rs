@@ -2,15 +2,15 @@
 //!
 //! Standard error may be full (`2>/dev/full`), closed (`2> >(head)`), or a pipe that its reader
 //! does not empty. None of these may panic, block or stop a node. So a separate thread writes the
-//! lines and ignores errors. New lines are dropped while the queue holds [`LINES_MAX`] lines.
+//! lines. New lines are dropped while the queue holds [`QUEUE_BYTES_MAX`] bytes. Once the output
+//! works again, a line says how many were lost.
 //!
 //! A panic ends the process, because a node must not continue without one of its tasks. Panics of
 //! the storage engine are an exception: its caller catches them.
 
 use std::io::{self, IsTerminal, Write};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
+use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -19,9 +19,18 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
 use crate::program_name::PROGRAM;
+use crate::sync::Mutex;
 
-/// Lines that may wait to be written: about a megabyte.
-const LINES_MAX: usize = 4_096;
+/// The bytes that may wait to be written: about 50,000 lines.
+const QUEUE_BYTES_MAX: usize = 8 << 20;
+
+/// The thread writes immediately this many times a second, and then pauses after each time. A busy
+/// node logs each change, and must not wake the thread for each line.
+const PROMPT_WRITES: u32 = 100;
+const WRITE_PAUSE: Duration = Duration::from_millis(5);
+
+/// A pipe keeps a write of this size whole, even if several processes share it.
+const WRITE_BYTES: usize = 4_096;
 
 /// How long an exiting process waits for queued lines to be written.
 const FLUSH_LIMIT: Duration = Duration::from_secs(1);
@@ -51,9 +60,43 @@ pub enum LogFormat {
 /// Sends lines to the thread that writes them. All clones share the thread.
 #[derive(Clone, Debug)]
 pub struct Log {
-    lines: SyncSender<Vec<u8>>,
-    /// Lines that are not written yet.
-    waiting: Arc<AtomicUsize>,
+    queue: Arc<Mutex<Queue>>,
+    /// Wakes the thread.
+    bell: SyncSender<()>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// The text of each write, and its number of lines.
+    pieces: Vec<(Vec<u8>, usize)>,
+    /// The bytes that are not written yet, including those that the thread has taken.
+    bytes: usize,
+    /// The lines that were dropped, and not yet reported.
+    lost: usize,
+}
+
+impl LogFormat {
+    /// A line for an error that cannot pass through `tracing`.
+    fn error_line(self, text: &str) -> String {
+        match self {
+            Self::Text => format!("{text}\n"),
+            Self::Json => format!("{}\n", serde_json::json!({ "level": "ERROR", "message": text })),
+        }
+    }
+}
+
+/// Writes the queued lines, and then the number of lost ones.
+fn drain(queue: &Mutex<Queue>, output: &mut impl Write, format: LogFormat) {
+    let mut write = |text: &[u8]| output.write_all(text).and_then(|()| output.flush()).is_ok();
+    let pieces = std::mem::take(&mut queue.lock().pieces);
+    let failed: usize = pieces.iter().filter(|it| !write(&it.0)).map(|it| it.1).sum();
+    let lost = failed + std::mem::take(&mut queue.lock().lost);
+    let text =
+        || format!("{PROGRAM}: {lost} log lines were lost; standard error was slow or failed");
+    let is_reported = lost == 0 || write(format.error_line(&text()).as_bytes());
+    let mut queue = queue.lock();
+    queue.lost += if is_reported { 0 } else { lost };
+    queue.bytes -= pieces.iter().map(|it| it.0.len()).sum::<usize>();
 }
 
 impl Log {
@@ -64,7 +107,7 @@ impl Log {
     /// but it needs two crates for regular expressions. They take longer to build than the rest of
     /// the log.
     pub fn start(default_filter: &str, format: LogFormat) -> io::Result<Self> {
-        let log = Self::to(io::stderr())?;
+        let log = Self::to(io::stderr(), format)?;
         let asked = std::env::var("RUST_LOG").ok().and_then(|filter| filter.parse().ok());
         let filter: Targets = match asked {
             Some(filter) => filter,
@@ -83,51 +126,57 @@ impl Log {
         std::panic::set_hook(Box::new(move |panic| {
             if !crate::env::panics_are_caught() {
                 let text = format!("{PROGRAM}: {panic}\n{}", std::backtrace::Backtrace::capture());
-                match format {
-                    LogFormat::Text => panic_log.line(&text),
-                    LogFormat::Json => panic_log.line(
-                        &serde_json::json!({ "level": "ERROR", "message": text }).to_string(),
-                    ),
-                }
+                panic_log.queue(format.error_line(&text).as_bytes());
+                panic_log.flush();
                 std::process::exit(PANIC_STATUS);
             }
         }));
         Ok(log)
     }
 
-    fn to(mut output: impl Write + Send + 'static) -> io::Result<Self> {
-        let (lines, queue) = sync_channel::<Vec<u8>>(LINES_MAX);
-        let waiting = Arc::new(AtomicUsize::new(0));
-        let written = Arc::clone(&waiting);
+    fn to(mut output: impl Write + Send + 'static, format: LogFormat) -> io::Result<Self> {
+        let (bell, rings) = sync_channel(1);
+        let log = Self { queue: Arc::default(), bell };
+        let queue = Arc::clone(&log.queue);
         let work = move || {
-            for line in queue {
-                let _ = output.write_all(&line).and_then(|()| output.flush());
-                written.fetch_sub(1, Ordering::Release);
+            let (mut begun, mut writes) = (Instant::now(), 0);
+            for () in rings {
+                drain(&queue, &mut output, format);
+                writes += 1;
+                if begun.elapsed() > Duration::from_secs(1) {
+                    (begun, writes) = (Instant::now(), 0);
+                } else if writes > PROMPT_WRITES {
+                    std::thread::sleep(WRITE_PAUSE);
+                }
             }
         };
         std::thread::Builder::new().name("yakt-log".to_owned()).spawn(work)?;
-        Ok(Self { lines, waiting })
+        Ok(log)
     }
 
     fn queue(&self, line: &[u8]) {
-        self.waiting.fetch_add(1, Ordering::Acquire);
-        if let Err(TrySendError::Full(_) | TrySendError::Disconnected(_)) =
-            self.lines.try_send(line.to_vec())
-        {
-            self.waiting.fetch_sub(1, Ordering::Release);
+        let mut queue = self.queue.lock();
+        if queue.bytes + line.len() > QUEUE_BYTES_MAX {
+            queue.lost += 1;
+        } else {
+            queue.bytes += line.len();
+            match queue.pieces.last_mut().filter(|it| it.0.len() + line.len() <= WRITE_BYTES) {
+                Some((text, lines)) => {
+                    text.extend_from_slice(line);
+                    *lines += 1;
+                }
+                None => queue.pieces.push((line.to_vec(), 1)),
+            }
         }
-    }
-
-    /// Writes `text`, and waits up to [`FLUSH_LIMIT`] for all queued lines to be written.
-    fn line(&self, text: &str) {
-        self.queue(format!("{text}\n").as_bytes());
-        self.flush();
+        drop(queue);
+        // If the channel is full, the thread looks at the queue again anyway.
+        let _ = self.bell.try_send(());
     }
 
     /// Waits briefly for all queued lines to be written.
     pub fn flush(&self) {
         let deadline = Instant::now() + FLUSH_LIMIT;
-        while self.waiting.load(Ordering::Acquire) > 0 && Instant::now() < deadline {
+        while self.queue.lock().bytes > 0 && Instant::now() < deadline {
             std::thread::sleep(FLUSH_PAUSE);
         }
     }
@@ -176,21 +225,22 @@ mod tests {
     }
 
     #[test]
-    fn lines_after_a_failure_are_written_and_a_stuck_output_blocks_nothing() {
+    fn a_stuck_or_failed_output_blocks_nothing_and_lost_lines_are_counted() {
         let (permit, permits) = mpsc::channel();
-        let (written, lines) = mpsc::channel();
-        let mut log = Log::to(Output(permits, written)).unwrap();
-        for line in ["first\n", "second\n"] {
+        let (written, pieces) = mpsc::channel();
+        let mut log = Log::to(Output(permits, written), LogFormat::Text).unwrap();
+        let (line, sent) = ("x".repeat(999) + "\n", QUEUE_BYTES_MAX / 500);
+        for _ in 0..sent {
             log.write_all(line.as_bytes()).unwrap();
         }
+        assert!(log.queue.lock().bytes <= QUEUE_BYTES_MAX);
         permit.send(Err(io::ErrorKind::BrokenPipe.into())).unwrap();
-        permit.send(Ok(())).unwrap();
-        assert_eq!(lines.recv().unwrap(), b"second\n");
-        for _ in 0..3 * LINES_MAX {
-            log.write_all(b"dropped or kept\n").unwrap();
-        }
-        assert!(log.waiting.load(Ordering::Relaxed) <= LINES_MAX + 1);
-        drop(permit);
+        drop((permit, log));
+        let text = String::from_utf8(pieces.iter().collect::<Vec<_>>().concat()).unwrap();
+        let (kept, notes): (Vec<_>, Vec<_>) = text.lines().partition(|it| it.starts_with('x'));
+        let lost: usize = notes[0].split(' ').nth(1).unwrap().parse().unwrap();
+        assert_eq!((kept.len() + lost, notes.len()), (sent, 1));
+        assert!(kept.len() > sent / 3);
     }
 
     /// The panic hook belongs to the whole process, so the test runs itself again as a child.
