@@ -32,6 +32,7 @@
 //! | [`machine`] | state machines, with cluster time, idempotency and history |
 //! | [`transport`] | accepting and dialling, TLS, and the caller of a connection |
 //! | [`metrics`] | histograms, and the text for Prometheus |
+//! | `audit` | the author of the present request, and the lines for its changes |
 //! | [`access`] | roles and secrets |
 //! | [`codec`] | the encoding of stored and sent values: a format version and postcard |
 //! | [`env`](mod@env) | the only access to network, clock, disk, randomness and tasks |
@@ -92,6 +93,8 @@
 pub mod access;
 #[cfg(feature = "http")]
 pub mod app;
+#[cfg(feature = "http")]
+mod audit;
 #[cfg(feature = "app")]
 mod cli;
 pub mod codec;

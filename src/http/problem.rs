@@ -107,6 +107,11 @@ impl Problem {
     pub(crate) fn detail(&self) -> &str {
         &self.detail
     }
+
+    #[cfg(feature = "metadata")]
+    pub(crate) const fn code_name(&self) -> &'static str {
+        self.code
+    }
 }
 
 impl From<ProposeError> for Problem {

@@ -114,7 +114,8 @@ impl<M: Machine> Instruction<M> {
         match self {
             Self::Tick | Self::Tokens(_) => true,
             Self::Command(command) => machine.is_brief(command),
-            Self::Extension(_) | Self::Library(_) => false,
+            Self::Extension(extension) => extension.is_brief(machine),
+            Self::Library(_) => false,
         }
     }
 }

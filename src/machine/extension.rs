@@ -14,6 +14,12 @@ pub trait Extension<M: Machine>: Send + Sync {
     /// Applies it, under the rules of [`Machine::begin`].
     fn begin(&self, machine: &mut M, now: Timestamp) -> Progress<M>;
 
+    /// See [`Machine::is_brief`]. All parts of a brief extension are applied without a pause.
+    fn is_brief(&self, machine: &M) -> bool {
+        let _ = machine;
+        false
+    }
+
     /// See [`Machine::growth_bytes`].
     fn growth_bytes(&self, machine: &M) -> u64 {
         let _ = machine;

@@ -294,7 +294,8 @@ impl Watch {
     /// `node` wrote `line` to its log.
     pub fn wrote_line(&self, node: NodeId, line: &str) {
         self.recorder.note(Some(host(node)), "log", || line.to_owned());
-        if !self.lock().spin.takes_as_audit(node, line) {
+        let is_change = self.lock().spin.takes_as_change(node, line, Duration::from_nanos(nanos()));
+        if !is_change && !self.lock().spin.takes_as_audit(node, line) {
             self.spun(node, Act::Line, 1, line);
         }
     }

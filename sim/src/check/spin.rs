@@ -54,6 +54,13 @@ pub const LINES_MAX: u64 = 40;
 /// of all simulated tools have fewer items than this at the same time.
 const AUDITED_MAX: u64 = 64;
 
+/// Largest number of audit lines per second about changes and unclean elections, beyond those that
+/// recorded requests explain. A retry loop without a pause writes more.
+const CHANGES_MAX: u64 = 500;
+
+/// The seconds after its start in which a request may write its lines.
+const REQUEST_SECONDS: u64 = 4;
+
 /// The actions that are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Act {
@@ -115,6 +122,7 @@ pub struct SpinCheck {
     appends: BTreeMap<(NodeId, NodeId), Last>,
     /// The audit lines that each node may still write for the requests of Kafka's clients.
     audits: BTreeMap<NodeId, u64>,
+    changes: BTreeMap<NodeId, Window>,
     /// The requests of the clients.
     pub(super) clients: Exchanges,
 }
@@ -135,6 +143,17 @@ impl SpinCheck {
             .filter(|left| is_audit && **left > 0)
             .map(|left| *left -= 1)
             .is_some()
+    }
+
+    /// Whether `line` is about a change, and `node` has not written too many of these.
+    pub(super) fn takes_as_change(&mut self, node: NodeId, line: &str, now: Duration) -> bool {
+        let starts = ["change caller=", "unclean election partition=", "request of a client"];
+        if !starts.iter().any(|it| line.starts_with(it)) {
+            return false;
+        }
+        let sum = self.changes.entry(node).or_default().add(now, 1);
+        let since = now.as_secs().saturating_sub(REQUEST_SECONDS) * 1_000_000_000;
+        sum <= CHANGES_MAX || sum <= CHANGES_MAX + self.clients.begun_since(since)
     }
 
     /// Counts `count` actions of the kind `act` by `node` at the virtual time `now`.
@@ -209,6 +228,15 @@ mod tests {
 
     fn append<'a>(peer: NodeId, what: &'a &'a str) -> Message<'a> {
         Message { number: 1, peer, kind: "append", what }
+    }
+
+    #[test]
+    fn a_flood_of_changes_without_requests_is_a_loop() {
+        let mut check = SpinCheck::default();
+        let mut takes = |line| check.takes_as_change(1, line, Duration::ZERO);
+        assert!(!takes("cannot accept"));
+        assert!((0..CHANGES_MAX).all(|_| takes("change caller=a")));
+        assert!(!takes("change caller=a"));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use yakt::kraft::kafka::inspect::Proposed;
 use yakt::machine::{Inspect, Replicated, Timestamp, Version};
 use yakt::metadata::State;
 use yakt::node::NodeOptions;
@@ -102,7 +103,10 @@ impl Service for MetadataService {
 
     fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
         let change = match &entry.payload {
-            Payload::Normal(proposal) => proposal.0.decode::<State>().ok().flatten(),
+            Payload::Normal(proposal) => match Proposed::of(&proposal.0) {
+                Ok(Proposed::Plain(change)) => Some(change),
+                _ => None,
+            },
             _ => None,
         };
         let change =
@@ -138,7 +142,9 @@ impl Service for MetadataService {
     }
 
     fn last_reads(&self) -> Vec<Request> {
-        ["/broker_mgmt/0", "/client_mgmt/0", "/get_active_brokers"].map(Request::get).into()
+        ["/broker_mgmt/0", "/client_mgmt/0", "/get_active_brokers", "/get_history"]
+            .map(Request::get)
+            .into()
     }
 
     fn stale_read(&self) -> Option<Request> {

@@ -7,6 +7,7 @@
 //! | `yakt rebalance` | evens out replicas and leaders |
 //! | `yakt configs`, `features` | shows and changes settings |
 //! | `yakt kafka` | shows Kafka mode, turns it on, and prints a broker's settings |
+//! | `yakt history` | shows who changed what |
 //! | `yakt watch` | prints every change of the metadata |
 
 use std::process::ExitCode;
@@ -83,6 +84,7 @@ enum Command {
     Features(Args<metadata::features::Command>),
     /// Set up Kafka's brokers, or move a cluster from or to Kafka's controllers
     Kafka(Args<metadata::kafka::Command>),
+    History(metadata::history::Args),
     Watch(metadata::watch::Args),
     #[command(hide = true)]
     DemoBroker(demo::Args),
@@ -106,6 +108,7 @@ impl Commands for Yakt {
             Command::Configs(args) => metadata::configs::run(args).await,
             Command::Features(args) => metadata::features::run(args).await,
             Command::Kafka(args) => metadata::kafka::run(args).await,
+            Command::History(args) => metadata::history::run(args).await,
             Command::Watch(args) => metadata::watch::run(args).await,
             Command::Rebalance(args) => metadata::moves::rebalance(args).await,
             Command::DemoBroker(args) => demo::run(args).await,

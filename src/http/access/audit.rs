@@ -1,4 +1,4 @@
-//! The audit log: refusals, and the changes of admins. It has no header, query or body.
+//! The audit log: refusals, and requests for changes. It has no header, query or body.
 
 use std::ops::Sub;
 use std::time::Duration;
@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::http::{Method, StatusCode};
 
 use super::principal::Principal;
+use crate::access::AccessRole;
 use crate::node::TOKEN_PREFIX;
 use crate::quiet::Refusals;
 
@@ -32,7 +33,8 @@ impl Entry<'_> {
 
     pub(super) fn log_change(&self, principal: &Principal, status: StatusCode) {
         let (caller, address, method) = (principal.name(), self.address, self.method.as_str());
-        tracing::info!(target: "yakt::audit", caller, address, method, path = self.path(), status = status.as_u16(), "request of an admin");
+        let sender = if principal.role() == AccessRole::Admin { "an admin" } else { "a client" };
+        tracing::info!(target: "yakt::audit", caller, address, method, path = self.path(), status = status.as_u16(), "request of {sender}");
     }
 
     /// A repeated refusal is counted, and logged twice a minute.

@@ -17,7 +17,8 @@ use super::audit::Entry;
 use super::principal::{Principal, bearer};
 use super::revocable;
 use super::routes::Routes;
-use crate::access::{AccessRole, Need};
+use crate::access::Need;
+use crate::audit::{Via, Visit};
 use crate::env::{Env, rt};
 use crate::http::problem::Refusal;
 use crate::http::{events, metrics, origin};
@@ -53,8 +54,10 @@ impl<E: Env, M: Machine> Gate<E, M> {
         let route = matched.as_ref().map_or(unmatched, MatchedPath::as_str);
         let answer = if node.options().authenticates {
             self.guard(inner, request, route).await
-        } else {
+        } else if method == Method::GET {
             self.answer(inner, request, Principal::UNCHECKED).await
+        } else {
+            self.answer_unchecked(inner, request).await
         };
         routes.record(&method, route, answer.status(), rt::now::<E>() - begun);
         Ok(answer)
@@ -73,6 +76,21 @@ impl<E: Env, M: Machine> Gate<E, M> {
         let Ok(answer) = inner.call(request).await;
         if is_metrics && answer.status() == StatusCode::NOT_FOUND {
             return Box::pin(metrics::page(&self.0.0)).await;
+        }
+        answer
+    }
+
+    /// Answers a request for a change on a node without authentication. Of the requests that write no
+    /// line themselves, only those about the cluster's nodes are logged.
+    async fn answer_unchecked(&self, inner: Route, request: Request) -> Response {
+        let address = request.extensions().get().map_or("unknown", Caller::address);
+        let visit = Visit::new(Via::Http, Principal::UNCHECKED.name(), address);
+        let is_notable = request.uri().path().starts_with("/cluster/");
+        let head = is_notable.then(|| (request.method().clone(), request.uri().clone()));
+        let answer = visit.cover(self.answer(inner, request, Principal::UNCHECKED)).await;
+        if let Some((method, uri)) = &head {
+            let entry = Entry { address: &visit.author.address, method, path: uri.path() };
+            entry.log_change(&Principal::UNCHECKED, answer.status());
         }
         answer
     }
@@ -96,22 +114,25 @@ impl<E: Env, M: Machine> Gate<E, M> {
             }
             Err(problem) => Err(problem),
         };
+        let address = caller.as_ref().map_or("unknown", Caller::address);
+        let name = signed.as_ref().map_or("unknown", Principal::name);
+        let visit = Visit::new(Via::Http, name, address);
         let answer = match &signed {
             Err(problem) => problem.clone().into_response(),
             Ok(principal) => match principal.require(declared.unwrap_or(Need::Admin)) {
-                Ok(()) => self.answer_while_valid(inner, request, principal, is_read).await,
+                Ok(()) => {
+                    visit.cover(self.answer_while_valid(inner, request, principal, is_read)).await
+                }
                 Err(problem) => problem.into_response(),
             },
         };
-        let address = caller.as_ref().map_or("unknown", Caller::address);
         let entry = Entry { address, method: &method, path: uri.path() };
         let is_notable = !is_read || declared.is_none_or(|need| need == Need::Admin);
         match (answer.extensions().get(), &signed) {
             (Some(Refusal(reason)), _) => {
-                let name = signed.as_ref().map_or("unknown", Principal::name);
                 entry.log_refusal((&routes.refusals, rt::now::<E>()), name, reason);
             }
-            (None, Ok(principal)) if is_notable && principal.role() == AccessRole::Admin => {
+            (None, Ok(principal)) if is_notable && !visit.is_audited() => {
                 entry.log_change(principal, answer.status());
             }
             _ => {}

@@ -19,8 +19,8 @@
 //! ```
 //!
 //! [`server::serve`](crate::server::serve) checks every route, also those outside
-//! [`protect`](super::protect). The log's target `yakt::audit` has each refusal, and each change by
-//! an admin.
+//! [`protect`](super::protect). The log's target `yakt::audit` has each refusal, and each request
+//! for a change.
 //!
 //! The credentials are checked again while the bodies are under way, and before each attempt of
 //! [`Node::propose`] and the node's other changes. Await these in the handler: a task that the

@@ -45,3 +45,4 @@ pub use self::setting::{
     FeatureDescription, RegisterProducerRequest, UpdateFeatureRequest,
 };
 pub use self::topic::{CreatePartitionsRequest, CreateTopicRequest};
+pub use crate::kraft::metadata::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};

@@ -38,6 +38,7 @@ use crate::remote::Remote;
 mod broker_session;
 mod calls;
 mod cluster;
+mod history;
 mod migration;
 mod overview;
 mod watch;

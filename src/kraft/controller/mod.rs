@@ -62,6 +62,7 @@ use crate::sync::Mutex;
 mod elections;
 mod notes;
 mod sessions;
+mod unclean_log;
 
 /// Pause between two searches for expired sessions. Fencing a dead broker is delayed by up to this
 /// interval, plus the time of a write.
@@ -254,7 +255,7 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
             };
             let elections = Box::pin(join(
                 elections::restore_preferred_leaders(node, term),
-                elections::elect_unclean_leaders(node, term),
+                join(elections::elect_unclean_leaders(node, term), unclean_log::keep(node)),
             ));
             // After a pause of this process, sessions are extended before the next search.
             let searches = join(fencing, self.keep_notes(node, term));

@@ -15,6 +15,7 @@
 //! | `partition_list` | `/get_partitions` |
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
+//! | `history` | `/get_history` |
 //! | `kafka` | `/describe_kafka` `/enable_kafka` `/get_delegation_tokens` |
 //! | `migration` | `/take_over_kafka` `/hand_back_kafka` `/retire_signposts` |
 //! | | `/freeze_kafka` `/thaw_kafka` |
@@ -44,6 +45,7 @@ mod configs;
 mod console;
 mod extract;
 mod features;
+mod history;
 mod kafka;
 mod later_fields;
 mod metrics;
@@ -141,6 +143,7 @@ fn routes<E: Env>(
         ("/describe_configs", get(configs::describe::<E>)),
         ("/update_feature", post(features::update::<E>)),
         ("/get_features", get(features::list::<E>)),
+        ("/get_history", get(history::list::<E>)),
         ("/describe_kafka", get(kafka::describe::<E>)),
         ("/enable_kafka", post(kafka::enable::<E>)),
         ("/take_over_kafka", post(migration::take_over::<E>)),

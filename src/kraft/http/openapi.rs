@@ -11,7 +11,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, kafka, later_fields, metrics, mgmt,
+    broker_work, brokers, configs, console, features, history, kafka, later_fields, metrics, mgmt,
     migration, overview, partition_list, partitions, problems, producers, roles, scram, sessions,
     topics, watch,
 };
@@ -70,6 +70,7 @@ refusals! {
         configs::describe,
         features::update,
         features::list,
+        history::list,
         kafka::describe,
         kafka::enable,
         kafka::tokens,
@@ -100,6 +101,7 @@ refusals! {
         (name = "features", description = "Protocol levels that all brokers support."),
         (name = "kafka", description = "Serving Kafka's own brokers."),
         (name = "producers"),
+        (name = "history", description = "The latest changes, and their callers."),
         (name = "polling", description = "The requests that brokers and clients repeat.")
     )
 )]

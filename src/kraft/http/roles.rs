@@ -19,6 +19,7 @@ const READS: &[&str] = &[
     "/get_broker_by_id/{broker_id}",
     "/get_brokers",
     "/get_features",
+    "/get_history",
     "/get_partitions",
     "/get_producers",
     "/get_reassignments",

@@ -6,6 +6,7 @@ use axum::extract::State;
 use super::owner::check_owner;
 use super::schema::rejections;
 use super::write::Write;
+use crate::audit::Visit;
 use crate::env::Env;
 use crate::http::access::Principal;
 use crate::http::description::{BODY, refusals};
@@ -43,5 +44,9 @@ pub(super) async fn heartbeat<E: Env>(
     Write(request, options): Write<HeartbeatRequest>,
 ) -> Result<Json<HeartbeatAnswer>, Problem> {
     check_owner(&service, &caller, request.broker_id).await?;
+    // Heartbeats would fill the audit log. The history has their effects.
+    if let Some(visit) = Visit::current() {
+        visit.note_audited();
+    }
     Ok(Json(service.heartbeat(request, options).await?))
 }

@@ -53,7 +53,9 @@ pub(super) struct WatchQuery {
     pub(super) complete: Option<bool>,
 }
 
-fn since<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
+pub(super) fn since<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<Timestamp>, D::Error> {
     let text = String::deserialize(deserializer)?;
     let stamp = text.parse().ok().and_then(Timestamp::from_seconds_f64);
     stamp.map(Some).ok_or_else(|| {

@@ -13,22 +13,6 @@ use crate::kraft::metadata::State;
 use crate::kraft::service::View;
 use crate::quote::quoted;
 
-/// The names of the operations from `ALL` on, as `kafka-acls.sh` takes them.
-const OPERATIONS: [&str; 12] = [
-    "All",
-    "Read",
-    "Write",
-    "Create",
-    "Delete",
-    "Alter",
-    "Describe",
-    "ClusterAction",
-    "DescribeConfigs",
-    "AlterConfigs",
-    "IdempotentWrite",
-    "CreateTokens",
-];
-
 /// The settings of the authorizer. Every node needs the same ones.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
@@ -96,8 +80,7 @@ impl<E: Env> Front<E> {
             acl::USER => (code::DELEGATION_TOKEN_AUTHORIZATION_FAILED, "user"),
             _ => (code::CLUSTER_AUTHORIZATION_FAILED, "cluster"),
         };
-        let name =
-            (acl::ALL..).zip(OPERATIONS).find(|(it, _)| *it == operation).map_or("", |it| it.1);
+        let name = acl::operation_name(operation);
         let lack = format!("{} lacks the permission {name} on", quoted(call.principal));
         self.log_refusal(call.principal, call.host, &format!("{lack} the {kind} {}", quoted(on.1)));
         // The answer does not name the resource, because the caller may know only its id.

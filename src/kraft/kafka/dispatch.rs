@@ -11,6 +11,7 @@ use super::protocol::security::{Principal, acl};
 use super::protocol::wire::{Field, Form, Reader};
 use super::protocol::{self, APIS, Header, Request, code, with_apis};
 use super::session::{ANONYMOUS, Call, Session, java_host};
+use crate::audit::{Author, Via, Visit};
 use crate::env::{Env, rt};
 use crate::http::sharing::aside;
 
@@ -18,7 +19,10 @@ use crate::http::sharing::aside;
 const FORWARDED: [i16; 22] =
     [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67, 80, 81, 94];
 
-/// The keys of the changes that the audit log has: those of operators.
+/// No error code of Kafka is higher.
+const CODE_MAX: i16 = 150;
+
+/// The keys of the changes of operators.
 const AUDITED: [i16; 17] = [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 49, 51, 57, 64, 94];
 
 /// The keys of the changes of ACLs and SCRAM users.
@@ -48,6 +52,18 @@ fn is_misdirected(key: i16, response: &impl Field) -> bool {
         || is_quorum && response.has_error(code::NOT_LEADER_OR_FOLLOWER)
 }
 
+/// Logs an operator's request as a whole, unless the lines of its changes say everything. An item
+/// that is refused before it becomes a command has no line of its own.
+fn audit(request: &str, has_error: &dyn Fn(i16) -> bool) {
+    let error = (-1..=CODE_MAX).find(|it| *it != code::NONE && has_error(*it));
+    if let Some(visit) = Visit::current().filter(|it| error.is_some() || !it.is_audited()) {
+        let Author { via, name: caller, address } = visit.author.borrowed();
+        let (request, error_code) =
+            (request.trim_end_matches("Request"), error.unwrap_or(code::NONE));
+        tracing::info!(target: "yakt::audit", caller, address, via = via.as_str(), request, error_code, "request of a Kafka client");
+    }
+}
+
 macro_rules! dispatch {
     ($($module:ident::$request:ident => $response:ident, $key:literal, $versions:expr,
        $flexible:literal, $method:ident;)*) => {
@@ -66,6 +82,9 @@ macro_rules! dispatch {
                         // Boxed, so that a connection does not hold the largest handler's state.
                         let response = Box::pin(self.$method(header.body(rest)?, call)).await;
                         header.respond::<protocol::$module::$request>(&response, answer);
+                        if AUDITED.contains(&$key) {
+                            audit(stringify!($request), &|code| response.has_error(code));
+                        }
                         Ok(is_misdirected($key, &response))
                     })*
                     _ => Err(protocol::wire::Malformed("it has an unknown key")),
@@ -117,15 +136,14 @@ impl<E: Env> Front<E> {
                 if OF_RIGHTS.contains(&key) {
                     crate::node::warrant::keep_once_used();
                 }
-                if AUDITED.contains(&key) && call.principal != ANONYMOUS {
-                    tracing::info!(target: "yakt::audit", caller = call.principal, address = call.host, request, "request of a Kafka client");
-                }
+                let via = if call.is_forwarded { Via::Broker } else { Via::Kafka };
+                let visit = Visit::new(via, call.principal, call.host);
                 let call = Call {
                     version,
                     client_id: Header::client_id(rest).unwrap_or_default(),
                     ..call
                 };
-                let answering = self.dispatch(header, rest, &call, answer);
+                let answering = visit.cover(self.dispatch(header, rest, &call, answer));
                 let answered = aside(self.is_large(key, frame), answering).await;
                 self.durations.lock().entry(request).or_default().record(rt::now::<E>() - begun);
                 return answered.map_err(|error| format!("bad {}: {error}", api.name));

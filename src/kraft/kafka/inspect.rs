@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::protocol::records::LogRecord;
 use super::{render, snapshots};
-use crate::codec::{DecodeError, Parts};
+use crate::codec::DecodeError;
 use crate::kraft::metadata::{Change, KafkaChange, State, Uuid};
 use crate::machine::command::{self, Label};
 use crate::machine::{Machine, Proposal};
@@ -25,13 +25,16 @@ pub enum Proposed {
 }
 
 impl Proposed {
-    /// Decodes `proposal`.
+    /// Decodes `proposal`, without its author.
     pub fn of(proposal: &Proposal) -> Result<Self, DecodeError> {
         let bytes = proposal.command.as_deref().unwrap_or_default();
         Ok(match Label::of(bytes) {
             Some(Label::Resume { .. }) => Self::Resume,
             Some(Label::Extension(version)) => {
-                Self::Kafka(command::decode_extension(version, bytes, Parts::take)?)
+                match command::decode_extension(version, bytes, KafkaChange::read)?.0 {
+                    KafkaChange::Plain(change) => Self::Plain(change),
+                    change => Self::Kafka(change),
+                }
             }
             _ => proposal.decode::<State>()?.map_or(Self::Tick, Self::Plain),
         })

@@ -1,12 +1,15 @@
 //! The metadata as a replicated state machine.
 
+use std::borrow::Borrow;
+
 use super::decide::{PART_PARTITIONS, Reply, decide, decide_after_search, mend};
 use super::rules::{Rules, VERSION};
 use super::state::{State, kraft_version};
 use super::{
     Change, ClientResource, Founding, KafkaChange, KafkaResource, Layout, Op, Order, Parcel, Phase,
-    Position, Record, Rejection, RejectionCode, ScramMechanism, Switch, Timestamp,
+    Position, Record, Rejection, RejectionCode, ScramMechanism, Signed, Switch, Timestamp,
 };
+use crate::audit::Author;
 use crate::codec::{DecodeError, Parts};
 use crate::machine::predecessor::Predecessor;
 use crate::machine::{Extension, Machine, Progress};
@@ -79,6 +82,25 @@ impl State {
         part(self).map_or_else(|| Progress::More(Box::new(part)), Progress::Done)
     }
 
+    /// Like [`carry_out`](Self::carry_out). The last part adds the command to the history.
+    fn begin_as(
+        &mut self,
+        now: Timestamp,
+        order: Order<'_>,
+        author: Option<&Author>,
+    ) -> Progress<Self> {
+        self.open_event(&order.op, author.map(Author::borrowed));
+        match self.carry_out(now, order) {
+            Progress::Done(outcome) => {
+                self.close_event(now, outcome.is_ok());
+                Progress::Done(outcome)
+            }
+            Progress::More(mut part) => Progress::More(Box::new(move |state| {
+                part(state).inspect(|outcome| state.close_event(now, outcome.is_ok()))
+            })),
+        }
+    }
+
     /// Applies the first part of a command.
     fn carry_out(&mut self, now: Timestamp, order: Order<'_>) -> Progress<Self> {
         if let Op::Enable(founding) = &order.op
@@ -145,6 +167,7 @@ impl Extension<State> for KafkaChange {
             | Self::AlterToken { .. }
             | Self::SweepTokens { .. }
             | Self::Idle
+            | Self::Plain(_)
             | Self::RaiseEpoch
             | Self::NoteSnapshot(_)
             | Self::NoteSettings(_)
@@ -154,11 +177,37 @@ impl Extension<State> for KafkaChange {
     }
 
     fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
-        state.carry_out(now, self.into())
+        state.begin_as(now, self.into(), None)
+    }
+
+    fn is_brief(&self, state: &State) -> bool {
+        matches!(self, Self::Plain(change) | Self::Trusted(change) if state.is_brief(change))
     }
 
     fn growth_bytes(&self, state: &State) -> u64 {
         state.estimated_growth(self) as u64
+    }
+}
+
+impl<C, A> Extension<State> for Signed<C, A>
+where
+    C: Borrow<KafkaChange> + Send + Sync,
+    A: Borrow<Author> + Send + Sync,
+{
+    fn version(&self) -> u32 {
+        self.0.borrow().version().max(3)
+    }
+
+    fn begin(&self, state: &mut State, now: Timestamp) -> Progress<State> {
+        state.begin_as(now, self.0.borrow().into(), Some(self.1.borrow()))
+    }
+
+    fn is_brief(&self, state: &State) -> bool {
+        self.0.borrow().is_brief(state)
+    }
+
+    fn growth_bytes(&self, state: &State) -> u64 {
+        self.0.borrow().growth_bytes(state)
     }
 }
 
@@ -170,11 +219,15 @@ impl Machine for State {
 
     /// Never panics. A command that contradicts the state is refused.
     fn apply(&mut self, now: Timestamp, change: &Change) -> Outcome {
-        Ok(released(decide(self, now, change.into())?.take_all(self, now), now))
+        let order = Order::from(change);
+        self.open_event(&order.op, None);
+        let outcome = decide(self, now, order).map(|it| released(it.take_all(self, now), now));
+        self.close_event(now, outcome.is_ok());
+        outcome
     }
 
     fn begin(&mut self, now: Timestamp, change: &Change) -> Progress<Self> {
-        self.carry_out(now, change.into())
+        self.begin_as(now, change.into(), None)
     }
 
     fn is_brief(&self, change: &Change) -> bool {
@@ -195,7 +248,10 @@ impl Machine for State {
     }
 
     fn read_extension(parts: &mut Parts<'_>) -> Result<Box<dyn Extension<Self>>, DecodeError> {
-        Ok(Box::new(parts.take::<KafkaChange>()?))
+        Ok(match KafkaChange::read(parts)? {
+            (change, Some(author)) => Box::new(Signed(change, author)),
+            (change, None) => Box::new(change),
+        })
     }
 
     fn upgrade_to(&mut self, now: Timestamp, version: u32) {

@@ -92,7 +92,8 @@ pub use self::command::{
 pub(crate) use self::command::{
     BrokerChange, Fact, Inherited, Original, Parcel, PartitionChange, Piece,
 };
-use self::command::{Founding, Note, Op, Order};
+use self::command::{Founding, Note, Op};
+pub(crate) use self::command::{Order, Signed};
 pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
     config_definitions,
@@ -110,6 +111,7 @@ pub use self::record::{
     Stamped, TopicRecord,
 };
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
+pub(crate) use self::state::history::{Action, Kind};
 pub(crate) use self::state::{Entry, PartitionEntry, Succession};
 pub use self::state::{KafkaMode, PartitionTroubles, State};
 pub use self::value::{
@@ -118,6 +120,7 @@ pub use self::value::{
     PartitionEpoch, PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceName,
     ResourceType, SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, snapshot_kind,
 };
+pub use self::view::history::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
 pub use self::view::{
     Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
     Diff, EligibleLeaders, Image, ListedPartition, PartitionHealth, Records,

@@ -49,6 +49,8 @@ pub(super) enum Rule {
     KeptEpochs,
     /// A leader can raise its epoch, and leave notes about brokers for later leaders.
     LeaderNotes,
+    /// The state keeps the latest commands, with their authors.
+    History,
 }
 
 impl Rule {
@@ -71,6 +73,7 @@ impl Rule {
             | Self::LostDirectories
             | Self::AwaitedBrokers
             | Self::NearestBlock
+            | Self::History
             | Self::KeptEpochs
             | Self::LeaderNotes => 3,
         }

@@ -1,6 +1,7 @@
 //! The operations of Kafka mode.
 
 use super::migration::status;
+use super::signing::Command;
 use super::write::Deadline;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
@@ -92,11 +93,12 @@ impl<E: Env> Service<E> {
         options: WriteOptions,
     ) -> Result<Record, ServiceError> {
         if options.validate_only {
+            self.audit_check(Command::Kafka(change));
             let state = &self.read(Consistency::Linearizable).await?.state;
             step_aside(true).await;
             return Ok(state.preview_order(state.last_stamp(), change.into())?);
         }
-        Ok(self.node().propose_extension(change, options.idempotency, REQUEST_DEADLINE).await??)
+        self.propose(Command::Kafka(change), options.idempotency, &Deadline::from_now()).await
     }
 
     /// Registers a Kafka broker. It replaces an incarnation whose session is over, or that is from

@@ -20,7 +20,7 @@
 //! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
 //! | `migration` | takeover, handback and freeze, and their status |
 //! | `metrics` | the numbers for `/metrics` |
-//! | `write` | the way of every change into the log |
+//! | `write`, `signing` | the way of every change into the log, and its author |
 //! | `poll` | snapshots and diffs by cluster time |
 //! | `feed`, `selection` | every record, in order |
 //! | `contact`, `waiting_room`, `work_queue` | what waiting and long requests share |
@@ -51,6 +51,7 @@ mod poll;
 mod scram;
 mod selection;
 mod settings;
+mod signing;
 mod topics;
 mod waiting_room;
 mod work_queue;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::signing::Command;
 use super::{Service, ServiceError};
 use crate::env::{Env, rt};
 use crate::http::sharing::step_aside;
@@ -60,11 +61,12 @@ impl<E: Env> Service<E> {
     ) -> Result<Record, ServiceError> {
         let node = self.node();
         if options.validate_only {
+            self.audit_check(Command::Plain(change));
             let view = Box::pin(node.read(Consistency::Linearizable, deadline.left())).await?;
             step_aside(reads_a_topic(change)).await;
             return Ok(view.state.preview(view.state.last_stamp(), change)?);
         }
-        Ok(node.propose(change, options.idempotency, deadline.left()).await??)
+        self.propose(Command::Plain(change), options.idempotency, deadline).await
     }
 
     /// Makes a `change` that leaves the choice of brokers to the cluster.

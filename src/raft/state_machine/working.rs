@@ -84,13 +84,20 @@ impl<I: Clone, M: Machine> Working<AppliedState<I, M>> {
         }
         let mut applying = self.change(|current| {
             current.note_entry(id);
-            current.state.start(proposal, instruction, |machine, now, command| {
-                if is_brief {
-                    Progress::Done(machine.apply(now, command))
-                } else {
-                    machine.begin(now, command)
+            let mut applying =
+                current.state.start(proposal, instruction, |machine, now, command| {
+                    if is_brief {
+                        Progress::Done(machine.apply(now, command))
+                    } else {
+                        machine.begin(now, command)
+                    }
+                });
+            loop {
+                match applying {
+                    Applying::More(rest) if is_brief => applying = current.state.resume(rest),
+                    other => break other,
                 }
-            })
+            }
         });
         loop {
             match applying {

@@ -60,6 +60,7 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "POST /thaw_kafka",
     "GET /get_delegation_tokens",
     "GET /get_scram_users",
+    "GET /get_history",
     "POST /alter_scram_user",
     "GET /cluster/caller",
     "GET /cluster/elections",

@@ -16,6 +16,7 @@ mod elect;
 mod eligible;
 pub(super) mod features;
 mod folders;
+pub(super) mod history;
 pub(super) mod kafka;
 mod listing;
 pub(super) mod migration;

@@ -87,6 +87,8 @@ pub enum KafkaChange {
     Switch { turn: u64, step: Switch },
     /// Replaces the settings below the dynamic configs. Version 3.
     NoteSettings(Fallbacks),
+    /// A released command under its own rules, in a form that can have an author. Version 3.
+    Plain(Change),
 }
 
 /// The plain values of the settings that Kafka's controller reads from its file, by name.

@@ -13,6 +13,7 @@ mod kafka;
 mod op;
 mod partition;
 mod setting;
+mod signed;
 mod switch;
 mod topic;
 
@@ -29,6 +30,7 @@ pub use self::setting::{
     AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOperation, RegisterProducer,
     UpdateFeature,
 };
+pub(crate) use self::signed::Signed;
 pub use self::topic::{CreatePartitions, CreateTopic, DeleteTopic, Layout};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::{

@@ -132,6 +132,7 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             }),
             KafkaChange::Announce(controller) => Op::Announce(controller),
             KafkaChange::Retire(node) => Op::Retire(*node),
+            KafkaChange::Plain(change) => return change.into(),
             KafkaChange::Trusted(change) => Self::from(change).op,
             KafkaChange::FailDirectories { broker, directories } => {
                 Op::FailDirectories(*broker, directories)

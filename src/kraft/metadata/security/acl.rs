@@ -32,3 +32,22 @@ pub const LAST_OPERATION: i8 = 15;
 
 /// The name of the only resource of the type [`CLUSTER`].
 pub const CLUSTER_NAME: &str = "kafka-cluster";
+
+/// The names of the operations from [`ALL`] on, as `kafka-acls.sh` takes them.
+const OPERATIONS: &str = "All Read Write Create Delete Alter Describe ClusterAction \
+    DescribeConfigs AlterConfigs IdempotentWrite CreateTokens DescribeTokens TwoPhaseCommit";
+
+/// The names of the types of resources from [`TOPIC`] on.
+const RESOURCE_TYPES: &str = "Topic Group Cluster TransactionalId DelegationToken User";
+
+fn name_in(names: &'static str, first: i8, number: i8) -> &'static str {
+    names.split(' ').zip(first..).find(|it| it.1 == number).map_or("Unknown", |it| it.0)
+}
+
+pub(crate) fn operation_name(operation: i8) -> &'static str {
+    name_in(OPERATIONS, ALL, operation)
+}
+
+pub(crate) fn resource_type_name(resource_type: i8) -> &'static str {
+    name_in(RESOURCE_TYPES, TOPIC, resource_type)
+}

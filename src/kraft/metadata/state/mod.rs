@@ -24,6 +24,7 @@
 //! | `brokers`, `topics`, `partitions`, `producers`, `settings` | the objects and their indexes |
 //! | `recent` | the changes of the last ten minutes, for diffs |
 //! | `entry`, `log` | the content of an offset, and the latest entries |
+//! | `history` | the latest commands, with their authors |
 //! | `kafka` | the state for Kafka's brokers |
 //! | `notes` | the observations of earlier leaders |
 //! | `chunked` | a list that is cheap to append to |
@@ -36,6 +37,7 @@ mod brokers;
 mod bulk_load;
 mod chunked;
 mod entry;
+pub(super) mod history;
 mod invariants;
 mod kafka;
 mod log;
@@ -50,6 +52,7 @@ mod topics;
 pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::entry::kraft_version;
 pub(crate) use self::entry::{Entry, PartitionEntry};
+use self::history::{Draft, History, UncleanElections};
 pub use self::kafka::KafkaMode;
 #[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
 pub use self::kafka::Phase;
@@ -104,6 +107,11 @@ pub struct State {
     pub(super) producers: Producers,
     pub(super) configs: Configs,
     pub(super) features: Features,
+    pub(super) history: History,
+    /// The event of the command that is being applied.
+    draft: Option<Draft>,
+    /// Not part of snapshots and digests.
+    unclean: UncleanElections,
     pub(super) kafka: Option<KafkaMode>,
     /// Not part of snapshots and digests.
     pub(super) log: Log,
@@ -124,6 +132,9 @@ impl Default for State {
             producers: Producers::default(),
             configs: Configs::default(),
             features: Features::default(),
+            history: History::default(),
+            draft: None,
+            unclean: UncleanElections::default(),
             kafka: None,
             log: Log::default(),
             notes: Notes::default(),
@@ -184,6 +195,7 @@ impl State {
                 "the stamp of {row:?} did not increase"
             );
         }
+        self.note_in_history(&entry);
         self.append(now, entry);
     }
 

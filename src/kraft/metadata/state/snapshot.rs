@@ -11,6 +11,7 @@ use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::brokers::{BrokerChangeEntry, BrokerEntry, Brokers};
+use super::history::{History, UncleanElections, WrittenHistory};
 use super::kafka::{KafkaMode, WrittenKafkaMode};
 use super::partitions::{
     ElectionCounts, Lists, Origins, Partitions, Row, WrittenEligible, WrittenOrigins,
@@ -55,6 +56,8 @@ struct Written<'a> {
     #[serde(with = "Since::<3>")]
     eligible: WrittenEligible,
     #[serde(with = "Since::<3>")]
+    history: WrittenHistory,
+    #[serde(with = "Since::<3>")]
     notes: Notes,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
@@ -87,6 +90,8 @@ struct ReadHead {
     losses: Vec<(BrokerId, Timestamp)>,
     #[serde(with = "Since::<3>")]
     eligible: WrittenEligible,
+    #[serde(with = "Since::<3>")]
+    history: WrittenHistory,
     #[serde(with = "Since::<3>")]
     notes: Notes,
     /// The number of slots. The content of each slot follows.
@@ -205,6 +210,7 @@ impl Snapshot for State {
             kafka: self.kafka.as_ref().map(KafkaMode::written),
             losses: self.brokers.losses.clone().into_iter().collect(),
             eligible: self.partitions.written_eligible(),
+            history: self.history.written(),
             notes: self.notes.clone(),
             partitions: &self.partitions,
         }
@@ -238,6 +244,9 @@ impl Snapshot for State {
             producers: Producers::restore(last, head.producers, head.producer_id_block),
             configs: Configs::restore(last, head.configs),
             features: Features::restore(head.features),
+            history: History::restore(head.history).map_err(DecodeError::corrupt)?,
+            draft: None,
+            unclean: UncleanElections::default(),
             kafka: head.kafka.map(KafkaMode::restore),
             log: Log::default(),
             notes: head.notes,

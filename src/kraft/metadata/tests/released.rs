@@ -47,6 +47,7 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         KafkaChange::NoteSilences(vec![(broker, 1)]),
         json(r#"{"Switch":[0,"Shadow"]}"#),
         json(r#"{"NoteSettings":[{},{}]}"#),
+        json(r#"{"Plain":{"FenceBroker":[1,1]}}"#),
     ];
     (kafka, vec![])
 }

@@ -7,6 +7,7 @@
 
 mod batches;
 mod diff;
+pub(super) mod history;
 mod image;
 mod kafka;
 mod objects;

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 pub(super) use self::examiner::Duties;
 use self::examiner::{Examiner, Report, Verdict, Wish};
+use super::signing::Command;
 use super::write::Deadline;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
@@ -237,10 +238,11 @@ impl<E: Env> Service<E> {
         match &step.map(|step| KafkaChange::Switch { turn, step }) {
             None => {}
             Some(change) if options.validate_only => {
+                self.audit_check(Command::Kafka(change));
                 _ = state.preview_order(state.last_change(), change.into())?;
             }
             Some(change) => {
-                node.propose_extension(change, options.idempotency, deadline.left()).await??;
+                self.propose(Command::Kafka(change), options.idempotency, deadline).await?;
                 let view = node.read(Consistency::Linearizable, deadline.left()).await;
                 after = Some(view.map_err(|_| ProposeError::Unknown)?);
             }

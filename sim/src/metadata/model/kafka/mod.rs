@@ -129,6 +129,7 @@ impl Model {
                 self.enable(cluster_id.clone(), *level, *only_if_unused)
             }
             K::NoteSilences(_) => Ok(None),
+            K::Plain(_) => unreachable!("`Proposed` has its own variant for it"),
             K::Switch { .. } | K::NoteSettings(_) => {
                 panic!("only the scenario takeover can judge a switch")
             }

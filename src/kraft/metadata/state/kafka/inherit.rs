@@ -50,6 +50,7 @@ impl State {
             (end.end, end.end, false, 0);
         *self = Self {
             rules: self.rules,
+            history: self.history.clone(),
             term: self.term,
             notes: self.notes.clone(),
             last_change: now,

@@ -13,11 +13,18 @@ pub(crate) struct ElectionCounts {
     pub(crate) preferred: u64,
 }
 
+impl Lists<'_> {
+    /// Whether an unclean election has made these lists from `before`.
+    pub(crate) fn follows_uncleanly(&self, before: &Lists<'_>) -> bool {
+        self.recovering
+            && self.isr.iter().any(|id| !before.isr.contains(id) && !before.elr.contains(id))
+    }
+}
+
 impl ElectionCounts {
     /// Counts the election, if any, that changed a partition from `before` to `after`.
     pub(super) fn count(&mut self, before: &Lists<'_>, after: &Lists<'_>) {
-        let is_unclean = after.recovering
-            && after.isr.iter().any(|id| !before.isr.contains(id) && !before.elr.contains(id));
+        let is_unclean = after.follows_uncleanly(before);
         let is_preferred = before.leader != after.leader
             && after.leader.as_ref() == after.all.first()
             && before.leader.is_some_and(|former| after.isr.contains(&former));

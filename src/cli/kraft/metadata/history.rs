@@ -1,0 +1,136 @@
+//! `yakt history`.
+
+use std::num::NonZeroUsize;
+use std::time::Duration;
+
+use super::{Common, Failure, counted, print, table};
+use crate::cli::recovery::date;
+use crate::cli::remote::needs_newer_node;
+use crate::config::parse_duration;
+use crate::env::{Env, TokioEnv};
+use crate::kraft::client::{Client, ClientError};
+use crate::kraft::metadata::{
+    Action, ChangedValue, HistoryEntry, HistoryPage, HistoryQuery, Kind, Timestamp, TopicName,
+};
+
+/// Largest number of changed values in a row of the table.
+const SHOWN_MAX: usize = 4;
+
+/// Show who changed what, when, and from which value
+///
+/// The newest change comes first. Only an admin sees the callers, and the changes of ACLs, users,
+/// quotas and delegation tokens.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Only changes of this topic, even if it is deleted
+    #[arg(long, value_name = "NAME", group = "object")]
+    topic: Option<TopicName>,
+    /// Only changes of this broker
+    #[arg(long, value_name = "ID", group = "object")]
+    broker: Option<u32>,
+    /// Only changes of this kind of object, such as topic, cluster, acl or user
+    #[arg(long, group = "object", value_parser = Kind::parse)]
+    kind: Option<Kind>,
+    /// Only this action, such as delete-topic or alter-configs
+    #[arg(long, value_parser = Action::parse)]
+    action: Option<Action>,
+    /// Only changes by this token, certificate or user of Kafka
+    #[arg(long, value_name = "NAME")]
+    caller: Option<String>,
+    /// Only changes within this time, such as 2h or 7d
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    since: Option<Duration>,
+    /// Also show routine changes, such as those of ISRs
+    #[arg(long)]
+    routine: bool,
+    /// The largest number of changes to show
+    #[arg(short = 'n', long, value_name = "N", default_value = "50")]
+    limit: NonZeroUsize,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl Args {
+    fn query(&self) -> HistoryQuery {
+        let topic = self.topic.as_ref().map(|name| (Kind::Topic, name.to_string()));
+        let (kind, name) = topic.or(self.broker.map(|id| (Kind::Broker, id.to_string()))).unzip();
+        HistoryQuery {
+            kind: kind.or(self.kind).map(|it| it.as_str().to_owned()),
+            name,
+            action: self.action.map(|it| it.as_str().to_owned()),
+            caller: self.caller.clone(),
+            since: self
+                .since
+                .map(|age| Timestamp::ZERO + TokioEnv.wall_clock().saturating_sub(age)),
+            routine: self.routine,
+            ..HistoryQuery::default()
+        }
+    }
+}
+
+/// The first `limit` entries as one page.
+async fn fetch(
+    client: &Client<TokioEnv>,
+    mut query: HistoryQuery,
+    limit: usize,
+) -> Result<HistoryPage, ClientError> {
+    let mut entries = Vec::new();
+    loop {
+        query.limit = Some((limit - entries.len()).min(HistoryQuery::LIMIT_MAX));
+        let page = client.history(&query).await?;
+        entries.extend(page.entries);
+        if page.next.is_none() || entries.len() >= limit {
+            return Ok(HistoryPage { entries, ..page });
+        }
+        query.before = page.next;
+    }
+}
+
+fn details(entry: &HistoryEntry) -> String {
+    let counts = [(entry.partitions, "partition"), (entry.unclean_elections, "unclean election")];
+    let counts = counts.into_iter().filter(|it| it.0 > 0).map(|(count, noun)| counted(count, noun));
+    let values =
+        entry.changes.iter().take(SHOWN_MAX).map(|ChangedValue { field, before, after }| {
+            let [before, after] = [before, after].map(|it| it.as_deref().unwrap_or("(none)"));
+            format!("{field}: {before} → {after}")
+        });
+    let more = entry.changes.len().saturating_sub(SHOWN_MAX) + entry.omitted_changes;
+    let more = (more > 0).then(|| format!("and {more} more"));
+    counts.chain(values).chain(more).collect::<Vec<_>>().join("; ")
+}
+
+fn row(entry: &HistoryEntry) -> [String; 7] {
+    [
+        date(entry.timestamp),
+        entry.caller.clone().unwrap_or_default(),
+        entry.address.clone().unwrap_or_default(),
+        entry.via.clone(),
+        entry.action.clone(),
+        format!("{} {}", entry.kind, entry.name).trim_end().to_owned(),
+        details(entry),
+    ]
+}
+
+pub(crate) async fn run(args: Args) -> Result<(), Failure> {
+    let (query, common) = (args.query(), &args.common);
+    let page = match fetch(&common.client().await?, query.clone(), args.limit.get()).await {
+        Ok(page) => page,
+        Err(error) => {
+            return Err(needs_newer_node(error, &common.remote.open()?.addrs.join(" or ")));
+        }
+    };
+    if !page.recording {
+        return Err("this cluster keeps no history yet; `yakt upgrade` turns it on".into());
+    }
+    let columns = ["time", "caller", "address", "via", "action", "object", "change"];
+    common.print_answer(&page, table::table(columns, page.entries.iter().map(row)))?;
+    if page.entries.iter().any(|it| it.caller.is_none() && it.via != "controller") {
+        print::notice("only an admin sees the callers\n");
+    }
+    if page.next.is_some() {
+        print::notice("there are older changes; raise --limit to see them\n");
+    } else if let Some(time) = page.complete_since.filter(|it| Some(*it) >= query.since) {
+        print::notice(format_args!("some changes up to {} are no longer kept\n", date(time)));
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! The event of the command that is being applied.
+
+use std::fmt::Display;
+
+use bytes::Bytes;
+use serde::Serialize;
+
+use super::subject::{Object, Subject};
+use super::{Action, Counts, Event, Head, Lane};
+use crate::audit::Author;
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::{Op, RecordOffset, State, Timestamp};
+use crate::quote::shortened;
+
+/// Largest number of fields in an event.
+const FIELDS_MAX: usize = 32;
+
+/// Most events fit, so their text is never moved.
+const USUAL_BYTES: usize = 256;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Draft {
+    lane: Lane,
+    text: Vec<u8>,
+    fields: usize,
+    pub(super) counts: Counts,
+    /// Whether the command is about single partitions. Others only count theirs.
+    pub(super) lists_partitions: bool,
+    /// The next offset before the command. `None` if the command is a change even without a record.
+    offset: Option<RecordOffset>,
+    /// The cluster's partitions before the command.
+    partitions: usize,
+    /// The number of partitions to which the command raises a topic.
+    total: Option<u32>,
+}
+
+impl Draft {
+    fn append(&mut self, value: &impl Serialize) {
+        let text = postcard::to_extend(value, std::mem::take(&mut self.text));
+        self.text = text.expect("texts and numbers can be encoded");
+    }
+
+    pub(super) fn is_about(&self, (kind, name): &Object<'_>) -> bool {
+        postcard::from_bytes(&self.text)
+            .is_ok_and(|it: Head<'_>| it.kind == *kind && it.name == name)
+    }
+
+    /// Whether another field fits. If not, it is counted.
+    pub(super) fn admits(&mut self) -> bool {
+        self.counts.omitted += usize::from(self.fields == FIELDS_MAX);
+        self.fields < FIELDS_MAX
+    }
+
+    pub(super) fn add(&mut self, name: &str, before: Option<&str>, after: Option<&str>) {
+        if self.admits() {
+            self.fields += 1;
+            self.append(&(shortened(name), before.map(shortened), after.map(shortened)));
+        }
+    }
+
+    /// Adds a field if its value changes.
+    pub(super) fn compare<T: Display + PartialEq>(
+        &mut self,
+        name: impl Display,
+        before: Option<T>,
+        after: Option<T>,
+    ) {
+        if before != after && self.admits() {
+            let [before, after] = [before, after].map(|it| it.map(|it| it.to_string()));
+            self.add(&name.to_string(), before.as_deref(), after.as_deref());
+        }
+    }
+}
+
+impl State {
+    /// Whether the active version has a history, and commands with authors.
+    pub(crate) const fn keeps_history(&self) -> bool {
+        self.rules.has(Rule::History)
+    }
+
+    /// Begins the event of `op`, before that changes anything.
+    pub(in crate::kraft::metadata) fn open_event(
+        &mut self,
+        op: &Op<'_>,
+        author: Option<Author<&str>>,
+    ) {
+        let subject = self.subject(op).filter(|_| self.keeps_history());
+        let Some(Subject { action, lane, object: (kind, name) }) = subject else { return };
+        let is_periodic = action == Action::ElectLeaders && author.is_none();
+        let mut draft = Draft {
+            lane: if is_periodic { Lane::Routine } else { lane },
+            text: Vec::with_capacity(USUAL_BYTES),
+            fields: 0,
+            counts: Counts::default(),
+            lists_partitions: matches!(
+                action,
+                Action::ReassignPartition | Action::ElectLeaders | Action::AlterPartition
+            ),
+            offset: (!matches!(op, Op::Switch(..))).then_some(self.next_offset),
+            partitions: self.partitions.len(),
+            total: if let Op::CreatePartitions(it) = op { Some(it.count) } else { None },
+        };
+        draft.append(&Head { action, kind, name: &shortened(&name), author });
+        self.draft = Some(draft);
+    }
+
+    /// Keeps the open event if its command was accepted, and has changed something.
+    pub(in crate::kraft::metadata) fn close_event(&mut self, stamp: Timestamp, is_accepted: bool) {
+        self.unclean.forget_old(stamp);
+        let has_changed = |it: &Draft| it.fields > 0 || it.offset != Some(self.next_offset);
+        let Some(mut draft) = self.draft.take().filter(|it| is_accepted && has_changed(it)) else {
+            return;
+        };
+        // A deleted partition has no entry.
+        let grown = self.partitions.len().abs_diff(draft.partitions);
+        draft.counts.partitions = draft.counts.partitions.max(grown);
+        if let Some(total) = draft.total.map(|it| it as usize) {
+            draft.compare("partitions", total.checked_sub(grown), Some(total));
+        }
+        let is_unclean = draft.counts.unclean > 0 && draft.lane != Lane::Removals;
+        let lane = if is_unclean { Lane::Unclean } else { draft.lane };
+        let text = Bytes::copy_from_slice(&draft.text);
+        self.history.0[lane as usize].push(Event { stamp, counts: draft.counts, text });
+    }
+}

@@ -1,0 +1,187 @@
+//! The action and the object of each command. The history and the audit log use the same ones.
+
+use std::borrow::Cow;
+
+use super::{Action, Kind, Lane};
+use crate::kraft::metadata::security::acl;
+use crate::kraft::metadata::{
+    Acl, BrokerRef, ClientResource, ConfigResource, KafkaResource, Op, QuotaEntity, State, Switch,
+    TokenPeriod, Uuid,
+};
+use crate::quote::shortened;
+
+/// The kind and the name of an object.
+pub(super) type Object<'a> = (Kind, Cow<'a, str>);
+
+const CLUSTER: Object<'static> = (Kind::Cluster, Cow::Borrowed(""));
+
+pub(crate) struct Subject<'a> {
+    pub(crate) action: Action,
+    pub(super) lane: Lane,
+    pub(super) object: Object<'a>,
+}
+
+impl Subject<'_> {
+    pub(crate) fn is_routine(&self) -> bool {
+        self.lane == Lane::Routine
+    }
+
+    pub(crate) fn object_text(&self) -> String {
+        text_of(&self.object)
+    }
+}
+
+/// Such as `topic orders`.
+pub(super) fn text_of((kind, name): &Object<'_>) -> String {
+    [kind.as_str(), if name.is_empty() { "" } else { " " }, &shortened(name)].concat()
+}
+
+fn numbered(kind: Kind, id: impl std::fmt::Display) -> Object<'static> {
+    (kind, id.to_string().into())
+}
+
+/// The object of all items, or `otherwise` if they differ.
+fn common<'a>(mut all: impl Iterator<Item = Object<'a>>, otherwise: Kind) -> Object<'a> {
+    all.next().filter(|first| all.all(|it| it == *first)).unwrap_or((otherwise, Cow::Borrowed("")))
+}
+
+pub(super) fn of_configs(resource: &ConfigResource) -> Object<'_> {
+    match resource {
+        ConfigResource::Topic(name) => (Kind::Topic, name.as_str().into()),
+        ConfigResource::Broker(Some(id)) => numbered(Kind::Broker, id),
+        ConfigResource::Broker(None) => CLUSTER,
+    }
+}
+
+fn of_any_configs(resource: &KafkaResource) -> Object<'_> {
+    match resource {
+        KafkaResource::Cluster(resource) => of_configs(resource),
+        KafkaResource::Client(ClientResource::Group(name)) => (Kind::Group, name.into()),
+        KafkaResource::Client(ClientResource::Metrics(name)) => (Kind::ClientMetrics, name.into()),
+    }
+}
+
+/// Such as `Topic:LITERAL:orders`, as Kafka's authorizer logs it.
+pub(super) fn acl_resource(rule: &Acl) -> String {
+    let pattern = if rule.is_prefix { "PREFIXED" } else { "LITERAL" };
+    format!("{}:{pattern}:{}", acl::resource_type_name(rule.resource_type), rule.name)
+}
+
+fn of_quota(entity: &QuotaEntity) -> Object<'static> {
+    let parts = entity
+        .iter()
+        .map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("<default>")));
+    (Kind::Quota, parts.collect::<Vec<_>>().join(",").into())
+}
+
+const fn action_of(step: &Switch) -> Option<Action> {
+    Some(match step {
+        Switch::Shadow => Action::ShadowKafka,
+        Switch::Stand => Action::TakeOverKafka,
+        Switch::Lead => Action::LeadKafka,
+        Switch::Yield { .. } => Action::HandBackKafka,
+        Switch::Release { .. } => Action::ReleaseKafka,
+        Switch::Reclaim(_) => Action::ReclaimKafka,
+        Switch::Freeze(_) => Action::FreezeKafka,
+        Switch::Thaw => Action::ThawKafka,
+        Switch::Forget(_) => Action::RetireSignposts,
+        Switch::Meet { .. }
+        | Switch::Receive(_)
+        | Switch::Inherit { .. }
+        | Switch::Seal { .. }
+        | Switch::Confirm
+        | Switch::Outbid(_)
+        | Switch::Pad(_) => return None,
+    })
+}
+
+impl State {
+    /// `None` for the leader's bookkeeping. An object that this state lacks is named by its id.
+    pub(crate) fn subject<'a>(&'a self, op: &Op<'a>) -> Option<Subject<'a>> {
+        use Action as A;
+        use Lane::{Brokers, Layout, Removals, Routine, Settings};
+
+        let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
+        let (action, lane, object) = match *op {
+            Op::CreateTopic(it) => (A::CreateTopic, Layout, (Kind::Topic, it.name.as_str().into())),
+            Op::DeleteTopic(it) => (A::DeleteTopic, Removals, topic(it.topic)),
+            Op::CreatePartitions(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Op::CreatePartition(it) => (A::CreatePartitions, Layout, topic(it.topic)),
+            Op::ReassignPartition(it) | Op::ReassignEqually(it) => {
+                (A::ReassignPartition, Layout, topic(it.topic))
+            }
+            Op::ElectLeaders(it) => {
+                let topics = it.partitions.iter().map(|it| topic(it.0));
+                (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
+            }
+            Op::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
+            Op::RegisterBroker(it, _) => (A::RegisterBroker, Brokers, broker(it.broker_id)),
+            Op::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),
+            Op::UnregisterBroker(it) => {
+                (A::UnregisterBroker, Removals, self.broker_object(&it.broker))
+            }
+            Op::FenceBroker(it) => (A::FenceBroker, Brokers, broker(it.broker_id)),
+            Op::UnfenceBroker(it) => (A::UnfenceBroker, Brokers, broker(it.broker_id)),
+            Op::BeginShutdown(it) => (A::ShutDownBroker, Brokers, broker(it.broker_id)),
+            Op::FailDirectories(it, _) => (A::FailDirectories, Brokers, broker(it.broker_id)),
+            Op::Cordon(it, _) => (A::CordonDirectories, Routine, broker(it.broker_id)),
+            Op::AssignDirectories(it, _) => (A::AssignDirectories, Routine, broker(it.broker_id)),
+            Op::RegisterProducer(it) => {
+                (A::AllocateProducerIds, Routine, self.broker_object(&it.broker))
+            }
+            Op::AllocateProducerIds(it) => {
+                (A::AllocateProducerIds, Routine, broker(it.broker.broker_id))
+            }
+            Op::AlterConfigs(it) => (A::AlterConfigs, Settings, of_configs(&it.resource)),
+            Op::AlterAnyConfigs { resource, .. } => {
+                (A::AlterConfigs, Settings, of_any_configs(resource))
+            }
+            Op::UpdateFeature(it) => {
+                (A::UpdateFeatures, Settings, (Kind::Feature, it.name.as_str().into()))
+            }
+            Op::UpdateFeatures(all) => {
+                let names = all.iter().map(|it| (Kind::Feature, it.name.as_str().into()));
+                (A::UpdateFeatures, Settings, common(names, Kind::Feature))
+            }
+            Op::AlterAcls { acls, exist } => {
+                let action = if exist { A::CreateAcls } else { A::DeleteAcls };
+                let resources = acls.iter().map(|it| (Kind::Acl, acl_resource(it).into()));
+                (action, Settings, common(resources, Kind::Acl))
+            }
+            Op::AlterScram(user, _) => (A::AlterUser, Settings, (Kind::User, user.into())),
+            Op::AlterQuotas(entity, _) => (A::AlterQuotas, Settings, of_quota(entity)),
+            Op::CreateToken(it) => (A::CreateToken, Settings, (Kind::Token, (&it.owner).into())),
+            Op::AlterToken { id, change, .. } => match change {
+                TokenPeriod::Renew(_) => (A::RenewToken, Settings, self.token_object(id)),
+                TokenPeriod::Expire(_) => (A::ExpireToken, Settings, self.token_object(id)),
+            },
+            Op::SweepTokens(_) => (A::ExpireToken, Routine, (Kind::Token, "".into())),
+            Op::RegisterController(it) => {
+                (A::RegisterController, Brokers, numbered(Kind::Controller, it.id))
+            }
+            Op::UnregisterController(id) => {
+                (A::UnregisterController, Removals, numbered(Kind::Controller, id))
+            }
+            Op::Enable(_) => (A::EnableKafka, Removals, CLUSTER),
+            Op::Switch(_, step) => (action_of(step)?, Removals, CLUSTER),
+            Op::Announce(_) | Op::Retire(_) | Op::Idle | Op::Note(_) => return None,
+        };
+        Some(Subject { action, lane, object })
+    }
+
+    fn topic_object(&self, uuid: Uuid) -> Object<'_> {
+        let name = self.topics.number(&uuid).map(|it| self.topics[it].fields.name.as_str());
+        name.map_or_else(|| numbered(Kind::Topic, uuid), |name| (Kind::Topic, name.into()))
+    }
+
+    fn broker_object(&self, broker: &BrokerRef) -> Object<'static> {
+        let id = self.brokers.get(broker).map(|it| BrokerRef::Id(it.fields.broker_id));
+        numbered(Kind::Broker, id.as_ref().unwrap_or(broker))
+    }
+
+    /// A token is named by its owner, because its id is one half of a credential.
+    fn token_object(&self, id: &str) -> Object<'_> {
+        let token = self.kafka().and_then(|kafka| kafka.security.tokens.get(id));
+        (Kind::Token, token.map_or("", |it| &it.owner).into())
+    }
+}
