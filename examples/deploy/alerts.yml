@@ -121,6 +121,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} partitions without a leader."
 
+      - alert: YaktPartitionsBelowMinIsr
+        expr: max by (job) (yakt_below_min_isr_partitions and on (job, instance) yakt_raft_is_leader == 1) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has {{ $value }} partitions that refuse writes with acks=all."
+
       - alert: YaktUnderReplicatedPartitions
         expr: max by (job) (yakt_under_replicated_partitions and on (job, instance) yakt_raft_is_leader == 1) > 0
         for: 15m

@@ -271,6 +271,26 @@ tests:
             exp_annotations:
               summary: "yakt has 2 partitions without a leader."
 
+  - name: the leader's partitions below the minimum ISR are reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_raft_is_leader{job="yakt", instance="a"}'
+        values: 1x60
+      - series: 'yakt_raft_is_leader{job="yakt", instance="b"}'
+        values: 0x60
+      - series: 'yakt_below_min_isr_partitions{job="yakt", instance="a"}'
+        values: 0x9 2x50
+      - series: 'yakt_below_min_isr_partitions{job="yakt", instance="b"}'
+        values: 7x60
+    alert_rule_test:
+      - {alertname: YaktPartitionsBelowMinIsr, eval_time: 10m}
+      - alertname: YaktPartitionsBelowMinIsr
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: yakt}
+            exp_annotations:
+              summary: "yakt has 2 partitions that refuse writes with acks=all."
+
   - name: the leader's under-replicated partitions are reported
     interval: 1m
     input_series:
