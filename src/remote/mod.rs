@@ -194,6 +194,13 @@ impl<A, E: Env> Remote<A, E> {
         self
     }
 
+    /// For a request that a node may hold for `wait`. The call keeps the time for a second node.
+    pub(crate) fn waiting_longer(mut self, wait: Duration) -> Self {
+        self.options.answer_limit += wait;
+        self.options.limit += 2 * wait;
+        self
+    }
+
     /// Sets how long to wait for one node before trying the next. `limit` is capped at the default.
     pub(crate) fn with_answer_limit(mut self, limit: Duration) -> Self {
         self.options.answer_limit = limit.min(ANSWER_LIMIT);

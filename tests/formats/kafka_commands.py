@@ -203,3 +203,4 @@ def write_every_command(n):
     write_brokers_and_topics(n)
     write_settings(n)
     write_security(n)
+    send("/alter_guard_rails", {"maxPartitions": 100_000, "protect": [f"kept-{n}*"]})

@@ -43,6 +43,10 @@ impl Site {
         Request::get(path).ask(self.0.node(1).http).expect(200)
     }
 
+    pub(crate) fn text(&self, path: &str) -> String {
+        Request::get(path).ask(self.0.node(1).http).text()
+    }
+
     pub(crate) fn succeeds(&self, line: &str) -> String {
         let line = format!("{line} --addr={}", self.0.node(1).http);
         succeeds(&self.0, &line.split(' ').collect::<Vec<_>>())
@@ -93,7 +97,7 @@ impl Site {
     }
 }
 
-fn creation(name: &str, partitions: i32) -> admin::CreateTopicsRequest {
+pub(crate) fn creation(name: &str, partitions: i32) -> admin::CreateTopicsRequest {
     let topic = admin::NewTopic {
         name: name.into(),
         partitions,

@@ -86,6 +86,7 @@ mod recovery;
 mod releases;
 mod replacements;
 mod replicas;
+mod safety;
 mod scratch;
 mod security;
 mod settings;

@@ -32,6 +32,7 @@ mod kafka;
 mod model;
 mod oracle;
 mod retries;
+mod safety;
 mod secured;
 mod slow_disks;
 mod ten_minutes;

@@ -56,10 +56,14 @@ async fn lacks_metadata(remote: &Endpoints, addr: &str) -> bool {
 fn lines(it: &Health) -> Vec<String> {
     let absent: BTreeSet<_> = it.fenced_brokers.iter().chain(&it.awaited_brokers).collect();
     let active = it.brokers.saturating_sub(absent.len());
+    let below = match it.below_min_isr {
+        0 => String::new(),
+        count => format!("{count} below the minimum ISR, "),
+    };
     let mut lines = vec![
         format!("brokers:    {active} of {} active", it.brokers),
         format!(
-            "partitions: {} in {}; {} offline, {} under-replicated, {} moving",
+            "partitions: {} in {}; {} offline, {below}{} under-replicated, {} moving",
             it.partitions,
             counted(it.topics, "topic"),
             it.offline,
@@ -67,6 +71,9 @@ fn lines(it: &Health) -> Vec<String> {
             it.moving
         ),
     ];
+    lines.extend(it.assumed_min_isr.filter(|_| it.under_replicated > 0).map(|minimum| {
+        format!("min ISR:    assumed to be {minimum}; the brokers' files may have another value")
+    }));
     lines.extend(it.migration.iter().map(|now| format!("kafka:      {}", migration::summary(now))));
     lines
 }
@@ -83,6 +90,14 @@ fn troubles(health: &Health) -> impl Iterator<Item = String> {
             format!(
                 "{} offline; see `yakt partitions list --unavailable`",
                 partitions(health.offline)
+            ),
+        ),
+        (
+            health.below_min_isr,
+            format!(
+                "{} below the minimum ISR, refusing writes; see `yakt partitions list \
+                 --below-min-isr`",
+                partitions(health.below_min_isr)
             ),
         ),
         (

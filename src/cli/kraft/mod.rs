@@ -5,7 +5,7 @@
 //! | `yakt bench` | puts load on a cluster and measures it |
 //! | `yakt brokers`, `topics`, `partitions` | shows and changes brokers and topics |
 //! | `yakt rebalance` | evens out replicas and leaders |
-//! | `yakt configs`, `features` | shows and changes settings |
+//! | `yakt configs`, `features`, `guard-rails` | shows and changes settings |
 //! | `yakt kafka` | shows Kafka mode, turns it on, and prints a broker's settings |
 //! | `yakt history` | shows who changed what |
 //! | `yakt watch` | prints every change of the metadata |
@@ -71,7 +71,7 @@ struct Yakt;
 #[derive(clap::Subcommand)]
 enum Command {
     Bench(bench::Args),
-    /// Show, drain and remove brokers
+    /// Show, drain and remove brokers, and ask whether they can stop
     Brokers(Args<metadata::brokers::Command>),
     /// Show, create and delete topics
     Topics(Args<metadata::topics::Command>),
@@ -82,6 +82,8 @@ enum Command {
     Configs(Args<metadata::configs::Command>),
     /// Show and set the levels of features
     Features(Args<metadata::features::Command>),
+    /// Limit the replicas and partitions of topics, and protect topics from deletion
+    GuardRails(Args<metadata::guard_rails::Command>),
     /// Set up Kafka's brokers, or move a cluster from or to Kafka's controllers
     Kafka(Args<metadata::kafka::Command>),
     History(metadata::history::Args),
@@ -107,6 +109,7 @@ impl Commands for Yakt {
             Command::Partitions(args) => metadata::partitions::run(args).await,
             Command::Configs(args) => metadata::configs::run(args).await,
             Command::Features(args) => metadata::features::run(args).await,
+            Command::GuardRails(args) => metadata::guard_rails::run(args).await,
             Command::Kafka(args) => metadata::kafka::run(args).await,
             Command::History(args) => metadata::history::run(args).await,
             Command::Watch(args) => metadata::watch::run(args).await,

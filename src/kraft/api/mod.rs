@@ -24,6 +24,7 @@ mod partition;
 mod replicas;
 mod scalars;
 mod setting;
+mod stop;
 mod topic;
 pub(crate) mod uuids;
 
@@ -44,5 +45,7 @@ pub use self::setting::{
     AllocateProducerIdsRequest, AlterConfigsRequest, ConfigAlteration, ConfigOperationType,
     FeatureDescription, RegisterProducerRequest, UpdateFeatureRequest,
 };
+pub(crate) use self::stop::ROLL_CALL_LIMIT;
+pub use self::stop::{StopAnswer, StopQuestion};
 pub use self::topic::{CreatePartitionsRequest, CreateTopicRequest};
 pub use crate::kraft::metadata::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};

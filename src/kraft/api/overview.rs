@@ -13,7 +13,7 @@ pub const PLANNED_MAX: usize = 10_000;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(examples(json!({
     "offset": 1_766_016_000.25, "brokers": 6, "fencedBrokers": [3], "topics": 4, "partitions": 48,
-    "offline": 1, "underReplicated": 17, "unbalanced": 8, "moving": 0
+    "offline": 1, "underReplicated": 17, "belowMinIsr": 5, "unbalanced": 8, "moving": 0
 })))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -32,6 +32,14 @@ pub struct Health {
     pub offline: usize,
     /// Partitions with a leader, and fewer in-sync replicas than their replication factor.
     pub under_replicated: usize,
+    /// Partitions whose leaders refuse writes with `acks=all`, because too few replicas are in sync.
+    /// `underReplicated` does not exclude them.
+    #[serde(default)]
+    pub below_min_isr: usize,
+    /// The `min.insync.replicas` that `belowMinIsr` uses where the cluster stores none. The files of
+    /// Kafka's brokers may have another. Absent outside Kafka mode, and with a default for all brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub assumed_min_isr: Option<usize>,
     /// Partitions that their first replica does not lead.
     pub unbalanced: usize,
     /// Partitions that are being moved.

@@ -41,6 +41,7 @@ mod cluster;
 mod history;
 mod migration;
 mod overview;
+mod safety;
 mod watch;
 
 pub use self::broker_session::{BrokerSession, SessionState};

@@ -60,15 +60,38 @@ impl<E: Env> Client<E> {
         &self,
         prefix: &str,
         health: Option<PartitionHealth>,
-        mut visit: impl FnMut(&TopicName, Stamped<PartitionRecord>),
+        visit: impl FnMut(&TopicName, Stamped<PartitionRecord>),
     ) -> Result<(), ClientError> {
-        let prefix: String = form_urlencoded::byte_serialize(prefix.as_bytes()).collect();
         let health = match health {
             None => "",
             Some(PartitionHealth::Leaderless) => "&health=leaderless",
             Some(PartitionHealth::UnderReplicated) => "&health=underReplicated",
             Some(PartitionHealth::Healthy) => "&health=healthy",
         };
+        self.visit_pages(prefix, health, visit).await
+    }
+
+    /// Like [`visit_partitions`](Self::visit_partitions), for those that refuse writes because too few
+    /// replicas are in sync.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn visit_partitions_below_min_isr(
+        &self,
+        prefix: &str,
+        visit: impl FnMut(&TopicName, Stamped<PartitionRecord>),
+    ) -> Result<(), ClientError> {
+        self.visit_pages(prefix, "&health=belowMinIsr", visit).await
+    }
+
+    async fn visit_pages(
+        &self,
+        prefix: &str,
+        health: &str,
+        mut visit: impl FnMut(&TopicName, Stamped<PartitionRecord>),
+    ) -> Result<(), ClientError> {
+        let prefix: String = form_urlencoded::byte_serialize(prefix.as_bytes()).collect();
         let mut after = String::new();
         loop {
             let page: Page =

@@ -47,6 +47,8 @@ use bytes::Bytes;
 use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 
+use self::roll_call::Beats;
+pub(crate) use self::roll_call::RollCall;
 use self::sessions::Sessions;
 use crate::codec::{decode_versioned, encode_versioned};
 use crate::env::{Env, rt};
@@ -61,6 +63,7 @@ use crate::sync::Mutex;
 
 mod elections;
 mod notes;
+mod roll_call;
 mod sessions;
 mod unclean_log;
 
@@ -82,6 +85,8 @@ enum Request {
     Silences,
     /// Exists only in Kafka mode.
     KafkaHeartbeat(HeartbeatRequest),
+    /// See [`RollCall`]. Version 3.
+    Beats,
 }
 
 /// The answer of the leader's controller.
@@ -94,6 +99,8 @@ enum Answer {
     Silences(BTreeMap<BrokerId, Duration>),
     /// The leadership has ended, or a change did not succeed in time.
     Failed,
+    /// See [`RollCall`]. Version 3.
+    Beats(Term, Beats),
 }
 
 /// The reason why a heartbeat has no answer.
@@ -238,6 +245,7 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
                 }
                 Ok(Request::ExpiredSession(broker)) => self.expired_session(node, term, broker),
                 Ok(Request::Silences) => self.silences(node, term),
+                Ok(Request::Beats) => self.beats(term),
                 Err(_) => Answer::Failed,
             };
             encode_versioned(&answer).into()
@@ -363,6 +371,10 @@ impl<E: Env> Controller<E> {
             });
             silences.collect()
         }))
+    }
+
+    fn beats(&self, term: Term) -> Answer {
+        Answer::Beats(term, self.sessions(term, |sessions| sessions.beats()))
     }
 
     /// Renews the session, and makes the change that the broker asks for, if there is one.

@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::roll_call::Beats;
 use crate::kraft::metadata::{BrokerId, Incarnation, RecordOffset};
 
 /// A note is renewed this many times in a session. Each term gives a broker one such step at least.
@@ -50,8 +51,8 @@ struct Session<I> {
     inherited: Duration,
     /// The silence that the state has, or may get from a proposed note.
     noted: Duration,
-    /// Whether the broker has sent a heartbeat to this leader.
-    has_beaten: bool,
+    /// The number of heartbeats that the broker has sent to this leader.
+    beats: u64,
     /// Whether the leader has proposed to fence the broker for its silence, and no heartbeat has
     /// found it fenced since.
     is_lapsed: bool,
@@ -75,7 +76,7 @@ impl<I: openraft::Instant> Session<I> {
 
     /// The time at which the silence is worth a note.
     fn next_note(&self, timeout: Duration) -> Option<I> {
-        let first = if self.has_beaten { timeout / 2 } else { FIRST_NOTE.min(timeout / 2) };
+        let first = if self.beats > 0 { timeout / 2 } else { FIRST_NOTE.min(timeout / 2) };
         Some(self.heard? + (self.noted.saturating_sub(self.inherited) + timeout / STEPS).max(first))
     }
 }
@@ -136,7 +137,7 @@ impl<I: openraft::Instant> Sessions<I> {
             heard: Some(now),
             inherited,
             noted: inherited,
-            has_beaten: false,
+            beats: 0,
             is_lapsed: false,
             is_returning: false,
             applied: None,
@@ -154,10 +155,14 @@ impl<I: openraft::Instant> Sessions<I> {
         let session = self.session(broker, now);
         session.heard = Some(now);
         session.inherited = Duration::ZERO;
-        session.has_beaten = true;
+        session.beats += 1;
         // Heartbeats may arrive in the wrong order, so the position never decreases. A broker that
         // stops reporting its position counts as caught up, like one that never reported it.
         session.applied = applied.map(|applied| applied.max(session.applied.unwrap_or(applied)));
+    }
+
+    pub(super) fn beats(&self) -> Beats {
+        self.by_broker.iter().map(|(id, it)| ((*id, it.epoch), it.beats)).collect()
     }
 
     /// Whether the broker was silent for `timeout`, or was told to stop.
@@ -218,7 +223,7 @@ impl<I: openraft::Instant> Sessions<I> {
     /// this leader.
     pub(super) fn silence(&self, broker: Incarnation, is_fenced: bool, now: I) -> Option<Duration> {
         let session = self.by_broker.get(&broker.broker_id)?;
-        if is_fenced && !session.has_beaten {
+        if is_fenced && session.beats == 0 {
             return None;
         }
         let heard = session.heard.filter(|_| session.epoch == broker.broker_epoch)?;
@@ -266,7 +271,7 @@ impl<I: openraft::Instant> Sessions<I> {
     ///
     /// A new leader does not know these offsets yet. So this is false until the first heartbeat.
     pub(super) fn has_applied(&self, broker: BrokerId, offset: RecordOffset) -> bool {
-        let session = self.by_broker.get(&broker).filter(|session| session.has_beaten);
+        let session = self.by_broker.get(&broker).filter(|session| session.beats > 0);
         session.is_some_and(|session| session.applied.is_none_or(|applied| applied >= offset))
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::extract::{Consistency, Query};
+use super::later_fields::OfConfig;
 use super::schema::{ConfigEnvelope, READ, WRITE, rejections};
 use super::write::{Write, WriteParams, changed};
 use crate::access::Need;
@@ -92,13 +93,22 @@ pub(super) struct Configs<'a> {
     /// The cluster time of the answer.
     offset: Timestamp,
     /// Every config that the resource can have, sorted by name.
-    configs: Vec<ConfigDescription<'a>>,
+    #[schema(value_type = Vec<ConfigDescription>)]
+    configs: Vec<Described<'a>>,
+}
+
+#[derive(Serialize)]
+struct Described<'a> {
+    #[serde(flatten)]
+    released: ConfigDescription<'a>,
+    #[serde(flatten)]
+    later: OfConfig,
 }
 
 /// Describe the configs of a topic or broker
 ///
 /// The answer lists every config that applies to the resource, with its effective value and the
-/// source of that value.
+/// source of that value. With `fileMayOverride`, the value is only a default.
 #[utoipa::path(
     get,
     path = "/describe_configs",
@@ -124,7 +134,11 @@ pub(super) async fn describe<E: Env>(
     let configs =
         configs.ok_or_else(|| Problem::new(code.into(), format!("there is no {resource}")))?;
     let answer = || {
-        let configs = configs.collect();
+        let complete = |released| Described {
+            later: OfConfig::of(&image.state, &resource, &released),
+            released,
+        };
+        let configs = configs.map(complete).collect();
         Json(Configs { offset: image.state.last_stamp(), configs }).into_response()
     };
     Ok(service.queue().run(answer).await)

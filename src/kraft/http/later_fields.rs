@@ -1,4 +1,4 @@
-//! The fields of partitions and brokers that their released records lack.
+//! The fields of partitions, brokers and configs that their released types lack.
 //!
 //! Reads and lists show each of them where it has a value. Polls and the answers to changes show only
 //! the released fields.
@@ -9,7 +9,8 @@ use utoipa::openapi::{OpenApi, RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
 use crate::kraft::metadata::{
-    BrokerId, PartitionRecord, Record, RegisterBrokerRecord, State, Uuid,
+    BrokerId, ConfigDescription, ConfigResource, PartitionRecord, Record, RegisterBrokerRecord,
+    State, Uuid,
 };
 
 #[derive(Serialize, ToSchema)]
@@ -21,6 +22,9 @@ struct OfPartition {
     /// In lists of Kafka mode: the last leader of a partition that has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_known_leader: Option<BrokerId>,
+    /// In lists: its leader refuses writes with `acks=all`, because too few replicas are in sync.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    below_min_isr: bool,
 }
 
 #[derive(Serialize, ToSchema)]
@@ -30,20 +34,51 @@ struct OfBroker {
     cordoned_log_dirs: Vec<Uuid>,
 }
 
+#[derive(Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct OfConfig {
+    /// In Kafka mode: `value` is only a default. A value in a broker's file overrides it, and the nodes
+    /// cannot read those files.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    file_may_override: bool,
+    /// The reason why `/alter_configs` refuses every value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    set_refusal: Option<String>,
+    /// The reason why `/alter_configs` refuses to delete the stored value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reset_refusal: Option<String>,
+}
+
+impl OfConfig {
+    pub(super) fn of(
+        state: &State,
+        owner: &ConfigResource,
+        config: &ConfigDescription<'_>,
+    ) -> Self {
+        Self {
+            file_may_override: state.file_may_override(owner, config),
+            set_refusal: state.set_refusal(owner, config.name),
+            reset_refusal: state.reset_refusal(owner, config.name),
+        }
+    }
+}
+
 /// The envelope of a current `record` with its later fields, if it has any.
 pub(super) fn completed(state: &State, record: &Record) -> Option<Value> {
-    let kafka = state.kafka()?;
     let mut later = match record {
         Record::Partition(it) => {
             let leaders = state.eligible_leaders(&it.fields.topic, it.fields.partition_id)?;
             json!(OfPartition {
                 eligible_leader_replicas: leaders.replicas,
-                last_known_leader: leaders.last_known
+                last_known_leader: leaders.last_known,
+                below_min_isr: state.is_below_min_isr(&it.fields),
             })
         }
         Record::RegisterBroker(it) if !it.fields.is_closed() => {
-            let cordoned =
-                kafka.cordoned_directories(it.fields.broker_id).filter(|all| !all.is_empty())?;
+            let cordoned = state
+                .kafka()?
+                .cordoned_directories(it.fields.broker_id)
+                .filter(|all| !all.is_empty())?;
             json!(OfBroker { cordoned_log_dirs: cordoned.to_vec() })
         }
         _ => return None,
@@ -59,6 +94,7 @@ pub(super) fn describe(document: &mut OpenApi) {
     for (name, later) in [
         (PartitionRecord::name(), OfPartition::schema()),
         (RegisterBrokerRecord::name(), OfBroker::schema()),
+        (ConfigDescription::name(), OfConfig::schema()),
     ] {
         let known = document.components.as_mut().and_then(|all| all.schemas.get_mut(&*name));
         let (Some(RefOr::T(Schema::Object(known))), RefOr::T(Schema::Object(later))) =

@@ -8,6 +8,7 @@
 //! | | `/get_brokers` `/get_active_brokers` `/get_broker_by_id/{id}` |
 //! | `broker_work` | `/describe_brokers` |
 //! | `sessions` | `/broker_heartbeat` |
+//! | `stop` | `/can_stop_brokers` |
 //! | `topics` | `/create_topic` `/create_partitions` `/delete_topic/{topic}` |
 //! | | `/get_topics` `/get_topic_by_name/{name}` `/describe_topic/{topic}` |
 //! | `partitions` | `/create_partition` `/alter_partition` `/elect_leaders` |
@@ -16,6 +17,7 @@
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
 //! | `history` | `/get_history` |
+//! | `guard_rails` | `/alter_guard_rails` `/describe_guard_rails` |
 //! | `kafka` | `/describe_kafka` `/enable_kafka` `/get_delegation_tokens` |
 //! | `migration` | `/take_over_kafka` `/hand_back_kafka` `/retire_signposts` |
 //! | | `/freeze_kafka` `/thaw_kafka` |
@@ -45,6 +47,7 @@ mod configs;
 mod console;
 mod extract;
 mod features;
+mod guard_rails;
 mod history;
 mod kafka;
 mod later_fields;
@@ -65,6 +68,7 @@ mod roles;
 mod schema;
 mod scram;
 mod sessions;
+mod stop;
 mod synonyms;
 mod topics;
 mod watch;
@@ -121,6 +125,7 @@ fn routes<E: Env>(
             delete(brokers::unregister::<E>).post(brokers::unregister::<E>),
         ),
         ("/describe_brokers", get(broker_work::describe::<E>)),
+        ("/can_stop_brokers", get(stop::can_stop::<E>)),
         ("/get_brokers", get(brokers::list::<E>)),
         ("/get_active_brokers", get(brokers::active::<E>)),
         ("/get_broker_by_id/{broker_id}", get(brokers::by_id::<E>)),
@@ -141,6 +146,8 @@ fn routes<E: Env>(
         ("/plan_moves", get(overview::plan::<E>)),
         ("/alter_configs", post(configs::alter::<E>)),
         ("/describe_configs", get(configs::describe::<E>)),
+        ("/alter_guard_rails", post(guard_rails::alter::<E>)),
+        ("/describe_guard_rails", get(guard_rails::describe::<E>)),
         ("/update_feature", post(features::update::<E>)),
         ("/get_features", get(features::list::<E>)),
         ("/get_history", get(history::list::<E>)),

@@ -11,9 +11,9 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, history, kafka, later_fields, metrics, mgmt,
-    migration, overview, partition_list, partitions, problems, producers, roles, scram, sessions,
-    topics, watch,
+    broker_work, brokers, configs, console, features, guard_rails, history, kafka, later_fields,
+    metrics, mgmt, migration, overview, partition_list, partitions, problems, producers, roles,
+    scram, sessions, stop, topics, watch,
 };
 use crate::http::description::{self, refusals};
 use crate::http::{Code, cluster_description};
@@ -51,6 +51,7 @@ refusals! {
         brokers::active,
         brokers::by_id,
         broker_work::describe,
+        stop::can_stop,
         overview::health,
         overview::plan,
         sessions::heartbeat,
@@ -68,6 +69,8 @@ refusals! {
         partitions::reassignments,
         configs::alter,
         configs::describe,
+        guard_rails::alter,
+        guard_rails::describe,
         features::update,
         features::list,
         history::list,

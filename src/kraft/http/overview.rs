@@ -32,7 +32,9 @@ pub(super) struct PlanQuery {
     drain: Vec<BrokerId>,
 }
 
-fn broker_ids<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<BrokerId>, D::Error> {
+pub(super) fn broker_ids<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<BrokerId>, D::Error> {
     let id = |text: &str| {
         let digits = Some(text).filter(|it| it.bytes().all(|byte| byte.is_ascii_digit()));
         let id = digits.and_then(|it| BrokerId::try_from(it.parse::<u32>().ok()?).ok());

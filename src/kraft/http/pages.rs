@@ -170,7 +170,8 @@ impl Pages {
 
     /// These pages, with the later fields that their records have in `state`.
     pub(super) fn completed_from(self, state: &State) -> Self {
-        Self { source: state.kafka().map(|_| Box::new(state.clone())), ..self }
+        let has_any = state.kafka().is_some() || state.below_min_isr_count() > 0;
+        Self { source: has_any.then(|| Box::new(state.clone())), ..self }
     }
 
     /// The answer to a request. Each page waits in `queue` for its turn.

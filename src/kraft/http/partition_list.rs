@@ -22,15 +22,27 @@ refusals! {
     ListRefusals: READ;
 }
 
+/// The condition of a partition.
+#[derive(Clone, Copy, PartialEq, Deserialize, utoipa::ToSchema)]
+#[schema(examples("leaderless"))]
+#[serde(rename_all = "camelCase")]
+enum Condition {
+    Leaderless,
+    UnderReplicated,
+    Healthy,
+    BelowMinIsr,
+}
+
 /// The partitions to list.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
 pub(super) struct ListQuery {
     /// Lists only partitions of topics whose names begin with this text.
     prefix: Option<String>,
-    /// Lists only partitions in this condition.
+    /// Lists only partitions in this condition. `belowMinIsr` selects those of `underReplicated` that
+    /// refuse writes with `acks=all`.
     #[param(inline)]
-    health: Option<PartitionHealth>,
+    health: Option<Condition>,
     /// Lists only partitions after this one: the `next` of the last answer, such as `orders/11`.
     #[param(value_type = Option<String>, pattern = "^[a-zA-Z0-9._-]+/[0-9]{1,9}$")]
     #[serde(default, deserialize_with = "after")]
@@ -70,9 +82,16 @@ pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(asked, PageLimit { limit }, consistency): Query<ListQuery, PageLimit, Consistency>,
 ) -> Result<Response, Problem> {
-    let mut query = PartitionQuery::default();
-    (query.prefix, query.health, query.after) =
-        (asked.prefix.unwrap_or_default(), asked.health, asked.after);
+    let query = PartitionQuery {
+        prefix: asked.prefix.unwrap_or_default(),
+        health: asked.health.map(|condition| match condition {
+            Condition::Leaderless => PartitionHealth::Leaderless,
+            Condition::UnderReplicated | Condition::BelowMinIsr => PartitionHealth::UnderReplicated,
+            Condition::Healthy => PartitionHealth::Healthy,
+        }),
+        only_below_min_isr: asked.health == Some(Condition::BelowMinIsr),
+        after: asked.after,
+    };
     let view = consistency.read_with_time(&service).await?;
     let page = service.partitions_in(&view, &query, limit).await;
     let next = page.next.map_or(Value::Null, |(name, id)| format!("{name}/{id}").into());

@@ -35,6 +35,7 @@ refusals! {
             RejectionCode::DuplicatePartition,
             RejectionCode::BrokerClosed,
             RejectionCode::BrokerFenced,
+            RejectionCode::PolicyViolation,
             RejectionCode::HarmsKafka,
         ]);
     AlterRefusals: BODY, WRITE,
@@ -65,6 +66,7 @@ refusals! {
             RejectionCode::UnknownPartition,
             RejectionCode::InvalidAssignment,
             RejectionCode::NoReassignment,
+            RejectionCode::PolicyViolation,
         ]);
     ReassignmentsRefusals: READ;
 }

@@ -8,9 +8,11 @@ const OPEN: &[&str] = &["/", "/console/{file}"];
 
 const READS: &[&str] = &[
     "/broker_mgmt/{previous_offset}",
+    "/can_stop_brokers",
     "/client_mgmt/{previous_offset}",
     "/describe_brokers",
     "/describe_configs",
+    "/describe_guard_rails",
     "/describe_health",
     "/describe_kafka",
     "/describe_topic/{topic}",

@@ -44,11 +44,15 @@ const SYNONYMS: Synonyms = &[
     ("entityName", "resourceName"),
     ("feature", "name"),
     ("maxVersionLevel", "featureLevel"),
+    ("broker", "brokers"),
+    ("brokerId", "brokers"),
+    ("brokerIds", "brokers"),
 ];
 
 /// Names that are meant as a field, but whose values may mean something else. They are refused.
 const DOUBTS: Synonyms = &[
     ("after", "first"),
+    ("belowMinIsr", "health"),
     ("broker", "drain"),
     ("brokerId", "drain"),
     ("brokerId", "resourceName"),
@@ -63,6 +67,7 @@ const DOUBTS: Synonyms = &[
     ("next", "first"),
     ("offline", "health"),
     ("properties", "configs"),
+    ("protectedTopics", "protect"),
     ("replicas", "assignments"),
     ("replicationFactor", "assignments"),
     ("settings", "configs"),
@@ -74,6 +79,7 @@ const DOUBTS: Synonyms = &[
     ("topic", "prefix"),
     ("topic", "resourceName"),
     ("unavailable", "health"),
+    ("underMinIsr", "health"),
     ("underReplicated", "health"),
     ("upgradeType", "allowDowngrade"),
 ];

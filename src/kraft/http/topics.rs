@@ -28,11 +28,12 @@ use crate::kraft::service::{Service, find_topic};
 use crate::quote::quoted;
 
 /// Rejections that concern the brokers of new partitions.
-const PLACEMENT: [RejectionCode; 4] = [
+const PLACEMENT: [RejectionCode; 5] = [
     RejectionCode::InvalidPartitionCount,
     RejectionCode::InvalidReplicationFactor,
     RejectionCode::InvalidAssignment,
     RejectionCode::TooManyPartitions,
+    RejectionCode::PolicyViolation,
 ];
 
 refusals! {
@@ -50,7 +51,11 @@ refusals! {
     CreatePartitionsRefusals: BODY, WRITE, rejections(PLACEMENT),
         rejections([RejectionCode::UnknownTopic]);
     DeleteRefusals: [Code::INVALID_PATH], WITHOUT_BODY, WRITE,
-        rejections([RejectionCode::UnknownTopic, RejectionCode::TopicDeletionDisabled]);
+        rejections([
+            RejectionCode::UnknownTopic,
+            RejectionCode::TopicDeletionDisabled,
+            RejectionCode::PolicyViolation,
+        ]);
 }
 
 impl RecordRequest for CreateTopicRequest {

@@ -330,11 +330,12 @@ impl<E: Env> Front<E> {
     }
 
     async fn delete_topic(&self, topic: Uuid, meter: &Meter<'_, E>) -> Result<(), Fault> {
+        let change = KafkaChange::Trusted(Change::DeleteTopic(DeleteTopic { topic }));
         if meter.has_quota() {
+            self.write(change.clone(), true).await?;
             meter.charge(size(&self.lead()?.state, topic).await)?;
         }
-        let change = Change::DeleteTopic(DeleteTopic { topic });
-        self.write(KafkaChange::Trusted(change), false).await.map(drop)
+        self.write(change, false).await.map(drop)
     }
 
     pub(super) async fn delete_topics(

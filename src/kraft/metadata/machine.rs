@@ -171,6 +171,7 @@ impl Extension<State> for KafkaChange {
             | Self::RaiseEpoch
             | Self::NoteSnapshot(_)
             | Self::NoteSettings(_)
+            | Self::AlterGuardRails(_)
             | Self::NoteSilences(_)
             | Self::Switch { .. } => 3,
         }

@@ -68,6 +68,7 @@ mod config;
 mod decide;
 mod feature;
 mod format_1;
+mod guard_rails;
 pub mod limits;
 mod machine;
 mod record;
@@ -101,6 +102,7 @@ pub use self::config::{
 pub(crate) use self::config::{check_metrics_request, is_secret};
 pub(crate) use self::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::feature::{FEATURES, Feature};
+pub use self::guard_rails::{GuardRails, GuardRailsChange};
 pub use self::machine::Outcome;
 pub(crate) use self::record::ClientConfig;
 pub use self::record::{
@@ -118,12 +120,15 @@ pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
     FeatureRange, Host, InvalidValue, KafkaClusterId, LeaderEpoch, Listener, ListenerName,
     PartitionEpoch, PartitionId, Port, ProducerId, RackId, RecordOffset, ResourceName,
-    ResourceType, SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, snapshot_kind,
+    ResourceType, SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, TopicPattern,
+    snapshot_kind,
 };
+pub(crate) use self::view::Forecast;
 pub use self::view::history::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
 pub use self::view::{
     Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
-    Diff, EligibleLeaders, Image, ListedPartition, PartitionHealth, Records,
+    Diff, EligibleLeaders, EndangeredPartition, Image, ListedPartition, PartitionHealth, Records,
+    StopEffect,
 };
 #[cfg(feature = "inspect")]
 pub use self::{

@@ -172,6 +172,8 @@ codes! {
     UnknownController = "unknown_controller", NotFound, 136;
     /// Kafka's own controllers lead the cluster, or it is being handed to or from them. Version 3.
     NotInControl = "not_in_control", Conflict, 41;
+    /// A guard rail forbids the change. Version 3.
+    PolicyViolation = "policy_violation", Conflict, 44;
 }
 
 impl fmt::Display for RejectionCode {

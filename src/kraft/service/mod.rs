@@ -21,6 +21,7 @@
 //! | `migration` | takeover, handback and freeze, and their status |
 //! | `metrics` | the numbers for `/metrics` |
 //! | `write`, `signing` | the way of every change into the log, and its author |
+//! | `stop` | whether brokers can stop |
 //! | `poll` | snapshots and diffs by cluster time |
 //! | `feed`, `selection` | every record, in order |
 //! | `contact`, `waiting_room`, `work_queue` | what waiting and long requests share |
@@ -30,6 +31,7 @@ use std::sync::Arc;
 use self::contact::Contact;
 use self::kafka::KafkaListener;
 use self::migration::Duties;
+use self::stop::LastForecast;
 use self::waiting_room::WaitingRoom;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::State;
@@ -52,6 +54,7 @@ mod scram;
 mod selection;
 mod settings;
 mod signing;
+mod stop;
 mod topics;
 mod waiting_room;
 mod work_queue;
@@ -81,7 +84,8 @@ pub type Node<E> = crate::node::Node<E, State>;
 pub type View<E> = Arc<AppliedState<rt::Instant<E>, State>>;
 
 /// The metadata service of one node. Every method works on every node, and ends within
-/// [`REQUEST_DEADLINE`] unless it waits for a change. Clones refer to the same service.
+/// [`REQUEST_DEADLINE`] unless it waits for a change or for heartbeats. Clones refer to the same
+/// service.
 #[derive(Clone)]
 pub struct Service<E: Env>(Arc<Parts<E>>);
 
@@ -90,6 +94,7 @@ struct Parts<E: Env> {
     queue: WorkQueue,
     room: WaitingRoom,
     contact: Contact,
+    last_forecast: LastForecast,
     duties: Arc<Duties<E>>,
     kafka_listener: Mutex<Option<KafkaListener>>,
     planning: tokio::sync::Mutex<()>,
@@ -116,8 +121,17 @@ impl<E: Env> Service<E> {
             let report = reporter.report(state).filter(|_| to.leads());
             metrics::add(to, state, report.as_ref());
         });
-        let (queue, room, contact, kafka_listener, planning) = Default::default();
-        Self(Arc::new(Parts { node, queue, room, contact, duties, kafka_listener, planning }))
+        let (queue, room, contact, last_forecast, kafka_listener, planning) = Default::default();
+        Self(Arc::new(Parts {
+            node,
+            queue,
+            room,
+            contact,
+            last_forecast,
+            duties,
+            kafka_listener,
+            planning,
+        }))
     }
 
     /// The node.

@@ -29,6 +29,8 @@ pub struct PartitionQuery {
     pub prefix: String,
     /// Their condition.
     pub health: Option<PartitionHealth>,
+    /// Whether to list only those that refuse writes, because too few replicas are in sync.
+    pub only_below_min_isr: bool,
     /// The [`PartitionPage::next`] of the last page.
     pub after: Option<(String, PartitionId)>,
 }
@@ -165,7 +167,9 @@ impl<E: Env> Service<E> {
         let is_large = state.may_have_long_gaps();
         step_aside(is_large).await;
         let after = query.after.as_ref().map(|(topic, id)| (topic.as_str(), *id));
-        let mut listed = state.partitions_after(after, &query.prefix, query.health).peekable();
+        let mut listed = state
+            .selected_partitions(after, &query.prefix, query.health, query.only_below_min_isr)
+            .peekable();
         let (mut topics, mut partitions) = (BTreeMap::new(), Vec::new());
         let (mut last, mut examined) = (None, 0);
         while partitions.len() < limit && examined < EXAMINED_MAX && listed.peek().is_some() {

@@ -1,4 +1,4 @@
-//! The operations on configs, features and producer ids.
+//! The operations on configs, guard rails, features and producer ids.
 
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
@@ -8,9 +8,11 @@ use crate::kraft::api::{
 };
 use crate::kraft::metadata::{
     AllocateProducerIds, AlterConfigs, Change, ConfigChange, ConfigOperation, ConfigResource,
-    Incarnation, Record, RegisterProducer, Rejection, RejectionCode, ResourceName, ResourceType,
-    UpdateFeature,
+    GuardRailsChange, Incarnation, KafkaChange, Record, RegisterProducer, Rejection, RejectionCode,
+    ResourceName, ResourceType, UpdateFeature,
 };
+use crate::machine::Extension;
+use crate::node::{Consistency, ProposeError};
 use crate::quote::quoted;
 
 /// The topic or broker with this name.
@@ -62,6 +64,32 @@ impl<E: Env> Service<E> {
         let changes =
             request.configs.into_iter().enumerate().map(change).collect::<Result<_, _>>()?;
         self.write(Change::AlterConfigs(AlterConfigs { resource, changes }), options).await
+    }
+
+    /// Changes the limits for changes of topics. Needs version 3.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn alter_guard_rails(
+        &self,
+        change: GuardRailsChange,
+        options: WriteOptions,
+    ) -> Result<(), ServiceError> {
+        if change == GuardRailsChange::default() {
+            let reason =
+                "send at least one of minReplicationFactor, maxPartitions, protect and unprotect";
+            return Err(ServiceError::Invalid(reason.to_owned()));
+        }
+        let change = KafkaChange::AlterGuardRails(change);
+        if options.validate_only {
+            let view = self.read_with_time(Consistency::Linearizable).await?;
+            let (needed, active) = (change.version(), view.state.active_version().machine);
+            if active < needed {
+                return Err(ProposeError::TooNew { needed, active }.into());
+            }
+        }
+        self.write_for_kafka(&change, options).await.map(drop)
     }
 
     /// Sets the level of a feature.

@@ -160,6 +160,7 @@ fn each_setting_that_the_nodes_would_not_obey_is_an_obstacle() {
             "authorizer.class.name names a plug-in",
         ),
         ("create.topic.policy.class.name=a.B", "controller 100: create.topic.policy"),
+        ("alter.config.policy.class.name=a.B", "`yakt guard-rails` replaces"),
         ("listener.name.controller.principal.builder.class=a.B", "names a plug-in"),
         ("controller.quorum.auto.join.enable=true", "auto.join.enable is true"),
         ("max.connections.per.ip=0", "per.ip bars addresses"),
@@ -249,6 +250,8 @@ fn every_node_must_fit() {
 fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
     let mut pair =
         Pair::new(3, "num.partitions=4\ndelete.topic.enable=false\nlog.retention.hours=2");
+    pair.run("guard-rails set --max-partitions 4", 0, "");
+    pair.run("brokers can-stop 1", 1, "not_in_control");
     pair.kafka.script().is_idle = true;
     let leader = pair.cluster.leader();
     let command = pair.spawn("kafka takeover", leader);
@@ -261,6 +264,7 @@ fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
     assert_eq!(pair.get("/get_broker_by_id/1")["fields"]["sessionTimeoutMs"], 600_000);
     pair.run("topics create t", 0, "");
     assert_eq!(pair.get("/describe_health")["partitions"], 4);
+    pair.run("topics grow t --partitions 5", 1, "policy_violation");
     assert!(
         pair.get("/describe_configs?resourceType=TOPIC&resourceName=t")
             .to_string()

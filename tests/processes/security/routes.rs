@@ -25,6 +25,7 @@ const READ: &str = "/broker_mgmt/{previous_offset} /client_mgmt/{previous_offset
     /cluster/elections /cluster/watch /describe_brokers /describe_configs /describe_health /describe_kafka \
     /describe_topic/{topic} /docs /get_active_brokers /get_broker_by_id/{broker_id} /get_brokers /get_features \
     /get_history /get_partitions /get_producers /get_reassignments /get_topic_by_name/{topic_name} /get_topics /metrics \
+    /can_stop_brokers /describe_guard_rails \
     /openapi.json /plan_moves /watch/{offset}";
 
 const WRITE: &str = "/alter_configs /create_partition /create_partitions /create_topic /delete_topic/{topic} \

@@ -30,6 +30,7 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("outdated_member", "only the scenario `upgrade` has old programs"),
     ("upgrade_needed", "see above"),
     ("topic_deletion_disabled", "only the scenario `mixed` disables the deletion of topics"),
+    ("policy_violation", "only the scenarios `retries` and `kafka` set guard rails"),
     ("quota_exceeded", "takes millions of partitions; `sim/tests/limits.rs` simulates the quota"),
     ("harms_kafka", "only the scenario `kafka` has Kafka mode, and its judge expects this code"),
     (
@@ -48,8 +49,8 @@ pub const EXCEPTIONS: &[(&str, &str)] = &[
     ("POST /alter_configs answers 409 broker_closed", "the brokers of the fleet always return"),
 ];
 
-/// Name prefixes of the points that only the scenarios `kafka` and `secured`, or tests of processes,
-/// reach. No sweep must reach them.
+/// Name prefixes of the points that only the scenarios `kafka`, `retries` and `secured`, or tests of
+/// processes, reach. No sweep must reach them.
 pub(super) const ELSEWHERE: &[&str] = &[
     "GET /describe_kafka",
     "POST /enable_kafka",
@@ -68,6 +69,10 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "POST /cluster/tokens",
     "DELETE /cluster/tokens/",
     "GET /describe_health",
+    "GET /can_stop_brokers",
+    "GET /describe_guard_rails",
+    "POST /alter_guard_rails",
+    "GET /get_partitions with health=belowMinIsr",
     "GET /plan_moves",
 ];
 

@@ -27,7 +27,9 @@ mod diff;
 mod directories;
 mod elections;
 mod features;
+mod guard_rails;
 pub(crate) mod kafka;
+mod minimum;
 mod partitions;
 mod placement;
 mod settings;
@@ -109,6 +111,7 @@ pub(crate) struct Model {
     block: Option<(u64, Value)>,
     configs: Vec<Config>,
     features: Vec<Feature>,
+    rails: guard_rails::Rails,
     /// The stamp, fingerprint and answer of the last command with each idempotency key. Expired
     /// entries are ignored, but stay.
     answers: BTreeMap<String, (u64, u64, Answer)>,

@@ -34,12 +34,12 @@ pub(super) struct Partition {
 }
 
 impl Partition {
-    fn moves(&self) -> bool {
+    pub(super) fn moves(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
     }
 
     /// Ends a reassignment if the new replicas are in sync.
-    fn settle(&mut self) {
+    pub(super) fn settle(&mut self) {
         let stays = |ids: &[u32]| -> Vec<u32> {
             ids.iter().copied().filter(|id| !self.removing.contains(id)).collect()
         };
@@ -213,6 +213,9 @@ impl Model {
         };
         let removing = self.ids(&change.removing, Some(&replicas), "invalid_reassignment")?;
         let adding = self.ids(&change.adding, Some(&replicas), "invalid_reassignment")?;
+        for passing in [&removing, &adding] {
+            self.allow_growth(change.topic, 1, replicas.len() - passing.len())?;
+        }
         Ok(Some(self.add(Partition {
             topic: change.topic,
             id,
@@ -294,6 +297,7 @@ impl Model {
                 sorted(ids.iter().copied().filter(|id| !others.contains(id)).collect())
             };
             let settled = next.origin();
+            self.allow_move(settled.len(), target.len())?;
             next.origin = self.is_revised().then(|| settled.clone());
             next.removing = without(&next.replicas, &target);
             next.adding = without(&target, &settled);

@@ -273,7 +273,23 @@ impl Model {
         };
         let describe = |definition: &ConfigDefinition| {
             let (value, source) = self.in_force(resource, definition);
-            json!({"name": definition.name, "value": value, "source": source})
+            let mut config = json!({"name": definition.name, "value": value, "source": source});
+            let in_file = match resource {
+                ConfigResource::Topic(_) => definition.broker_name,
+                ConfigResource::Broker(Some(id))
+                    if self.is_guarded() && self.is_voter(id.get()) =>
+                {
+                    None
+                }
+                ConfigResource::Broker(_) => Some(definition.name),
+            };
+            if self.kafka.is_some()
+                && config["source"] == "BUILT_IN"
+                && in_file.is_some_and(|name| !CLUSTER_WIDE.contains(&name))
+            {
+                config["fileMayOverride"] = true.into();
+            }
+            config
         };
         Ok(self.listed_definitions(resource).iter().map(describe).collect())
     }

@@ -53,12 +53,17 @@ impl Model {
         let values = self.next_values(&resource, &configs)?;
         let placement = match &change.layout {
             None => vec![],
-            Some(Layout::Assignments(lists)) => self.check_assignments(lists, None)?,
+            Some(Layout::Assignments(lists)) => {
+                let lists = self.check_assignments(lists, None)?;
+                self.allow_creation(&name, lists.len(), lists[0].len())?;
+                lists
+            }
             Some(Layout::Counts { partitions, replication_factor, .. }) => {
                 let partitions = partitions.unwrap_or_else(|| self.number("num.partitions"));
                 let default = || self.number("default.replication.factor");
                 let replicas = replication_factor.map_or_else(default, u32::from);
                 self.check_counts(partitions, replicas)?;
+                self.allow_creation(&name, partitions as usize, replicas as usize)?;
                 self.placement(placed, change.uuid, 0..partitions, replicas)
             }
         };
@@ -130,12 +135,17 @@ impl Model {
         let replicas = present.first().map(|(_, replicas)| *replicas).filter(|count| *count > 0);
         let placement = match &change.assignments {
             Some(lists) if lists.len() != ids.len() => return Err("invalid_assignment"),
-            Some(lists) => self.check_assignments(lists, replicas)?,
+            Some(lists) => {
+                let lists = self.check_assignments(lists, replicas)?;
+                self.allow_growth(change.topic, lists.len(), lists[0].len())?;
+                lists
+            }
             None => {
                 let default = || self.number("default.replication.factor");
                 let replicas =
                     replicas.map_or_else(default, |r| u32::try_from(r).expect("a small number"));
                 self.check_counts(change.count - len, replicas)?;
+                self.allow_growth(change.topic, ids.len(), replicas as usize)?;
                 self.placement(placed, change.topic, ids.clone(), replicas)
             }
         };
@@ -151,6 +161,7 @@ impl Model {
         if self.forbids_deletion() {
             return Err("topic_deletion_disabled");
         }
+        self.allow_deletion(&self.topics[at].1)?;
         let (_, name, _) = self.topics.remove(at);
         self.drop_configs(&name);
         let mut ranges: Vec<[u32; 2]> = vec![];

@@ -11,6 +11,7 @@
 //! | `retries` | every attempt with an idempotency key gets the answer of the first command |
 //! | `watches` | a stream has exactly the records that its filter selects |
 //! | `kafka` | the fields and kinds that only Kafka mode shows |
+//! | `safety` | stops of brokers, the minimum ISR, and guard rails |
 //! | `beliefs` | the statements of the library's client |
 
 use std::collections::BTreeMap;
@@ -41,6 +42,7 @@ mod intent;
 mod kafka;
 mod reads;
 mod retries;
+mod safety;
 #[cfg(test)]
 mod tests;
 mod watches;
@@ -254,7 +256,8 @@ impl Oracle {
             let found = self
                 .claims(exchange, begun, facts)
                 .map_err(|what| blame(exchanges, number, &what))?;
-            claims.extend(found.into_iter().map(|claim| (number, claim)));
+            let roll_call = self.claim_of_roll_call(exchange, exchanges);
+            claims.extend(found.into_iter().chain(roll_call).map(|claim| (number, claim)));
         }
         self.check_keys(exchanges).map_err(|(number, what)| blame(exchanges, number, &what))?;
         let beliefs = beliefs.iter().map(|(nanos, belief)| self.claim_of_belief(*nanos, belief));
@@ -281,6 +284,8 @@ impl Oracle {
             self.claims_of_watch(exchange, answer)
         } else if exchange.request.method == Method::GET {
             Ok(self.claim_of_read(exchange, answer, states)?.into_iter().collect())
+        } else if exchange.path() == super::safety::ALTER_RAILS {
+            Ok(self.claim_of_rails(exchange, answer, states)?.into_iter().collect())
         } else if exchange.path() == "/broker_heartbeat" {
             Ok(vec![self.claim_of_heartbeat(exchange, answer, states, facts)])
         } else {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use yakt::metadata::{ConfigResource, ResourceName};
 
 use super::intent::broker_in_path;
-use super::{Checked, Claim, Oracle, flatten, items, kafka, parameter, same, same_items};
+use super::{Checked, Claim, Oracle, flatten, items, kafka, parameter, safety, same, same_items};
 use crate::metadata::model::{Model, micros};
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
@@ -35,7 +35,8 @@ impl Oracle {
     ) -> Result<Option<Claim<'a>>, String> {
         let endpoint = exchange.path().split('/').nth(1).unwrap_or_default();
         let read = read_of(endpoint);
-        if read.is_none() && !endpoint.ends_with("_mgmt") {
+        let is_stop = endpoint == "can_stop_brokers";
+        if read.is_none() && !is_stop && !endpoint.ends_with("_mgmt") {
             return Ok(None);
         }
         let (mut first, mut last) = states.into_inner();
@@ -53,8 +54,10 @@ impl Oracle {
             Some(read) => check_read(
                 endpoint,
                 answer,
-                read(model, exchange).map(|it| kafka::with_later_fields(model, it)),
+                read(model, exchange)
+                    .map(|it| kafka::with_later_fields(model, safety::with_minimum(model, it))),
             ),
+            None if is_stop => safety::check_stop(model, exchange, &answer.body),
             None => check_poll(model, exchange, &answer.body),
         })))
     }
@@ -89,7 +92,11 @@ fn read_of(endpoint: &str) -> Option<Read> {
         "get_topics" => |model, asked| Ok(get_topics(model, asked)),
         "get_partitions" => |model, asked| Ok(get_partitions(model, asked)),
         "get_producers" => |model, asked| Ok(get_producers(model, asked)),
-        "describe_health" => |model, _| Ok(json!({ "problems": model.problems() })),
+        "describe_health" => |model, _| {
+            let minimum = (model.below_min_isr().len(), model.assumed_min_isr());
+            Ok(json!({ "problems": model.problems(), "minimum": minimum }))
+        },
+        "describe_guard_rails" => |model, _| Ok(model.guard_rails()),
         "describe_topic" => describe_topic,
         "describe_configs" => describe_configs,
         "describe_kafka" | "get_scram_users" | "get_delegation_tokens" => {
@@ -109,8 +116,10 @@ fn check_read(endpoint: &str, answer: &Answer, expected: Expected) -> Checked {
         let (found, expected) = (flatten(&answer.body["records"]), flatten(&expected["records"]));
         return same_items("the moving partitions", &found, &expected);
     }
-    // The fleet checks the counts, and the model does not know every harmful config.
+    // The fleet checks the other counts, and the model does not know every harmful config.
     if endpoint == "describe_health" {
+        let minimum = json!([answer.body["belowMinIsr"], answer.body["assumedMinIsr"]]);
+        same("the count below the minimum, and its assumption", &minimum, &expected["minimum"])?;
         let kinds = items(&answer.body["problems"]).iter().map(|it| it["kind"].clone());
         let kinds = kinds.filter(|kind| kind != "harmful_config").collect();
         return same("the problems", &kinds, &expected["problems"]);
@@ -122,6 +131,7 @@ fn check_read(endpoint: &str, answer: &Answer, expected: Expected) -> Checked {
     for list in ["brokers", "configs"] {
         for item in found.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
             forget(item, &["silentMs", "type", "default", "isSensitive", "documentation"]);
+            forget(item, &["setRefusal", "resetRefusal"]);
         }
     }
     // After a page of partitions, `next` may be present although no further partition matches.
@@ -243,12 +253,15 @@ fn get_partitions(model: &Model, exchange: &Exchange) -> Value {
     let after = parameter(exchange, "after").and_then(|after| after.split_once('/'));
     let after = after.and_then(|(topic, number)| Some((topic, number.parse().ok()?)));
     let (mut topics, all) = (topics(model, exchange), objects(model, "PartitionRecord"));
-    let mut page = Vec::new();
+    let (mut page, below) = (Vec::new(), model.below_min_isr());
+    let is_wanted = |it: &&Value| match parameter(exchange, "health") {
+        Some("belowMinIsr") => below.contains(it),
+        wanted => wanted.is_none_or(|wanted| wanted == health(it)),
+    };
     for topic in &topics {
         let own =
             all.iter().filter(|it| is_of(it, topic) && Some((name(topic), number(it))) > after);
-        let wanted = parameter(exchange, "health");
-        page.extend(own.filter(|it| wanted.is_none_or(|wanted| wanted == health(it))).cloned());
+        page.extend(own.filter(is_wanted).cloned());
     }
     let more = cut(&mut page, exchange);
     topics.retain(|topic| page.iter().any(|it| is_of(it, topic)));

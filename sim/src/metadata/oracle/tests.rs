@@ -88,6 +88,19 @@ fn a_misread_write_or_a_wrong_refusal_is_caught() {
 }
 
 #[test]
+fn a_wrong_answer_about_stops_minimums_or_guard_rails_is_caught() {
+    let stop = || Request::get("/can_stop_brokers?brokers=1");
+    assert!(accepts(3, stop(), 404, json!({ "code": "unknown_broker" })));
+    assert!(!accepts(3, stop(), 200, json!({ "offset": 2.0, "canStop": true })));
+    let health = |count: u32| {
+        accepts(3, Request::get("/describe_health"), 200, json!({ "belowMinIsr": count }))
+    };
+    assert!(health(0) && !health(1));
+    let change = Request::post("/alter_guard_rails", json!({ "maxPartitions": 1 }));
+    assert!(!accepts(2, change, 204, Value::Null));
+}
+
+#[test]
 fn a_watch_that_skips_a_record_or_ignores_its_filter_is_caught() {
     let records = history().1;
     let batch = |offset: usize| {

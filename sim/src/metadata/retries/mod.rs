@@ -17,7 +17,7 @@ use yakt::node::NodeOptions;
 use yakt::raft::{LogEntry, NodeId, Reply};
 
 use super::oracle::Oracle;
-use super::{SYSTEM, contract};
+use super::{SYSTEM, contract, safety};
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
 use crate::cluster::Cluster;
@@ -79,6 +79,10 @@ enum Action {
     Reuse(u32),
     /// An earlier write with `validateOnly`, which must ignore its key.
     Validate(u32),
+    /// Like `Write`, for a guard rail or a minimum ISR.
+    Precaution(u32),
+    /// A read about those, such as the question whether a broker can stop.
+    Ask(u32),
 }
 
 /// The keyed writes of one client.
@@ -114,11 +118,20 @@ impl Player {
     }
 
     fn request(&mut self, action: Action) -> Option<Request> {
-        use Action::{Race, Retry, Reuse, Validate, Write};
-        let (Write(seed) | Retry(seed) | Race(seed) | Reuse(seed) | Validate(seed)) = action;
+        use Action::{Ask, Precaution, Race, Retry, Reuse, Validate, Write};
+        let (Write(seed) | Retry(seed) | Race(seed) | Reuse(seed) | Validate(seed)
+        | Precaution(seed) | Ask(seed)) = action;
         let rng = &mut SeededRng::new(seed.into());
         match action {
             Write(_) | Race(_) => self.write(rng).map(|it| self.sent.keyed(&self.client, it)),
+            Precaution(_) => {
+                let request = writes::precaution(
+                    rng,
+                    machine::<State>(self.cluster.latest_state()?.as_ref()),
+                );
+                Some(self.sent.keyed(&self.client, request))
+            }
+            Ask(_) => Some(safety::question(rng, &[1, 2, 3])),
             Retry(_) => self.sent.any(rng).map(|it| writes::with_any_method(rng, it)),
             Reuse(_) => Some(self.write(rng)?.keyed(self.sent.any(rng)?.key?)),
             Validate(_) => {
@@ -216,11 +229,13 @@ impl Clients for RetryService {
     fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
         let pause = demand.duration * 1_000 / demand.operations_max.max(1) as u64;
         let mut operation = |_| {
-            let kind = match rng.random_range(0..20) {
+            let kind = match rng.random_range(0..23) {
                 0..8 => Action::Write,
                 8 => Action::Race,
                 9 => Action::Reuse,
                 10 => Action::Validate,
+                11 => Action::Precaution,
+                12 | 13 => Action::Ask,
                 _ => Action::Retry,
             };
             // Most pauses are short, so that the clients' requests overlap.

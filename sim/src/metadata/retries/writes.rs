@@ -6,6 +6,7 @@ use rand::seq::{IndexedRandom, IteratorRandom};
 use serde_json::{Value, json};
 use yakt::metadata::{State, Uuid};
 
+use crate::metadata::safety;
 use crate::record::request::Request;
 use crate::world::rng::SeededRng;
 
@@ -89,6 +90,20 @@ pub(super) fn draw(rng: &mut SeededRng, state: &State) -> Request {
     Request::post(format!("/{route}"), body)
 }
 
+/// A change of the guard rails or of a minimum ISR, or a heartbeat. Its broker is then silent again.
+pub(super) fn precaution(rng: &mut SeededRng, state: &State) -> Request {
+    let sessions =
+        state.brokers().map(|it| &it.fields).filter(|it| it.session_timeout_ms.is_some());
+    match (rng.random_range(0..4), sessions.choose(rng)) {
+        (0, Some(it)) => Request::post(
+            "/broker_heartbeat",
+            json!({ "brokerId": it.broker_id, "brokerEpoch": it.broker_epoch }),
+        ),
+        (0 | 1, _) => safety::minimum(rng, &TOPICS, BROKERS),
+        _ => safety::rails(rng, &["a", "b*"]),
+    }
+}
+
 /// The body of a change to a partition. `None` if no partition suits it.
 fn of_partition(rng: &mut SeededRng, route: &str, state: &State) -> Option<Value> {
     let it = state.partitions().choose(rng)?.fields;
@@ -130,6 +145,7 @@ mod tests {
     #[test]
     fn every_route_with_a_key_is_retried() {
         let in_kafka = ["alter_scram_user", "enable_kafka"];
+        let precautions = ["alter_guard_rails"];
         let in_takeover = ["freeze_kafka", "hand_back_kafka", "take_over_kafka", "thaw_kafka"];
         // No scenario retires a signpost. The route shares its code for keys with a takeover.
         let untried = ["retire_signposts"];
@@ -137,7 +153,8 @@ mod tests {
         let paths = document["paths"].as_object().unwrap().iter();
         let keyed = paths.filter(|(_, it)| it.to_string().contains("\"Idempotency-Key\""));
         let keyed: BTreeSet<_> = keyed.filter_map(|(path, _)| path.split('/').nth(1)).collect();
-        let known = [&ROUTES.map(|it| it.0)[..], &in_kafka, &in_takeover, &untried].concat();
+        let known =
+            [&ROUTES.map(|it| it.0)[..], &precautions, &in_kafka, &in_takeover, &untried].concat();
         assert_eq!(keyed, known.into_iter().collect());
     }
 }

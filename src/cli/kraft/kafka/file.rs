@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::env::text_file::read_bytes;
 use crate::kraft::kafka::{SecurityProtocol, parse_properties};
+use crate::kraft::metadata::GuardRails;
 use crate::kraft::metadata::ListenerName;
 
 pub(super) const STANDARD_AUTHORIZER: &str =
@@ -140,7 +141,8 @@ impl ControllerFile {
     pub(super) fn refuse_plug_in(&self, key: &str) -> bool {
         let is_foreign = self.settings.get(key).is_some_and(|it| !BUILT_IN.contains(&trimmed(it)));
         if is_foreign {
-            self.refuse(key, "YAKt runs no plug-ins; remove it from Kafka's controllers first");
+            let reason = "YAKt runs no plug-ins; remove it from Kafka's controllers first";
+            self.refuse(key, &format!("{reason}{}", GuardRails::hint_for(key)));
         }
         is_foreign
     }

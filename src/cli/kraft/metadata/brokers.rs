@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::listing::Listing;
-use super::{Args, Common, Failure, counted, moves, print};
+use super::{Args, Common, Failure, can_stop, counted, moves, print};
 use crate::env::TokioEnv;
 use crate::kraft::client::Client;
 use crate::kraft::metadata::{
@@ -21,6 +21,7 @@ pub(crate) enum Command {
         /// The broker's id
         broker: BrokerRef,
     },
+    CanStop(can_stop::Args),
     /// Move all replicas off brokers. The same command resumes after an interruption
     Drain {
         /// The brokers' ids. Name all that will leave, so that none gets the replicas of another
@@ -97,6 +98,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 ]
             })
         }
+        Command::CanStop(args) => can_stop::run(&common, &client, args).await,
         Command::Describe { broker } => {
             describe(&common, &client, find(&client, broker).await?).await
         }
@@ -128,7 +130,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     }
 }
 
-async fn find(
+pub(super) async fn find(
     client: &Client<TokioEnv>,
     broker: BrokerRef,
 ) -> Result<Stamped<RegisterBrokerRecord>, Failure> {

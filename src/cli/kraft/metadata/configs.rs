@@ -17,7 +17,7 @@ pub(crate) enum Command {
     Describe {
         #[command(flatten)]
         owner: Owner,
-        /// Also show configs that have their built-in defaults
+        /// Also show configs that have their built-in defaults, or the values in the brokers' files
         #[arg(long)]
         all: bool,
     },
@@ -123,6 +123,12 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Describe { owner: Owner { owner }, all } => {
             let mut configs = client.describe_configs(owner).await?;
             configs.retain(|config| all || config["source"] != "BUILT_IN");
+            if !common.json && configs.iter().any(|config| config["fileMayOverride"] == true) {
+                print::notice(
+                    "?: each broker uses the value in its own file, and otherwise the default. \
+                     `kafka-configs.sh --describe --all` asks a broker.\n",
+                );
+            }
             let text = |value: &Value| value.as_str().unwrap_or("-").to_owned();
             return common.print_list(
                 ["name", "value", "that is", "source", "type"],
@@ -131,6 +137,11 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                     let [name, value, source, kind] =
                         ["name", "value", "source", "type"].map(|key| text(&config[key]));
                     let short = readable(&name, &value).unwrap_or_default();
+                    if config["fileMayOverride"] == true {
+                        let default = if short.is_empty() { value } else { short };
+                        let meaning = format!("default: {default}");
+                        return [name, "?".to_owned(), meaning, "BROKER_FILE".to_owned(), kind];
+                    }
                     [name, value, short, source, kind]
                 },
             );

@@ -1,6 +1,6 @@
 //! Partitions with the names of their topics, and their tables.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -19,6 +19,8 @@ use crate::kraft::metadata::{
 pub(crate) enum Condition {
     Healthy,
     UnderReplicated,
+    /// The record does not show it, because it depends on configs.
+    BelowMinIsr,
     Offline,
 }
 
@@ -37,6 +39,7 @@ impl std::fmt::Display for Condition {
         f.write_str(match self {
             Self::Healthy => "ok",
             Self::UnderReplicated => "under-replicated",
+            Self::BelowMinIsr => "BELOW-MIN-ISR",
             Self::Offline => "OFFLINE",
         })
     }
@@ -47,6 +50,9 @@ pub(crate) struct Troubled {
     /// Only those with a leader, and a replica that is not in sync
     #[arg(long)]
     under_replicated: bool,
+    /// Only those that refuse writes, because too few replicas are in sync
+    #[arg(long, visible_alias = "under-min-isr")]
+    below_min_isr: bool,
     /// Only those without a leader
     #[arg(long, visible_alias = "offline")]
     pub(crate) unavailable: bool,
@@ -54,7 +60,24 @@ pub(crate) struct Troubled {
 
 impl Troubled {
     pub(crate) const fn filters(self) -> bool {
-        self.under_replicated || self.unavailable
+        self.under_replicated || self.below_min_isr || self.unavailable
+    }
+
+    /// The partitions below the minimum ISR in the topics whose names begin with `prefix`.
+    pub(crate) async fn read_below(
+        self,
+        client: &Client<TokioEnv>,
+        prefix: &str,
+    ) -> Result<BTreeSet<PartitionName>, Failure> {
+        let mut found = BTreeSet::new();
+        let keep = |_: &TopicName, it: Stamped<_>| _ = found.insert(name_of(&it.fields));
+        match client.visit_partitions_below_min_isr(prefix, keep).await {
+            // Nodes of an earlier release do not know this condition.
+            Err(error) if self.below_min_isr || error.code() != Some("invalid_query") => {
+                Err(error.into())
+            }
+            _ => Ok(found),
+        }
     }
 
     pub(crate) const fn admits(self, condition: Condition) -> bool {
@@ -62,9 +85,14 @@ impl Troubled {
             _ if !self.filters() => true,
             Condition::Healthy => false,
             Condition::UnderReplicated => self.under_replicated,
+            Condition::BelowMinIsr => self.below_min_isr,
             Condition::Offline => self.unavailable,
         }
     }
+}
+
+const fn name_of(it: &PartitionRecord) -> PartitionName {
+    PartitionName { topic: it.topic, partition_id: it.partition_id }
 }
 
 type Row = (TopicName, Stamped<PartitionRecord>);
@@ -74,20 +102,20 @@ pub(crate) struct Listing {
     brokers: Vec<Stamped<RegisterBrokerRecord>>,
     /// `None` outside Kafka mode, and if all replicas are in sync.
     eligible: Option<BTreeMap<PartitionName, Eligible>>,
+    below_min_isr: BTreeSet<PartitionName>,
 }
 
 impl Listing {
     pub(crate) async fn of(client: &Client<TokioEnv>, rows: Vec<Row>) -> Result<Self, Failure> {
         let mut short =
             rows.iter().filter(|(_, it)| it.fields.isr.len() < it.fields.replicas.len());
-        let eligible = match short.next() {
-            None => None,
-            Some((first, _)) if short.all(|(name, _)| name == first) => {
-                eligible::read(client, first.as_str()).await?
-            }
-            Some(_) => eligible::read(client, "").await?,
-        };
-        Ok(Self { rows, brokers: client.brokers().await?, eligible })
+        let (mut eligible, mut below_min_isr) = (None, BTreeSet::new());
+        if let Some((first, _)) = short.next() {
+            let prefix = if short.all(|(name, _)| name == first) { first.as_str() } else { "" };
+            eligible = eligible::read(client, prefix).await?;
+            below_min_isr = Troubled::default().read_below(client, prefix).await?;
+        }
+        Ok(Self { rows, brokers: client.brokers().await?, eligible, below_min_isr })
     }
 
     pub(crate) async fn read(
@@ -110,7 +138,14 @@ impl Listing {
         topic: Option<&TopicName>,
         troubled: Troubled,
     ) -> Result<Self, Failure> {
-        let is_wanted = |it: &PartitionRecord| troubled.admits(Condition::of(it));
+        let below = if troubled.below_min_isr {
+            troubled.read_below(client, topic.map_or("", TopicName::as_str)).await?
+        } else {
+            BTreeSet::new()
+        };
+        let is_wanted = |it: &PartitionRecord| {
+            troubled.admits(Condition::of(it)) || below.contains(&name_of(it))
+        };
         if let Some(topic) = topic {
             let wanted = find(client, topic)
                 .await?
@@ -119,11 +154,12 @@ impl Listing {
                 .filter(|it| is_wanted(&it.fields));
             return Self::of(client, wanted.map(|it| (topic.clone(), it)).collect()).await;
         }
-        let health = match (troubled.unavailable, troubled.under_replicated) {
-            (true, false) => Some(PartitionHealth::Leaderless),
-            (false, true) => Some(PartitionHealth::UnderReplicated),
-            _ => None,
-        };
+        let health =
+            match (troubled.unavailable, troubled.under_replicated || troubled.below_min_isr) {
+                (true, false) => Some(PartitionHealth::Leaderless),
+                (false, true) => Some(PartitionHealth::UnderReplicated),
+                _ => None,
+            };
         Self::read(client, "", health, |_, it| is_wanted(it)).await
     }
 
@@ -134,10 +170,17 @@ impl Listing {
             .map(|it| it.fields.broker_id)
     }
 
+    fn condition(&self, it: &PartitionRecord) -> Condition {
+        let is_short = it.leader.is_some() && it.isr.len() < it.replicas.len();
+        if is_short && self.below_min_isr.contains(&name_of(it)) {
+            Condition::BelowMinIsr
+        } else {
+            Condition::of(it)
+        }
+    }
+
     fn eligible(&self, it: &PartitionRecord) -> Option<&Eligible> {
-        self.eligible
-            .as_ref()?
-            .get(&PartitionName { topic: it.topic, partition_id: it.partition_id })
+        self.eligible.as_ref()?.get(&name_of(it))
     }
 
     /// The replicas that have every committed record.
@@ -171,6 +214,9 @@ impl Listing {
         {
             fields.extend(later);
         }
+        if self.condition(&partition.fields) == Condition::BelowMinIsr {
+            record["fields"]["belowMinIsr"] = true.into();
+        }
         Ok(record)
     }
 
@@ -196,7 +242,7 @@ impl Listing {
             ids(&it.isr),
             it.leader_epoch.to_string(),
             if moves.is_empty() { "no".to_owned() } else { moves },
-            Condition::of(it).to_string(),
+            self.condition(it).to_string(),
         ]
     }
 

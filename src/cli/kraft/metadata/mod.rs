@@ -11,11 +11,13 @@ use crate::kraft::client::Client;
 use crate::kraft::metadata::BrokerId;
 
 pub(super) mod brokers;
+mod can_stop;
 pub(super) mod configs;
 mod elect;
 mod eligible;
 pub(super) mod features;
 mod folders;
+pub(super) mod guard_rails;
 pub(super) mod history;
 pub(super) mod kafka;
 mod listing;

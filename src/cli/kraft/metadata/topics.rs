@@ -148,6 +148,7 @@ struct Summary {
     partitions: usize,
     factor: usize,
     offline: usize,
+    below_min_isr: usize,
     under_replicated: usize,
 }
 
@@ -170,12 +171,18 @@ async fn list(
             summary.under_replicated += usize::from(condition == Condition::UnderReplicated);
         });
         counting.await?;
+        for partition in troubled.read_below(client, prefix).await? {
+            summaries.entry(partition.topic).or_default().below_min_isr += 1;
+        }
     }
     let empty = Summary::default();
     topics.retain(|topic| {
         let it = summaries.get(&topic.fields.uuid).unwrap_or(&empty);
-        let counts =
-            [(it.offline, Condition::Offline), (it.under_replicated, Condition::UnderReplicated)];
+        let counts = [
+            (it.offline, Condition::Offline),
+            (it.below_min_isr, Condition::BelowMinIsr),
+            (it.under_replicated, Condition::UnderReplicated),
+        ];
         !troubled.filters()
             || counts.into_iter().any(|(count, condition)| count > 0 && troubled.admits(condition))
     });
@@ -184,6 +191,7 @@ async fn list(
     common.print_list(columns, &topics, |topic| {
         let it = summaries.get(&topic.fields.uuid).unwrap_or(&empty);
         let health = match (it.offline, it.under_replicated) {
+            (0, _) if it.below_min_isr > 0 => Condition::BelowMinIsr,
             (0, 0) => Condition::Healthy,
             (0, _) => Condition::UnderReplicated,
             _ => Condition::Offline,

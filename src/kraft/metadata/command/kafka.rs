@@ -13,9 +13,9 @@ use super::{
     Change, ConfigChange, Incarnation, ReassignPartition, RegisterBroker, Switch, UpdateFeature,
 };
 use crate::kraft::metadata::{
-    Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, KafkaClusterId,
-    KafkaController, PartitionId, QuotaEntity, RecordOffset, RegisteredController, ScramKeys,
-    ScramMechanism, SessionTimeout, Uuid,
+    Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, GuardRailsChange,
+    KafkaClusterId, KafkaController, PartitionId, QuotaEntity, RecordOffset, RegisteredController,
+    ScramKeys, ScramMechanism, SessionTimeout, Uuid,
 };
 use crate::raft::NodeId;
 
@@ -89,6 +89,8 @@ pub enum KafkaChange {
     NoteSettings(Fallbacks),
     /// A released command under its own rules, in a form that can have an author. Version 3.
     Plain(Change),
+    /// Changes the guard rails. This change also works outside Kafka mode. Version 3.
+    AlterGuardRails(GuardRailsChange),
 }
 
 /// The plain values of the settings that Kafka's controller reads from its file, by name.

@@ -10,7 +10,7 @@ use super::{
     TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 use crate::kraft::metadata::{
-    Acl, BrokerId, DelegationToken, KafkaController, QuotaEntity, RecordOffset,
+    Acl, BrokerId, DelegationToken, GuardRailsChange, KafkaController, QuotaEntity, RecordOffset,
     RegisteredController, ScramKeys, ScramMechanism, Uuid,
 };
 use crate::raft::NodeId;
@@ -79,12 +79,13 @@ pub(crate) enum Op<'a> {
     Switch(u64, &'a Switch),
 }
 
-/// A change that only leaders read. It writes no entry.
+/// A change that only nodes read. It writes no entry.
 #[derive(Debug)]
 pub(crate) enum Note {
     RaiseEpoch,
     Snapshot(Uuid),
     Settings(Fallbacks),
+    GuardRails(GuardRailsChange),
     Silences(Vec<(Incarnation, u32)>),
 }
 
@@ -167,6 +168,7 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             KafkaChange::Idle => Op::Idle,
             KafkaChange::Switch { turn, step } => Op::Switch(*turn, step),
             KafkaChange::NoteSettings(all) => Op::Note(Note::Settings(all.clone())),
+            KafkaChange::AlterGuardRails(it) => Op::Note(Note::GuardRails(it.clone())),
             KafkaChange::RaiseEpoch => Op::Note(Note::RaiseEpoch),
             KafkaChange::NoteSnapshot(uuid) => Op::Note(Note::Snapshot(*uuid)),
             KafkaChange::NoteSilences(all) => Op::Note(Note::Silences(all.clone())),

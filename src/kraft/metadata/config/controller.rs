@@ -117,7 +117,7 @@ pub(super) fn unenforced(name: &str) -> Option<&'static str> {
         }
         "ssl.principal.mapping.rules" => "start the nodes with --kafka-ssl-principal-mapping-rules",
         "alter.config.policy.class.name" | "create.topic.policy.class.name" => {
-            "the nodes run no Java plug-ins"
+            "the nodes run no Java plug-ins; `yakt guard-rails` replaces the common policies"
         }
         "leader.imbalance.per.broker.percentage" => "use auto.leader.rebalance.enable",
         _ => match name.split_once('.')?.0 {

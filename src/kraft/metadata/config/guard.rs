@@ -9,12 +9,10 @@ use super::controller::unenforced;
 use super::releases::{CORDONED, TOPICS_3_9};
 use super::scope::{Scope, check_scope};
 use super::tables::{counts_threads, distant_default, kafka_definition, without_listener};
-use crate::kraft::metadata::state::State;
+use crate::kraft::metadata::state::{MIN_ISR, State};
 use crate::kraft::metadata::{
     BrokerId, ConfigChange, ConfigOperation, ConfigResource, METADATA_VERSION, ResourceType, level,
 };
-
-const MINIMUM: &str = "min.insync.replicas";
 
 /// The first words of the names of Kafka's own broker configs. Other names are those of plug-ins.
 const KAFKA_WORDS: &str = "add advertised alter auto background broker client compression config \
@@ -85,7 +83,7 @@ impl State {
         is_set: bool,
     ) -> Result<(), String> {
         let reason = match (resource, name) {
-            (ConfigResource::Broker(id), MINIMUM)
+            (ConfigResource::Broker(id), MIN_ISR)
                 if self.keeps_elr() && (id.is_some() || !is_set) =>
             {
                 "must have one value for all brokers while eligible leader replicas are on"

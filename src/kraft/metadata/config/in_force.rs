@@ -3,6 +3,7 @@
 use serde::Serialize;
 use utoipa::ToSchema;
 
+use super::controller::is_hidden_setting;
 use super::scope::Scope;
 use super::{ConfigDefinition, ConfigType, config_definition};
 use crate::kraft::metadata::rules::Rule;
@@ -11,6 +12,8 @@ use crate::kraft::metadata::{ConfigResource, ResourceType, TopicName};
 
 /// The config that allows the deletion of topics.
 const DELETION: &str = "delete.topic.enable";
+
+const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// The source of a config's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -42,7 +45,8 @@ pub enum ConfigSource {
 pub struct ConfigDescription<'a> {
     /// The config's name.
     pub name: &'static str,
-    /// The value in force. `null` if there is none, or if it is secret.
+    /// The value in force, unless a broker's file overrides a built-in one. `null` if there is none, or
+    /// if it is secret.
     pub value: Option<&'a str>,
     /// The source of the value.
     pub source: ConfigSource,
@@ -92,6 +96,24 @@ impl State {
         exists.then(|| definitions.map(describe))
     }
 
+    /// Whether `config` shows only a default, because Kafka's brokers prefer a value in their files.
+    pub fn file_may_override(
+        &self,
+        resource: &ConfigResource,
+        config: &ConfigDescription<'_>,
+    ) -> bool {
+        let name_in_file = match resource {
+            ConfigResource::Topic(_) => {
+                self.definition(ResourceType::Topic, config.name).and_then(|it| it.broker_name)
+            }
+            ConfigResource::Broker(Some(id)) if self.is_controller(*id) => None,
+            ConfigResource::Broker(_) => Some(config.name),
+        };
+        // The nodes themselves apply the other settings.
+        let is_for_brokers = name_in_file.is_some_and(|it| it != UNCLEAN && !is_hidden_setting(it));
+        self.kafka.is_some() && config.source == ConfigSource::BuiltIn && is_for_brokers
+    }
+
     /// The value of a config, and its source. Skips values without effect, which version 1 stored.
     pub(crate) fn value_in_force(
         &self,
@@ -128,9 +150,8 @@ impl State {
 
     /// Whether a replica that is not in sync may lead partitions of a topic.
     pub(in crate::kraft::metadata) fn allows_unclean_leaders(&self, topic: &TopicName) -> bool {
-        const NAME: &str = "unclean.leader.election.enable";
         let resource = ConfigResource::Topic(topic.clone());
-        let definition = config_definition(ResourceType::Topic, NAME);
+        let definition = config_definition(ResourceType::Topic, UNCLEAN);
         let value = definition.and_then(|d| self.value_in_force(&resource, d).0);
         value == Some("true")
     }

@@ -8,11 +8,48 @@ use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, CONFIG_VALUE_CHARS_MAX}
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     AlterConfigs, ConfigChange, ConfigName, ConfigOperation, ConfigRecord, ConfigResource,
-    ConfigValue, Record, Rejection, RejectionCode, Stamped,
+    ConfigValue, Record, Rejection, RejectionCode, Stamped, State,
 };
 
 pub(super) fn invalid_config(message: String) -> Rejection {
     Rejection::new(RejectionCode::InvalidConfig, message)
+}
+
+impl State {
+    fn check_settable(
+        &self,
+        resource: &ConfigResource,
+        definition: &ConfigDefinition,
+    ) -> Result<(), String> {
+        let name = definition.name;
+        if definition.value_type == ConfigType::Password {
+            return Err(format!(
+                "config {name} is secret, and every reader of the metadata would see it; set it in \
+                 the files of the brokers"
+            ));
+        }
+        if self.rules.has(Rule::KafkaConfigs) { check_scope(resource, name) } else { Ok(()) }
+    }
+
+    /// The reason why HTTP cannot set the known config `name` to any value.
+    pub(crate) fn set_refusal(&self, resource: &ConfigResource, name: &str) -> Option<String> {
+        let definition = self.definition(resource.resource_type(), name)?;
+        // For a known config, `check_safe` treats all values without a variable alike.
+        let change = ConfigChange {
+            name: name.parse().ok()?,
+            operation: ConfigOperation::Set("".parse().ok()?),
+        };
+        self.check_safe(resource, &change, false)
+            .and_then(|()| self.check_settable(resource, definition))
+            .err()
+    }
+
+    /// The reason why HTTP cannot delete the stored value of the config `name`.
+    pub(crate) fn reset_refusal(&self, resource: &ConfigResource, name: &str) -> Option<String> {
+        self.configs.value(resource, name)?;
+        let change = ConfigChange { name: name.parse().ok()?, operation: ConfigOperation::Delete };
+        self.check_safe(resource, &change, false).err()
+    }
 }
 
 impl Decider<'_> {
@@ -81,15 +118,8 @@ impl Decider<'_> {
                 }
                 return Err(invalid_config(format!("there is no config {name} for {resource}")));
             };
-            let is_secret = definition.value_type == ConfigType::Password;
-            if is_secret && *operation != ConfigOperation::Delete {
-                return Err(invalid_config(format!(
-                    "config {name} is secret, and every reader of the metadata would see it; set it \
-                     in the files of the brokers"
-                )));
-            }
-            if self.state.rules.has(Rule::KafkaConfigs) && *operation != ConfigOperation::Delete {
-                check_scope(resource, definition.name).map_err(invalid_config)?;
+            if *operation != ConfigOperation::Delete {
+                self.state.check_settable(resource, definition).map_err(invalid_config)?;
             }
             let before = self.state.configs.get(resource, name.as_str());
             let value = self.changed_value(resource, definition, operation)?;

@@ -6,10 +6,8 @@
 
 use super::step::{RowChange, Step};
 use super::{Decider, Decision};
-use crate::kraft::metadata::state::{Entry, Replicas, Row, Slot};
+use crate::kraft::metadata::state::{Entry, MIN_ISR, Replicas, Row, Slot};
 use crate::kraft::metadata::{ConfigRecord, ConfigResource, PartitionId, Record, Stamped};
-
-const MINIMUM: &str = "min.insync.replicas";
 
 impl Decider<'_> {
     /// The size of the ISR from which a partition commits messages.
@@ -17,8 +15,8 @@ impl Decider<'_> {
         let (state, topic) = (self.state, row.topic());
         let own = ConfigResource::Topic(state.topics[topic].fields.name.clone());
         let owners = [own, ConfigResource::Broker(None)];
-        let set = owners.iter().find_map(|owner| state.configs.value(owner, MINIMUM)?.parse().ok());
-        let set = set.or_else(|| state.fallbacks().get(MINIMUM)?.parse().ok());
+        let set = owners.iter().find_map(|owner| state.configs.value(owner, MIN_ISR)?.parse().ok());
+        let set = set.or_else(|| state.fallbacks().get(MIN_ISR)?.parse().ok());
         let first = state.partitions.slot(topic, PartitionId::MIN);
         first.map_or(row, |slot| state.partitions.row(slot)).lists().all.len().min(set.unwrap_or(1))
     }
@@ -43,15 +41,15 @@ impl Decider<'_> {
 
     /// The steps after which all brokers have one minimum, which the controller knows.
     pub(super) fn one_minimum(&self) -> Vec<Step> {
-        let has = |owner: &ConfigResource| self.state.configs.value(owner, MINIMUM).is_some();
+        let has = |owner: &ConfigResource| self.state.configs.value(owner, MIN_ISR).is_some();
         let default = Some(ConfigResource::Broker(None)).filter(|all| !has(all));
         let single = self.state.brokers.by_id().keys().map(|id| ConfigResource::Broker(Some(*id)));
         let changes = default
-            .map(|all| (all, self.state.fallbacks().get(MINIMUM).unwrap_or("1").parse().ok()))
+            .map(|all| (all, self.state.fallbacks().get(MIN_ISR).unwrap_or("1").parse().ok()))
             .into_iter()
             .chain(single.filter(has).map(|one| (one, None)));
         let steps = changes.filter_map(|(resource, value)| {
-            let fields = ConfigRecord { resource, name: MINIMUM.parse().ok()?, value };
+            let fields = ConfigRecord { resource, name: MIN_ISR.parse().ok()?, value };
             Some(Step::Replay(Stamped { timestamp: self.now, fields }.into()))
         });
         steps.collect()
@@ -61,7 +59,7 @@ impl Decider<'_> {
     pub(super) fn forgetting_eligible(&self, mut decision: Decision) -> Decision {
         let owner = decision.steps.iter().find_map(|step| match step {
             Step::Replay(Entry::Plain(Record::Config(it)))
-                if it.fields.name.as_str() == MINIMUM =>
+                if it.fields.name.as_str() == MIN_ISR =>
             {
                 Some(&it.fields.resource)
             }

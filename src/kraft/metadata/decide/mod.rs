@@ -121,7 +121,10 @@ pub(super) fn decide(
     decider.check_phase(&order.op)?;
     match &order {
         Order {
-            op: Op::Enable(_) | Op::Switch(..) | Op::Note(Note::Silences(_) | Note::Settings(_)),
+            op:
+                Op::Enable(_)
+                | Op::Switch(..)
+                | Op::Note(Note::Silences(_) | Note::Settings(_) | Note::GuardRails(_)),
             ..
         } => {}
         Order { is_for_kafka: true, .. } => _ = decider.kafka()?,
@@ -183,7 +186,12 @@ impl Decider<'_> {
                 self.alter_token(id, caller, now_ms, change)
             }
             Op::SweepTokens(now_ms) => self.sweep_tokens(now_ms),
-            Op::Note(note) => Ok(Decision { answer: None, steps: [Step::Note(note)].into() }),
+            Op::Note(note) => {
+                if let Note::GuardRails(change) = &note {
+                    self.state.guard_rails().check_change(change)?;
+                }
+                Ok(Decision { answer: None, steps: [Step::Note(note)].into() })
+            }
             Op::Switch(turn, step) => self.switch(turn, step),
             Op::Idle => Ok(Decision::record(Entry::Idle)),
         }

@@ -42,6 +42,12 @@ impl Decider<'_> {
             leader_epoch: LeaderEpoch::ZERO,
             recovering: false,
         };
+        let rails = self.state.guard_rails();
+        let present = self.state.partitions.of_topic(number, PartitionId::MIN);
+        let count = rails.max_partitions.map_or(0, |_| present.count() + 1);
+        // A move may end, or be cancelled.
+        let factor = fields.replicas.len() - fields.removing.len().max(fields.adding.len());
+        rails.check_growth(&self.state.topics[number].fields.name, count, factor)?;
         let row = self.state.row_of(&Stamped { timestamp: self.now, fields });
         Ok(Decision::record(self.state.partition_entry(row)))
     }

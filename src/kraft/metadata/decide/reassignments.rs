@@ -47,16 +47,17 @@ impl Decider<'_> {
         let lists = row.lists();
         let origin = self.state.partitions.origins().of(slot, &lists);
         let mut next = lists.to_replicas();
+        let topic = &self.state.topics[row.topic()].fields.name;
 
         match &change.replicas {
             Some(target) => {
                 let target = self.assignment(target, None)?;
+                self.state.guard_rails().check_move(topic, origin.len(), target.len())?;
                 begin(&mut next, &origin, target)?;
                 next.complete_reassignment();
                 self.elect(row, &mut next, Unclean::Never);
             }
             None => {
-                let topic = &self.state.topics[row.topic()].fields.name;
                 let heir = self
                     .fullest(origin.iter().copied())
                     .filter(|_| self.state.allows_unclean_leaders(topic));

@@ -4,6 +4,7 @@ use super::partitions::unknown_topic;
 use super::placement::{Placement, Spread, Striped};
 use super::step::{Step, next_id};
 use super::{Decider, Decision};
+use crate::kraft::metadata::guard_rails::is_internal;
 use crate::kraft::metadata::limits::{CONFIG_CHANGES_MAX, PARTITIONS_CREATED_MAX, REPLICAS_MAX};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::Slot;
@@ -54,7 +55,11 @@ impl Decider<'_> {
         if let Some(layout) = layout {
             let placement = self.placement(layout)?;
             let (next, cost) = (PartitionId::MIN, placement.cost());
-            let placement = placement.peekable();
+            let mut placement = placement.peekable();
+            if self.state.kafka.is_none() || !is_internal(name) {
+                let factor = placement.peek().map_or(0, Vec::len);
+                self.state.guard_rails().check_growth(name, placement.len(), factor)?;
+            }
             decision.steps.push_back(Step::Create { topic: *uuid, next, placement, cost });
         }
         Ok(decision)
@@ -193,6 +198,8 @@ impl Decider<'_> {
         };
         let (cost, mut placement) = (placement.cost(), placement.peekable());
         let first = self.new_partition(number, next, placement.peek().cloned().unwrap_or_default());
+        let name = &self.state.topics[number].fields.name;
+        self.state.guard_rails().check_growth(name, *count as usize, first.lists().all.len())?;
         let answer = Some(self.state.partition_entry(first));
         let steps = [Step::Create { topic: *topic, next, placement, cost }].into();
         Ok(Decision { answer, steps })
@@ -208,6 +215,7 @@ impl Decider<'_> {
                            set it to true for all brokers";
             return Err(Rejection::new(RejectionCode::TopicDeletionDisabled, message));
         }
+        self.state.guard_rails().check_deletion(&self.state.topics[number].fields.name)?;
         let partitions = self.state.partitions.of_topic(number, PartitionId::MIN);
         let fields = RemoveTopicRecord {
             uuid,

@@ -45,6 +45,10 @@ impl State {
         );
         ensure!(self.producers.is_indexed(last), "the index of the producers does not match them");
         ensure!(self.configs.is_indexed(last), "the index of the configs does not match them");
+        ensure!(
+            self.partitions.shortfalls == self.counted_shortfalls(),
+            "the index of the short partitions does not match them"
+        );
         Ok(())
     }
 

@@ -26,12 +26,15 @@
 //! | `entry`, `log` | the content of an offset, and the latest entries |
 //! | `history` | the latest commands, with their authors |
 //! | `kafka` | the state for Kafka's brokers |
-//! | `notes` | the observations of earlier leaders |
+//! | `min_isr` | the minimum ISR, and the partitions below it |
+//! | `notes` | the observations of earlier leaders, and the guard rails |
 //! | `chunked` | a list that is cheap to append to |
 //! | `snapshot`, `invariants` | writing, reading and checking the whole state |
 
 use super::rules::{Rule, Rules, VERSION};
-use super::{PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp};
+use super::{
+    ConfigResource, PartitionRecord, Record, RecordOffset, RemoveTopicRecord, Stamped, Timestamp,
+};
 
 mod brokers;
 mod bulk_load;
@@ -41,6 +44,7 @@ pub(super) mod history;
 mod invariants;
 mod kafka;
 mod log;
+mod min_isr;
 mod notes;
 mod partitions;
 mod producers;
@@ -59,6 +63,7 @@ pub use self::kafka::Phase;
 pub(crate) use self::kafka::{Succession, Tail};
 pub(super) use self::log::Entries;
 use self::log::Log;
+pub(super) use self::min_isr::MIN_ISR;
 use self::notes::Notes;
 pub use self::partitions::PartitionTroubles;
 pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Row, Slot, Slots};
@@ -224,7 +229,10 @@ impl State {
     fn replay_plain(&mut self, record: &Record) {
         match record {
             Record::RegistrationChange(change) => self.brokers.replay_change(change.clone()),
-            Record::Topic(topic) => self.topics.replay(topic.clone()),
+            Record::Topic(topic) => {
+                self.topics.replay(topic.clone());
+                self.index_min_isr(&topic.fields.name, true);
+            }
             Record::RegisterBroker(_) | Record::Partition(_) => {
                 unreachable!("it has its own entry")
             }
@@ -232,6 +240,7 @@ impl State {
                 let RemoveTopicRecord { uuid, name, .. } = &removed.fields;
                 if let Some(topic) = self.topics.number(uuid) {
                     self.partitions.remove_some(topic, usize::MAX);
+                    self.partitions.shortfalls.set_minimum(topic, None);
                     self.log.note_removal(self.topics[topic].clone(), removed.timestamp);
                 }
                 self.configs.replay_removal(name);
@@ -239,7 +248,14 @@ impl State {
             }
             Record::ProducerIds(producer) => self.producers.replay(producer.clone()),
             Record::ProducerIdBlock(block) => self.producers.replay_block(block.clone()),
-            Record::Config(config) => self.configs.replay(config.clone()),
+            Record::Config(config) => {
+                self.configs.replay(config.clone());
+                if let ConfigResource::Topic(name) = &config.fields.resource
+                    && config.fields.name.as_str() == MIN_ISR
+                {
+                    self.index_min_isr(name, false);
+                }
+            }
             Record::FeatureLevel(feature) => self.features.replay(feature.clone()),
         }
     }

@@ -1,5 +1,5 @@
-//! The observations that a leader leaves for later leaders. They take no offset, and no reader of
-//! records sees them.
+//! The observations that a leader leaves for later leaders, and the settings that only nodes read.
+//! They take no offset, and no reader of records sees them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::State;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, Fallbacks, Incarnation, Note, RecordOffset, Timestamp, Uuid,
+    BrokerId, BrokerStatus, Fallbacks, GuardRails, Incarnation, Note, RecordOffset, Timestamp, Uuid,
 };
 
 /// Each broker id has at most one note of a kind. A note ends with its incarnation.
@@ -21,6 +21,7 @@ pub(super) struct Notes {
     /// The incarnations that got a snapshot while they ran.
     outdated: Arc<BTreeMap<BrokerId, Uuid>>,
     fallbacks: Arc<Fallbacks>,
+    guard_rails: Arc<GuardRails>,
 }
 
 impl State {
@@ -33,9 +34,15 @@ impl State {
         &self.notes.fallbacks
     }
 
-    /// For a rescue: brokers have no copy of the fallbacks.
+    /// The limits for changes of topics.
+    pub fn guard_rails(&self) -> &GuardRails {
+        &self.notes.guard_rails
+    }
+
+    /// For a rescue: brokers have no copy of the fallbacks and the guard rails.
     pub(crate) fn adopt_fallbacks(&mut self, former: &Self) {
         self.notes.fallbacks = Arc::clone(&former.notes.fallbacks);
+        self.notes.guard_rails = Arc::clone(&former.notes.guard_rails);
     }
 
     pub(crate) fn noted_silences(&self) -> impl Iterator<Item = (Incarnation, Duration)> {
@@ -59,6 +66,9 @@ impl State {
             Note::Settings(all) => {
                 self.notes.fallbacks = all.clone().into();
                 self.renew_timeouts(now);
+            }
+            Note::GuardRails(change) => {
+                self.notes.guard_rails = self.guard_rails().with(change).into();
             }
             Note::Snapshot(uuid) => {
                 let id = self.brokers.id_of_latest(uuid);

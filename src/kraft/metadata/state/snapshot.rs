@@ -228,7 +228,7 @@ impl Snapshot for State {
             head.elections,
             head.eligible,
         );
-        let state = Self {
+        let mut state = Self {
             rules: head.rules,
             last_change: last,
             next_offset: head.next_offset,
@@ -254,6 +254,7 @@ impl Snapshot for State {
         };
         state.check_last_change(now).map_err(DecodeError::corrupt)?;
         state.check_contents().map_err(DecodeError::corrupt)?;
+        state.partitions.shortfalls = state.counted_shortfalls();
         Ok(state)
     }
 }

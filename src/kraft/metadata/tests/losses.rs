@@ -33,7 +33,7 @@ impl Cluster {
         cluster
     }
 
-    fn set_config(&mut self, name: &str, value: &str) {
+    pub(super) fn set_config(&mut self, name: &str, value: &str) {
         let operation = ConfigOperation::Set(value.parse().unwrap());
         let changes = vec![ConfigChange { name: name.parse().unwrap(), operation }];
         let resource = ConfigResource::Topic("t".parse().unwrap());

@@ -25,6 +25,7 @@ mod replay;
 mod safe_configs;
 mod settings;
 mod snapshots;
+mod stops;
 mod topics;
 mod versions;
 

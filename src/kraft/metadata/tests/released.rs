@@ -48,6 +48,7 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         json(r#"{"Switch":[0,"Shadow"]}"#),
         json(r#"{"NoteSettings":[{},{}]}"#),
         json(r#"{"Plain":{"FenceBroker":[1,1]}}"#),
+        json(r#"{"AlterGuardRails":[3,0,["a*"],null]}"#),
     ];
     (kafka, vec![])
 }

@@ -20,5 +20,5 @@ pub use self::session::{FeatureRange, Listener, SessionTimeout};
 pub use self::snapshot_kind::{SnapshotKind, snapshot_kind};
 pub use self::text::{
     ConfigName, ConfigValue, FeatureName, Host, ListenerName, Port, RackId, SecurityProtocol,
-    TopicName,
+    TopicName, TopicPattern,
 };

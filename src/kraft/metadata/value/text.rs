@@ -37,6 +37,10 @@ fn is_topic_name(text: &str) -> bool {
     fits(text, TOPIC_NAME_CHARS_MAX) && is_name(text) && text != "." && text != ".."
 }
 
+fn is_topic_pattern(text: &str) -> bool {
+    text == "*" || is_topic_name(text.strip_suffix('*').unwrap_or(text))
+}
+
 fn is_security_protocol(text: &str) -> bool {
     fits(text, SECURITY_PROTOCOL_CHARS_MAX) && is_name(text)
 }
@@ -124,6 +128,17 @@ text! {
     )]
     TopicName, is_topic_name,
     "a topic name (1 to 249 characters of a-z A-Z 0-9 . _ - but not . or ..)"
+}
+
+text! {
+    /// The name of a topic, or the beginning of names followed by `*`.
+    #[schema(
+        value_type = String,
+        pattern = r"^(\*|(?!\.{1,2}\*?$)[a-zA-Z0-9._-]{1,249}\*?)$",
+        examples("pay-*")
+    )]
+    TopicPattern, is_topic_pattern,
+    "a topic name, or a prefix with one * at its end (such as pay-*)"
 }
 
 text! {

@@ -12,6 +12,7 @@ mod image;
 mod kafka;
 mod objects;
 mod partition_list;
+mod stop;
 
 pub use self::batches::Batch;
 pub use self::diff::{
@@ -20,3 +21,5 @@ pub use self::diff::{
 pub use self::image::{Audience, Image, Records};
 pub use self::kafka::EligibleLeaders;
 pub use self::partition_list::{ListedPartition, PartitionHealth};
+pub(crate) use self::stop::Forecast;
+pub use self::stop::{EndangeredPartition, StopEffect};

@@ -57,6 +57,17 @@ impl State {
         prefix: &'a str,
         health: Option<PartitionHealth>,
     ) -> impl Iterator<Item = ListedPartition<'a>> {
+        self.selected_partitions(after, prefix, health, false)
+    }
+
+    /// Like [`partitions_after`](Self::partitions_after), with a further filter.
+    pub(crate) fn selected_partitions<'a>(
+        &'a self,
+        after: Option<(&'a str, PartitionId)>,
+        prefix: &'a str,
+        health: Option<PartitionHealth>,
+        only_below_min_isr: bool,
+    ) -> impl Iterator<Item = ListedPartition<'a>> {
         let first = after.map_or(prefix, |(name, _)| name.max(prefix));
         let names =
             self.topics.by_name().range::<_, str>((Bound::Included(first), Bound::Unbounded));
@@ -65,8 +76,9 @@ impl State {
             let last = after.filter(|(last, _)| *last == name.as_str()).map(|(_, id)| id);
             let slots = self.partitions.of_topic(*number, last.unwrap_or(PartitionId::MIN));
             slots.filter(move |(id, _)| Some(*id) != last).map(move |(id, slot)| {
-                let wanted = PartitionHealth::of(self.partitions.row(slot));
-                let record = health.is_none_or(|health| health == wanted);
+                let row = self.partitions.row(slot);
+                let record = health.is_none_or(|health| health == PartitionHealth::of(row))
+                    && (!only_below_min_isr || self.is_row_below_min_isr(row));
                 let record = record.then(|| self.partition_in(slot));
                 ListedPartition { topic: &self.topics[*number], id, record }
             })

@@ -39,6 +39,8 @@ impl<E: Env> Service<E> {
             partitions: state.partition_count(),
             offline: troubles.offline,
             under_replicated: troubles.under_replicated,
+            below_min_isr: state.below_min_isr_count(),
+            assumed_min_isr: state.assumed_min_isr(),
             unbalanced: troubles.unbalanced,
             moving: troubles.moving,
             awaited_brokers: problems::awaited_brokers(state).collect(),

@@ -41,7 +41,7 @@ pub(super) mod error {
         INVALID_CONFIG = 40, "invalid_config";
         NOT_CONTROLLER = 41, "future_epoch";
         INVALID_REQUEST = 42, "duplicate_uuid", "invalid_isr", "not_leader";
-        POLICY_VIOLATION = 44, "too_many_partitions";
+        POLICY_VIOLATION = 44, "too_many_partitions", "policy_violation";
         SECURITY_DISABLED = 54;
         SASL_AUTHENTICATION_FAILED = 58;
         DELEGATION_TOKEN_AUTH_DISABLED = 61;

@@ -9,10 +9,12 @@ use yakt::env::rt;
 use yakt::kraft::kafka::protocol::resource::{BROKER, TOPIC};
 use yakt::raft::NodeId;
 
-use super::Tool;
+use super::super::site::{BROKERS, listener};
 use super::draw::{Draw, TOPICS};
 use super::puppets::PUPPETS;
+use super::{Tool, frame};
 use crate::check::nanos;
+use crate::metadata::safety;
 use crate::record::hosts;
 use crate::record::request::{Answer, NoAnswer, Request};
 use crate::world::env::SimEnv;
@@ -154,6 +156,28 @@ impl Tool {
     pub(super) async fn ask_by_http(&mut self, node: NodeId, draw: &mut Draw) {
         let request = draw.http_request();
         // The client records the exchange, with or without an answer.
+        drop(self.client.send(&hosts::http(node), &request).await);
+    }
+
+    /// Sets guard rails, tries them in Kafka's protocol, and takes them back.
+    pub(super) async fn try_rails(&mut self, node: NodeId, draw: &mut Draw) {
+        let (factor, partitions) = draw.pick(&[(2, 0), (3, 0), (0, 1), (0, 2)]);
+        let names = [draw.pick(&["open", "open-1*", "kafka*"])];
+        let on = json!({ "minReplicationFactor": factor, "maxPartitions": partitions, "protect": names });
+        let off = json!({ "minReplicationFactor": 0, "maxPartitions": 0, "unprotect": names });
+        let [on, off] = [on, off].map(|body| Request::post(safety::ALTER_RAILS, body));
+        drop(self.client.send(&hosts::http(node), &on).await);
+        for kind in
+            ["CreateTopics", "CreatePartitions", "AlterPartitionReassignments", "DeleteTopics"]
+        {
+            self.send(&listener(node), &frame(kind, draw), draw).await;
+        }
+        drop(self.client.send(&hosts::http(node), &off).await);
+    }
+
+    pub(super) async fn question(&mut self, node: NodeId, seed: u64) {
+        let brokers: Vec<_> = (1..=BROKERS).chain(PUPPETS).collect();
+        let request = safety::question(&mut SeededRng::new(seed), &brokers);
         drop(self.client.send(&hosts::http(node), &request).await);
     }
 

@@ -52,7 +52,7 @@ const OF_OPERATORS: &[(&str, u32)] = &[
     ("AlterUserScramCredentials", 1), ("CreateDelegationToken", 1), ("RenewDelegationToken", 1),
     ("ExpireDelegationToken", 1), ("trespass", 3), ("sign-in", 1), ("http", 3), ("watch", 1),
     ("ApiVersions", 1), ("ControllerRegistration", 1), ("UnregisterController", 1), ("restricted", 2),
-    ("rights", 2), ("levels", 1), ("history", 1), ("keyed", 5),
+    ("rights", 2), ("levels", 1), ("history", 1), ("keyed", 5), ("rails", 1), ("question", 1),
 ];
 
 /// The kinds of the client that plays the puppets.
@@ -146,9 +146,11 @@ impl Tool {
             "sign-in" => self.sign_in(addr, draw).await,
             "history" => self.read_history(node, draw).await,
             // Before Kafka mode, a request could succeed and keep the mode from starting.
-            "http" | "keyed" | "watch" if draw.image.voters.is_empty() => {}
+            "http" | "keyed" | "watch" | "rails" | "question" if draw.image.voters.is_empty() => {}
             "http" => self.ask_by_http(node, draw).await,
             "keyed" => self.ask_with_key(node, draw, number).await,
+            "rails" => self.try_rails(node, draw).await,
+            "question" => self.question(node, number).await,
             "watch" => self.watch(node, draw).await,
             "ApiVersions" if draw.one_in(5) => {
                 let newer = quorum::ApiVersionsRequest::API.versions.end() + 1;

@@ -90,8 +90,14 @@ const fn define(
 
 /// A topic config that only Kafka 3.9 has, and one that Kafka 4.4 has added.
 const OF_RELEASES: [ConfigDefinition; 2] = [
-    define("message.downconversion.enable", Boolean, "true"),
-    define("max.decompressed.message.bytes", POSITIVE, "2147483639"),
+    ConfigDefinition {
+        broker_name: Some("log.message.downconversion.enable"),
+        ..define("message.downconversion.enable", Boolean, "true")
+    },
+    ConfigDefinition {
+        broker_name: Some("max.decompressed.message.bytes"),
+        ..define("max.decompressed.message.bytes", POSITIVE, "2147483639")
+    },
 ];
 
 /// The broker configs that the public table lacks.

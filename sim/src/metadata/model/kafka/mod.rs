@@ -130,6 +130,7 @@ impl Model {
             }
             K::NoteSilences(_) => Ok(None),
             K::Plain(_) => unreachable!("`Proposed` has its own variant for it"),
+            K::AlterGuardRails(change) => self.alter_guard_rails(change),
             K::Switch { .. } | K::NoteSettings(_) => {
                 panic!("only the scenario takeover can judge a switch")
             }

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use crate::env::Env;
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::sight::settings::{Settings, items};
-use crate::kraft::metadata::Fallbacks;
+use crate::kraft::metadata::{Fallbacks, GuardRails};
 use crate::quote::quoted;
 use crate::raft::NodeId;
 
@@ -143,8 +143,9 @@ impl Settings {
         let plug_ins = plug_ins.map(|name| {
             format!(
                 "{} names a plug-in, and YAKt runs no Java; restart without that setting if the \
-             cluster can do without it",
-                name.escape_debug()
+             cluster can do without it{}",
+                name.escape_debug(),
+                GuardRails::hint_for(name)
             )
         });
         let refused = Fallbacks::choose(&self.own)

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use self::roles::Roles;
 use self::slot_map::{Key, SlotMap};
 use super::bulk_load;
+use super::min_isr::Shortfalls;
 use super::recent::{RecentChange, RecentChanges};
 use super::topics::TopicNumber;
 use crate::kraft::metadata::rules::{Rule, Rules};
@@ -63,6 +64,8 @@ pub(in crate::kraft::metadata) struct Partitions {
     origins: Origins,
     elections: ElectionCounts,
     index: Index,
+    /// It also depends on the configs, so the state restores it.
+    pub(super) shortfalls: Shortfalls,
 }
 
 /// An index that is derived from the rows. Snapshots do not contain it.
@@ -91,7 +94,7 @@ impl Partitions {
             let row = rows.get_mut(slot.index()).and_then(Option::as_mut);
             row.ok_or("an unknown partition has eligible leaders")?.set_eligible(elr, last_leader);
         }
-        let mut partitions = Self { rows, origins, elections, index: Index::default() };
+        let mut partitions = Self { rows, origins, elections, ..Self::default() };
         let free = partitions.rows.iter().enumerate().filter(|(_, row)| row.is_none());
         partitions.index.free = bulk_load::set(free.map(|(index, _)| Slot::new(index)));
         partitions.index.slots =
@@ -125,6 +128,7 @@ impl Partitions {
                 );
                 let (before, after) = (before.lists(), row.lists());
                 roles.change(slot, &before, &after);
+                self.shortfalls.change(key.0, &before, &after);
                 if after.is_reassigned() && rules.has(Rule::RestoringCancel) && !is_inherited {
                     self.origins.remember(slot, &before);
                 } else if before.is_reassigned() {
@@ -134,7 +138,11 @@ impl Partitions {
                     self.elections.count(&before, &after);
                 }
             }
-            None => roles.change(slot, &Lists::NONE, &row.lists()),
+            None => {
+                let lists = row.lists();
+                roles.change(slot, &Lists::NONE, &lists);
+                self.shortfalls.change(key.0, &Lists::NONE, &lists);
+            }
         }
         *stored = Some(row);
         let rows = &self.rows;
@@ -172,6 +180,7 @@ impl Partitions {
         let removed = self.rows.set(slot.index(), None);
         if let Some(row) = removed {
             self.index.roles.change(slot, &row.lists(), &Lists::NONE);
+            self.shortfalls.change(row.topic(), &row.lists(), &Lists::NONE);
             if row.lists().is_reassigned() {
                 self.origins.forget(slot);
             }

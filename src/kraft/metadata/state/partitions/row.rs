@@ -114,7 +114,7 @@ impl Deref for Isr<'_> {
 
 impl Lists<'_> {
     /// The lists of a partition that does not exist.
-    pub(super) const NONE: Lists<'static> = Lists {
+    pub(crate) const NONE: Lists<'static> = Lists {
         all: &[],
         isr: Isr::Listed(&[]),
         removing: &[],

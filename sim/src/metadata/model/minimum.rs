@@ -1,0 +1,93 @@
+//! The minimum ISR in the model, and the effects of stopping brokers: `docs/operations/restart.md`.
+
+use serde_json::{Value, json};
+use yakt::metadata::ConfigResource;
+
+use super::Model;
+use super::partitions::Partition;
+
+const MINIMUM: &str = "min.insync.replicas";
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Service {
+    Full,
+    OnlyReads,
+    Offline,
+}
+
+/// The partition at the earliest end of its move, after the fewest replicas have caught up.
+fn moved(it: &Partition) -> Partition {
+    let mut next = it.clone();
+    for joining in [&it.adding, &it.replicas] {
+        if next.moves() {
+            next.isr.retain(|id| !joining.contains(id));
+            next.isr.extend(joining);
+            next.settle();
+        }
+    }
+    next
+}
+
+impl Model {
+    fn topic_name(&self, it: &Partition) -> &str {
+        self.topics.iter().find(|topic| topic.0 == it.topic).map_or("", |topic| &topic.1)
+    }
+
+    /// Whether `leader` refuses a write with `in_sync` replicas in the ISR, as Kafka's `Partition` does.
+    fn refuses(&self, it: &Partition, leader: u32, in_sync: usize) -> bool {
+        let topic = self.topic_name(it).parse().ok().map(ConfigResource::Topic);
+        let brokers = [leader.try_into().ok(), None].map(ConfigResource::Broker);
+        let value = topic.iter().chain(&brokers).find_map(|owner| self.value(owner, MINIMUM));
+        in_sync < it.replicas.len().min(value.and_then(|it| it.parse().ok()).unwrap_or(1))
+    }
+
+    /// The records of the partitions that refuse writes.
+    pub(crate) fn below_min_isr(&self) -> Vec<Value> {
+        let is_below =
+            |it: &&Partition| it.leader.is_some_and(|id| self.refuses(it, id, it.isr.len()));
+        self.partitions.iter().filter(is_below).map(|it| self.partition_record(it)).collect()
+    }
+
+    pub(crate) fn assumed_min_isr(&self) -> Option<usize> {
+        let is_stored = self.value(&ConfigResource::Broker(None), MINIMUM).is_some();
+        (self.kafka.is_some() && !is_stored).then_some(1)
+    }
+
+    fn service(&self, it: &Partition, down: &[u32]) -> Service {
+        let left: Vec<_> = it.isr.iter().filter(|id| !down.contains(id)).collect();
+        if left.is_empty() {
+            Service::Offline
+        } else if left.iter().any(|leader| self.refuses(it, **leader, left.len())) {
+            Service::OnlyReads
+        } else {
+            Service::Full
+        }
+    }
+
+    /// The topic, the number, the effect and `unavoidable` of each partition that a stop of the brokers
+    /// `named` harms, if the `silent` ones are dead.
+    pub(crate) fn endangered(
+        &self,
+        named: &[u32],
+        silent: &[u32],
+    ) -> Result<Vec<Value>, &'static str> {
+        named.iter().try_for_each(|id| self.latest(*id).map(drop).ok_or("unknown_broker"))?;
+        let down = [named, silent].concat();
+        let relies =
+            |it: &Partition| named.iter().any(|id| self.is_active(*id) && it.isr.contains(id));
+        let harm = |it: &Partition| {
+            let stages = [it.clone(), moved(it)].into_iter().filter(relies);
+            let worst = stages.map(|it| self.service(&it, &down)).max()?;
+            let mut best = it.clone();
+            best.replicas.retain(|id| !it.removing.contains(id));
+            best.isr.clone_from(&best.replicas);
+            let effect = match worst {
+                Service::Full => return None,
+                Service::OnlyReads => "belowMinIsr",
+                Service::Offline => "offline",
+            };
+            Some(json!([self.topic_name(it), it.id, effect, self.service(&best, named) >= worst]))
+        };
+        Ok(self.partitions.iter().filter(|it| it.leader.is_some()).filter_map(harm).collect())
+    }
+}

@@ -1,0 +1,174 @@
+//! The minimum ISR, and an index of the partitions below it.
+//!
+//! A leader refuses writes with `acks=all` while its ISR is smaller than `min.insync.replicas`, unless
+//! all replicas are in sync (Kafka's `Partition.effectiveMinIsr`). The index counts the *short*
+//! partitions, those with a leader and a replica outside the ISR, by the size of their ISR. So neither
+//! a count nor a change of the config reads a partition. Snapshots do not contain the index.
+
+use imbl::OrdMap;
+
+use super::partitions::Lists;
+use super::{Row, State, TopicNumber};
+use crate::kraft::metadata::{BrokerId, ConfigResource, PartitionRecord, TopicName};
+
+pub(in crate::kraft::metadata) const MIN_ISR: &str = "min.insync.replicas";
+
+/// The source of a partition's minimum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Minimum {
+    OfTopic(usize),
+    OfLeader(BrokerId),
+}
+
+impl Minimum {
+    fn of(own: Option<usize>, leader: BrokerId) -> Self {
+        own.map_or(Self::OfLeader(leader), Self::OfTopic)
+    }
+}
+
+/// The numbers of short partitions. The last part of each key is the size of the ISR.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Shortfalls {
+    /// The topics that have a minimum of their own.
+    minimums: OrdMap<TopicNumber, usize>,
+    by_topic: OrdMap<(TopicNumber, BrokerId, usize), usize>,
+    by_minimum: OrdMap<(Minimum, usize), usize>,
+}
+
+/// The leader and the size of the ISR, if the partition is short.
+fn shortfall(lists: &Lists<'_>) -> Option<(BrokerId, usize)> {
+    let in_sync = lists.isr.len();
+    lists.leader.filter(|_| in_sync < lists.all.len()).map(|leader| (leader, in_sync))
+}
+
+fn add<K: Ord + Clone>(counts: &mut OrdMap<K, usize>, key: K, more: usize) {
+    match counts.get_mut(&key) {
+        Some(count) => *count += more,
+        None => _ = counts.insert(key, more),
+    }
+}
+
+fn subtract<K: Ord + Clone>(counts: &mut OrdMap<K, usize>, key: &K, less: usize) {
+    match counts.get_mut(key) {
+        Some(count) if *count > less => *count -= less,
+        _ => _ = counts.remove(key),
+    }
+}
+
+impl Shortfalls {
+    /// Replaces the partition `before` of `topic` by `after`.
+    pub(super) fn change(&mut self, topic: TopicNumber, before: &Lists<'_>, after: &Lists<'_>) {
+        let (before, after) = (shortfall(before), shortfall(after));
+        if before == after {
+            return;
+        }
+        let own = self.minimums.get(&topic).copied();
+        if let Some((leader, in_sync)) = before {
+            subtract(&mut self.by_topic, &(topic, leader, in_sync), 1);
+            subtract(&mut self.by_minimum, &(Minimum::of(own, leader), in_sync), 1);
+        }
+        if let Some((leader, in_sync)) = after {
+            add(&mut self.by_topic, (topic, leader, in_sync), 1);
+            add(&mut self.by_minimum, (Minimum::of(own, leader), in_sync), 1);
+        }
+    }
+
+    pub(super) fn set_minimum(&mut self, topic: TopicNumber, own: Option<usize>) {
+        let former = match own {
+            Some(minimum) => self.minimums.insert(topic, minimum),
+            None => self.minimums.remove(&topic),
+        };
+        let keys = (topic, BrokerId::MIN, 0)..=(topic, BrokerId::MAX, usize::MAX);
+        for (&(_, leader, in_sync), &count) in self.by_topic.range(keys) {
+            subtract(&mut self.by_minimum, &(Minimum::of(former, leader), in_sync), count);
+            add(&mut self.by_minimum, (Minimum::of(own, leader), in_sync), count);
+        }
+    }
+}
+
+impl State {
+    /// The number of partitions whose leaders refuse writes with `acks=all`, because too few replicas
+    /// are in sync. Costs O(brokers).
+    pub fn below_min_isr_count(&self) -> usize {
+        let counts = self.partitions.shortfalls.by_minimum.iter();
+        let below = counts.filter(|((minimum, in_sync), _)| *in_sync < self.value_of(*minimum));
+        below.map(|(_, count)| count).sum()
+    }
+
+    /// Whether a current `partition` counts towards [`below_min_isr_count`](Self::below_min_isr_count).
+    pub(crate) fn is_below_min_isr(&self, partition: &PartitionRecord) -> bool {
+        let slot =
+            || self.partitions.slot(self.topics.number(&partition.topic)?, partition.partition_id);
+        partition.isr.len() < partition.replicas.len()
+            && slot().is_some_and(|slot| self.is_row_below_min_isr(self.partitions.row(slot)))
+    }
+
+    pub(in crate::kraft::metadata) fn is_row_below_min_isr(&self, row: &Row) -> bool {
+        shortfall(&row.lists()).is_some_and(|(leader, in_sync)| {
+            in_sync < self.value_of(Minimum::of(self.topic_min_isr(row.topic()), leader))
+        })
+    }
+
+    /// The minimum that the nodes assume where none is stored, although the files of Kafka's brokers
+    /// may have another. `None` outside Kafka mode, and with a default for all brokers.
+    pub(crate) fn assumed_min_isr(&self) -> Option<usize> {
+        let has_default = self.stored_min_isr(&ConfigResource::Broker(None)).is_some();
+        (self.kafka.is_some() && !has_default).then(|| self.default_min_isr())
+    }
+
+    pub(in crate::kraft::metadata) fn topic_min_isr(&self, topic: TopicNumber) -> Option<usize> {
+        self.partitions.shortfalls.minimums.get(&topic).copied()
+    }
+
+    /// The minimum that `leader` uses for the topics that have none.
+    pub(in crate::kraft::metadata) fn broker_min_isr(&self, leader: BrokerId) -> usize {
+        let own = self.stored_min_isr(&ConfigResource::Broker(Some(leader)));
+        own.unwrap_or_else(|| self.default_min_isr())
+    }
+
+    fn default_min_isr(&self) -> usize {
+        let stored = self.stored_min_isr(&ConfigResource::Broker(None));
+        stored.or_else(|| self.fallbacks().get(MIN_ISR)?.parse().ok()).unwrap_or(1)
+    }
+
+    fn value_of(&self, minimum: Minimum) -> usize {
+        match minimum {
+            Minimum::OfTopic(value) => value,
+            Minimum::OfLeader(leader) => self.broker_min_isr(leader),
+        }
+    }
+
+    fn stored_min_isr(&self, owner: &ConfigResource) -> Option<usize> {
+        self.configs.value(owner, MIN_ISR)?.trim().parse().ok()
+    }
+
+    /// Follows the creation of the topic `name`, or a change of its minimum.
+    pub(super) fn index_min_isr(&mut self, name: &TopicName, is_new: bool) {
+        // In Kafka's log, a config may precede its topic.
+        let own = self.stored_min_isr(&ConfigResource::Topic(name.clone()));
+        if (own.is_some() || !is_new)
+            && let Some(topic) = self.topics.by_name().get(name)
+        {
+            self.partitions.shortfalls.set_minimum(*topic, own);
+        }
+    }
+
+    /// Builds the index from the configs and the partitions.
+    pub(super) fn counted_shortfalls(&self) -> Shortfalls {
+        let mut counts = Shortfalls::default();
+        for config in self.configs.all().filter(|it| it.fields.name.as_str() == MIN_ISR) {
+            if let owner @ ConfigResource::Topic(name) = &config.fields.resource
+                && let Some(topic) = self.topics.by_name().get(name)
+            {
+                counts.set_minimum(*topic, self.stored_min_isr(owner));
+            }
+        }
+        let troubles = self.partitions.troubles();
+        if troubles.under_replicated + troubles.moving > 0 {
+            for (_, row) in self.partitions.iter() {
+                counts.change(row.topic(), &Lists::NONE, &row.lists());
+            }
+        }
+        counts
+    }
+}

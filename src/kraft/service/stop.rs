@@ -1,0 +1,133 @@
+//! Answers whether brokers can stop.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::overview::problems::awaited_brokers;
+use super::{Service, ServiceError, View};
+use crate::env::{Env, rt};
+use crate::kraft::api::{ROLL_CALL_LIMIT, StopAnswer, StopQuestion};
+use crate::kraft::controller::RollCall;
+use crate::kraft::metadata::{
+    BrokerId, Fallbacks, Forecast, RecordOffset, Rejection, RejectionCode,
+};
+use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
+
+/// Pause between two requests for the leader's counts of heartbeats.
+const ROLL_CALL_PAUSE: Duration = Duration::from_millis(200);
+
+/// The inputs of a forecast.
+#[derive(Clone, PartialEq)]
+struct Basis {
+    offset: RecordOffset,
+    fallbacks: Fallbacks,
+    named: BTreeSet<BrokerId>,
+    silent: BTreeSet<BrokerId>,
+}
+
+/// A caller that waits causes no further search until the metadata changes. The lock admits one search
+/// at a time.
+#[derive(Default)]
+pub(super) struct LastForecast(tokio::sync::Mutex<Option<(Basis, Forecast)>>);
+
+impl<E: Env> Service<E> {
+    /// Whether some brokers can stop, so that no partition goes offline or refuses writes.
+    ///
+    /// A yes waits for a new heartbeat of every other active broker, for at most 10 s. Otherwise it could
+    /// rely on a broker that has just died. The answer reserves nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn can_stop(&self, question: &StopQuestion) -> Result<StopAnswer, ServiceError> {
+        let view = self.read_with_time(Consistency::Linearizable).await?;
+        // The leader may run an earlier release, which does not count heartbeats.
+        let counts_beats = view.state.keeps_leader_notes();
+        let mut answer = self.judge_stop(view, question, BTreeSet::new()).await?;
+        if !counts_beats {
+            let warning = "a broker that has just died still counts as in sync, until `yakt upgrade` \
+                           activates the newest version";
+            answer.warnings.push(warning.to_owned());
+        }
+        if !answer.can_stop || !counts_beats {
+            return Ok(answer);
+        }
+        let (mut call, end) = (RollCall::default(), rt::now::<E>() + ROLL_CALL_LIMIT);
+        loop {
+            call.listen(self.node(), REQUEST_DEADLINE).await?;
+            let view = self.read_with_time(Consistency::Linearizable).await?;
+            let mut unheard = call.unheard(&view.state);
+            unheard.retain(|id| {
+                let broker = view.state.broker(&(*id).into());
+                broker.is_some_and(|it| it.fields.is_active()) && !question.brokers.contains(id)
+            });
+            if unheard.is_empty() || rt::now::<E>() >= end {
+                return self.judge_stop(view, question, unheard).await;
+            }
+            drop(view);
+            rt::sleep::<E>(ROLL_CALL_PAUSE).await;
+        }
+    }
+
+    async fn judge_stop(
+        &self,
+        view: View<E>,
+        question: &StopQuestion,
+        mut silent: BTreeSet<BrokerId>,
+    ) -> Result<StopAnswer, ServiceError> {
+        let (state, named) =
+            (&view.state, question.brokers.iter().copied().collect::<BTreeSet<_>>());
+        if state.check_control().is_err() {
+            let message = "only the controller of the brokers knows whether they can stop, and this \
+                           cluster is not in control; see `yakt kafka status`";
+            return Err(Rejection::new(RejectionCode::NotInControl, message).into());
+        }
+        if let Some(id) = named.iter().find(|id| state.broker(&(**id).into()).is_none()) {
+            let message = format!("there is no broker {id}");
+            return Err(Rejection::new(RejectionCode::UnknownBroker, message).into());
+        }
+        silent.extend(awaited_brokers(state).filter(|id| !named.contains(id)));
+        let silent_brokers: Vec<_> = silent.iter().copied().collect();
+        let (offset, fallbacks) = (state.next_offset(), state.fallbacks().clone());
+        let found = self.forecast(view.clone(), Basis { offset, fallbacks, named, silent }).await?;
+        let Forecast { offline, below_min_isr, unavoidable, partitions, uses_default } = found;
+        let accepted = if question.accept_unavoidable { unavoidable } else { 0 };
+        let assumed_min_isr = state.assumed_min_isr().filter(|_| uses_default);
+        Ok(StopAnswer {
+            offset: state.last_stamp(),
+            can_stop: offline + below_min_isr == accepted,
+            offline,
+            below_min_isr,
+            unavoidable,
+            partitions,
+            warnings: warnings(&silent_brokers, assumed_min_isr),
+            silent_brokers,
+            assumed_min_isr,
+        })
+    }
+
+    async fn forecast(&self, view: View<E>, basis: Basis) -> Result<Forecast, ReadError> {
+        let mut last = self.0.last_forecast.0.lock().await;
+        if let Some((_, forecast)) = last.as_ref().filter(|(known, _)| *known == basis) {
+            return Ok(forecast.clone());
+        }
+        let search = move || {
+            let forecast = view.state.forecast_stop(&basis.named, &basis.silent);
+            (basis, forecast)
+        };
+        let found = self.node().env().blocking(search).await.map_err(|_| ReadError::Stopping)?;
+        Ok(last.insert(found).1.clone())
+    }
+}
+
+fn warnings(silent: &[BrokerId], assumed_min_isr: Option<usize>) -> Vec<String> {
+    let silent =
+        silent.iter().map(|id| format!("broker {id} sends no heartbeat, and counts as dead"));
+    let assumed = assumed_min_isr.map(|minimum| {
+        format!(
+            "this assumes min.insync.replicas={minimum}, but the brokers' files may have another \
+             value; store theirs with `yakt configs set brokers min.insync.replicas=N`"
+        )
+    });
+    silent.chain(assumed).collect()
+}
