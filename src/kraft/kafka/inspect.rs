@@ -67,3 +67,8 @@ pub fn records(state: &State, offset: u64) -> Option<Vec<LogRecord>> {
 pub fn snapshot(state: &State) -> Bytes {
     snapshots::encode(state, 0)
 }
+
+/// `state` without its jobs and cordons, which no record shows.
+pub fn without_jobs(state: &State) -> State {
+    state.without_jobs()
+}

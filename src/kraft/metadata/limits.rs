@@ -51,6 +51,15 @@ pub const PARTITIONS_CREATED_MAX: usize = 10_000;
 /// Largest number of partitions in an election command, as in one round of KRaft's balancer.
 pub const ELECTIONS_MAX: usize = 1_000;
 
+/// Largest number of jobs that are unfinished, or have moves in flight.
+pub(crate) const OPEN_JOBS_MAX: usize = 16;
+
+/// Number of ended jobs that are kept when another job starts.
+pub(crate) const ENDED_JOBS_MAX: usize = 32;
+
+/// Largest number of moves that all jobs have in flight. Each command about a job reads them all.
+pub(crate) const JOB_MOVES_MAX: usize = 1_000;
+
 /// Largest number of listeners of a broker.
 pub const LISTENERS_MAX: usize = 64;
 

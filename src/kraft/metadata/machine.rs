@@ -168,6 +168,7 @@ impl Extension<State> for KafkaChange {
             | Self::SweepTokens { .. }
             | Self::Idle
             | Self::Plain(_)
+            | Self::Job(_)
             | Self::RaiseEpoch
             | Self::NoteSnapshot(_)
             | Self::NoteSettings(_)
@@ -277,9 +278,12 @@ impl Machine for State {
         let is_rescue = matches!(self.phase(), Phase::Rescuing(_));
         self.resume_succession();
         // A shadow has lost nothing that it cannot fetch again.
-        if self.phase() != Phase::Shadow {
+        if self.phase() == Phase::Shadow {
+            self.give_up_jobs(now);
+        } else {
             self.skip_offsets(now);
             self.forget_silences();
+            self.pause_jobs(now);
             self.resume_kafka(now);
         }
         if is_rescue {

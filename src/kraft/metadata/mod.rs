@@ -87,7 +87,7 @@ pub use uuid::Uuid;
 pub use self::command::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
     CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election,
-    Incarnation, IsrMember, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
+    Incarnation, IsrMember, JobAction, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
     RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 pub(crate) use self::command::{
@@ -114,8 +114,8 @@ pub use self::record::{
 };
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
 pub(crate) use self::state::history::{Action, Kind};
-pub(crate) use self::state::{Entry, PartitionEntry, Succession};
-pub use self::state::{KafkaMode, PartitionTroubles, State};
+pub(crate) use self::state::{Entry, Flight, PartitionEntry, PartitionKey, StoredJob, Succession};
+pub use self::state::{JobState, KafkaMode, PartitionTroubles, State};
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
     FeatureRange, Host, InvalidValue, KafkaClusterId, LeaderEpoch, Listener, ListenerName,
@@ -133,16 +133,16 @@ pub use self::view::{
 #[cfg(feature = "inspect")]
 pub use self::{
     command::{
-        Claim, Fallbacks, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory,
-        Switch, TokenPeriod,
+        Claim, Fallbacks, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
+        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch, TokenPeriod,
     },
     state::Phase,
 };
 #[cfg(not(feature = "inspect"))]
 pub(crate) use self::{
     command::{
-        Claim, Fallbacks, KafkaChange, KafkaResource, KafkaVoter, Position, ReplicaDirectory,
-        Switch, TokenPeriod,
+        Claim, Fallbacks, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
+        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch, TokenPeriod,
     },
     state::Phase,
 };

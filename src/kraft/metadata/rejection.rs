@@ -174,6 +174,10 @@ codes! {
     NotInControl = "not_in_control", Conflict, 41;
     /// A guard rail forbids the change. Version 3.
     PolicyViolation = "policy_violation", Conflict, 44;
+    /// No job has that id. Version 3.
+    UnknownJob = "unknown_job", NotFound, -1;
+    /// The job has ended, another job contradicts it, or too many jobs are unfinished. Version 3.
+    JobConflict = "job_conflict", Conflict, -1;
 }
 
 impl fmt::Display for RejectionCode {

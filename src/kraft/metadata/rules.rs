@@ -47,6 +47,8 @@ pub(super) enum Rule {
     NearestBlock,
     /// Each offset of Kafka mode keeps the epoch that wrote it.
     KeptEpochs,
+    /// The state has jobs and cordons.
+    Jobs,
     /// A leader can raise its epoch, and leave notes about brokers for later leaders.
     LeaderNotes,
     /// The state keeps the latest commands, with their authors.
@@ -74,6 +76,7 @@ impl Rule {
             | Self::AwaitedBrokers
             | Self::NearestBlock
             | Self::History
+            | Self::Jobs
             | Self::KeptEpochs
             | Self::LeaderNotes => 3,
         }

@@ -176,6 +176,7 @@ impl State {
             | Op::AlterToken { .. }
             | Op::SweepTokens(_)
             | Op::Idle
+            | Op::Job(_)
             | Op::Note(_)
             | Op::Switch(..)
             | Op::Enable(_)

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Change, ConfigChange, Incarnation, ReassignPartition, RegisterBroker, Switch, UpdateFeature,
+    Change, ConfigChange, Incarnation, JobChange, ReassignPartition, RegisterBroker, Switch,
+    UpdateFeature,
 };
 use crate::kraft::metadata::{
     Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, GuardRailsChange,
@@ -91,6 +92,8 @@ pub enum KafkaChange {
     Plain(Change),
     /// Changes the guard rails. This change also works outside Kafka mode. Version 3.
     AlterGuardRails(GuardRailsChange),
+    /// Changes a job or a cordon. This change also works outside Kafka mode. Version 3.
+    Job(JobChange),
 }
 
 /// The plain values of the settings that Kafka's controller reads from its file, by name.

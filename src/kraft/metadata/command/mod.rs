@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 mod broker;
 mod inherited;
+mod job;
 mod kafka;
 mod op;
 mod partition;
@@ -19,6 +20,8 @@ mod topic;
 
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
 pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
+#[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
+pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::kafka::{Fallbacks, KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
 pub(crate) use self::op::{Founding, Note, Op, Order};

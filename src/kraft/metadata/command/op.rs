@@ -5,9 +5,9 @@
 
 use super::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, CreatePartition,
-    CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Fallbacks, Incarnation, KafkaChange,
-    KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer, ReplicaDirectory, Switch,
-    TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
+    CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Fallbacks, Incarnation, JobChange,
+    KafkaChange, KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer,
+    ReplicaDirectory, Switch, TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 use crate::kraft::metadata::{
     Acl, BrokerId, DelegationToken, GuardRailsChange, KafkaController, QuotaEntity, RecordOffset,
@@ -75,6 +75,7 @@ pub(crate) enum Op<'a> {
     },
     SweepTokens(i64),
     Idle,
+    Job(&'a JobChange),
     Note(Note),
     Switch(u64, &'a Switch),
 }
@@ -166,6 +167,7 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             }
             KafkaChange::SweepTokens { now_ms } => Op::SweepTokens(*now_ms),
             KafkaChange::Idle => Op::Idle,
+            KafkaChange::Job(change) => Op::Job(change),
             KafkaChange::Switch { turn, step } => Op::Switch(*turn, step),
             KafkaChange::NoteSettings(all) => Op::Note(Note::Settings(all.clone())),
             KafkaChange::AlterGuardRails(it) => Op::Note(Note::GuardRails(it.clone())),

@@ -23,6 +23,7 @@ mod configs;
 mod elections;
 mod eligible;
 mod features;
+mod jobs;
 mod kafka;
 mod partitions;
 mod placement;
@@ -123,6 +124,7 @@ pub(super) fn decide(
         Order {
             op:
                 Op::Enable(_)
+                | Op::Job(_)
                 | Op::Switch(..)
                 | Op::Note(Note::Silences(_) | Note::Settings(_) | Note::GuardRails(_)),
             ..
@@ -193,6 +195,7 @@ impl Decider<'_> {
                 Ok(Decision { answer: None, steps: [Step::Note(note)].into() })
             }
             Op::Switch(turn, step) => self.switch(turn, step),
+            Op::Job(change) => self.change_jobs(change),
             Op::Idle => Ok(Decision::record(Entry::Idle)),
         }
     }

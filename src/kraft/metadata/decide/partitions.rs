@@ -25,7 +25,7 @@ impl Decider<'_> {
         }
         let replicas =
             self.distinct(&change.replicas, RejectionCode::InvalidReplicas, "replicas")?;
-        replicas.iter().try_for_each(|id| self.check_cordon(*id))?;
+        replicas.iter().try_for_each(|id| self.check_cordon(*id, &[]))?;
         let isr = match &change.isr {
             Some(isr) => self.given_isr(isr, &replicas)?,
             None => self.first_isr(&replicas),
@@ -52,8 +52,14 @@ impl Decider<'_> {
         Ok(Decision::record(self.state.partition_entry(row)))
     }
 
-    /// Refuses a new replica on a broker that has no open directory.
-    pub(super) fn check_cordon(&self, id: BrokerId) -> Result<(), Rejection> {
+    /// Refuses a replica on a broker that has no open directory. A broker that an operator has
+    /// cordoned may only keep a `present` replica.
+    pub(super) fn check_cordon(&self, id: BrokerId, present: &[BrokerId]) -> Result<(), Rejection> {
+        if self.state.has_cordon(id) && !present.contains(&id) {
+            let message =
+                format!("broker {id} is cordoned; `yakt brokers uncordon {id}` allows it");
+            return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+        }
         if self.state.is_cordoned(id) {
             let message = format!("all log directories of broker {id} are cordoned");
             return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
@@ -173,8 +179,8 @@ impl Decider<'_> {
         let isr = self.new_isr(&next, change)?;
         next.isr = next.all.iter().copied().filter(|id| isr.contains(id)).collect();
         next.recovering = change.recovering;
-        next.complete_reassignment();
         let row = self.state.partitions.row(slot);
+        self.complete_move(row, &mut next);
         self.elect(row, &mut next, Unclean::IfAllowed);
         Ok(self.changed(slot, &next))
     }

@@ -51,7 +51,7 @@ impl Decider<'_> {
 
         match &change.replicas {
             Some(target) => {
-                let target = self.assignment(target, None)?;
+                let target = self.assignment(target, None, lists.all)?;
                 self.state.guard_rails().check_move(topic, origin.len(), target.len())?;
                 begin(&mut next, &origin, target)?;
                 next.complete_reassignment();
@@ -88,11 +88,12 @@ impl Decider<'_> {
     }
 
     /// The ids of the brokers that will store a partition. They must be registered and distinct. If
-    /// `count` is given, there must be `count` of them.
+    /// `count` is given, there must be `count` of them. The `present` brokers store it already.
     pub(super) fn assignment(
         &self,
         brokers: &[BrokerRef],
         count: Option<usize>,
+        present: &[BrokerId],
     ) -> Result<Vec<BrokerId>, Rejection> {
         let invalid = |message: String| Rejection::new(RejectionCode::InvalidAssignment, message);
         if brokers.is_empty() || brokers.len() > REPLICAS_MAX {
@@ -110,7 +111,7 @@ impl Decider<'_> {
         for broker in brokers {
             let registered = self.live_broker(broker).map_err(|error| invalid(error.message))?;
             let id = registered.fields.broker_id;
-            self.check_cordon(id)?;
+            self.check_cordon(id, present)?;
             if ids.contains(&id) {
                 return Err(invalid(format!("an assignment contains broker {broker} twice")));
             }
@@ -124,7 +125,7 @@ impl Decider<'_> {
 ///
 /// Both `adding` and `removing` are recomputed for the new target. KRaft instead keeps the previous
 /// list if the recomputed one is empty, so it can remove a replica that the new target contains.
-fn begin(
+pub(super) fn begin(
     replicas: &mut Replicas,
     origin: &[BrokerId],
     target: Vec<BrokerId>,

@@ -10,7 +10,7 @@ use super::placement::Placement;
 
 use crate::kraft::metadata::limits::REPLICAS_MAX;
 use crate::kraft::metadata::record::Controllers;
-use crate::kraft::metadata::state::{Entry, Row, Slot, Slots, State, Tail, TopicNumber};
+use crate::kraft::metadata::state::{Entry, Jobs, Row, Slot, Slots, State, Tail, TopicNumber};
 use crate::kraft::metadata::{
     BrokerId, Note, PartitionId, SecurityRecord, Switch, Timestamp, Uuid,
 };
@@ -48,6 +48,8 @@ pub(super) enum Step {
     /// Turns Kafka mode on.
     Enable(String),
     Note(Note),
+    /// Replaces the jobs.
+    Jobs(Arc<Jobs>),
     /// A step between two quorums, with the tail of a seal.
     Switch(Box<Switch>, Option<Arc<Tail>>),
     /// Sets the controllers without an entry, while the offsets belong to Kafka.
@@ -150,6 +152,10 @@ impl Step {
             }
             Self::Note(note) => {
                 state.take_note(now, note);
+                true
+            }
+            Self::Jobs(jobs) => {
+                state.jobs = Arc::clone(jobs);
                 true
             }
             Self::Switch(step, tail) => {

@@ -90,7 +90,7 @@ impl Decider<'_> {
         check_partition_count(assignments.len())?;
         let count = count.or_else(|| assignments.first().map(Vec::len));
         let assigned = |brokers: &Vec<BrokerRef>| {
-            let ids = self.assignment(brokers, count)?;
+            let ids = self.assignment(brokers, count, &[])?;
             if !ids.iter().any(|id| self.state.brokers.is_active(*id)) {
                 let message = "every assigned broker of a partition is fenced or shutting down";
                 return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
@@ -112,7 +112,7 @@ impl Decider<'_> {
     ) -> Result<Placement, Rejection> {
         check_partition_count(partitions)?;
         let all = || self.state.brokers().map(|broker| &broker.fields);
-        let live = || all().filter(|broker| !self.state.is_cordoned(broker.broker_id));
+        let live = || all().filter(|broker| self.state.takes_replicas(broker.broker_id));
         let max = live().count().min(REPLICAS_MAX);
         let problem = if !live().any(RegisterBrokerRecord::is_active) {
             "no broker is active".to_owned()

@@ -126,7 +126,7 @@ impl State {
         own.unwrap_or_else(|| self.default_min_isr())
     }
 
-    fn default_min_isr(&self) -> usize {
+    pub(in crate::kraft::metadata) fn default_min_isr(&self) -> usize {
         let stored = self.stored_min_isr(&ConfigResource::Broker(None));
         stored.or_else(|| self.fallbacks().get(MIN_ISR)?.parse().ok()).unwrap_or(1)
     }

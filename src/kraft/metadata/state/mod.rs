@@ -25,11 +25,14 @@
 //! | `recent` | the changes of the last ten minutes, for diffs |
 //! | `entry`, `log` | the content of an offset, and the latest entries |
 //! | `history` | the latest commands, with their authors |
+//! | `jobs` | jobs, their throttles, and cordons |
 //! | `kafka` | the state for Kafka's brokers |
 //! | `min_isr` | the minimum ISR, and the partitions below it |
 //! | `notes` | the observations of earlier leaders, and the guard rails |
 //! | `chunked` | a list that is cheap to append to |
 //! | `snapshot`, `invariants` | writing, reading and checking the whole state |
+
+use std::sync::Arc;
 
 use super::rules::{Rule, Rules, VERSION};
 use super::{
@@ -42,6 +45,7 @@ mod chunked;
 mod entry;
 pub(super) mod history;
 mod invariants;
+mod jobs;
 mod kafka;
 mod log;
 mod min_isr;
@@ -57,6 +61,8 @@ pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::entry::kraft_version;
 pub(crate) use self::entry::{Entry, PartitionEntry};
 use self::history::{Draft, History, UncleanElections};
+pub use self::jobs::JobState;
+pub(crate) use self::jobs::{Flight, HeldRate, Jobs, PartitionKey, Side, StoredJob};
 pub use self::kafka::KafkaMode;
 #[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
 pub use self::kafka::Phase;
@@ -117,6 +123,7 @@ pub struct State {
     draft: Option<Draft>,
     /// Not part of snapshots and digests.
     unclean: UncleanElections,
+    pub(super) jobs: Arc<Jobs>,
     pub(super) kafka: Option<KafkaMode>,
     /// Not part of snapshots and digests.
     pub(super) log: Log,
@@ -140,6 +147,7 @@ impl Default for State {
             history: History::default(),
             draft: None,
             unclean: UncleanElections::default(),
+            jobs: Arc::default(),
             kafka: None,
             log: Log::default(),
             notes: Notes::default(),

@@ -6,12 +6,15 @@
 //!
 //! A snapshot whose state breaks an invariant is refused.
 
+use std::sync::Arc;
+
 use imbl::Vector;
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize, Serializer};
 
 use super::brokers::{BrokerChangeEntry, BrokerEntry, Brokers};
 use super::history::{History, UncleanElections, WrittenHistory};
+use super::jobs::Jobs;
 use super::kafka::{KafkaMode, WrittenKafkaMode};
 use super::partitions::{
     ElectionCounts, Lists, Origins, Partitions, Row, WrittenEligible, WrittenOrigins,
@@ -58,6 +61,8 @@ struct Written<'a> {
     #[serde(with = "Since::<3>")]
     history: WrittenHistory,
     #[serde(with = "Since::<3>")]
+    jobs: Arc<Jobs>,
+    #[serde(with = "Since::<3>")]
     notes: Notes,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
@@ -92,6 +97,8 @@ struct ReadHead {
     eligible: WrittenEligible,
     #[serde(with = "Since::<3>")]
     history: WrittenHistory,
+    #[serde(with = "Since::<3>")]
+    jobs: Arc<Jobs>,
     #[serde(with = "Since::<3>")]
     notes: Notes,
     /// The number of slots. The content of each slot follows.
@@ -211,6 +218,7 @@ impl Snapshot for State {
             losses: self.brokers.losses.clone().into_iter().collect(),
             eligible: self.partitions.written_eligible(),
             history: self.history.written(),
+            jobs: Arc::clone(&self.jobs),
             notes: self.notes.clone(),
             partitions: &self.partitions,
         }
@@ -247,6 +255,7 @@ impl Snapshot for State {
             history: History::restore(head.history).map_err(DecodeError::corrupt)?,
             draft: None,
             unclean: UncleanElections::default(),
+            jobs: head.jobs,
             kafka: head.kafka.map(KafkaMode::restore),
             log: Log::default(),
             notes: head.notes,

@@ -49,6 +49,7 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         json(r#"{"NoteSettings":[{},{}]}"#),
         json(r#"{"Plain":{"FenceBroker":[1,1]}}"#),
         json(r#"{"AlterGuardRails":[3,0,["a*"],null]}"#),
+        json(r#"{"Job":"Settle"}"#),
     ];
     (kafka, vec![])
 }

@@ -128,6 +128,7 @@ impl Model {
             K::Found { cluster_id, level, only_if_unused } => {
                 self.enable(cluster_id.clone(), *level, *only_if_unused)
             }
+            K::Job(_) => panic!("the model has no jobs"),
             K::NoteSilences(_) => Ok(None),
             K::Plain(_) => unreachable!("`Proposed` has its own variant for it"),
             K::AlterGuardRails(change) => self.alter_guard_rails(change),

@@ -121,6 +121,7 @@ impl Decider<'_> {
                 Some(self.sealed(*claim, parcel).map_err(obstacle)?)
             }
             Switch::Yield { voters, .. } | Switch::Freeze(voters) => {
+                self.state.jobs().obstacle_to_leaving().map(obstacle).map_or(Ok(()), Err)?;
                 check_voters(voters).map(|()| None)?
             }
             _ => None,

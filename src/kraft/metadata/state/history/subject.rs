@@ -164,7 +164,7 @@ impl State {
             }
             Op::Enable(_) => (A::EnableKafka, Removals, CLUSTER),
             Op::Switch(_, step) => (action_of(step)?, Removals, CLUSTER),
-            Op::Announce(_) | Op::Retire(_) | Op::Idle | Op::Note(_) => return None,
+            Op::Announce(_) | Op::Retire(_) | Op::Idle | Op::Job(_) | Op::Note(_) => return None,
         };
         Some(Subject { action, lane, object })
     }

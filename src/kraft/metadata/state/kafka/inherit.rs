@@ -51,6 +51,7 @@ impl State {
         *self = Self {
             rules: self.rules,
             history: self.history.clone(),
+            jobs: Arc::clone(&self.jobs),
             term: self.term,
             notes: self.notes.clone(),
             last_change: now,

@@ -249,6 +249,7 @@ impl State {
         match step {
             Switch::Shadow => self.begin_shadow("", now),
             Switch::Lead => self.apply_tail(now),
+            Switch::Yield { .. } | Switch::Release { .. } => self.give_up_jobs(now),
             _ => {}
         }
         // Brokers cannot send heartbeats to a cluster that does not lead.

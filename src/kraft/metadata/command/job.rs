@@ -1,0 +1,104 @@
+//! Commands about jobs and cordons.
+
+#![allow(missing_docs, unreachable_pub, reason = "only the feature `inspect` exports them all")]
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, Uuid};
+
+/// Operators send the first three changes, and the leader sends the others.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobChange {
+    /// Starts a job, or resumes the unfinished one with this goal.
+    Start { goal: JobGoal, pace: JobPace, cordon: bool },
+    /// Changes the state or the pace of a job.
+    Alter { id: u64, action: Option<JobAction>, pace: JobPace },
+    /// Keeps new replicas away from brokers, or allows them again.
+    Cordon { brokers: BTreeSet<BrokerId>, is_cordoned: bool },
+    /// Begins or redirects those of `moves` that are still possible. It is refused if none is.
+    Advance { id: u64, moves: Vec<JobMove>, outlook: JobOutlook },
+    /// Ends a running job that has no move in flight. A success is refused if a partition has left
+    /// the goal since the last plan, which is from the time `planned`.
+    End { id: u64, failure: Option<String>, planned: Timestamp },
+    /// Counts the moves that have ended, and completes those that need not be held any longer.
+    Settle,
+}
+
+/// The purpose of a job.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum JobGoal {
+    Drain(BTreeSet<BrokerId>),
+    Rebalance,
+    Replicate { topic: Uuid, factor: u16 },
+}
+
+impl JobGoal {
+    /// Whether the goal is about these replicas of a partition of `topic`.
+    pub(crate) fn concerns(&self, topic: Uuid, replicas: &[BrokerId]) -> bool {
+        match self {
+            Self::Drain(brokers) => replicas.iter().any(|id| brokers.contains(id)),
+            Self::Rebalance => true,
+            Self::Replicate { topic: own, .. } => *own == topic,
+        }
+    }
+}
+
+/// The options of a job. An absent one keeps its value.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobPace {
+    pub max_moves: Option<u16>,
+    /// Bytes per second. 0 removes the throttle.
+    pub throttle: Option<u64>,
+    pub replan_after_ms: Option<u32>,
+}
+
+impl JobPace {
+    pub(crate) const MAX_MOVES: u16 = 10;
+
+    /// Most restarts of a broker are shorter, so its copies are kept.
+    pub(crate) const REPLAN_AFTER_MS: u32 = 60_000;
+}
+
+/// A change of a job's state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples("pause"))]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum JobAction {
+    /// No further move begins. The running moves go on.
+    Pause,
+    /// The job plans again, and goes on.
+    Resume,
+    /// The job ends, and its running moves are undone where that is safe.
+    Cancel,
+}
+
+/// A new target for a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobMove {
+    pub topic: Uuid,
+    pub partition_id: PartitionId,
+    /// All replicas that the partition must still have.
+    pub from: Vec<BrokerId>,
+    pub to: Vec<BrokerId>,
+    /// The bytes to copy, or 0 if they are unknown.
+    pub bytes: u64,
+}
+
+/// The part of the leader's plan that every node can show.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobOutlook {
+    /// The planned moves that have not begun. `None` before the first plan.
+    pub waiting: Option<u64>,
+    /// Their bytes, if the plan knows sizes.
+    pub bytes: Option<u64>,
+    /// The partitions for which the plan has no solution.
+    pub stuck: u64,
+    /// The cause of a wait, a pause or a failure.
+    pub reason: Option<String>,
+    /// Whether the job needs an operator.
+    pub is_blocked: bool,
+}

@@ -1,0 +1,247 @@
+//! Jobs, the throttles that they have set, and cordons. They take no offset, and no reader of
+//! records sees them.
+//!
+//! The plan of a job is not stored, so the size is independent of the number of partitions.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use super::State;
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::{
+    BrokerId, ConfigValue, JobGoal, JobOutlook, PartitionId, PartitionRecord, Timestamp, TopicName,
+    Uuid,
+};
+
+/// A topic, and the number of one of its partitions.
+pub(crate) type PartitionKey = (Uuid, PartitionId);
+
+/// The state of a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples("running"))]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum JobState {
+    /// The leader begins its moves.
+    Running,
+    /// No further move begins until it is resumed.
+    Paused,
+    /// It has reached its goal.
+    Done,
+    /// It was given up.
+    Cancelled,
+    /// Its goal cannot be reached.
+    Failed,
+}
+
+impl JobState {
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Running, Self::Paused, Self::Done, Self::Cancelled, Self::Failed];
+
+    /// Whether the job will never run again.
+    pub const fn has_ended(self) -> bool {
+        !matches!(self, Self::Running | Self::Paused)
+    }
+
+    /// The name in JSON.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Paused => "paused",
+            Self::Done => "done",
+            Self::Cancelled => "cancelled",
+            Self::Failed => "failed",
+        }
+    }
+}
+
+/// A partition has at most one flight, and a goal has at most one unfinished job.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Jobs {
+    /// By id. The newest job is always kept, so no id is used twice.
+    pub(crate) all: BTreeMap<u64, StoredJob>,
+    pub(crate) cordons: BTreeSet<BrokerId>,
+    /// The items that jobs have added to each topic's list of throttled replicas.
+    pub(crate) listed: BTreeMap<(Uuid, Side), BTreeSet<String>>,
+    /// The rates that jobs have set.
+    pub(crate) rates: BTreeMap<(BrokerId, Side), HeldRate>,
+}
+
+/// The end of a copy at which a throttle works.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Side {
+    Leader,
+    Follower,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct HeldRate {
+    pub(crate) set: u64,
+    /// The operator's value that it has replaced.
+    pub(crate) before: Option<ConfigValue>,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct StoredJob {
+    pub(crate) goal: JobGoal,
+    /// The name of the goal's topic, which may be deleted by now.
+    pub(crate) topic: Option<TopicName>,
+    pub(crate) state: JobState,
+    pub(crate) max_moves: u16,
+    pub(crate) throttle: Option<u64>,
+    pub(crate) replan_after_ms: u32,
+    pub(crate) started: Timestamp,
+    /// The last time that it was started, resumed, paused or ended.
+    pub(crate) since: Timestamp,
+    pub(crate) flights: BTreeMap<PartitionKey, Flight>,
+    /// The targets of the operators' moves towards the goal that ran when it was resumed.
+    pub(crate) watched: BTreeMap<PartitionKey, Vec<BrokerId>>,
+    pub(crate) done: u64,
+    pub(crate) bytes_done: u64,
+    pub(crate) outlook: JobOutlook,
+}
+
+/// A move that a job has begun, and whose end it has not counted yet.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Flight {
+    pub(crate) origin: Vec<BrokerId>,
+    pub(crate) target: Vec<BrokerId>,
+    pub(crate) bytes: u64,
+    /// Whether it is from before a restore. It may have ended in the lost history, and then only
+    /// its target has the messages. So it is not undone until its brokers are back, and the job is
+    /// resumed.
+    pub(crate) is_restored: bool,
+}
+
+impl StoredJob {
+    pub(crate) fn is_running(&self) -> bool {
+        self.state == JobState::Running
+    }
+
+    /// Whether brokers copy for it, or may begin to at any time.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.is_running() || !self.flights.is_empty()
+    }
+
+    /// Whether it is more than a memory.
+    pub(crate) fn is_open(&self) -> bool {
+        !self.state.has_ended() || self.is_busy()
+    }
+
+    /// A pause or a failure with a `reason` needs an operator.
+    pub(crate) fn enter(&mut self, state: JobState, now: Timestamp, reason: Option<String>) {
+        (self.state, self.since) = (state, now);
+        self.outlook.is_blocked = reason.is_some() && state != JobState::Cancelled;
+        self.outlook.reason = reason;
+        self.watched.clear();
+    }
+}
+
+impl Jobs {
+    pub(crate) fn flight(&self, key: &PartitionKey) -> Option<&Flight> {
+        self.all.values().find_map(|job| job.flights.get(key))
+    }
+
+    pub(crate) fn flight_count(&self) -> usize {
+        self.all.values().map(|job| job.flights.len()).sum()
+    }
+
+    /// The reason why Kafka's controllers cannot take the cluster now. They would never remove a
+    /// throttle.
+    pub(crate) fn obstacle_to_leaving(&self) -> Option<String> {
+        self.all.iter().find_map(|(id, job)| match job.throttle {
+            _ if job.is_running() => {
+                Some(format!("job {id} is running; wait for it, or run `yakt jobs cancel {id}`"))
+            }
+            Some(_) if job.is_busy() => Some(format!(
+                "job {id} has throttled moves; wait for them, or run `yakt jobs throttle {id} none`"
+            )),
+            _ => None,
+        })
+    }
+}
+
+impl State {
+    /// Whether the active version has the commands for jobs.
+    pub(crate) const fn keeps_jobs(&self) -> bool {
+        self.rules.has(Rule::Jobs)
+    }
+
+    pub(crate) fn jobs(&self) -> &Jobs {
+        &self.jobs
+    }
+
+    /// This state as a reader of its records knows it.
+    #[cfg(feature = "inspect")]
+    pub(crate) fn without_jobs(&self) -> Self {
+        Self { jobs: Arc::default(), ..self.clone() }
+    }
+
+    /// The brokers that an operator has cordoned. They get no new replicas.
+    pub fn cordoned_brokers(&self) -> impl Iterator<Item = BrokerId> {
+        self.jobs.cordons.iter().copied()
+    }
+
+    pub(crate) fn has_cordon(&self, broker: BrokerId) -> bool {
+        self.jobs.cordons.contains(&broker)
+    }
+
+    /// Whether neither an operator's cordon nor its directories keep new replicas from a broker.
+    pub(crate) fn takes_replicas(&self, broker: BrokerId) -> bool {
+        !self.has_cordon(broker) && !self.is_cordoned(broker)
+    }
+
+    /// Whether a plan may give a broker new replicas.
+    pub(crate) fn is_move_target(&self, broker: BrokerId) -> bool {
+        let drains = |job: &StoredJob| {
+            job.is_running() && matches!(&job.goal, JobGoal::Drain(all) if all.contains(&broker))
+        };
+        self.brokers.is_active(broker)
+            && !self.is_awaited(broker)
+            && self.takes_replicas(broker)
+            && !self.jobs.all.values().any(drains)
+    }
+
+    /// Whether the replica of `broker` can copy: the broker is active, and the directory works.
+    pub(crate) fn can_copy(&self, (topic, id): &PartitionKey, broker: BrokerId) -> bool {
+        let slot = self.topics.number(topic).and_then(|it| self.partitions.slot(it, *id));
+        slot.is_some_and(|slot| self.can_lead(self.partitions.row(slot), broker))
+    }
+
+    /// A partition of `goal` that is being moved.
+    pub(crate) fn move_concerning(&self, goal: &JobGoal) -> Option<PartitionRecord> {
+        let slot = self.partitions.reassigned().find(|slot| {
+            let row = self.partitions.row(*slot);
+            goal.concerns(self.topics[row.topic()].fields.uuid, row.lists().all)
+        });
+        slot.map(|slot| self.partition_in(slot).fields)
+    }
+
+    /// For a restore or a recovery: the lost commands may have cancelled any job.
+    pub(in crate::kraft::metadata) fn pause_jobs(&mut self, now: Timestamp) {
+        for job in Arc::make_mut(&mut self.jobs).all.values_mut() {
+            job.flights.values_mut().for_each(|flight| flight.is_restored = true);
+            if job.is_running() {
+                let reason = "the cluster was restored or recovered".to_owned();
+                job.enter(JobState::Paused, now, Some(reason));
+            }
+        }
+    }
+
+    /// For a handback: Kafka's controllers know neither jobs nor cordons.
+    pub(in crate::kraft::metadata) fn give_up_jobs(&mut self, now: Timestamp) {
+        let jobs = Arc::make_mut(&mut self.jobs);
+        jobs.cordons.clear();
+        for job in jobs.all.values_mut() {
+            job.flights.clear();
+            job.outlook.is_blocked = false;
+            if !job.state.has_ended() {
+                let reason = "Kafka's controllers took the cluster".to_owned();
+                job.enter(JobState::Cancelled, now, Some(reason));
+            }
+        }
+    }
+}
