@@ -47,6 +47,10 @@ impl Site {
         Request::get(path).ask(self.0.node(1).http).text()
     }
 
+    pub(crate) fn post(&self, path: &str, body: &Value, status: u16) -> Value {
+        Request::post(path, body).ask(self.0.node(1).http).expect(status)
+    }
+
     pub(crate) fn succeeds(&self, line: &str) -> String {
         let line = format!("{line} --addr={}", self.0.node(1).http);
         succeeds(&self.0, &line.split(' ').collect::<Vec<_>>())
@@ -57,15 +61,29 @@ impl Site {
         refuses(&self.0, &line.split(' ').collect::<Vec<_>>(), expected);
     }
 
-    /// Registers and unfences a broker. Returns its heartbeat.
+    /// Registers and unfences a broker. Returns its heartbeat. Its listener has TLS, so that the
+    /// node does not ask it for sizes.
     pub(crate) fn join(&self, broker_id: i32, run: u64) -> brokers::BrokerHeartbeatRequest {
-        let (name, host) = ("PLAINTEXT".to_owned(), "localhost".to_owned());
+        let (name, host) = ("SSL".to_owned(), "localhost".to_owned());
+        self.join_at(
+            broker_id,
+            run,
+            brokers::BrokerListener { name, host, port: 9092, protocol: 1 },
+        )
+    }
+
+    pub(crate) fn join_at(
+        &self,
+        broker_id: i32,
+        run: u64,
+        listener: brokers::BrokerListener,
+    ) -> brokers::BrokerHeartbeatRequest {
         let number = u64::from(broker_id.unsigned_abs());
         let registration = brokers::BrokerRegistrationRequest {
             broker_id,
             cluster_id: self.get("/describe_kafka")["clusterId"].as_str().expect("an id").into(),
             incarnation: Uuid::from_u64_pair(number, run),
-            listeners: vec![brokers::BrokerListener { name, host, port: 9092, protocol: 0 }],
+            listeners: vec![listener],
             features: call(self.addr(), &quorum::ApiVersionsRequest::default()).supported,
             log_dirs: vec![Uuid::from_u64_pair(number, 0)],
             ..Default::default()

@@ -79,6 +79,7 @@ mod name_server;
 mod namespaces;
 mod operation;
 mod peers;
+mod plans;
 mod procedure;
 mod readme;
 mod recorded;

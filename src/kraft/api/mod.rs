@@ -21,6 +21,7 @@ mod kafka;
 mod migration;
 mod overview;
 mod partition;
+mod repair;
 mod replicas;
 mod scalars;
 mod setting;
@@ -34,12 +35,14 @@ pub use self::broker::{
 pub use self::kafka::{AlterScramUserRequest, KafkaStatus, ScramUser};
 pub use self::migration::{ExportedController, ForeignController, KafkaMigration, MigrationPhase};
 pub use self::overview::{
-    Health, KafkaProblem, MovePlan, PLANNED_MAX, PlannedLoad, PlannedMove, StuckPartition,
+    Health, KafkaProblem, MovePlan, PLANNED_MAX, PlanTotal, PlannedLoad, PlannedMove,
+    StuckPartition,
 };
 pub use self::partition::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
     ElectionType, PartitionName, ReassignPartitionRequest,
 };
+pub use self::repair::{PlannedRepair, RecordLoss, RepairAnswer, RepairPlan, RepairRequest};
 pub use self::replicas::Replicas;
 pub use self::setting::{
     AllocateProducerIdsRequest, AlterConfigsRequest, ConfigAlteration, ConfigOperationType,

@@ -68,21 +68,55 @@ pub struct KafkaProblem {
     pub message: String,
 }
 
-/// The moves that empty some brokers, or that even out the brokers.
+/// The moves that empty some brokers, even out the brokers, or change a replication factor.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[schema(examples(json!({ "offset": 1_766_016_000.25, "moves": [], "stuck": [], "brokers": [], "more": false })))]
+#[schema(examples(json!({
+    "offset": 1_766_016_000.25, "moves": [], "stuck": [], "brokers": [], "more": false,
+    "total": { "moves": 0, "copies": 0, "stuck": 0 }
+})))]
+#[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct MovePlan {
     /// The cluster time of the plan.
     pub offset: Timestamp,
     /// At most one move for each partition, and none for a partition that is being moved.
     pub moves: Vec<PlannedMove>,
-    /// The partitions that cannot leave a drained broker.
+    /// The partitions that cannot leave a drained broker, or cannot get the replication factor.
     pub stuck: Vec<StuckPartition>,
     /// The load of each broker.
     pub brokers: Vec<PlannedLoad>,
     /// Whether the lists were cut. Ask again after these moves.
     pub more: bool,
+    /// The whole plan, including the part that the lists omit.
+    #[serde(default)]
+    pub total: PlanTotal,
+    /// The reason why some or all sizes are unknown, for people.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sizes_note: Option<String>,
+    /// The active brokers that report no sizes, although others do. They get no copies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub silent_brokers: Vec<BrokerId>,
+}
+
+/// The size of a plan, without the moves that are running.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({ "moves": 18, "copies": 18, "stuck": 0, "bytes": 1_048_576 })))]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct PlanTotal {
+    /// The partitions that change.
+    pub moves: usize,
+    /// The new replicas.
+    pub copies: usize,
+    /// The partitions that cannot reach the goal.
+    pub stuck: usize,
+    /// The partitions that refuse `acks=all` during their copy, because they have fewer replicas than
+    /// `min.insync.replicas`.
+    #[serde(default)]
+    pub below_min_isr: usize,
+    /// The size of the new replicas. Absent without sizes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
 }
 
 /// One move of a plan. If only the order changes, no data is copied.
@@ -106,6 +140,16 @@ pub struct PlannedMove {
     pub replicas: Vec<BrokerId>,
     /// Its replicas afterwards.
     pub target: Vec<BrokerId>,
+    /// The size of its new replicas together. Absent without sizes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
+}
+
+impl PlannedMove {
+    /// The brokers that get a copy.
+    pub(crate) fn added(&self) -> impl Iterator<Item = BrokerId> {
+        self.target.iter().copied().filter(|id| !self.replicas.contains(id))
+    }
 }
 
 /// A partition that cannot be moved.
@@ -138,4 +182,11 @@ pub struct PlannedLoad {
     /// The partitions that it leads now, and those whose first replica it is afterwards.
     #[schema(value_type = Vec<usize>, min_items = 2, max_items = 2)]
     pub leaders: [usize; 2],
+    /// The size of its replicas once they are in sync, now and afterwards. Absent without sizes.
+    #[schema(value_type = Option<Vec<u64>>, min_items = 2, max_items = 2)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<[u64; 2]>,
+    /// The bytes that a plan may copy to it. Absent if it has not reported its disks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub room_bytes: Option<u64>,
 }

@@ -1,14 +1,21 @@
 //! The calls about all brokers and partitions.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::calls::{Page, UNKNOWN_TOPIC, optional};
 use super::{Client, ClientError};
 use crate::env::Env;
-use crate::kraft::api::{Health, MovePlan, PartitionName};
+use crate::kraft::api::{
+    Health, MovePlan, PartitionName, PlanTotal, RepairAnswer, RepairPlan, RepairRequest,
+};
 use crate::kraft::metadata::{BrokerId, PartitionHealth, PartitionRecord, Stamped, TopicName};
+
+/// The further time that a node gets for a plan, which may cover millions of partitions.
+const PLAN_WAIT: Duration = Duration::from_mins(1);
 
 impl<E: Env> Client<E> {
     /// The numbers of brokers and partitions that need attention.
@@ -29,7 +36,62 @@ impl<E: Env> Client<E> {
     pub async fn plan_moves(&self, drain: &[BrokerId]) -> Result<MovePlan, ClientError> {
         let ids: Vec<_> = drain.iter().map(ToString::to_string).collect();
         let query = if ids.is_empty() { "" } else { "?drain=" };
-        self.get(&format!("/plan_moves{query}{}", ids.join(","))).await
+        let mut plan: MovePlan = self.plan(&format!("/plan_moves{query}{}", ids.join(","))).await?;
+        // An earlier release sends no total.
+        if plan.total == PlanTotal::default() {
+            (plan.total.moves, plan.total.stuck) = (plan.moves.len(), plan.stuck.len());
+            plan.total.copies = plan.moves.iter().map(|it| it.added().count()).sum();
+        }
+        Ok(plan)
+    }
+
+    /// The moves that give each partition of `topic` `factor` replicas. Changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn plan_replication(
+        &self,
+        topic: &TopicName,
+        factor: u16,
+    ) -> Result<MovePlan, ClientError> {
+        let plan: MovePlan =
+            self.plan(&format!("/plan_moves?topic={topic}&replicationFactor={factor}")).await?;
+        // An earlier release may ignore the parameters, and plan a rebalance.
+        if plan.total.bytes.is_none() && plan.sizes_note.is_none() {
+            return Err(ClientError::Invalid(
+                "this node cannot plan a replication factor; upgrade it".into(),
+            ));
+        }
+        Ok(plan)
+    }
+
+    /// The offline partitions of the `lost` brokers, and the cost of their repair. Changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn plan_repair(&self, lost: &[BrokerId]) -> Result<RepairPlan, ClientError> {
+        let ids: Vec<_> = lost.iter().map(ToString::to_string).collect();
+        self.plan(&format!("/plan_repair?brokers={}", ids.join(","))).await
+    }
+
+    /// Repairs the next partitions of a plan. Call it again while the answer has `more`.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn repair_partitions(
+        &self,
+        request: &RepairRequest,
+    ) -> Result<RepairAnswer, ClientError> {
+        self.change("/repair_partitions", request).await
+    }
+
+    /// A quick read finds a working node first, so that only a slow plan gets the long wait.
+    async fn plan<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+        self.get::<Value>("/get_features").await?;
+        self.remote.clone().waiting_longer(PLAN_WAIT).get(path).await
     }
 
     /// One partition.

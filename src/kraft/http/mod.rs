@@ -64,6 +64,7 @@ mod placeholder;
 mod problems;
 mod producers;
 mod record;
+mod repair;
 mod roles;
 mod schema;
 mod scram;
@@ -141,6 +142,8 @@ fn routes<E: Env>(
         ("/alter_partition", post(partitions::alter::<E>)),
         ("/elect_leaders", post(partitions::elect::<E>)),
         ("/reassign_partition", post(partitions::reassign::<E>)),
+        ("/plan_repair", get(repair::plan::<E>)),
+        ("/repair_partitions", post(repair::repair::<E>)),
         ("/get_reassignments", get(partitions::reassignments::<E>)),
         ("/describe_health", get(overview::health::<E>)),
         ("/plan_moves", get(overview::plan::<E>)),

@@ -12,8 +12,8 @@ use utoipa::openapi::RefOr;
 
 use super::{
     broker_work, brokers, configs, console, features, guard_rails, history, kafka, later_fields,
-    metrics, mgmt, migration, overview, partition_list, partitions, problems, producers, roles,
-    scram, sessions, stop, topics, watch,
+    metrics, mgmt, migration, overview, partition_list, partitions, problems, producers, repair,
+    roles, scram, sessions, stop, topics, watch,
 };
 use crate::http::description::{self, refusals};
 use crate::http::{Code, cluster_description};
@@ -52,6 +52,8 @@ refusals! {
         brokers::by_id,
         broker_work::describe,
         stop::can_stop,
+        repair::plan,
+        repair::repair,
         overview::health,
         overview::plan,
         sessions::heartbeat,

@@ -9,8 +9,8 @@ use super::extract::{Consistency, Query};
 use super::problems::of_read;
 use super::schema::{READ, rejections};
 use crate::env::Env;
-use crate::http::Problem;
 use crate::http::description::refusals;
+use crate::http::{Code, Problem};
 use crate::kraft::api::{Health, MovePlan};
 use crate::kraft::metadata::{BrokerId, RejectionCode};
 use crate::kraft::service::{Service, ServiceError};
@@ -18,18 +18,29 @@ use crate::quote::quoted;
 
 refusals! {
     HealthRefusals: READ;
-    PlanRefusals: READ, rejections([RejectionCode::UnknownBroker]);
+    PlanRefusals: READ, rejections([
+        RejectionCode::UnknownBroker,
+        RejectionCode::UnknownTopic,
+        RejectionCode::InvalidReplicationFactor,
+        RejectionCode::PolicyViolation,
+    ]);
 }
 
 /// The goal of a plan.
 #[derive(Deserialize, utoipa::IntoParams)]
 #[into_params(parameter_in = Query)]
+#[serde(rename_all = "camelCase")]
 pub(super) struct PlanQuery {
     /// The ids of the brokers to empty, separated by commas. Without it, the plan evens out the
     /// active brokers.
     #[param(value_type = Option<String>, pattern = "^[0-9]{1,9}(,[0-9]{1,9})*$")]
     #[serde(default, deserialize_with = "broker_ids")]
     drain: Vec<BrokerId>,
+    /// The name or UUID of a topic whose replication factor is to change.
+    topic: Option<String>,
+    /// That topic's new number of replicas.
+    #[param(minimum = 1, maximum = 64)]
+    replication_factor: Option<u16>,
 }
 
 pub(super) fn broker_ids<'de, D: Deserializer<'de>>(
@@ -61,10 +72,11 @@ pub(super) async fn health<E: Env>(
     service.health(query.level()).await.map(Json).map_err(of_read)
 }
 
-/// Plan the moves that empty some brokers, or that even out the brokers
+/// Plan the moves that empty some brokers, even out the brokers, or change a replication factor
 ///
 /// This changes nothing. Give each move to `/reassign_partition`, a few at a time. A plan spreads
 /// each partition over the racks, and then evens out the numbers of replicas and of first replicas.
+/// If the brokers report their sizes, it also counts bytes, and leaves 10% of each disk free.
 #[utoipa::path(
     get,
     path = "/plan_moves",
@@ -75,9 +87,19 @@ pub(super) async fn health<E: Env>(
 )]
 pub(super) async fn plan<E: Env>(
     State(service): State<Service<E>>,
-    Query(PlanQuery { drain }, query, ..): Query<PlanQuery, Consistency>,
+    Query(goal, query, ..): Query<PlanQuery, Consistency>,
 ) -> Result<Json<MovePlan>, Problem> {
-    service.plan_moves(&drain, query.level()).await.map(Json).map_err(|error| match error {
+    let planned = match (goal.topic, goal.replication_factor) {
+        (None, None) => service.plan_moves(&goal.drain, query.level()).await,
+        (Some(topic), Some(factor)) if goal.drain.is_empty() => {
+            service.plan_replication(&topic, factor, query.level()).await
+        }
+        _ => {
+            let detail = "send topic and replicationFactor together, and without drain";
+            return Err(Problem::new(Code::INVALID_QUERY, detail));
+        }
+    };
+    planned.map(Json).map_err(|error| match error {
         ServiceError::Read(error) => of_read(error),
         other => other.into(),
     })

@@ -29,6 +29,7 @@ const READS: &[&str] = &[
     "/get_topics",
     "/openapi.json",
     "/plan_moves",
+    "/plan_repair",
     "/watch/{offset}",
 ];
 
@@ -47,6 +48,7 @@ const CHANGES: &[(&str, Need)] = &[
     ("/reassign_partition", Need::Write),
     ("/register_broker", Need::Broker),
     ("/register_producer", Need::WriteOrBroker),
+    ("/repair_partitions", Need::Write),
     ("/unregister_broker/{broker_id}", Need::Broker),
     ("/update_broker", Need::Broker),
 ];

@@ -17,6 +17,7 @@
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `buckets`, `mutations`, `observers`, `snapshots` | the state that all connections share |
 //! | `migration`, `sight` | the move from and to Kafka's controllers; the leader's news of them |
+//! | `logs` | asks brokers for the sizes and the ends of their logs |
 //! | `archive` | the records on the disk |
 //! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
 //! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
@@ -56,6 +57,7 @@ mod grants;
 #[cfg(feature = "inspect")]
 pub mod inspect;
 mod leadership;
+mod logs;
 mod mapping;
 mod migration;
 mod mutations;
@@ -123,6 +125,9 @@ pub struct KafkaOptions {
     pub id_offset: u32,
     /// The first of the brokers' `controller.listener.names`. Case does not matter.
     pub listener_name: ListenerName,
+    /// The brokers' listener at which the node asks for sizes, with the certificate and the login of
+    /// this port. By default, it asks a `PLAINTEXT` listener, without credentials.
+    pub broker_listener: Option<ListenerName>,
     /// A broker that registers while this node leads is fenced after this time without a heartbeat.
     pub session_timeout: SessionTimeout,
     /// Largest number of connections. A broker opens up to six.
@@ -159,6 +164,7 @@ impl KafkaOptions {
             token_secret: None,
             id_offset: ID_OFFSET,
             listener_name: "CONTROLLER".parse().expect("a legal name"),
+            broker_listener: None,
             session_timeout: 9_000.try_into().expect("a legal timeout"),
             connections: CONNECTIONS_MAX,
             tls_mode: None,
@@ -239,6 +245,7 @@ pub async fn run<E: Env>(
     );
     let mut running = Box::pin(run_router(node.clone(), http, http::router_of(&service)));
     let front = Arc::new(Front::new(service, options, own));
+    front.service.planner().reach_brokers_by(Arc::<Front<E>>::downgrade(&front));
     let working = rt::race::<E, _, _>(server::serve(&front, kafka), front.do_duties());
     let serving = rt::race::<E, _, _>(front.attend(), working);
     match rt::race::<E, _, _>(running.as_mut(), serving).await {

@@ -159,6 +159,7 @@ impl Extension<State> for KafkaChange {
             }
             Self::Found { .. }
             | Self::Register { .. }
+            | Self::Repair(_)
             | Self::Cordon { .. }
             | Self::ForwardConfigs { .. }
             | Self::RegisterController(_)

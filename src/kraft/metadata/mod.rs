@@ -134,7 +134,7 @@ pub use self::view::{
 pub use self::{
     command::{
         Claim, Fallbacks, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
-        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch, TokenPeriod,
+        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
     },
     state::Phase,
 };
@@ -142,7 +142,7 @@ pub use self::{
 pub(crate) use self::{
     command::{
         Claim, Fallbacks, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
-        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Switch, TokenPeriod,
+        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
     },
     state::Phase,
 };

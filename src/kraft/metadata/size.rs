@@ -172,6 +172,7 @@ impl State {
                 if is_known { 0 } else { SecurityRecord::bytes_of(it) }
             }
             Op::Cordon(..)
+            | Op::Repair(_)
             | Op::UnregisterController(_)
             | Op::AlterToken { .. }
             | Op::SweepTokens(_)

@@ -66,6 +66,8 @@ pub(crate) use self::feed::Origin;
 pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 #[cfg(feature = "kafka")]
 pub(crate) use self::migration::examiner;
+#[cfg(feature = "kafka")]
+pub(crate) use self::overview::{Disks, LogName, Reach, Volume};
 pub use self::partitions::{PartitionPage, PartitionQuery};
 pub use self::poll::{Poll, Polled};
 #[cfg(feature = "kafka")]
@@ -97,7 +99,6 @@ struct Parts<E: Env> {
     last_forecast: LastForecast,
     duties: Arc<Duties<E>>,
     kafka_listener: Mutex<Option<KafkaListener>>,
-    planning: tokio::sync::Mutex<()>,
 }
 
 impl<E: Env> std::fmt::Debug for Service<E> {
@@ -121,17 +122,8 @@ impl<E: Env> Service<E> {
             let report = reporter.report(state).filter(|_| to.leads());
             metrics::add(to, state, report.as_ref());
         });
-        let (queue, room, contact, last_forecast, kafka_listener, planning) = Default::default();
-        Self(Arc::new(Parts {
-            node,
-            queue,
-            room,
-            contact,
-            last_forecast,
-            duties,
-            kafka_listener,
-            planning,
-        }))
+        let (queue, room, contact, last_forecast, kafka_listener) = Default::default();
+        Self(Arc::new(Parts { node, queue, room, contact, last_forecast, duties, kafka_listener }))
     }
 
     /// The node.

@@ -252,6 +252,12 @@ fn fleet_endpoints() -> Vec<Endpoint> {
             ],
         ),
         plain(
+            "/repair_partitions",
+            json!({"brokers": [fresh_id()], "offset": 1}),
+            &["brokers", "offset"],
+            vec![("brokers", bad_lists()), ("offset", vec![json!("x"), json!([])])],
+        ),
+        plain(
             "/reassign_partition",
             with(json!({"replicas": [1]})),
             &["topicUUID", "partitionId"],

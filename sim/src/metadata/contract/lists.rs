@@ -68,6 +68,8 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "GET /cluster/tokens",
     "POST /cluster/tokens",
     "DELETE /cluster/tokens/",
+    "GET /plan_repair",
+    "POST /repair_partitions",
     "GET /describe_health",
     "GET /can_stop_brokers",
     "GET /describe_guard_rails",

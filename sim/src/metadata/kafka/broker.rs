@@ -16,9 +16,9 @@ use super::disk::{Disk, Process, stated_directory};
 use super::follower::Follower;
 use super::ledger::key;
 use super::link::Link;
-use super::messages;
 use super::release::Release;
 use super::site::{CLUSTER_ID, Site, host};
+use super::{messages, volumes};
 use crate::world::env::SimEnv;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
@@ -42,7 +42,9 @@ pub(super) fn start(site: &Arc<Site>, id: i32) {
         let link = || Link::new(env.clone(), Arc::clone(&site));
         let follower = Follower { site: &site, id, link: link(), installs: None };
         let broker = Broker { site: &site, id, link: link() };
-        rt::race::<SimEnv, _, _>(follower.run(), broker.run()).await;
+        let working = rt::race::<SimEnv, _, _>(follower.run(), broker.run());
+        rt::race::<SimEnv, _, _>(working, volumes::listen(env.clone(), Arc::clone(&site), id))
+            .await;
         site.disk(id).lock().process = Process::default();
     }));
 }
@@ -105,11 +107,17 @@ impl Broker<'_> {
             port: 9092,
             protocol: (self.id == 1).into(),
         };
+        let open = BrokerListener {
+            name: "OPEN".to_owned(),
+            host: host(self.id),
+            port: volumes::PORT,
+            protocol: 0,
+        };
         let mut request = BrokerRegistrationRequest {
             broker_id: self.id,
             cluster_id: CLUSTER_ID.to_owned(),
             incarnation: rt::random_uuid::<SimEnv>(),
-            listeners: vec![listener],
+            listeners: vec![listener, open],
             features: release.features(),
             rack: (self.id > 2).then(|| "far".to_owned()),
             log_dirs,

@@ -33,6 +33,8 @@ pub(super) struct Disk {
     /// Brokers with an even id have two.
     pub(super) directories: Vec<Uuid>,
     pub(super) replicas: BTreeMap<Key, Replica>,
+    /// The free bytes of the directories whose volumes other files have filled.
+    pub(super) free: BTreeMap<Uuid, u64>,
     /// The broker epoch that a clean stop has left in every directory.
     pub(super) clean_epoch: Option<i64>,
     /// The number of faults that the operator has not mended.
@@ -112,6 +114,7 @@ impl Disk {
             configs: Configs::default(),
             directories: (0..=u64::from(id % 2 == 0)).map(directory).collect(),
             replicas: BTreeMap::new(),
+            free: BTreeMap::new(),
             clean_epoch: None,
             faults: 0,
             is_cut: false,

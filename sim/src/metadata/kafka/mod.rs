@@ -15,6 +15,7 @@
 //! | `plan`, `crew` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `broker`, `follower` | a broker's requests, and its copy of the log |
 //! | `disk`, `messages`, `configs`, `release` | its replicas, their messages, and its settings |
+//! | `volumes` | its answers about the sizes of its replicas |
 //! | `ledger`, `epochs` | the promises about messages, and about epochs |
 //! | `hosted`, `site`, `link` | a node, the brokers of one run, and a connection |
 //! | `judge`, `image` | the rule of each request, and the metadata as a broker has it |
@@ -66,6 +67,7 @@ mod security;
 mod site;
 pub(super) mod takeover;
 mod tools;
+mod volumes;
 
 /// The duration of a steady load, in milliseconds.
 const STEADY_MILLIS: u64 = 120_000;

@@ -32,6 +32,7 @@ pub(crate) mod kafka;
 mod minimum;
 mod partitions;
 mod placement;
+mod repair;
 mod settings;
 mod topics;
 

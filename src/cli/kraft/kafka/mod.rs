@@ -49,6 +49,9 @@ pub(super) struct Flags {
     /// The first of the brokers' controller.listener.names [default: CONTROLLER]
     #[arg(long, value_name = "NAME", requires = "kafka")]
     kafka_listener_name: Option<ListenerName>,
+    /// The brokers' listener to ask for sizes, with the credentials of --kafka [default: a PLAINTEXT one]
+    #[arg(long, value_name = "NAME", requires = "kafka")]
+    kafka_broker_listener: Option<ListenerName>,
     /// Milliseconds without a heartbeat after which a broker is fenced [default: 9000]
     #[arg(long, value_name = "MS", requires = "kafka", value_parser = timeout)]
     kafka_session_timeout: Option<SessionTimeout>,
@@ -123,6 +126,7 @@ impl Flags {
     ) -> Result<KafkaOptions, String> {
         let mut options = KafkaOptions::new(addr);
         options.cluster_id_text.clone_from(&self.cluster_id);
+        options.broker_listener.clone_from(&self.kafka_broker_listener);
         options.release = self.kafka_release;
         options.id_offset = self.kafka_id_offset;
         options.connections = self.kafka_connections;
@@ -154,6 +158,7 @@ impl Flags {
             word("cluster-id", self.cluster_id.as_ref()),
             word("kafka-id-offset", Some(self.kafka_id_offset).filter(|it| *it != ID_OFFSET)),
             word("kafka-listener-name", self.kafka_listener_name.as_ref()),
+            word("kafka-broker-listener", self.kafka_broker_listener.as_ref()),
             word("kafka-session-timeout", self.kafka_session_timeout.map(u32::from)),
             word(
                 "kafka-connections",

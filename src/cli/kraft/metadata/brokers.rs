@@ -30,6 +30,12 @@ pub(crate) enum Command {
         #[command(flatten)]
         pace: moves::Pace,
     },
+    /// Give leaders to all offline partitions of brokers that are lost for good. Records are lost
+    Repair {
+        /// The ids of all lost brokers
+        #[arg(value_name = "BROKER", value_delimiter = ',', required = true)]
+        brokers: Vec<BrokerRef>,
+    },
     /// Unregister a broker permanently. The partitions that it leads get new leaders where possible
     Remove {
         /// The broker's id
@@ -110,6 +116,13 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             drain.sort();
             drain.dedup();
             moves::run(&common, &client, &drain, &pace).await
+        }
+        Command::Repair { brokers } => {
+            let mut lost = Vec::new();
+            for broker in brokers {
+                lost.push(find(&client, broker).await?.fields.broker_id);
+            }
+            super::repair::run(&common, &client, &lost).await
         }
         Command::Remove { broker } => {
             if let Some(found) = client.broker(broker).await? {

@@ -24,6 +24,8 @@ mod listing;
 pub(super) mod migration;
 pub(super) mod moves;
 pub(super) mod partitions;
+mod plan;
+mod repair;
 pub(super) mod topics;
 mod users;
 pub(super) mod watch;

@@ -1,4 +1,4 @@
-//! A connection to one of Kafka's controllers.
+//! A connection to one of Kafka's controllers or brokers.
 
 use std::io;
 use std::time::Duration;
@@ -6,16 +6,20 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::env::{Env, rt};
+use crate::http::sharing::step_aside;
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::protocol::security::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use crate::kraft::kafka::protocol::{Request, code, decode_response, encode_request};
-use crate::kraft::kafka::security::SaslLogin;
 use crate::kraft::kafka::security::scram::Greeting;
+use crate::kraft::kafka::security::{SaslLogin, SecurityProtocol};
 use crate::quote::quoted;
 use crate::transport::{TlsMode, Transport, Wire};
 
 /// Largest size of an answer. A batch has up to 8 MiB.
 const ANSWER_BYTES_MAX: u32 = 64 << 20;
+
+/// A larger answer is decoded on another thread.
+const BRIEF_BYTES_MAX: usize = 256 << 10;
 
 /// Longest time to connect and to sign in.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
@@ -35,21 +39,42 @@ pub(in crate::kraft::kafka) struct Link<E: Env> {
 impl<E: Env> Front<E> {
     /// Connects to the controller at `addr`, with the security of this node's own listener.
     pub(in crate::kraft::kafka) async fn connect(&self, addr: &str) -> Result<Link<E>, String> {
-        let late = || format!("cannot connect to {addr} within {CONNECT_LIMIT:?}");
-        rt::timeout::<E, _>(CONNECT_LIMIT, Box::pin(self.open_link(addr))).await.ok_or_else(late)?
+        self.connect_by(addr, self.calling_protocol()).await
     }
 
-    async fn open_link(&self, addr: &str) -> Result<Link<E>, String> {
+    /// The protocol for which this node has credentials.
+    pub(in crate::kraft::kafka) fn calling_protocol(&self) -> SecurityProtocol {
+        let mode = self.transport().mode().map(|it| self.options.tls_mode.unwrap_or(it));
+        match (&self.options.security, mode) {
+            (Some(own), _) => own.protocol,
+            (None, None | Some(TlsMode::Allow)) => SecurityProtocol::Plaintext,
+            (None, Some(_)) => SecurityProtocol::Ssl,
+        }
+    }
+
+    /// Connects with those of the node's credentials that `protocol` needs.
+    pub(in crate::kraft::kafka) async fn connect_by(
+        &self,
+        addr: &str,
+        protocol: SecurityProtocol,
+    ) -> Result<Link<E>, String> {
+        let late = || format!("cannot connect to {addr} within {CONNECT_LIMIT:?}");
+        rt::timeout::<E, _>(CONNECT_LIMIT, Box::pin(self.open_link(addr, protocol)))
+            .await
+            .ok_or_else(late)?
+    }
+
+    async fn open_link(&self, addr: &str, protocol: SecurityProtocol) -> Result<Link<E>, String> {
         let env = self.service.node().env();
         let failed = |error| format!("cannot connect to {addr}: {error}");
-        let transport = self.calling_transport().await.map_err(failed)?;
+        let transport = self.calling_transport(protocol).await.map_err(failed)?;
         let stream = rt::dial(env, addr).await.map_err(failed)?;
         let stream = transport
             .open(stream, addr)
             .await
             .map_err(|error| format!("TLS with {addr} failed: {error}; {ADVICE}"))?;
         let mut link = Link { stream, addr: addr.to_owned(), correlation_id: 0 };
-        if let Some(security) = self.options.security.as_ref().filter(|it| it.protocol.has_sasl()) {
+        if let Some(security) = self.options.security.as_ref().filter(|_| protocol.has_sasl()) {
             let lack = || format!("cannot sign in at {addr}: {NO_LOGIN}");
             let login = security.login.as_ref().ok_or_else(lack)?;
             link.sign_in(env, login).await.map_err(|why| {
@@ -59,13 +84,13 @@ impl<E: Env> Front<E> {
         Ok(link)
     }
 
-    async fn calling_transport(&self) -> io::Result<Transport> {
+    async fn calling_transport(&self, protocol: SecurityProtocol) -> io::Result<Transport> {
         let (own, env) = (self.transport(), self.service.node().env());
+        if !protocol.has_tls() {
+            return Ok(Transport::default());
+        }
         if self.options.security.is_some() {
             return Ok(own.clone());
-        }
-        if own.mode().is_none_or(|it| self.options.tls_mode.unwrap_or(it) == TlsMode::Allow) {
-            return Ok(Transport::default());
         }
         // The node's own transport accepts only nodes as servers.
         let (options, clock) = (own.options(), env.clone());
@@ -95,6 +120,9 @@ impl<E: Env> Link<E> {
                     }
                     _ => format!("{addr} did not answer {name}: {error}"),
                 })?;
+            if answer.len() > BRIEF_BYTES_MAX {
+                step_aside(true).await;
+            }
             match decode_response::<R>(&answer, version) {
                 Ok((id, response)) if id == self.correlation_id => Ok(response),
                 Ok(_) => Err(format!("{addr} answered another request than {name}")),

@@ -20,6 +20,7 @@ pub mod brokers;
 pub mod code;
 pub mod controllers;
 pub mod election;
+pub mod logs;
 pub mod quorum;
 pub mod records;
 pub mod security;

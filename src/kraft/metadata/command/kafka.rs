@@ -15,8 +15,8 @@ use super::{
 };
 use crate::kraft::metadata::{
     Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, GuardRailsChange,
-    KafkaClusterId, KafkaController, PartitionId, QuotaEntity, RecordOffset, RegisteredController,
-    ScramKeys, ScramMechanism, SessionTimeout, Uuid,
+    KafkaClusterId, KafkaController, PartitionEpoch, PartitionId, QuotaEntity, RecordOffset,
+    RegisteredController, ScramKeys, ScramMechanism, SessionTimeout, Uuid,
 };
 use crate::raft::NodeId;
 
@@ -94,6 +94,8 @@ pub enum KafkaChange {
     AlterGuardRails(GuardRailsChange),
     /// Changes a job or a cordon. This change also works outside Kafka mode. Version 3.
     Job(JobChange),
+    /// Gives offline partitions these leaders, at a loss. Also outside Kafka mode. Version 3.
+    Repair(Vec<Revival>),
 }
 
 /// The plain values of the settings that Kafka's controller reads from its file, by name.
@@ -123,6 +125,17 @@ pub enum TokenPeriod {
     Renew(i64),
     /// A negative period removes the token.
     Expire(i64),
+}
+
+/// The new leader of an offline partition, if it still has this epoch.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revival {
+    pub topic: Uuid,
+    pub partition_id: PartitionId,
+    pub partition_epoch: PartitionEpoch,
+    pub leader: BrokerId,
+    /// Replaces its replicas, and ends its move.
+    pub replicas: Option<Vec<BrokerId>>,
 }
 
 /// The log directory of one replica.

@@ -23,7 +23,9 @@ pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, Partit
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
-pub use self::kafka::{Fallbacks, KafkaChange, KafkaResource, ReplicaDirectory, TokenPeriod};
+pub use self::kafka::{
+    Fallbacks, KafkaChange, KafkaResource, ReplicaDirectory, Revival, TokenPeriod,
+};
 pub(crate) use self::op::{Founding, Note, Op, Order};
 pub use self::partition::{
     AlterPartition, CreatePartition, ElectLeaders, Election, IsrMember, LeaderChoice,

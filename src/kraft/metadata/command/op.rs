@@ -7,7 +7,7 @@ use super::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, CreatePartition,
     CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Fallbacks, Incarnation, JobChange,
     KafkaChange, KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer,
-    ReplicaDirectory, Switch, TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
+    ReplicaDirectory, Revival, Switch, TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 use crate::kraft::metadata::{
     Acl, BrokerId, DelegationToken, GuardRailsChange, KafkaController, QuotaEntity, RecordOffset,
@@ -44,6 +44,7 @@ pub(crate) enum Op<'a> {
     ElectLeaders(&'a ElectLeaders),
     ReassignPartition(&'a ReassignPartition),
     ReassignEqually(&'a ReassignPartition),
+    Repair(&'a [Revival]),
     RegisterProducer(&'a RegisterProducer),
     AllocateProducerIds(&'a AllocateProducerIds),
     AlterConfigs(&'a AlterConfigs),
@@ -149,6 +150,7 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             }
             KafkaChange::UpdateFeatures(updates) => Op::UpdateFeatures(updates),
             KafkaChange::ReassignEqually(change) => Op::ReassignEqually(change),
+            KafkaChange::Repair(all) => Op::Repair(all),
             KafkaChange::AlterAcls { acls, exist } => Op::AlterAcls { acls, exist: *exist },
             KafkaChange::AlterScram { user, changes } => Op::AlterScram(user, changes),
             KafkaChange::AlterQuotas { entity, changes } => Op::AlterQuotas(entity, changes),

@@ -41,7 +41,7 @@ impl Replicas {
 
     /// Elects `id`. The ISR then contains only this replica, because no other replica is known to
     /// have the same records.
-    fn elect_uncleanly(&mut self, id: BrokerId) {
+    pub(super) fn elect_uncleanly(&mut self, id: BrokerId) {
         self.leader = Some(id);
         self.isr = vec![id];
         self.elr.clear();

@@ -23,12 +23,14 @@ mod configs;
 mod elections;
 mod eligible;
 mod features;
+mod goals;
 mod jobs;
 mod kafka;
 mod partitions;
 mod placement;
 mod proposer;
 mod reassignments;
+mod repair;
 mod security;
 mod settings;
 mod step;
@@ -125,6 +127,7 @@ pub(super) fn decide(
             op:
                 Op::Enable(_)
                 | Op::Job(_)
+                | Op::Repair(_)
                 | Op::Switch(..)
                 | Op::Note(Note::Silences(_) | Note::Settings(_) | Note::GuardRails(_)),
             ..
@@ -160,6 +163,7 @@ impl Decider<'_> {
             Op::AlterPartition(change) => self.alter_partition(change),
             Op::ElectLeaders(change) => self.elect_leaders(change),
             Op::ReassignPartition(change) => self.reassign_partition(change),
+            Op::Repair(all) => self.repair(all),
             Op::RegisterProducer(change) => self.register_producer(change),
             Op::AllocateProducerIds(change) => self.allocate_producer_ids(change),
             Op::AlterConfigs(change) => Ok(self.forgetting_eligible(self.alter_configs(change)?)),

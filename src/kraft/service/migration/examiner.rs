@@ -14,6 +14,7 @@ use crate::codec::{decode_versioned, encode_versioned};
 use crate::env::Env;
 use crate::kraft::controller::Controller;
 use crate::kraft::metadata::{BrokerId, State, Switch};
+use crate::kraft::service::overview::Planner;
 use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
 use crate::raft::Term;
 
@@ -74,6 +75,7 @@ pub(crate) trait Examiner: Send + Sync {
 /// The [`Controller`] of a node, and its [`Examiner`] if it has one.
 pub(in crate::kraft::service) struct Duties<E: Env> {
     controller: Controller<E>,
+    pub(in crate::kraft::service) planner: Arc<Planner<E>>,
     pub(super) examiner: OnceLock<Weak<dyn Examiner>>,
 }
 
@@ -83,7 +85,11 @@ fn without_listener() -> String {
 
 impl<E: Env> Duties<E> {
     pub(in crate::kraft::service) fn new() -> Arc<Self> {
-        Arc::new(Self { controller: Controller::default(), examiner: OnceLock::new() })
+        Arc::new(Self {
+            controller: Controller::default(),
+            planner: Arc::default(),
+            examiner: OnceLock::new(),
+        })
     }
 
     fn examiner(&self) -> Option<Arc<dyn Examiner>> {

@@ -4,7 +4,8 @@
 //! 2. After an upgrade, the cluster rises to the levels of the newest release.
 //! 3. Every partition with messages gets all replicas in sync, and acknowledges another message.
 //! 4. Every replica has all messages that must survive.
-//! 5. Without brokers, the log gets a no-op. One run in four waits for it.
+//! 5. In some runs, [plans and a repair](super::plans) must fit the brokers' disks.
+//! 6. Without brokers, the log gets a no-op. One run in four waits for it.
 
 use std::time::Duration;
 
@@ -32,6 +33,9 @@ impl Crew {
             rt::sleep::<SimEnv>(Duration::from_millis(200)).await;
         }
         self.reserve(true);
+        if !cluster.is_unrecoverable() {
+            self.check_plans().await?;
+        }
         (1..=BROKERS).for_each(|id| self.kill(id));
         if !cluster.is_unrecoverable() && cluster.world().draw().is_multiple_of(4) {
             cluster.wait_for(RETURN_LIMIT, || self.site.judged(|judge| judge.check_idle())).await?;

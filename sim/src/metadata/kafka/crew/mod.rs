@@ -22,6 +22,7 @@ use crate::world::env::SimEnv;
 
 mod admin;
 mod end;
+mod plans;
 mod restore;
 
 /// Pause between two looks for brokers that need a start.

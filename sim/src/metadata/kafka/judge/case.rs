@@ -115,6 +115,8 @@ pub(super) struct Call {
 /// The knowledge from earlier answers.
 #[derive(Debug, Default)]
 pub(super) struct Memory {
+    /// The partitions whose repair an operator has confirmed.
+    pub(super) repairs: Vec<(Uuid, u32)>,
     /// The leader of each epoch.
     pub(super) leaders: BTreeMap<i32, i32>,
     /// By broker epoch, the start of the last heartbeat that found the broker unfenced.

@@ -43,6 +43,9 @@ pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, n
                 | Change::UnfenceBroker(_)
                 | Change::BeginShutdown(_)
         ),
+        Proposed::Kafka(K::Repair(all)) => {
+            all.iter().all(|it| memory.repairs.contains(&(it.topic, it.partition_id.get())))
+        }
         Proposed::Kafka(change) => matches!(
             change,
             K::Enable { .. }

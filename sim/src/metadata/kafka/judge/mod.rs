@@ -89,6 +89,15 @@ impl Default for KafkaJudge {
 }
 
 impl KafkaJudge {
+    /// Allows the repair of the partitions for which `plan` shows a loss.
+    pub(super) fn confirm_repair(&mut self, plan: &yakt::api::RepairPlan) {
+        let confirmed = plan.partitions.iter().filter(|it| it.loss.is_some()).filter_map(|it| {
+            let topic = self.image()?.topics.iter().find(|(_, name)| *name == it.topic.as_str())?;
+            Some((*topic.0, it.partition_id.get()))
+        });
+        self.memory.repairs = confirmed.collect();
+    }
+
     /// Notes a contradiction unless `holds`.
     pub(super) fn demand(&mut self, holds: bool, what: impl FnOnce() -> String) {
         if !holds {

@@ -14,12 +14,15 @@ use crate::world::net::SimStream;
 /// Kafka's `controller.quorum.request.timeout.ms`.
 const REQUEST_LIMIT: Duration = Duration::from_secs(2);
 
-pub(super) async fn read_frame(stream: &mut SimStream) -> io::Result<Vec<u8>> {
+pub(in crate::metadata::kafka) async fn read_frame(stream: &mut SimStream) -> io::Result<Vec<u8>> {
     let mut frame = vec![0; stream.read_u32().await? as usize];
     stream.read_exact(&mut frame).await.map(|_| frame)
 }
 
-pub(super) async fn write_frame(stream: &mut SimStream, frame: &[u8]) -> io::Result<()> {
+pub(in crate::metadata::kafka) async fn write_frame(
+    stream: &mut SimStream,
+    frame: &[u8],
+) -> io::Result<()> {
     let size = u32::try_from(frame.len()).map_err(io::Error::other)?;
     stream.write_all(&[&size.to_be_bytes(), frame].concat()).await
 }

@@ -43,7 +43,7 @@ mod end;
 mod estate;
 mod history;
 mod keys;
-mod line;
+pub(super) mod line;
 mod operator;
 mod plan;
 mod process;

@@ -135,6 +135,7 @@ impl Model {
             K::Switch { .. } | K::NoteSettings(_) => {
                 panic!("only the scenario takeover can judge a switch")
             }
+            K::Repair(all) => self.repair(all),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
             K::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);

@@ -108,7 +108,7 @@ impl Decider<'_> {
     }
 
     /// Refuses a goal that cannot be reached. Returns the name of its topic.
-    fn check_goal(&self, goal: &JobGoal) -> Result<Option<TopicName>, Rejection> {
+    pub(super) fn check_goal(&self, goal: &JobGoal) -> Result<Option<TopicName>, Rejection> {
         let (topic, factor) = match goal {
             JobGoal::Drain(brokers) => return self.check_known(brokers).map(|()| None),
             JobGoal::Rebalance => return Ok(None),

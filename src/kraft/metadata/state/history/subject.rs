@@ -114,6 +114,11 @@ impl State {
                 let topics = it.partitions.iter().map(|it| topic(it.0));
                 (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
             }
+            Op::Repair(all) => (
+                A::ElectLeaders,
+                Removals,
+                common(all.iter().map(|it| topic(it.topic)), Kind::Cluster),
+            ),
             Op::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
             Op::RegisterBroker(it, _) => (A::RegisterBroker, Brokers, broker(it.broker_id)),
             Op::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),

@@ -1,0 +1,81 @@
+//! `/plan_repair` and `/repair_partitions`.
+
+use axum::Json;
+use axum::extract::State;
+use serde::Deserialize;
+
+use super::extract::Query;
+use super::overview::broker_ids;
+use super::schema::{READ, WRITE, rejections};
+use super::write::{Write, WriteParams};
+use crate::env::Env;
+use crate::http::description::{BODY, refusals};
+use crate::http::{Code, Problem};
+use crate::kraft::api::{RepairAnswer, RepairPlan, RepairRequest};
+use crate::kraft::metadata::{BrokerId, RejectionCode};
+use crate::kraft::service::Service;
+
+refusals! {
+    PlanRefusals: READ,
+        rejections([
+            RejectionCode::UnknownBroker,
+            RejectionCode::IllegalStatus,
+            RejectionCode::NotInControl,
+        ]);
+    RepairRefusals: BODY, WRITE, [Code::UPGRADE_NEEDED],
+        rejections([
+            RejectionCode::UnknownBroker,
+            RejectionCode::IllegalStatus,
+            RejectionCode::InvalidAssignment,
+            RejectionCode::StalePartitionEpoch,
+        ]);
+}
+
+/// The lost brokers.
+#[derive(Deserialize, utoipa::IntoParams)]
+#[into_params(parameter_in = Query)]
+pub(super) struct LostQuery {
+    /// The ids of the brokers whose records are lost for good, separated by commas.
+    #[param(value_type = String, pattern = "^[0-9]{1,9}(,[0-9]{1,9})*$")]
+    #[serde(deserialize_with = "broker_ids")]
+    brokers: Vec<BrokerId>,
+}
+
+/// Show what a repair of the offline partitions of lost brokers would lose
+///
+/// This changes nothing. It refuses a broker that runs.
+#[utoipa::path(
+    get,
+    path = "/plan_repair",
+    operation_id = "planRepair",
+    tag = "partitions",
+    params(LostQuery),
+    responses((status = 200, description = "The plan.", body = RepairPlan), PlanRefusals)
+)]
+pub(super) async fn plan<E: Env>(
+    State(service): State<Service<E>>,
+    Query(query, ..): Query<LostQuery>,
+) -> Result<Json<RepairPlan>, Problem> {
+    Ok(Json(service.plan_repair(&query.brokers).await?))
+}
+
+/// Repair the offline partitions of lost brokers
+///
+/// This gives up the records that `/plan_repair` has shown. One request repairs at most 250
+/// partitions. Repeat it while the answer has `more`. A repeated idempotency key repairs no further
+/// partition, and its answer counts none.
+#[utoipa::path(
+    post,
+    path = "/repair_partitions",
+    operation_id = "repairPartitions",
+    tag = "partitions",
+    params(WriteParams),
+    request_body = inline(RepairRequest),
+    responses((status = 200, description = "The counts.", body = RepairAnswer), RepairRefusals)
+)]
+pub(super) async fn repair<E: Env>(
+    State(service): State<Service<E>>,
+    Write(request, options): Write<RepairRequest>,
+) -> Result<Json<RepairAnswer>, Problem> {
+    Ok(Json(service.repair(request, options).await?))
+}

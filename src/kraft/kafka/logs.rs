@@ -1,0 +1,167 @@
+//! Asks brokers about their logs, for plans and repairs.
+//!
+//! A broker chooses the addresses that it registers. So the node shows its certificate and its
+//! password only to a listener that the operator has named, and never with less protection than its
+//! own port has.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::select_ok;
+
+use super::SecurityProtocol;
+use super::front::Front;
+use super::migration::link::Link;
+use super::protocol::logs::{
+    DescribeLogDirsRequest, DescribeLogDirsResponse, ListOffsetsRequest, SoughtOffset, SoughtTopic,
+};
+use super::protocol::{Request, code};
+use crate::env::Env;
+use crate::kraft::metadata::{BrokerId, Listener, State, Timestamp};
+use crate::kraft::service::{Disks, LogName, Reach, View, Volume};
+use crate::node::ServiceFuture;
+
+/// Longest wait for an answer. Callers may give up earlier.
+const CALL_LIMIT: Duration = Duration::from_secs(5);
+
+/// Largest number of a broker's listeners that are tried. The first connection is used.
+const TRIED_MAX: usize = 4;
+
+/// With this replica id, even a follower answers `ListOffsets`, and ignores its high watermark.
+const DEBUGGING_REPLICA: i32 = -2;
+
+/// The timestamp that stands for the end of a log.
+const LATEST: i64 = -1;
+
+impl<E: Env> Front<E> {
+    fn own_view(&self) -> Result<View<E>, String> {
+        self.service.node().image().ok_or_else(|| "this node is stopping".to_owned())
+    }
+
+    /// The addresses at which the node may ask a broker with these listeners, and their protocol.
+    fn doors(&self, all: &[Listener]) -> Result<(Vec<String>, SecurityProtocol), String> {
+        use SecurityProtocol::{Plaintext, Ssl};
+        let addr = |it: &Listener| it.host.with_port(it.port);
+        let Some(name) = &self.options.broker_listener else {
+            let open =
+                all.iter().filter(|it| it.security_protocol.as_str().parse() == Ok(Plaintext));
+            let addrs: Vec<_> = open.take(TRIED_MAX).map(addr).collect();
+            let lack = "it has no PLAINTEXT listener; name another with --kafka-broker-listener";
+            return if addrs.is_empty() { Err(lack.to_owned()) } else { Ok((addrs, Plaintext)) };
+        };
+        let named = all.iter().find(|it| it.name.as_str().eq_ignore_ascii_case(name.as_str()));
+        let named = named
+            .ok_or_else(|| format!("it has no listener {name}; see --kafka-broker-listener"))?;
+        let (theirs, own) = (named.security_protocol.as_str().parse()?, self.calling_protocol());
+        if theirs == Plaintext || theirs == own || (theirs == Ssl && own.has_tls()) {
+            return Ok((vec![addr(named)], theirs));
+        }
+        Err(format!("its listener {name} needs {theirs}, but this node calls with {own}"))
+    }
+
+    async fn ask_broker<R: Request + Sync>(
+        &self,
+        state: &State,
+        broker: BrokerId,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, String> {
+        let broker = state.broker(&broker.into()).ok_or("it is not registered")?;
+        let (addrs, protocol) = self.doors(&broker.fields.listeners)?;
+        let attempts: Vec<_> =
+            addrs.iter().map(|it| Box::pin(self.connect_by(it, protocol))).collect();
+        let mut link: Link<E> = select_ok(attempts).await?.0;
+        link.call(request, version, CALL_LIMIT).await
+    }
+}
+
+impl<E: Env> Reach for Front<E> {
+    fn disks(&self, broker: BrokerId) -> ServiceFuture<'_, Result<Disks, String>> {
+        Box::pin(async move {
+            let state = &self.own_view()?.state;
+            // Version 5 came with cordons, in Kafka 4.3.
+            let cordoned = state.kafka().and_then(|it| it.cordoned_directories(broker));
+            let version = if cordoned.is_some_and(|it| !it.is_empty()) { 5 } else { 4 };
+            let request = DescribeLogDirsRequest { topics: None };
+            disks(
+                state,
+                state.last_stamp(),
+                &self.ask_broker(state, broker, &request, version).await?,
+            )
+        })
+    }
+
+    fn log_ends(
+        &self,
+        broker: BrokerId,
+        mut logs: Vec<LogName>,
+    ) -> ServiceFuture<'_, Result<BTreeMap<LogName, i64>, String>> {
+        logs.sort();
+        let end = |it: &LogName| SoughtOffset {
+            index: it.1.cast_signed(),
+            leader_epoch: -1,
+            timestamp: LATEST,
+        };
+        let topics = logs.chunk_by(|a, b| a.0 == b.0).map(|all| SoughtTopic {
+            name: all[0].0.clone(),
+            partitions: all.iter().map(end).collect(),
+        });
+        let request = ListOffsetsRequest {
+            replica_id: DEBUGGING_REPLICA,
+            isolation_level: 0,
+            topics: topics.collect(),
+        };
+        Box::pin(async move {
+            let answer = self.ask_broker(&self.own_view()?.state, broker, &request, 6).await?;
+            let ends = answer.topics.iter().flat_map(|topic| {
+                let found = topic.partitions.iter().filter(|it| it.error == code::NONE);
+                found.map(|it| ((topic.name.clone(), it.index.cast_unsigned()), it.offset))
+            });
+            Ok(ends.take(logs.len()).collect())
+        })
+    }
+}
+
+fn disks(
+    state: &State,
+    asked: Timestamp,
+    answer: &DescribeLogDirsResponse,
+) -> Result<Disks, String> {
+    match answer.error {
+        code::NONE => {}
+        code::CLUSTER_AUTHORIZATION_FAILED => {
+            return Err(
+                "it refuses DescribeLogDirs; allow this node Describe on the cluster".into()
+            );
+        }
+        error => return Err(format!("it answers DescribeLogDirs with the error {error}")),
+    }
+    let bytes = |number: i64| u64::try_from(number).unwrap_or(0);
+    let working = answer.directories.iter().filter(|it| it.error == code::NONE);
+    let (mut replicas, mut futures) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+    for topic in working.clone().flat_map(|it| &it.topics) {
+        let Some(uuid) = state.topic_by_name(&topic.name).map(|it| it.fields.uuid) else {
+            continue;
+        };
+        for log in &topic.partitions {
+            let sized = (log.index.cast_unsigned(), bytes(log.bytes));
+            if log.is_future {
+                futures.push((uuid, sized));
+            } else if log.bytes > 0 {
+                replicas.entry(uuid).or_default().push(sized);
+            }
+        }
+    }
+    for all in replicas.values_mut() {
+        all.sort_unstable();
+        all.shrink_to_fit();
+    }
+    let volumes = working.filter(|it| !it.is_cordoned);
+    let volumes =
+        volumes.map(|it| Volume { total: bytes(it.total_bytes), usable: bytes(it.usable_bytes) });
+    let mut disks = Disks { asked, volumes: volumes.collect(), reserved: 0, replicas };
+    let lacking =
+        futures.iter().map(|(topic, (id, copied))| disks.size(topic, *id).saturating_sub(*copied));
+    disks.reserved = lacking.fold(0, u64::saturating_add);
+    Ok(disks)
+}

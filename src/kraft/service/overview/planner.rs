@@ -1,0 +1,117 @@
+//! The way from a goal to its plan.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use super::plan::plan;
+use super::sizes::Sizes;
+use super::survey::{ANSWER_LIMIT, Reach, Survey};
+use crate::env::Env;
+use crate::kraft::api::MovePlan;
+use crate::kraft::metadata::{BrokerId, JobGoal, State, Timestamp};
+use crate::kraft::service::{Node, Service, ServiceError, find_topic};
+use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
+
+/// The wait for the brokers within a request.
+pub(super) const BRIEF_PATIENCE: Duration = Duration::from_millis(1_500);
+
+const _: () = assert!(2 * BRIEF_PATIENCE.as_millis() <= REQUEST_DEADLINE.as_millis());
+
+/// A wait that outlasts a broker's answer.
+pub(crate) const FULL_PATIENCE: Duration = ANSWER_LIMIT.saturating_add(Duration::from_secs(1));
+
+/// Makes the plans of one node.
+pub(crate) struct Planner<E: Env> {
+    pub(super) survey: Arc<Survey<E>>,
+    turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl<E: Env> Default for Planner<E> {
+    fn default() -> Self {
+        Self { survey: Survey::new(), turn: Arc::default() }
+    }
+}
+
+impl<E: Env> Planner<E> {
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
+    pub(crate) fn reach_brokers_by(&self, reach: Weak<dyn Reach>) {
+        self.survey.reach.get_or_init(|| reach);
+    }
+
+    /// The latest sizes. Waits at most `patience` for the brokers.
+    pub(crate) async fn sizes(&self, node: &Node<E>, patience: Duration) -> Sizes {
+        let Some(view) = node.image() else { return Sizes::default() };
+        self.survey.refresh(&view.state, patience).await;
+        self.survey.sizes(&view.state)
+    }
+
+    /// Plans the moves to `goal`. Waits at most `patience` for the brokers.
+    pub(crate) async fn plan(
+        &self,
+        node: &Node<E>,
+        goal: JobGoal,
+        consistency: Consistency,
+        patience: Duration,
+    ) -> Result<MovePlan, ServiceError> {
+        let view = node.read_with_time(consistency, REQUEST_DEADLINE).await?;
+        view.state.check_goal(&goal)?;
+        self.survey.refresh(&view.state, patience).await;
+        drop(view);
+        let survey = Arc::clone(&self.survey);
+        Ok(self
+            .examine(node, move |state, now| plan(state, now, &goal, &survey.sizes(state)))
+            .await?)
+    }
+
+    /// Runs `work` on another thread, with the node's latest state and time. It may copy all replica
+    /// lists, so only one runs at a time, even if its caller has given up.
+    pub(super) async fn examine<T: Send + 'static>(
+        &self,
+        node: &Node<E>,
+        work: impl FnOnce(&State, Timestamp) -> T + Send + 'static,
+    ) -> Result<T, ReadError> {
+        let turn = Arc::clone(&self.turn).lock_owned().await;
+        let view = node.image().ok_or(ReadError::Stopping)?;
+        let working = node.env().blocking(move || {
+            let _turn = turn;
+            work(&view.state, view.state.last_stamp())
+        });
+        working.await.map_err(|_| ReadError::Stopping)
+    }
+}
+
+impl<E: Env> Service<E> {
+    pub(crate) fn planner(&self) -> &Arc<Planner<E>> {
+        &self.0.duties.planner
+    }
+
+    /// Plans the moves that empty the brokers `drain`. Without any, it evens out the active
+    /// brokers. Changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`ServiceError`].
+    pub async fn plan_moves(
+        &self,
+        drain: &[BrokerId],
+        consistency: Consistency,
+    ) -> Result<MovePlan, ServiceError> {
+        let goal = match drain {
+            [] => JobGoal::Rebalance,
+            _ => JobGoal::Drain(drain.iter().copied().collect()),
+        };
+        self.planner().plan(self.node(), goal, consistency, BRIEF_PATIENCE).await
+    }
+
+    /// Plans the moves that give each partition of `topic` `factor` replicas.
+    pub(crate) async fn plan_replication(
+        &self,
+        topic: &str,
+        factor: u16,
+        consistency: Consistency,
+    ) -> Result<MovePlan, ServiceError> {
+        let topic = find_topic(&self.read(consistency).await?.state, topic)?.fields.uuid;
+        let goal = JobGoal::Replicate { topic, factor };
+        self.planner().plan(self.node(), goal, Consistency::Stale, BRIEF_PATIENCE).await
+    }
+}
