@@ -145,6 +145,13 @@ groups:
         annotations:
           summary: "{{ $labels.job }} elected a replica that was not in sync. Records may be lost."
 
+      - alert: YaktJobBlocked
+        expr: max by (job) (yakt_jobs_blocked and on (job, instance) yakt_raft_is_leader == 1) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} has a job that cannot go on. `yakt jobs list` names the reason."
+
       # For example, a broker has not returned after a restore, or a stored config harms brokers.
       - alert: YaktKafkaProblem
         expr: max by (job, kind) (yakt_kafka_problems and on (job, instance) yakt_raft_is_leader == 1) > 0

@@ -319,6 +319,22 @@ tests:
     alert_rule_test:
       - {alertname: YaktUncleanElection, eval_time: 22m}
 
+  - name: a job that stays blocked is reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_jobs_blocked{job="yakt", instance="a"}'
+        values: 1x15
+      - series: 'yakt_raft_is_leader{job="yakt", instance="a"}'
+        values: 1x15
+    alert_rule_test:
+      - {alertname: YaktJobBlocked, eval_time: 5m}
+      - alertname: YaktJobBlocked
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: yakt}
+            exp_annotations:
+              summary: "yakt has a job that cannot go on. `yakt jobs list` names the reason."
+
   - name: an unclean election is reported, and the restart of a node is not
     interval: 1m
     input_series:

@@ -9,6 +9,7 @@
 //! | `kafka` | the same for Kafka's protocol, with the feature `kafka` |
 //! | [`service`] | the operations and the feed of records, for every front end |
 //! | [`controller`] | the leader's duties: broker sessions and elections |
+//! | `mover` | the next step of a drain, a rebalance or a change of a replication factor |
 //! | [`api`] | the requests of the operations |
 //! | [`metadata`] | the state machine |
 
@@ -19,6 +20,7 @@ pub mod http;
 #[cfg(feature = "kafka")]
 pub mod kafka;
 pub mod metadata;
+pub(crate) mod mover;
 mod server;
 pub mod service;
 

@@ -64,6 +64,7 @@ mod health;
 mod histories;
 mod identity;
 mod input;
+mod jobs;
 mod kafka;
 mod kafka_client;
 mod kafka_folders;

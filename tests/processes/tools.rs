@@ -11,10 +11,10 @@ use crate::cluster::{Cluster, Process, wait_for};
 use crate::{busy_disk, procedure, scratch_dir, yakt};
 
 /// Runs commands about the node at the first port of `cluster`.
-struct Operator(Cluster);
+pub(crate) struct Operator(pub(crate) Cluster);
 
 impl Operator {
-    fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = procedure::yakt(&self.0, &line.split(' ').collect::<Vec<_>>());
         command.env("YAKT_ADDR", self.0.node(1).http.to_string());
         command
@@ -30,13 +30,13 @@ impl Operator {
         )
     }
 
-    fn expect(&self, succeeds: bool, line: &str, expected: &str) -> String {
+    pub(crate) fn expect(&self, succeeds: bool, line: &str, expected: &str) -> String {
         let (success, said) = self.run(line);
         assert!(success == succeeds && said.contains(expected), "{line}: {said}");
         said
     }
 
-    fn json(&self, line: &str) -> Value {
+    pub(crate) fn json(&self, line: &str) -> Value {
         serde_json::from_slice(&self.command(line).arg("--json").output().unwrap().stdout).unwrap()
     }
 
@@ -45,19 +45,23 @@ impl Operator {
     }
 
     /// One node with brokers that never copy a record.
-    fn with_brokers(count: u32) -> Self {
+    pub(crate) fn with_brokers(count: u32) -> Self {
         let operator = Self(Cluster::start(yakt(), scratch_dir(), 1));
-        for id in 1..=count {
-            operator.post(
-                "/register_broker",
-                &json!({ "brokerId": id, "brokerHost": "a\u{202e}b", "brokerPort": 1 }),
-            );
-            operator.post("/update_broker", &json!({ "brokerId": id, "brokerStatus": "ALIVE" }));
-        }
+        operator.add_brokers(1..=count);
         operator
     }
 
-    fn post(&self, path: &str, body: &Value) {
+    pub(crate) fn add_brokers(&self, ids: std::ops::RangeInclusive<u32>) {
+        for id in ids {
+            self.post(
+                "/register_broker",
+                &json!({ "brokerId": id, "brokerHost": "a\u{202e}b", "brokerPort": 1 }),
+            );
+            self.post("/update_broker", &json!({ "brokerId": id, "brokerStatus": "ALIVE" }));
+        }
+    }
+
+    pub(crate) fn post(&self, path: &str, body: &Value) {
         let answer = Request::post(path, body).ask(self.0.node(1).http);
         assert!(answer.status < 300, "{}", answer.text());
     }

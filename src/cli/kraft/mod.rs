@@ -5,6 +5,7 @@
 //! | `yakt bench` | puts load on a cluster and measures it |
 //! | `yakt brokers`, `topics`, `partitions` | shows and changes brokers and topics |
 //! | `yakt rebalance` | evens out replicas and leaders |
+//! | `yakt jobs` | shows and steers the moves that the leader carries out |
 //! | `yakt configs`, `features`, `guard-rails` | shows and changes settings |
 //! | `yakt kafka` | shows Kafka mode, turns it on, and prints a broker's settings |
 //! | `yakt history` | shows who changed what |
@@ -78,6 +79,8 @@ enum Command {
     /// List and move partitions, and elect their leaders
     Partitions(Args<metadata::partitions::Command>),
     Rebalance(metadata::moves::Args),
+    /// Show and steer drains, rebalances and changes of replication factors
+    Jobs(Args<metadata::jobs::Command>),
     /// Show and change configs of topics and brokers
     Configs(Args<metadata::configs::Command>),
     /// Show and set the levels of features
@@ -113,6 +116,7 @@ impl Commands for Yakt {
             Command::Kafka(args) => metadata::kafka::run(args).await,
             Command::History(args) => metadata::history::run(args).await,
             Command::Watch(args) => metadata::watch::run(args).await,
+            Command::Jobs(args) => metadata::jobs::run(args).await,
             Command::Rebalance(args) => metadata::moves::rebalance(args).await,
             Command::DemoBroker(args) => demo::run(args).await,
         }

@@ -17,6 +17,7 @@
 //! ```
 
 mod broker;
+mod job;
 mod kafka;
 mod migration;
 mod overview;
@@ -32,6 +33,10 @@ pub(crate) mod uuids;
 pub use self::broker::{
     HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
 };
+pub use self::job::{
+    AlterJobRequest, CordonBrokersRequest, Job, JobKind, JobList, StartJobRequest,
+};
+pub(crate) use self::job::{REPLAN_AFTER_MS_MAX, THROTTLE_MIN};
 pub use self::kafka::{AlterScramUserRequest, KafkaStatus, ScramUser};
 pub use self::migration::{ExportedController, ForeignController, KafkaMigration, MigrationPhase};
 pub use self::overview::{
@@ -52,3 +57,4 @@ pub(crate) use self::stop::ROLL_CALL_LIMIT;
 pub use self::stop::{StopAnswer, StopQuestion};
 pub use self::topic::{CreatePartitionsRequest, CreateTopicRequest};
 pub use crate::kraft::metadata::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
+pub use crate::kraft::metadata::{JobAction, JobState};

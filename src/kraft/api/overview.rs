@@ -47,7 +47,7 @@ pub struct Health {
     /// The Kafka brokers that have not returned since a restore or a recovery. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub awaited_brokers: Vec<BrokerId>,
-    /// The problems of Kafka mode, at most 20 of each kind. Absent if empty.
+    /// The problems of Kafka mode and of jobs, at most 20 of each kind. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<KafkaProblem>,
     /// The move between Kafka's controllers and YAKt. Absent if there has never been one.
@@ -55,7 +55,7 @@ pub struct Health {
     pub migration: Option<KafkaMigration>,
 }
 
-/// A condition of Kafka mode that needs an operator.
+/// A condition of Kafka mode, or of a job, that needs an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(examples(json!({
     "kind": "awaited_broker", "message": "broker 2 has not returned since the restore or recovery"

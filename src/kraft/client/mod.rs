@@ -39,6 +39,7 @@ mod broker_session;
 mod calls;
 mod cluster;
 mod history;
+mod jobs;
 mod migration;
 mod overview;
 mod safety;

@@ -60,17 +60,31 @@ pub(super) async fn restore_preferred_leaders<E: Env>(node: &Node<E, State>, ter
     loop {
         wait(node, balance_interval).await;
         let Some(image) = node.image() else { continue };
-        // One search serves all rounds. The machine skips a partition that has changed since.
-        let mut search = image.state.unbalanced_partitions();
-        loop {
-            let round = next_round(&mut search).await;
-            let is_full = round.len() == ELECTIONS_MAX;
-            let is_on = node.image().is_some_and(|now| now.state.rebalances_leaders());
-            if !is_on || !hold(node, term, Election::Preferred, round).await || !is_full {
-                break;
-            }
-            rt::sleep::<E>(ROUND_PAUSE).await;
+        let is_on = || node.image().is_some_and(|now| now.state.rebalances_leaders());
+        elect_preferred_leaders(node, term, &image.state, |_| true, is_on).await;
+    }
+}
+
+/// Elects the preferred leader of each partition that `is_meant`, while `is_on`. Returns whether
+/// all rounds were applied.
+pub(crate) async fn elect_preferred_leaders<E: Env>(
+    node: &Node<E, State>,
+    term: Term,
+    state: &State,
+    is_meant: impl Fn(&Key) -> bool + Sync,
+    is_on: impl Fn() -> bool,
+) -> bool {
+    // One search serves all rounds. The machine skips a partition that has changed since.
+    let mut search = state.unbalanced_partitions().map(|found| found.filter(&is_meant));
+    loop {
+        let round = next_round(&mut search).await;
+        if round.is_empty() {
+            return true;
         }
+        if !is_on() || !hold(node, term, Election::Preferred, round).await {
+            return false;
+        }
+        rt::sleep::<E>(ROUND_PAUSE).await;
     }
 }
 

@@ -47,6 +47,7 @@ use bytes::Bytes;
 use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::elections::elect_preferred_leaders;
 use self::roll_call::Beats;
 pub(crate) use self::roll_call::RollCall;
 use self::sessions::Sessions;
@@ -75,7 +76,7 @@ const SEARCH_INTERVAL: Duration = Duration::from_millis(100);
 const PROOF_LIMIT: Duration = Duration::from_secs(1);
 
 /// Timeout for each change that the controller proposes.
-const CHANGE_LIMIT: Duration = Duration::from_millis(2_500);
+pub(crate) const CHANGE_LIMIT: Duration = Duration::from_millis(2_500);
 
 /// A request to the leader's controller.
 #[derive(Serialize, Deserialize)]

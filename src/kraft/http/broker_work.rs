@@ -47,6 +47,9 @@ pub(super) struct Work {
     /// leader.
     #[schema(required = true)]
     silent_ms: Option<u64>,
+    /// Whether an operator has cordoned it. Absent otherwise.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    cordoned: bool,
 }
 
 /// Describe the load on the brokers
@@ -70,6 +73,7 @@ pub(super) async fn describe<E: Env>(
         broker_id: load.broker_id,
         leads: load.leads,
         in_sync: load.in_sync,
+        cordoned: load.is_cordoned,
         silent_ms: load.silence.map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
     });
     Ok(Json(BrokerWork { offset, brokers: brokers.collect() }))

@@ -14,6 +14,7 @@
 //! | `partitions` | `/create_partition` `/alter_partition` `/elect_leaders` |
 //! | | `/reassign_partition` `/get_reassignments` |
 //! | `partition_list` | `/get_partitions` |
+//! | `jobs` | `/get_jobs` `/start_job` `/alter_job` `/cordon_brokers` |
 //! | `configs` | `/alter_configs` `/describe_configs` |
 //! | `features` | `/update_feature` `/get_features` |
 //! | `history` | `/get_history` |
@@ -49,6 +50,7 @@ mod extract;
 mod features;
 mod guard_rails;
 mod history;
+mod jobs;
 mod kafka;
 mod later_fields;
 mod metrics;
@@ -147,6 +149,10 @@ fn routes<E: Env>(
         ("/get_reassignments", get(partitions::reassignments::<E>)),
         ("/describe_health", get(overview::health::<E>)),
         ("/plan_moves", get(overview::plan::<E>)),
+        ("/get_jobs", get(jobs::list::<E>)),
+        ("/start_job", post(jobs::start::<E>)),
+        ("/alter_job", post(jobs::alter::<E>)),
+        ("/cordon_brokers", post(jobs::cordon::<E>)),
         ("/alter_configs", post(configs::alter::<E>)),
         ("/describe_configs", get(configs::describe::<E>)),
         ("/alter_guard_rails", post(guard_rails::alter::<E>)),

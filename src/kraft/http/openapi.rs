@@ -11,9 +11,9 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, guard_rails, history, kafka, later_fields,
-    metrics, mgmt, migration, overview, partition_list, partitions, problems, producers, repair,
-    roles, scram, sessions, stop, topics, watch,
+    broker_work, brokers, configs, console, features, guard_rails, history, jobs, kafka,
+    later_fields, metrics, mgmt, migration, overview, partition_list, partitions, problems,
+    producers, repair, roles, scram, sessions, stop, topics, watch,
 };
 use crate::http::description::{self, refusals};
 use crate::http::{Code, cluster_description};
@@ -69,6 +69,10 @@ refusals! {
         partitions::elect,
         partitions::reassign,
         partitions::reassignments,
+        jobs::list,
+        jobs::start,
+        jobs::alter,
+        jobs::cordon,
         configs::alter,
         configs::describe,
         guard_rails::alter,
@@ -102,6 +106,7 @@ refusals! {
         (name = "brokers"),
         (name = "topics"),
         (name = "partitions"),
+        (name = "jobs", description = "Moves of many partitions that the leader carries out."),
         (name = "configs", description = "Settings of topics and brokers."),
         (name = "features", description = "Protocol levels that all brokers support."),
         (name = "kafka", description = "Serving Kafka's own brokers."),

@@ -22,6 +22,7 @@ const READS: &[&str] = &[
     "/get_brokers",
     "/get_features",
     "/get_history",
+    "/get_jobs",
     "/get_partitions",
     "/get_producers",
     "/get_reassignments",
@@ -38,8 +39,10 @@ const CHANGES: &[(&str, Need)] = &[
     ("/allocate_producer_ids", Need::Broker),
     // The handler asks for `admin` if the configs are those of brokers.
     ("/alter_configs", Need::Write),
+    ("/alter_job", Need::Write),
     ("/alter_partition", Need::Broker),
     ("/broker_heartbeat", Need::Broker),
+    ("/cordon_brokers", Need::Write),
     ("/create_partition", Need::Write),
     ("/create_partitions", Need::Write),
     ("/create_topic", Need::Write),
@@ -49,6 +52,7 @@ const CHANGES: &[(&str, Need)] = &[
     ("/register_broker", Need::Broker),
     ("/register_producer", Need::WriteOrBroker),
     ("/repair_partitions", Need::Write),
+    ("/start_job", Need::Write),
     ("/unregister_broker/{broker_id}", Need::Broker),
     ("/update_broker", Need::Broker),
 ];

@@ -68,6 +68,7 @@ const DOUBTS: Synonyms = &[
     ("offline", "health"),
     ("properties", "configs"),
     ("protectedTopics", "protect"),
+    ("rate", "throttle"),
     ("replicas", "assignments"),
     ("replicationFactor", "assignments"),
     ("settings", "configs"),

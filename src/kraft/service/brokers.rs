@@ -33,6 +33,8 @@ pub struct BrokerLoad {
     pub in_sync: usize,
     /// The time since its last heartbeat: see [`controller::silences`].
     pub silence: Option<Duration>,
+    /// Whether an operator has cordoned it.
+    pub is_cordoned: bool,
 }
 
 impl<E: Env> Service<E> {
@@ -166,6 +168,7 @@ impl<E: Env> Service<E> {
                 broker_id,
                 leads: state.partitions_led_by(broker_id),
                 in_sync: state.partitions_in_sync_on(broker_id),
+                is_cordoned: state.has_cordon(broker_id),
                 silence: broker.fields.session_timeout_ms.and(silences.get(&broker_id).copied()),
             }
         });

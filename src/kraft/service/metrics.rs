@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::jobs;
 use super::migration::examiner::Report;
 use super::migration::status;
 use super::overview::problems;
@@ -32,6 +33,7 @@ pub(super) fn add(to: &mut Scrape, state: &State, report: Option<&Report>) {
         .map(|(kind, count)| (vec![("kind", kind.to_owned())], count as u64));
     to.gauges("yakt_kafka_problems", "Problems of Kafka mode that `yakt health` names", counts);
     status::add_metrics(to, state, report);
+    jobs::status::add_metrics(to, state);
 
     // The names that Prometheus' JMX exporter gives to the metrics of Kafka's controller.
     let awaited: BTreeSet<_> = problems::awaited_brokers(state).collect();

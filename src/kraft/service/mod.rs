@@ -17,6 +17,7 @@
 //! | file | operations |
 //! |---|---|
 //! | `brokers`, `topics`, `partitions`, `settings`, `scram` | the operations on these objects |
+//! | `jobs` | jobs and cordons, and the leader's work on jobs |
 //! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
 //! | `migration` | takeover, handback and freeze, and their status |
 //! | `metrics` | the numbers for `/metrics` |
@@ -43,6 +44,7 @@ mod brokers;
 mod contact;
 mod error;
 mod feed;
+mod jobs;
 #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls most of it"))]
 mod kafka;
 mod metrics;

@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::listing::Listing;
-use super::{Args, Common, Failure, can_stop, counted, moves, print};
+use super::{Args, Common, Failure, can_stop, counted, jobs, moves, print};
 use crate::env::TokioEnv;
+use crate::kraft::api::CordonBrokersRequest;
 use crate::kraft::client::Client;
 use crate::kraft::metadata::{
     BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped, Uuid,
@@ -27,9 +28,16 @@ pub(crate) enum Command {
         /// The brokers' ids. Name all that will leave, so that none gets the replicas of another
         #[arg(value_name = "BROKER", value_delimiter = ',', required = true)]
         brokers: Vec<BrokerRef>,
+        /// Give the brokers no new replicas until `yakt brokers uncordon`
+        #[arg(long, conflicts_with = "cancel")]
+        cordon: bool,
         #[command(flatten)]
         pace: moves::Pace,
     },
+    /// Give brokers no new replicas. They keep those that they have
+    Cordon(Several),
+    /// Let cordoned brokers get new replicas again
+    Uncordon(Several),
     /// Give leaders to all offline partitions of brokers that are lost for good. Records are lost
     Repair {
         /// The ids of all lost brokers
@@ -41,6 +49,13 @@ pub(crate) enum Command {
         /// The broker's id
         broker: BrokerRef,
     },
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Several {
+    /// The brokers' ids
+    #[arg(value_name = "BROKER", value_delimiter = ',', required = true)]
+    brokers: Vec<BrokerRef>,
 }
 
 /// A broker with the fields that its released record lacks.
@@ -83,11 +98,13 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let all: Vec<Value> =
                 serde_json::from_value(page["records"]["RegisterBrokerRecord"].take())?;
             let brokers: Vec<_> = all.into_iter().map(Listed::read).collect::<Result<_, _>>()?;
+            let cordons = jobs::all(&client).await?.cordoned_brokers;
             let columns = ["id", "status", "address", "rack", "broker epoch", "session"];
             common.print_list(columns, &brokers, |broker| {
                 let (broker, cordoned) = broker.parts();
-                let is_cordoned =
-                    !cordoned.is_empty() && broker.log_dirs.iter().all(|it| cordoned.contains(it));
+                let is_cordoned = cordons.contains(&broker.broker_id)
+                    || (!cordoned.is_empty()
+                        && broker.log_dirs.iter().all(|it| cordoned.contains(it)));
                 let session =
                     broker.session_timeout_ms.map(|timeout| format!("{:?}", timeout.get()));
                 [
@@ -108,20 +125,17 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Describe { broker } => {
             describe(&common, &client, find(&client, broker).await?).await
         }
-        Command::Drain { brokers, pace } => {
-            let mut drain = Vec::new();
-            for broker in brokers {
-                drain.push(find(&client, broker).await?.fields.broker_id);
-            }
-            drain.sort();
-            drain.dedup();
-            moves::run(&common, &client, &drain, &pace).await
+        Command::Drain { brokers, cordon, pace } => {
+            let task = moves::Task::Drain { brokers: find_ids(&client, &brokers).await?, cordon };
+            moves::run(&common, &client, &task, &pace).await
+        }
+        Command::Cordon(ref named) | Command::Uncordon(ref named) => {
+            let brokers = find_ids(&client, &named.brokers).await?;
+            let request = CordonBrokersRequest::new(brokers, matches!(command, Command::Cordon(_)));
+            jobs::cordon(&common, &client, &request).await
         }
         Command::Repair { brokers } => {
-            let mut lost = Vec::new();
-            for broker in brokers {
-                lost.push(find(&client, broker).await?.fields.broker_id);
-            }
+            let lost = find_ids(&client, &brokers).await?;
             super::repair::run(&common, &client, &lost).await
         }
         Command::Remove { broker } => {
@@ -143,11 +157,24 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     }
 }
 
-pub(super) async fn find(
+async fn find(
     client: &Client<TokioEnv>,
     broker: BrokerRef,
 ) -> Result<Stamped<RegisterBrokerRecord>, Failure> {
     client.broker(broker).await?.ok_or_else(|| format!("there is no broker {broker}").into())
+}
+
+pub(super) async fn find_ids(
+    client: &Client<TokioEnv>,
+    brokers: &[BrokerRef],
+) -> Result<Vec<BrokerId>, Failure> {
+    let mut ids = Vec::new();
+    for broker in brokers {
+        ids.push(find(client, *broker).await?.fields.broker_id);
+    }
+    ids.sort();
+    ids.dedup();
+    Ok(ids)
 }
 
 async fn stored(client: &Client<TokioEnv>, id: BrokerId) -> Result<Listing, Failure> {
@@ -204,8 +231,9 @@ async fn describe(
         (
             "status",
             format!(
-                "{}{}",
+                "{}{}{}",
                 broker.broker_status,
+                if work.is_some_and(|it| it["cordoned"] == true) { ", cordoned" } else { "" },
                 if broker.in_controlled_shutdown { ", shutting down" } else { "" }
             ),
         ),

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::brokers::find;
+use super::brokers::find_ids;
 use super::{Common, Failure, counted, ids, print, table};
 use crate::cli::exit::Reported;
 use crate::config::{ConfigError, parse_duration};
@@ -38,12 +38,7 @@ pub(super) async fn run(
         let reason = "can-stop needs the leader's current data; leave out --stale";
         return Err(ConfigError::Usage(reason.to_owned()).into());
     }
-    let mut brokers = Vec::new();
-    for broker in named {
-        brokers.push(find(client, broker).await?.fields.broker_id);
-    }
-    brokers.sort();
-    brokers.dedup();
+    let brokers = find_ids(client, &named).await?;
     let question = StopQuestion { brokers, accept_unavoidable };
     let waiting = |it: &StopAnswer| print::progress(&format!("waiting: {}", harm(it)));
     let answer = client.wait_until_can_stop(&question, wait.unwrap_or_default(), waiting).await;

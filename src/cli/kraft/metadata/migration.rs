@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use clap::Subcommand;
 use serde_json::json;
 
-use super::{Common, Failure, ids, print, table};
+use super::{Common, Failure, ids, jobs, print, table};
 use crate::cli::exit::Reported;
 use crate::cli::remote::needs_newer_node;
 use crate::env::TokioEnv;
@@ -155,6 +155,11 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
     }
     remote.addrs.extend(members.into_iter().map(|it| it.http));
     let client = remote.client();
+    if matches!(command, Command::Handback { .. }) {
+        jobs::warn_of_ending_cordons(
+            &jobs::all(&client.clone().with_stale_reads()).await?.cordoned_brokers,
+        );
+    }
     let is_thaw = matches!(command, Command::Thaw(_));
     if common.dry_run || common.asks() || (is_thaw && !common.yes) {
         let now =

@@ -19,6 +19,7 @@ pub(super) mod features;
 mod folders;
 pub(super) mod guard_rails;
 pub(super) mod history;
+pub(super) mod jobs;
 pub(super) mod kafka;
 mod listing;
 pub(super) mod migration;

@@ -6,7 +6,7 @@ use clap::Subcommand;
 
 use super::configs::setting;
 use super::listing::{Condition, Listing, Troubled, find};
-use super::{Args, Common, Failure, counted};
+use super::{Args, Common, Failure, counted, moves};
 use crate::env::TokioEnv;
 use crate::kraft::api::{CreatePartitionsRequest, CreateTopicRequest};
 use crate::kraft::client::{Client, TopicDescription};
@@ -54,6 +54,16 @@ pub(crate) enum Command {
         /// The number of partitions that the topic has afterwards
         #[arg(long)]
         partitions: u32,
+    },
+    /// Change the number of replicas of each partition. The same command resumes after an interruption
+    Replicate {
+        /// The topic's name
+        topic: TopicName,
+        /// The number of replicas that each partition has afterwards
+        #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+        replication_factor: u16,
+        #[command(flatten)]
+        pace: moves::Pace,
     },
     /// Delete a topic with its partitions and configs
     Delete {
@@ -115,6 +125,10 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let request = CreatePartitionsRequest::new(uuid, partitions);
             let record = client.create_partitions(&request).await?;
             common.print_change(&record, format_args!("topic {topic} has {partitions} partitions"))
+        }
+        Command::Replicate { topic, replication_factor: factor, pace } => {
+            let topic = find(&client, &topic).await?.topic.fields;
+            moves::run(&common, &client, &moves::Task::Replicate { topic, factor }, &pace).await
         }
         Command::Delete { topic, if_exists } => {
             if common.asks()

@@ -8,12 +8,14 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{decode_versioned, encode_versioned};
 use crate::env::Env;
 use crate::kraft::controller::Controller;
 use crate::kraft::metadata::{BrokerId, State, Switch};
+use crate::kraft::service::jobs;
 use crate::kraft::service::overview::Planner;
 use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
 use crate::raft::Term;
@@ -136,7 +138,10 @@ impl<E: Env> LeaderService<E, State> for Duties<E> {
     }
 
     fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
-        self.controller.lead(node, term)
+        Box::pin(async move {
+            join(self.controller.lead(node, term), jobs::drive::lead(node, term, &self.planner))
+                .await;
+        })
     }
 }
 

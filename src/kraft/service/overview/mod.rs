@@ -24,7 +24,6 @@ mod sizes;
 mod survey;
 
 pub(crate) use self::planner::{FULL_PATIENCE, Planner};
-pub(crate) use self::sizes::Sizes;
 #[cfg(feature = "kafka")]
 pub(crate) use self::{
     sizes::{Disks, Volume},

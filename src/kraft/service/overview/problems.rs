@@ -6,6 +6,7 @@
 
 use crate::kraft::api::KafkaProblem;
 use crate::kraft::metadata::{BrokerId, State};
+use crate::kraft::service::jobs;
 use crate::kraft::service::migration::examiner::Report;
 use crate::kraft::service::migration::status;
 
@@ -48,7 +49,9 @@ fn by_kind(
 }
 
 pub(super) fn all(state: &State, report: Option<&Report>) -> Vec<KafkaProblem> {
-    let problems = by_kind(state, report).flat_map(|(kind, all)| {
+    // Jobs have a metric of their own, because they also run outside Kafka mode.
+    let jobs = ("blocked_job", jobs::status::blocked(state).take(REPORTED_MAX).collect());
+    let problems = by_kind(state, report).chain([jobs]).flat_map(|(kind, all)| {
         all.into_iter().map(|message| KafkaProblem { kind: kind.to_owned(), message })
     });
     problems.collect()

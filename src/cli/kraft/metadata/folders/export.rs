@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::sources::{Sources, has_acls};
 use super::target::Target;
 use crate::cli::kraft::kafka;
-use crate::cli::kraft::metadata::Common;
+use crate::cli::kraft::metadata::{Common, jobs};
 use crate::cli::remote::needs_newer_node;
 use crate::cli::{Failure, print};
 use crate::kraft::client::{Client, ClientError};
@@ -127,6 +127,7 @@ impl Args {
                 format!("{id} is the id of a broker; choose another, or give --combined").into()
             );
         }
+        jobs::warn_of_ending_cordons(&state.cordoned_brokers().collect::<Vec<_>>());
         Ok(Export::plan(state, &self.controllers, &self.listener(state).parse()?, self.is_static)?)
     }
 

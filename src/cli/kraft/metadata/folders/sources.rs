@@ -137,6 +137,17 @@ impl<'a> Sources<'a> {
                 ));
             }
         }
+        let mut configs = self.all[newest].state.configs().map(|it| &it.fields);
+        let throttle = configs.find(|it| {
+            it.name.as_str().ends_with("replication.throttled.rate") && it.value.is_some()
+        });
+        lines.extend(throttle.map(|it| {
+            format!(
+                "Replication is throttled, such as by {} of {}. If a job has set that, remove the \
+                 rates and the topics' throttled replicas after the running moves.",
+                it.name, it.resource
+            )
+        }));
         let unseen = self.unseen_brokers(newest);
         if !unseen.is_empty() {
             lines.push(format!(

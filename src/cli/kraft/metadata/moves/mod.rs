@@ -1,0 +1,252 @@
+//! `yakt brokers drain`, `yakt rebalance` and `yakt topics replicate`.
+//!
+//! Each shows a plan, starts a job, and waits for it. In a cluster without jobs, the command makes
+//! the moves of a drain or a rebalance itself.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+
+use super::{Common, Failure, ids, jobs, plan, print};
+use crate::cli::signals::asked_to_stop;
+use crate::config::parse_duration;
+use crate::env::TokioEnv;
+use crate::kraft::api::{
+    AlterJobRequest, Job, JobAction, JobKind, JobState, MovePlan, REPLAN_AFTER_MS_MAX,
+    StartJobRequest,
+};
+use crate::kraft::client::{Client, ClientError};
+use crate::kraft::metadata::{BrokerId, JobGoal, JobPace, TopicRecord};
+
+mod cancel;
+mod direct;
+
+/// Even out replicas and leaders across brokers and racks.
+///
+/// It shows its plan first. After an interruption, the running moves go on, and the same command
+/// resumes. Fenced and cordoned brokers keep their replicas, and get no others.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    pace: Pace,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(clap::Args)]
+pub(crate) struct Pace {
+    /// The largest number of moves in flight in the cluster [default: 10]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
+    max_moves: Option<u16>,
+    /// The bytes per second that each broker may copy, such as 50MB, or none
+    #[arg(long, value_name = "RATE", value_parser = jobs::rate, conflicts_with = "cancel")]
+    throttle: Option<u64>,
+    /// Choose another broker when the target of a move is down for this time [default: 1m]
+    #[arg(long, value_name = "DURATION", value_parser = patience, conflicts_with = "cancel")]
+    replan_after: Option<u32>,
+    /// Return as soon as the job runs; `yakt jobs` shows it. A drain then cordons its brokers
+    #[arg(long, conflicts_with_all = ["timeout", "cancel"])]
+    detach: bool,
+    /// Pause and fail after this time, such as 2h; the running moves go on
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    timeout: Option<Duration>,
+    /// Cancel the running moves and their jobs: those off these brokers, those of this topic, or
+    /// all for `yakt rebalance`
+    #[arg(long)]
+    cancel: bool,
+}
+
+fn patience(text: &str) -> Result<u32, String> {
+    let millis = u32::try_from(parse_duration(text)?.as_millis()).ok();
+    millis.filter(|it| *it <= REPLAN_AFTER_MS_MAX).ok_or_else(|| "expected at most 1d".to_owned())
+}
+
+/// The work that a command asks for.
+pub(super) enum Task {
+    Drain { brokers: Vec<BrokerId>, cordon: bool },
+    Rebalance,
+    Replicate { topic: TopicRecord, factor: u16 },
+}
+
+impl Task {
+    fn goal(&self) -> JobGoal {
+        match self {
+            Self::Drain { brokers, .. } => JobGoal::Drain(brokers.iter().copied().collect()),
+            Self::Rebalance => JobGoal::Rebalance,
+            Self::Replicate { topic, factor } => {
+                JobGoal::Replicate { topic: topic.uuid, factor: *factor }
+            }
+        }
+    }
+
+    fn request(&self, pace: &Pace) -> StartJobRequest {
+        let of = |kind| StartJobRequest {
+            max_moves: pace.max_moves,
+            throttle: pace.throttle,
+            replan_after_ms: pace.replan_after,
+            ..StartJobRequest::new(kind)
+        };
+        match self {
+            Self::Drain { brokers, cordon } => StartJobRequest {
+                brokers: Some(brokers.clone()),
+                cordon: Some(*cordon || pace.detach),
+                ..of(JobKind::Drain)
+            },
+            Self::Rebalance => of(JobKind::Rebalance),
+            Self::Replicate { topic, factor } => StartJobRequest {
+                topic: Some(topic.name.clone()),
+                replication_factor: Some(*factor),
+                ..of(JobKind::Replicate)
+            },
+        }
+    }
+
+    /// Refuses the parts of the command that only a job can do.
+    fn check_without_jobs(&self, pace: &Pace) -> Result<(), Failure> {
+        Err(jobs::unavailable(match self {
+            Self::Replicate { .. } => "a change of the replication factor",
+            Self::Drain { cordon: true, .. } => "--cordon",
+            _ if pace.detach => "--detach",
+            _ if pace.throttle > Some(0) => "--throttle",
+            _ => return Ok(()),
+        }))
+    }
+
+    async fn plan(&self, client: &Client<TokioEnv>) -> Result<MovePlan, ClientError> {
+        match self {
+            Self::Drain { brokers, .. } => client.plan_moves(brokers).await,
+            Self::Rebalance => client.plan_moves(&[]).await,
+            Self::Replicate { topic, factor } => {
+                client.plan_replication(&topic.name, *factor).await
+            }
+        }
+    }
+
+    fn success(&self, moves: u64) -> String {
+        let done = jobs::moves(moves);
+        match self {
+            Self::Drain { brokers, .. } if let [id] = brokers[..] => format!(
+                "broker {id} is empty after {done}. Stop it, and run `yakt brokers remove {id}`"
+            ),
+            Self::Drain { brokers, .. } => format!(
+                "brokers {} are empty after {done}. Stop each, and run `yakt brokers remove ID`",
+                ids(brokers)
+            ),
+            Self::Rebalance => format!("the brokers are balanced after {done}"),
+            Self::Replicate { topic, factor } => {
+                format!("topic {} has the replication factor {factor} after {done}", topic.name)
+            }
+        }
+    }
+}
+
+pub(crate) async fn rebalance(Args { pace, common }: Args) -> Result<(), Failure> {
+    run(&common, &common.client().await?, &Task::Rebalance, &pace).await
+}
+
+pub(super) async fn run(
+    common: &Common,
+    client: &Client<TokioEnv>,
+    task: &Task,
+    pace: &Pace,
+) -> Result<(), Failure> {
+    if common.stale && !common.dry_run {
+        return Err("moves need current data: --stale works only with --dry-run".into());
+    }
+    let known = jobs::all(client).await?;
+    if pace.cancel {
+        return cancel::run(common, client, task, &known).await;
+    }
+    let (request, mut limit) = (task.request(pace), pace.max_moves.unwrap_or(JobPace::MAX_MOVES));
+    if !known.available {
+        task.check_without_jobs(pace)?;
+    } else if !common.dry_run {
+        limit = client.clone().validating_only().start_job(&request).await?.max_moves;
+    }
+    let planned = task.plan(client).await?;
+    if !(common.json && pace.detach) || common.dry_run {
+        plan::show(common, &planned)?;
+    }
+    if common.dry_run {
+        return plan::stuck(&planned);
+    }
+    if planned.total.stuck > 0 {
+        let stuck = super::counted(planned.total.stuck, "partition");
+        print::notice(format_args!("{stuck} cannot move yet\n"));
+    }
+    if !planned.moves.is_empty() {
+        common.confirm(format_args!("Make these moves, {limit} at a time?"))?;
+    }
+    if pace.detach {
+        let job @ Job { id, .. } = start(client, &request).await?;
+        return common.print_answer(&job, format_args!("job {id} runs; see `yakt jobs wait {id}`"));
+    }
+    let done = if known.available {
+        attend(&jobs::lasting_client(common).await?, task, pace).await
+    } else {
+        tokio::select! {
+            done = direct::run(client, task, pace) => done,
+            why = interruption(pace) => Err(unfinished(why)),
+        }
+    };
+    print::progress("");
+    let sentence = task.success(done?);
+    if common.json { Ok(()) } else { print::result(sentence) }
+}
+
+async fn start(client: &Client<TokioEnv>, request: &StartJobRequest) -> Result<Job, Failure> {
+    let job = client.start_job(request).await?;
+    if request.cordon == Some(true) {
+        jobs::note_cordons(&job.brokers);
+    }
+    Ok(job)
+}
+
+async fn interruption(pace: &Pace) -> &'static str {
+    tokio::select! {
+        () = tokio::time::sleep(pace.timeout.unwrap_or(Duration::MAX)) => "--timeout has passed",
+        _ = asked_to_stop() => "interrupted",
+    }
+}
+
+fn unfinished(why: &str) -> Failure {
+    format!("{why}; the running moves go on. Run the command again to resume, or with --cancel")
+        .into()
+}
+
+/// Starts the job, and waits for it. Returns the number of its moves. If the command gives up, it
+/// pauses the job.
+async fn attend(client: &Client<TokioEnv>, task: &Task, pace: &Pace) -> Result<u64, Failure> {
+    // From its first poll on, a signal no longer ends the process, which would leave the job running.
+    let mut interrupted = pin!(interruption(pace));
+    if let Some(why) = interrupted.as_mut().now_or_never() {
+        return Err(unfinished(why));
+    }
+    let id = start(client, &task.request(pace)).await?.id;
+    let is_stuck = |job: &Job| job.blocked && job.stuck > 0 && job.moving == 0;
+    let ended = tokio::select! {
+        job = jobs::follow(client, id, is_stuck) => Ok(job?),
+        why = interrupted => Err(why),
+    };
+    print::progress("");
+    let pause = async || {
+        let paused = client.alter_job(&AlterJobRequest::new(id, Some(JobAction::Pause))).await;
+        paused.map_err(|error| format!("{error}; job {id} may still run: `yakt jobs pause {id}`"))
+    };
+    let job = match ended {
+        Ok(job) => job,
+        Err(why) => {
+            let job = pause().await?;
+            Some(job).filter(|it| it.state.has_ended()).ok_or_else(|| unfinished(why))?
+        }
+    };
+    // The operator hears of the trouble here, so the cluster's health need not repeat it.
+    if job.blocked {
+        pause().await?;
+    }
+    if is_stuck(&job) && job.state != JobState::Paused {
+        plan::stuck(&task.plan(client).await?)?;
+    }
+    jobs::check_done(&job).map(|()| job.done)
+}

@@ -1,0 +1,251 @@
+//! Decides the next step of a drain, a rebalance or a change of the replication factor.
+//!
+//! The [`Mover`] does no I/O. Its driver shows it a [`Sight`] of the cluster, and takes the [`Step`]
+//! that it returns. The leader drives one mover for each job. In a cluster without jobs, the command
+//! drives it. A mover can be dropped at any time: the next one plans again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub(crate) use self::sight::{Moving, Sight};
+use crate::kraft::api::{MovePlan, PlannedMove};
+use crate::kraft::metadata::{BrokerId, JobOutlook, PartitionKey};
+
+mod sight;
+#[cfg(test)]
+mod tests;
+
+/// Largest number of moves in one step. They fit into one command with any number of replicas.
+const BATCH_MAX: usize = 100;
+
+/// Shortest pause after a plan of which no move could begin.
+const PLAN_PAUSE: Duration = Duration::from_secs(2);
+
+/// That pause also lasts this many times as long as the plan took, because a plan reads all
+/// partitions.
+const PLAN_PAUSE_FACTOR: u32 = 20;
+
+/// After this time without a further move, the job names a slow one.
+const SLOW: Duration = Duration::from_mins(2);
+
+#[derive(Debug, PartialEq)]
+pub(crate) enum Step {
+    /// Make a plan, and give it to [`Mover::adopt`].
+    Plan,
+    /// Begin these moves, and call [`Mover::note_outcome`].
+    Begin(Vec<PlannedMove>),
+    /// Give these moves in flight their new targets.
+    Redirect(Vec<PlannedMove>),
+    /// Elect the preferred leaders, and call [`Mover::note_elections`].
+    Elect,
+    /// The job is done, or has failed for this reason.
+    End(Option<String>),
+    Wait,
+}
+
+/// All times count from the mover's creation.
+#[derive(Default)]
+pub(crate) struct Mover {
+    plan: Option<Adopted>,
+    /// The time since which each new replica cannot copy.
+    down: BTreeMap<(PartitionKey, BrokerId), Duration>,
+    /// The number of plans since a move last began.
+    fruitless: u32,
+    /// The reason why the last moves did not begin.
+    refusal: Option<String>,
+    last_begin: Duration,
+    has_elected: bool,
+}
+
+struct Adopted {
+    /// Without the moves that were tried.
+    rest: MovePlan,
+    /// The planned moves that have not begun, and their bytes.
+    left: (u64, Option<u64>),
+    /// The same before the last step.
+    left_before: (u64, Option<u64>),
+    made: Duration,
+    pause: Duration,
+    /// The brokers at that time, as in [`Sight`].
+    open: BTreeSet<BrokerId>,
+    absent: BTreeSet<BrokerId>,
+    /// Whether it has no move, and no partition of the job has moved since.
+    is_last: bool,
+    is_outdated: bool,
+}
+
+impl Mover {
+    /// Takes a plan that was begun after `sight`, and is complete at `now`.
+    pub(crate) fn adopt(&mut self, plan: MovePlan, sight: &Sight, now: Duration) {
+        let left = (plan.total.moves as u64, plan.total.bytes);
+        self.fruitless = self.fruitless.saturating_add(1);
+        self.refusal.take_if(|_| plan.moves.is_empty());
+        self.plan = Some(Adopted {
+            left,
+            left_before: left,
+            made: now,
+            pause: PLAN_PAUSE.max(now.saturating_sub(sight.now) * PLAN_PAUSE_FACTOR),
+            open: sight.open.clone(),
+            absent: sight.absent.clone(),
+            is_last: plan.moves.is_empty() && sight.is_idle(),
+            is_outdated: false,
+            rest: plan,
+        });
+    }
+
+    pub(crate) fn plan(&self) -> Option<&MovePlan> {
+        self.plan.as_ref().map(|plan| &plan.rest)
+    }
+
+    /// Takes the result of a [`Step::Begin`]. It has failed if no move has begun.
+    pub(crate) fn note_outcome(&mut self, outcome: Result<(), String>, now: Duration) {
+        self.refusal = outcome.err();
+        if self.refusal.is_none() {
+            (self.fruitless, self.last_begin, self.has_elected) = (0, now, false);
+        } else if let Some(plan) = &mut self.plan {
+            plan.left = plan.left_before;
+        }
+    }
+
+    pub(crate) const fn note_elections(&mut self) {
+        self.has_elected = true;
+    }
+
+    pub(crate) fn next(&mut self, sight: &Sight) -> Step {
+        let redirected = self.redirections(sight);
+        if !redirected.is_empty() {
+            self.plan.iter_mut().for_each(|plan| plan.is_outdated = true);
+            return Step::Redirect(redirected);
+        }
+        if !sight.is_running {
+            return Step::Wait;
+        }
+        let Some(plan) = self.plan.as_mut().filter(|it| it.holds(sight)) else { return Step::Plan };
+        plan.is_last &= sight.is_idle();
+        let moves = plan.take(sight);
+        if !moves.is_empty() {
+            return Step::Begin(moves);
+        }
+        if plan.is_last && !self.has_elected {
+            return Step::Elect;
+        }
+        if let Some(end) = plan.end(sight, self.fruitless) {
+            // The cluster refuses the end if a partition was added meanwhile.
+            plan.is_outdated = true;
+            return end;
+        }
+        if plan.is_spent(sight, self.fruitless) { Step::Plan } else { Step::Wait }
+    }
+
+    /// The moves that have waited long enough for a new replica, with targets that lack it.
+    fn redirections(&mut self, sight: &Sight) -> Vec<PlannedMove> {
+        let (before, mut moves) = (std::mem::take(&mut self.down), Vec::new());
+        for flight in &sight.flights {
+            let mut lost = Vec::new();
+            for id in flight.missed() {
+                let since = before.get(&(flight.key(), id)).copied().unwrap_or(sight.now);
+                self.down.insert((flight.key(), id), since);
+                if sight.now >= since + sight.replan_after || !sight.live.contains(&id) {
+                    lost.push(id);
+                }
+            }
+            moves.extend(flight.without(&lost));
+        }
+        moves.truncate(BATCH_MAX);
+        moves
+    }
+
+    /// The work that is left, and the cause of a wait. `None` before the first plan.
+    pub(crate) fn outlook(&self, sight: &Sight) -> Option<JobOutlook> {
+        let plan = self.plan.as_ref()?;
+        let (reason, is_blocked) = self.wait(plan, sight).unzip();
+        Some(JobOutlook {
+            waiting: Some(plan.left.0),
+            bytes: plan.left.1,
+            stuck: plan.rest.total.stuck as u64,
+            reason,
+            is_blocked: is_blocked == Some(true),
+        })
+    }
+
+    /// The cause of a wait, and whether it needs an operator.
+    fn wait(&self, plan: &Adopted, sight: &Sight) -> Option<(String, bool)> {
+        if let Some(first) = sight.flights.first() {
+            let troubles = sight.flights.iter().filter_map(|it| it.trouble(sight.replan_after));
+            let slow = (sight.now >= self.last_begin + SLOW).then(|| {
+                let hint =
+                    "it ends only if the throttle exceeds the traffic of the moving partitions";
+                (format!("waits for the copy of {first}; {hint}"), false)
+            });
+            return troubles.max_by_key(|(_, is_blocked)| *is_blocked).or(slow);
+        }
+        if sight.free == 0 && plan.left.0 > 0 {
+            let text = "waits for other moves, which use up its limit; see `yakt partitions moves`";
+            return Some((text.to_owned(), false));
+        }
+        if let Some(other) = sight.other.as_ref().filter(|_| plan.left.0 == 0) {
+            let plain =
+                || (format!("waits for the move of {other}, which it did not begin"), false);
+            return Some(other.trouble(sight.replan_after).unwrap_or_else(plain));
+        }
+        if plan.is_last {
+            return plan.obstacle(sight).map(|text| (text, true));
+        }
+        // A single refusal is usual: a partition has changed since the plan.
+        self.refusal.clone().filter(|_| self.fruitless > 1).map(|text| (text, true))
+    }
+}
+
+impl Adopted {
+    /// A broker that has returned may free stuck partitions, and should get its share.
+    fn holds(&self, sight: &Sight) -> bool {
+        !self.is_outdated
+            && sight.open.is_subset(&self.open)
+            && self.absent.is_subset(&sight.absent)
+    }
+
+    /// The next moves. Those to an absent broker stay, because it may only be restarting.
+    fn take(&mut self, sight: &Sight) -> Vec<PlannedMove> {
+        let is_possible = |it: &mut PlannedMove| it.added().all(|id| sight.open.contains(&id));
+        let moves: Vec<_> =
+            self.rest.moves.extract_if(.., is_possible).take(sight.free.min(BATCH_MAX)).collect();
+        let bytes = moves.iter().filter_map(|it| it.bytes).fold(0, u64::saturating_add);
+        self.left_before = self.left;
+        self.left.0 = self.left.0.saturating_sub(moves.len() as u64);
+        self.left.1 = self.left.1.map(|left| left.saturating_sub(bytes));
+        moves
+    }
+
+    /// Whether another plan is due, now that no move of this one can begin.
+    fn is_spent(&self, sight: &Sight, fruitless: u32) -> bool {
+        let age = sight.now.saturating_sub(self.made);
+        if self.left.0 == 0 {
+            return sight.is_idle() && (!self.is_last || age >= self.pause);
+        }
+        let awaits_broker =
+            !self.rest.moves.is_empty() && !sight.flights.is_empty() && age < sight.replan_after;
+        sight.free > 0 && !awaits_broker && (fruitless == 0 || age >= self.pause)
+    }
+
+    /// A job fails only if no broker can return, and a second plan has confirmed the obstacle.
+    fn end(&self, sight: &Sight, fruitless: u32) -> Option<Step> {
+        let failure = self.is_last.then(|| self.obstacle(sight))?;
+        let has_hope = !sight.absent.is_empty() || !self.rest.silent_brokers.is_empty();
+        (failure.is_none() || (!has_hope && fruitless > 1)).then_some(Step::End(failure))
+    }
+
+    /// The reason why a plan without moves has not reached the goal.
+    fn obstacle(&self, sight: &Sight) -> Option<String> {
+        let Some(first) = self.rest.stuck.first() else {
+            let silent = self.rest.silent_brokers.first().filter(|_| sight.is_rebalance)?;
+            return Some(format!("waits for broker {silent}, which does not report its disks"));
+        };
+        let who = match self.rest.total.stuck {
+            ..=1 => "stays".to_owned(),
+            count => format!("and {} more stay", count - 1),
+        };
+        let hope = sight.absent.first().map(|id| format!("; broker {id} is not active"));
+        let (topic, number, reason) = (&first.topic, first.partition_id, &first.reason);
+        Some(format!("{topic}/{number} {who}: {reason}{}", hope.unwrap_or_default()))
+    }
+}

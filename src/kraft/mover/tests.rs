@@ -1,0 +1,121 @@
+//! Tests of the mover's decisions.
+
+use serde_json::{Value, json};
+
+use super::*;
+use crate::kraft::metadata::{LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Uuid};
+
+fn ids<T: FromIterator<BrokerId>>(numbers: &[u32]) -> T {
+    numbers.iter().map(|number| BrokerId::try_from(*number).unwrap()).collect()
+}
+
+fn sight(seconds: u64, absent: &[u32]) -> Sight {
+    let (live, absent): (BTreeSet<_>, BTreeSet<_>) = (ids(&[1, 2, 3, 4, 5]), ids(absent));
+    Sight {
+        now: Duration::from_secs(seconds),
+        is_running: true,
+        free: 2,
+        replan_after: Duration::from_mins(1),
+        open: &live - &absent,
+        live,
+        absent,
+        ..Sight::default()
+    }
+}
+
+/// A move from 1,2,3 to 4,5,3.
+fn moving(seconds: u64, isr: &[u32], down: &[u32]) -> Sight {
+    let partition = PartitionRecord {
+        partition_id: PartitionId::MIN,
+        topic: Uuid::nil(),
+        replicas: ids(&[4, 5, 3, 1, 2]),
+        isr: ids(isr),
+        removing: ids(&[1, 2]),
+        adding: ids(&[4, 5]),
+        leader: Some(Uuid::nil()),
+        partition_epoch: PartitionEpoch::ZERO,
+        leader_epoch: LeaderEpoch::ZERO,
+        recovering: false,
+    };
+    let (topic, origin) = ("t".parse().unwrap(), Some(ids(&[1, 2, 3])));
+    let flights = vec![Moving { topic, partition, origin, down: ids(down) }];
+    Sight { flights, is_running: false, ..sight(seconds, down) }
+}
+
+/// Gives the mover a plan with one move to each of `targets`.
+fn plan(mover: &mut Mover, sight: &Sight, targets: &[u32], stuck: usize) {
+    assert_eq!(mover.next(sight), Step::Plan);
+    let moves = targets.iter().map(|to| {
+        json!({"topic": "t", "topicUUID": Uuid::nil(), "partitionId": to, "replicas": [1], "target": [to]})
+    });
+    let plan = json!({
+        "offset": 1, "moves": moves.collect::<Value>(), "brokers": [], "more": false,
+        "stuck": vec![json!({"topic": "t", "partitionId": 9, "reason": "no room"}); stuck],
+        "total": {"moves": targets.len(), "copies": 0, "stuck": stuck},
+    });
+    mover.adopt(serde_json::from_value(plan).unwrap(), sight, sight.now);
+}
+
+fn targets(step: Step) -> Vec<u32> {
+    let (Step::Begin(moves) | Step::Redirect(moves)) = step else { panic!("{step:?}") };
+    moves.iter().flat_map(|it| &it.target).map(|id| id.get()).collect()
+}
+
+#[test]
+fn a_short_restart_costs_no_copy() {
+    let mut mover = Mover::default();
+    for (seconds, down) in [(0, &[5][..]), (59, &[5]), (60, &[]), (61, &[5]), (120, &[5])] {
+        assert_eq!(mover.next(&moving(seconds, &[1, 3], down)), Step::Wait, "{seconds}");
+    }
+    assert_eq!(targets(mover.next(&moving(121, &[1, 3], &[5]))), [4, 1, 3]);
+}
+
+#[test]
+fn old_replicas_replace_only_those_for_which_a_move_waits() {
+    let next = |isr: &[u32], down: &[u32]| {
+        Mover::default().next(&Sight { replan_after: Duration::ZERO, ..moving(0, isr, down) })
+    };
+    assert_eq!(targets(next(&[1], &[4, 5])), [1, 2, 3]);
+    assert_eq!(targets(next(&[1, 4, 5], &[2, 3])), [4, 5, 1]);
+    assert_eq!(next(&[1], &[2, 3]), Step::Wait);
+}
+
+#[test]
+fn a_job_ends_after_an_empty_plan_and_the_elections() {
+    let (mut mover, now) = (Mover::default(), sight(0, &[2]));
+    plan(&mut mover, &sight(0, &[]), &[2, 3, 4, 5], 0);
+    for expected in [&[3, 4][..], &[5]] {
+        assert_eq!(targets(mover.next(&now)), expected);
+        mover.note_outcome(Ok(()), now.now);
+    }
+    assert_eq!(mover.outlook(&now).unwrap().waiting, Some(1));
+    plan(&mut mover, &now, &[], 0);
+    assert_eq!(mover.next(&now), Step::Elect);
+    mover.note_elections();
+    assert_eq!(mover.next(&now), Step::End(None));
+}
+
+#[test]
+fn a_stuck_job_fails_only_when_no_broker_can_return() {
+    let mut mover = Mover::default();
+    mover.note_elections();
+    for now in [sight(0, &[2]), sight(2, &[2])] {
+        plan(&mut mover, &now, &[], 1);
+        assert_eq!(mover.next(&now), Step::Wait);
+        assert!(mover.outlook(&now).unwrap().is_blocked);
+    }
+    plan(&mut mover, &sight(3, &[]), &[], 1);
+    assert_eq!(mover.next(&sight(3, &[])), Step::End(Some("t/9 stays: no room".into())));
+}
+
+#[test]
+fn refused_moves_are_planned_again_after_a_pause_and_then_reported() {
+    let mut mover = Mover::default();
+    for (now, reason) in [(sight(0, &[]), None), (sight(2, &[]), Some("no"))] {
+        plan(&mut mover, &now, &[2], 0);
+        assert_eq!(targets(mover.next(&now)), [2]);
+        mover.note_outcome(Err("no".into()), now.now);
+        assert_eq!(mover.next(&now), Step::Wait);
+        assert_eq!(mover.outlook(&now).unwrap().reason.as_deref(), reason);
+    }
+}

@@ -1,0 +1,185 @@
+//! Jobs outlive their commands and their leaders.
+
+#![expect(clippy::unwrap_used, reason = "a helper of tests fails its test")]
+
+use serde_json::{Value, json};
+
+use crate::client::Request;
+use crate::cluster::{Cluster, Process, wait_for};
+use crate::recorded::Recording;
+use crate::tools::Operator;
+use crate::{blocks, scratch_dir, yakt};
+
+const MANUAL: &str = include_str!("../../docs/operations/jobs.md");
+
+impl Operator {
+    fn fetch(&self, path: &str) -> Value {
+        let ask = || Request::get(path).ask(self.0.node(1).http);
+        wait_for(path, || Some(ask()).filter(|it| it.status < 500)).expect(200)
+    }
+
+    fn job(&self) -> Value {
+        self.fetch("/get_jobs")["jobs"].as_array().unwrap().last().cloned().unwrap_or_default()
+    }
+
+    /// The partitions of `orders`.
+    fn orders(&self) -> Vec<Value> {
+        let page = self.fetch("/describe_topic/orders");
+        let all = page["records"]["PartitionRecord"].as_array().unwrap();
+        all.iter().map(|it| it["fields"].clone()).collect()
+    }
+
+    fn copying(&self) -> Vec<Value> {
+        self.orders().into_iter().filter(|it| it["addingReplicas"] != json!([])).collect()
+    }
+
+    /// Plays the leaders of `orders` until `is_over`. A fenced replica is refused.
+    fn copy_until(&self, is_over: impl Fn() -> bool) {
+        wait_for("the copies end", || {
+            for it in self.copying() {
+                let leader = self.fetch(&format!("/get_broker_by_id/{}", it["leader"].as_str()?));
+                let report = json!({
+                    "topicUUID": it["topicUUID"], "partitionId": it["partitionId"],
+                    "leaderEpoch": it["leaderEpoch"], "partitionEpoch": it["partitionEpoch"],
+                    "brokerId": leader["fields"]["brokerId"], "ISR": it["replicas"],
+                    "brokerEpoch": leader["fields"]["brokerEpoch"],
+                });
+                Request::post("/alter_partition", &report).ask(self.0.node(1).http);
+            }
+            is_over().then_some(())
+        });
+    }
+
+    /// Fences the target of a move, and returns it.
+    fn lose_a_target(&self) -> Value {
+        let lost = wait_for("a move begins", || self.copying().pop())["addingReplicas"][0].take();
+        self.post("/update_broker", &json!({ "brokerId": lost, "brokerStatus": "FENCED" }));
+        lost
+    }
+
+    fn stores(&self, broker: &Value) -> bool {
+        self.orders().iter().any(|it| it["replicas"].as_array().unwrap().contains(broker))
+    }
+
+    fn has_throttle(&self) -> bool {
+        let configs = self.fetch("/broker_mgmt/0")["records"]["ConfigRecord"].take();
+        configs.as_array().into_iter().flatten().any(|it| !it["fields"]["value"].is_null())
+    }
+
+    fn spawn(&self, line: &str) -> Process {
+        Process::start(&mut self.command(line), &self.0.directory.path().join(line))
+    }
+
+    fn follow_page(&self, block: &str) {
+        for line in blocks::test(MANUAL, block).lines() {
+            let command = line.split('#').next().unwrap().trim().strip_prefix("yakt ").unwrap();
+            self.expect(true, command, "");
+        }
+    }
+}
+
+#[test]
+fn a_throttled_drain_outlives_its_command_its_leader_and_a_target() {
+    let mut operator = Operator(Cluster::start(yakt(), scratch_dir(), 3));
+    operator.add_brokers(1..=4);
+    operator.expect(true, "transfer --node 2", "node 2 leads");
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[1, 2]; 6] }));
+    let mut command =
+        operator.spawn("brokers drain 1 --throttle 50MB --max-moves 2 --replan-after 1h");
+    let lost = operator.lose_a_target();
+    wait_for("the reason", || {
+        command.log().contains(&format!("waits for broker {lost}")).then_some(())
+    });
+    assert!(operator.has_throttle());
+    command.signal("KILL");
+    command.wait();
+    let mut waiting = operator.spawn(&format!("jobs wait 1 --addr {}", operator.0.node(2).http));
+    wait_for("the progress", || waiting.log().contains("2 moving, 4 waiting").then_some(()));
+    operator.0.kill(2);
+    operator.expect(true, "brokers drain 1 --detach --replan-after 1ms", "job 1 runs");
+    operator.copy_until(|| operator.job()["state"] == "done");
+    assert!(
+        waiting.wait().success() && waiting.log().contains("6 moves done"),
+        "{}",
+        waiting.log()
+    );
+    assert!(!operator.stores(&json!(1)) && !operator.stores(&lost) && !operator.has_throttle());
+    assert_eq!(operator.fetch("/describe_health")["unbalanced"], 0);
+}
+
+#[test]
+fn the_jobs_of_the_manual_do_what_it_says() {
+    let operator = Operator::with_brokers(4);
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[3, 2]; 12] }));
+    operator.follow_page("start");
+    wait_for("the moves begin", || (operator.copying().len() == 10).then_some(()));
+    operator.expect(true, "jobs list", "1 drain 3 running 0 done, 10 moving, 2 waiting");
+    operator.expect(false, "jobs wait 1 --timeout 1ms", "job 1 goes on");
+    operator.follow_page("steer");
+    assert!(operator.orders().iter().all(|it| it["replicas"] == json!([3, 2])));
+    assert!(!operator.has_throttle());
+    operator.expect(false, "jobs wait 1", "was cancelled");
+    operator.expect(false, "jobs resume 1", "has ended");
+    operator.expect(false, "jobs pause 9", "there is no job 9");
+
+    operator.expect(true, "brokers list", "3 ALIVE,cordoned");
+    operator.expect(
+        false,
+        "topics create u --replication-factor 4",
+        "cordoned brokers do not count",
+    );
+    operator.follow_page("cordon");
+    operator.expect(true, "topics create u --replication-factor 4", "is created");
+
+    let has =
+        |factor| operator.orders().iter().all(|it| it["ISR"].as_array().unwrap().len() == factor);
+    operator.follow_page("replicate");
+    operator.copy_until(|| operator.job()["state"] == "done");
+    assert!(has(3));
+    operator.expect(true, "configs set topic:orders min.insync.replicas=2", "");
+    operator.expect(false, "topics replicate orders --replication-factor 1", "min.insync.replicas");
+    operator.expect(true, "topics replicate orders --replication-factor 2", "after 12 moves");
+    assert!(has(2));
+}
+
+#[test]
+fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
+    let operator = Operator::with_brokers(2);
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1, 2]] }));
+    assert_eq!(operator.json("brokers drain 1 --detach")["id"], 1);
+    operator.expect(false, "jobs wait 1", "orders/0 stays");
+    operator.expect(false, "health", "job 1 has failed");
+    operator.add_brokers(3..=3);
+    operator.expect(false, "brokers drain 1 --timeout 200ms", "to resume");
+    assert_eq!(operator.job()["state"], "paused");
+    operator.expect(true, "health", "3 of 3 active");
+}
+
+#[test]
+fn before_the_upgrade_the_command_makes_the_moves() {
+    let mut recording = Recording::unpack("5/0.3.0/http");
+    recording.start([yakt(); 3], &[]);
+    let operator = Operator(recording.cluster);
+    operator.add_brokers(9_001..=9_003);
+    operator.expect(true, "topics delete orders --if-exists", "orders");
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[9_001]; 4] }));
+    for line in [
+        "brokers drain 9001 --detach",
+        "brokers drain 9001 --cordon",
+        "rebalance --throttle 1MB",
+        "topics replicate orders --replication-factor 2",
+        "brokers cordon 9001",
+        "jobs list",
+    ] {
+        operator.expect(false, line, "yakt upgrade");
+    }
+    let mut command = operator.spawn("brokers drain 9001 --max-moves 999 --replan-after 1ms");
+    let lost = operator.lose_a_target();
+    operator.copy_until(|| !operator.stores(&json!(9_001)));
+    assert!(
+        command.wait().success() && command.log().contains("after 4 moves"),
+        "{}",
+        command.log()
+    );
+    assert!(!operator.stores(&lost) && operator.job().is_null());
+}
