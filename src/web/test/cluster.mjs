@@ -113,6 +113,8 @@ export class Cluster {
 
   post(path, body, node) { return this.ask(path, { method: "POST", body, node }); }
 
+  setStatus(brokerId, brokerStatus) { return this.post("/update_broker", { brokerId, brokerStatus }); }
+
   /** Creates a topic with any number of partitions. One request creates at most 10,000. */
   async createTopic(name, partitions) {
     const step = 10_000;

@@ -232,7 +232,7 @@ test("a fenced broker is marked, with the reason", async () => {
 });
 
 test("a change appears while the page is open, in words", async () => {
-  const page = await open(4, "#/changes");
+  const page = await open(4, "#/changes/records");
   await page.getByText("Topic orders was created.").waitFor();
   await cluster.post("/create_topic", { name: "fresh" });
   await page.getByRole("button", { name: "Topic fresh was created." }).click();
@@ -265,7 +265,7 @@ test("every change after any point of the last ten minutes is reachable", async 
     return rows.length === newest - oldest + 1 && rows.every((row, i) => row.textContent === `Topic t${newest - i} was created.`);
   }, [oldest, newest]);
   const turn = (name) => page.getByRole("group", { name: "Pages of changes" }).getByText(name).click();
-  await page.goto(`${cluster.url(4)}/#/changes`);
+  await page.goto(`${cluster.url(4)}/#/changes/records`);
   await shows(5_700, 5_999);
 
   // A drag fires `input` at each step, and `change` at its end.
@@ -337,5 +337,8 @@ test("a million partitions scroll in bounded memory", async (t) => {
   // A search skips the partitions of other topics.
   await page.getByRole("searchbox").fill("ventor");
   await page.locator('.list[data-rows="10"]').waitFor();
+  // The node has dropped the records of such a change, but the history keeps it.
+  await page.goto(`${single.url(1)}/#/topics/huge/history`);
+  await page.getByText("Topic huge was created. 10,000 partitions").waitFor();
   await page.close();
 });

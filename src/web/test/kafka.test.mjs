@@ -5,7 +5,9 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { launch } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
-import { inspect, newPage } from "./pages.mjs";
+import { amend, inspect, newPage } from "./pages.mjs";
+
+const broker = { internalUUID: "b", brokerId: 1, brokerHost: "h", brokerPort: "1", brokerStatus: "ALIVE", rackId: "", sessionTimeoutMs: 9_000 };
 
 let cluster, browser;
 before(async () => { [cluster, browser] = await Promise.all([Cluster.start(1, ["--kafka", "--kafka-release=4.4"]), launch()]); });
@@ -14,19 +16,15 @@ after(async () => {
   await cluster?.stop();
 });
 
-/** Opens a page. `answers` has members for the answers to the addresses that contain its keys. */
 async function open(hash, answers = {}) {
   const page = await newPage(browser);
-  for (const [part, added] of Object.entries(answers)) {
-    const json = Object.assign(await cluster.ask(part), added);
-    await page.route((url) => url.href.includes(part), (route) => route.fulfill({ json }));
-  }
+  await amend(page, cluster, answers);
   await page.goto(`${cluster.url(1)}/${hash}`);
   return page;
 }
 
 test("a record that only brokers read is no change", async () => {
-  const page = await open("#/changes");
+  const page = await open("#/changes/records");
   await page.locator(".changes > li").first().waitFor();
   await cluster.post("/alter_scram_user", { name: "alice", password: "secret" });
   await cluster.post("/update_feature", { name: "share.version", featureLevel: 1, allowDowngrade: true });
@@ -52,7 +50,6 @@ test("the first page shows the problems, controllers, features and tokens", asyn
 
 test("a partition with an empty ISR names the replica to bring back", async () => {
   const partition = { topicUUID: "u", partitionId: 0, replicas: [1, 2], ISR: [], addingReplicas: [], removingReplicas: [], leader: "", leaderEpoch: 1, partitionEpoch: 2 };
-  const broker = { internalUUID: "b", brokerId: 1, brokerHost: "h", brokerPort: "1", brokerStatus: "ALIVE", rackId: "", sessionTimeoutMs: 9_000 };
   const page = await open("#/brokers/1", {
     "/get_brokers": { records: { RegisterBrokerRecord: [{ fields: { ...broker, logDirs: ["d"], cordonedLogDirs: ["d"] } }] } },
     "/get_partitions?health=leaderless": {
@@ -79,6 +76,46 @@ test("a shadow shows its lag and Kafka's leader, which later is a signpost", asy
     for (const text of ["The cluster is healthy", ...texts]) await page.getByText(text).waitFor();
     await inspect(page, phase);
     assert.deepEqual(page.problems, []);
+    await page.close();
+  }
+});
+
+/** The names of the buttons that change something. */
+const actions = (page) => page.locator("main button:not(.command *, .choice *)").evaluateAll((all) => all.map((it) => it.ariaLabel ?? it.innerText));
+
+test("no broker can be fenced, and only a stopped or awaited one can be unregistered", async () => {
+  const all = [{}, { brokerStatus: "FENCED" }, {}].map((own, i) => ({ fields: { ...broker, internalUUID: `b${i}`, brokerId: i + 1, ...own } }));
+  const page = await open("#/brokers", { "/get_brokers": { records: { RegisterBrokerRecord: all } }, "/describe_health": { awaitedBrokers: [3] } });
+  await page.getByRole("button", { name: "Unregister broker 2" }).waitFor();
+  assert.deepEqual(await actions(page), ["Unregister broker 2", "Unregister broker 3"]);
+  await page.getByRole("link", { name: "Broker 1" }).click();
+  await page.getByRole("button", { name: "Cordon" }).waitFor();
+  assert.deepEqual(await actions(page), ["Cordon"]);
+  await page.close();
+});
+
+test("a default is not the value in force, and a config that only a broker can check has no button", async () => {
+  const page = await open("#/configs");
+  await page.getByRole("row", { name: /^log\.segment\.bytes/ }).getByText("broker's file, or 1073741824").waitFor();
+  await page.getByRole("button", { name: "Edit log.segment.bytes" }).waitFor();
+  await page.getByRole("searchbox").fill("num.");
+  await page.getByRole("row", { name: /^num\.io\.threads/ }).getByText("kafka-configs.sh").waitFor();
+  assert.ok(!(await actions(page)).includes("Edit num.io.threads"));
+  await inspect(page, "kafka-configs");
+  await page.close();
+});
+
+test("a cluster that is not in control offers no change of the metadata", async () => {
+  const brokers = { records: { RegisterBrokerRecord: [{ fields: { ...broker, brokerStatus: "FENCED" } }] } };
+  const views = { "brokers/1": ".list", configs: ".value", topics: ".list", partitions: ".list" };
+  for (const [phase, word] of Object.entries({ shadow: "shadow", sealing: "takeover", returning: "handback", frozen: "frozen" })) {
+    const page = await open("#/moves", { "/get_brokers": brokers, "/describe_health": { migration: { phase } } });
+    await page.locator(".banner").getByText(word).waitFor();
+    for (const [view, content] of Object.entries(views)) {
+      await page.goto(`${cluster.url(1)}/#/${view}`);
+      await page.locator(`main[data-view="${view.split("/")[0]}"] ${content}`).first().waitFor();
+      assert.deepEqual(await actions(page), [], `${view} in the phase ${phase}`);
+    }
     await page.close();
   }
 });

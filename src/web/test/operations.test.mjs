@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { launch } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
-import { inspect, newPage } from "./pages.mjs";
+import { click, confirm, follow, heading, inspect, newPage, rows } from "./pages.mjs";
 
 const LONG_NAME = `events.${"very-long-name.".repeat(15)}end`;
 
@@ -30,17 +30,7 @@ async function open(hash = "") {
   return page;
 }
 
-const click = (page, name) => page.getByRole("button", { name, exact: true }).click();
-const follow = (page, name) => page.locator("main").getByRole("link", { name, exact: true }).first().click();
-const heading = (page, name) => page.getByRole("heading", { name }).waitFor();
-const rows = (page, size) => page.locator(`.list[data-rows="${size}"]`).first().waitFor();
-const setStatus = (brokerId, brokerStatus) => cluster.post("/update_broker", { brokerId, brokerStatus });
 const moves = async () => (await cluster.ask("/get_reassignments")).records.PartitionRecord.map(({ fields }) => fields);
-
-async function confirm(page, verb) {
-  await page.locator("dialog").getByRole("button", { name: verb, exact: true }).click();
-  await page.locator("dialog").waitFor({ state: "detached" });
-}
 
 test("a topic is created, found, grown, configured and deleted", async () => {
   const page = await open("#/topics");
@@ -77,7 +67,7 @@ test("a topic is created, found, grown, configured and deleted", async () => {
   await inspect(page, "topic-configs");
   await click(page, "Reset retention.ms");
   await confirm(page, "Reset it");
-  await page.getByText("all with their default").waitFor();
+  await page.getByText("none of them set in the cluster").waitFor();
 
   await click(page, "Delete topic");
   assert.ok(await page.getByRole("button", { name: "Delete it" }).isDisabled());
@@ -87,6 +77,7 @@ test("a topic is created, found, grown, configured and deleted", async () => {
   await heading(page, "Topics");
   await page.goBack();
   await page.getByText("There is no such topic.").waitFor();
+  await page.getByText("Topic page.views was deleted.").waitFor();
   await page.close();
 });
 
@@ -126,9 +117,9 @@ test("the first page leads to an offline partition, and an unclean election repa
   const page = await open();
   await heading(page, "The cluster is healthy");
   // Broker 4 is running again, but only broker 3 has all records.
-  await setStatus(4, "FENCED");
-  await setStatus(3, "FENCED");
-  await setStatus(4, "ALIVE");
+  await cluster.setStatus(4, "FENCED");
+  await cluster.setStatus(3, "FENCED");
+  await cluster.setStatus(4, "ALIVE");
   await heading(page, "2 partitions are offline");
   await page.getByText("Also, 1 broker is fenced and 4 partitions are under-replicated.").waitFor();
   await page.locator(".tile.bad").getByRole("link", { name: "Broker 3" }).waitFor();
@@ -147,7 +138,7 @@ test("the first page leads to an offline partition, and an unclean election repa
 });
 
 test("a fenced broker is one change, which opens to its records", async () => {
-  const page = await open("#/changes");
+  const page = await open("#/changes/records");
   await page.getByRole("button", { name: /Broker 3 .* was fenced\. 5 partitions of 2 topics changed\. 2 have no leader\./ }).click();
   await page.getByText("Partition orders / 2: it lost its leader, broker 3.").waitFor();
   assert.equal(await page.locator(".record summary").count(), 6);
@@ -175,8 +166,9 @@ test("a drain keeps its limit, is cancelled and resumed, and ends with the broke
   await inspect(page, "plan");
   assert.deepEqual(await moves(), []);
   const start = async (limit) => {
-    await page.getByLabel("Moves in flight", { exact: true }).and(page.locator("input")).fill(limit);
     await click(page, "Start the drain");
+    await page.locator("dialog").getByLabel("Moves in flight").fill(limit);
+    await confirm(page, "Start it");
   };
   await start("2");
   await page.getByText("0 of 5 moves finished, 2 in flight.").waitFor();
@@ -185,20 +177,14 @@ test("a drain keeps its limit, is cancelled and resumed, and ends with the broke
   await rows(page, 2);
   await inspect(page, "drain");
   assert.equal((await moves()).length, 2);
-  await click(page, "Cancel the remaining moves");
+  await click(page, "Cancel job 1");
+  await confirm(page, "Cancel the job");
   await heading(page, "The plan has 3 moves");
   assert.deepEqual(await moves(), []);
 
-  // A reload ends the plan. The next plan counts the move that is still in flight.
-  await start("1");
-  await page.getByText("0 of 3 moves finished, 1 in flight.").waitFor();
-  page.once("dialog", (question) => question.accept());
+  await start("3");
   await page.reload();
-  await heading(page, "The plan has 2 moves");
-  await start("2");
-  await page.getByText("0 of 2 moves finished, 2 in flight.").waitFor();
-  await cluster.catchUp(await moves());
-  await page.getByText("1 of 2 moves finished, 1 in flight.").waitFor();
+  await page.getByText("0 of 3 moves finished, 3 in flight.").waitFor();
   await cluster.catchUp(await moves());
   await heading(page, "The drain of broker 3 has finished");
 
@@ -221,7 +207,7 @@ test("a drain keeps its limit, is cancelled and resumed, and ends with the broke
 test("a partition without a running replica begins again on another broker", async () => {
   await cluster.post("/register_broker", { brokerId: 5, brokerHost: "kafka-5.internal", brokerPort: 9092 });
   await cluster.post("/create_topic", { name: "single", assignments: [[5]] });
-  await setStatus(5, "FENCED");
+  await cluster.setStatus(5, "FENCED");
   const page = await open("#/topics/single");
   await click(page, "Repair single / 0");
   await page.getByText("all records of the partition are lost").waitFor();
@@ -240,14 +226,16 @@ test("a plan does not undo a move that was made after it", async () => {
   await heading(page, "The plan has 1 move");
   await cluster.post("/reassign_partition", { topicUUID, partitionId: 0, replicas: [1] });
   await click(page, "Start the drain");
-  await page.getByText("Its replicas changed after the plan was made.").waitFor();
+  await confirm(page, "Start it");
+  await heading(page, "The drain of broker 6 has finished");
+  assert.deepEqual((await cluster.ask("/describe_topic/contested")).records.PartitionRecord[0].fields.replicas, [1]);
   await page.close();
 });
 
 test("more elections than one request takes are held in parts", async () => {
   await cluster.post("/create_topic", { name: "wide", assignments: Array(501).fill([4, 1]) });
-  await setStatus(4, "FENCED");
-  await setStatus(4, "ALIVE");
+  await cluster.setStatus(4, "FENCED");
+  await cluster.setStatus(4, "ALIVE");
   await cluster.catchUp((await cluster.ask("/describe_topic/wide")).records.PartitionRecord.map(({ fields }) => fields));
   const page = await open("#/topics/wide");
   await click(page, "Elect preferred leaders");
@@ -285,7 +273,10 @@ test("users' text cannot disturb the text around it", async () => {
   await click(page, "Set it");
   await page.locator("dialog .failure").waitFor();
   await isClean();
-  await page.goto(`${cluster.url(1)}/#/changes`);
+  await page.goto(`${cluster.url(1)}/#/brokers/9/history`);
+  await page.getByText("Broker 9 registered").waitFor();
+  await isClean();
+  await page.goto(`${cluster.url(1)}/#/changes/records`);
   await page.getByRole("button", { name: "Broker 9 registered" }).click();
   await page.locator("pre").getByText(String.raw`evil\u202emoc`).waitFor();
   await isClean();

@@ -1,4 +1,4 @@
-// Opens pages of the console, and checks their look.
+// Opens pages of the console, operates them, and checks their look.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -30,6 +30,29 @@ export async function newPage(browser, options = {}) {
   page.on("console", (line) => { if (line.type() === "error") page.problems.push(line.text()); });
   if (sources) await replaceFiles(page, () => sources);
   return page;
+}
+
+/** Adds members to the cluster's answers. `answers` has them for the addresses that contain its keys. */
+export async function amend(page, cluster, answers) {
+  for (const [part, added] of Object.entries(answers)) {
+    const json = Object.assign(await cluster.ask(part), added);
+    await page.route((url) => url.href.includes(part), (route) => route.fulfill({ json }));
+  }
+}
+
+export const click = (page, name) => page.getByRole("button", { name, exact: true }).click();
+export const follow = (page, name) => page.locator("main").getByRole("link", { name, exact: true }).first().click();
+export const heading = (page, name) => page.getByRole("heading", { name }).waitFor();
+export const rows = (page, size) => page.locator(`.list[data-rows="${size}"]`).first().waitFor();
+
+export async function confirm(page, verb) {
+  await page.locator("dialog").getByRole("button", { name: verb, exact: true }).click();
+  await page.locator("dialog").waitFor({ state: "detached" });
+}
+
+export async function signIn(page, token) {
+  await page.getByLabel("Token").fill(token);
+  await page.getByRole("button", { name: "Sign in" }).click();
 }
 
 /**

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { launch } from "./browser.mjs";
 import { Cluster } from "./cluster.mjs";
-import { inspect, newPage } from "./pages.mjs";
+import { inspect, newPage, signIn } from "./pages.mjs";
 
 const ADMIN_TOKEN = "a-token-for-the-tests-of-the-console";
 
@@ -19,11 +19,6 @@ async function open(hash) {
   const page = await newPage(browser);
   await page.goto(`${cluster.url(1)}/${hash}`);
   return page;
-}
-
-async function signIn(page, token) {
-  await page.getByLabel("Token").fill(token);
-  await page.getByRole("button", { name: "Sign in" }).click();
 }
 
 const issue = async (name, role) => (await cluster.post("/cluster/tokens", { name, role })).secret;
@@ -48,9 +43,11 @@ test("a user signs in, stays on the shared page, works, and signs out", async ()
   assert.match(await page.locator("dialog .command code").innerText(), /Bearer \$YAKT_TOKEN/);
   await page.getByRole("button", { name: "Create it" }).click();
   await page.getByRole("heading", { name: "orders" }).waitFor();
+  await page.locator('.top a[href="#/changes"]').click();
+  await page.locator(".entry").getByText("Topic orders was created.").waitFor();
   // Both streams carry the token.
-  await page.locator('nav a[href="#/changes"]').click();
-  await page.getByText("Topic orders was created.").waitFor();
+  await page.getByRole("link", { name: "Records" }).click();
+  await page.locator(".change").getByText("Topic orders was created.").waitFor();
   await page.locator('nav a[href="#/cluster"]').click();
   await page.getByRole("heading", { name: "Node 1 leads" }).waitFor();
   await inspect(page, "signed-in");

@@ -9,6 +9,8 @@ import type { Problem } from "./types";
 
 /** Longest time that a read may take. A node answers after 3 s, whatever happens. */
 const READ_LIMIT_MS = 5_000;
+/** Longest time for a read that examines all partitions, or waits for the brokers. */
+const SLOW_READ_LIMIT_MS = 60_000;
 /** Longest time that a change may take. */
 const CHANGE_LIMIT_MS = 15_000;
 
@@ -53,11 +55,11 @@ export async function send(node: string, path: string, request: RequestInit = {}
 }
 
 /** Reads `path` from the first node that answers, and returns the answer. */
-export async function ask(path: string, signal?: AbortSignal): Promise<Response> {
+export async function ask(path: string, signal?: AbortSignal, limitMs = READ_LIMIT_MS): Promise<Response> {
   const nodes = [...new Set([source.value, HOME, ...others.value])];
   let failure: unknown;
   for (const node of nodes) {
-    const limit = AbortSignal.timeout(READ_LIMIT_MS);
+    const limit = AbortSignal.timeout(limitMs);
     try {
       const answer = await send(node, path, { signal: signal ? AbortSignal.any([signal, limit]) : limit });
       // Another node may know a leader.
@@ -76,6 +78,11 @@ export async function ask(path: string, signal?: AbortSignal): Promise<Response>
 /** Reads JSON. */
 export async function get<T>(path: string, signal?: AbortSignal): Promise<T> {
   return parsed(await ask(path, signal));
+}
+
+/** Reads JSON that takes long to compute, such as a plan. */
+export async function getSlowly<T>(path: string, signal?: AbortSignal): Promise<T> {
+  return parsed(await ask(path, signal, SLOW_READ_LIMIT_MS));
 }
 
 export interface Change {

@@ -1,25 +1,27 @@
 // The frame of the page: its navigation, theme and views.
 
 import { render } from "preact";
+import { useEffect } from "preact/hooks";
 import { effect, signal } from "@preact/signals";
 import { plain } from "../shared/text";
 import { ThemeButton } from "../shared/theme";
 import { get, HOME, homeAnswers, hostOf, source } from "./api";
 import { best, home, watch } from "./cluster";
 import { recall } from "./history";
-import { isBusy, progress } from "./mover";
+import { jobList, jobsError, loadJobs } from "./jobs";
+import { loadMode, mode, phaseObstacle } from "./mode";
 import { Confirmation } from "./operation";
 import { HAS_METADATA } from "./service";
 import { caller, refusal } from "./session";
 import type { Caller } from "./types";
-import { refresh } from "./ui";
+import { refresh, usePolled } from "./ui";
 import { Brokers } from "./views/broker";
 import { Changes } from "./views/changes";
 import { Cluster } from "./views/cluster";
 import { Configs } from "./views/configs";
+import { JobBanners } from "./views/job";
 import { Moves } from "./views/moves";
 import { Partitions } from "./views/partitions";
-import { headline } from "./views/plan";
 import { Polls } from "./views/polls";
 import { Producers } from "./views/producers";
 import { SignIn, User } from "./views/signin";
@@ -42,12 +44,15 @@ const route = () => { path.value = location.hash.replace(/^#\/?/, "").split("/")
 /** Scrolls the navigation of a narrow window to the present view. */
 const reveal = (link: HTMLElement | null) => link?.scrollIntoView({ block: "nearest", inline: "center" });
 
-/** Leads back to the plan that this tab carries out. */
-function PlanBanner() {
-  const state = progress.value;
-  const [view, id, tab] = path.value;
-  if (!state || !isBusy() || view === "moves" || (view === "brokers" && id === String(state.broker) && tab === "drain")) return null;
-  return <p class="banner busy">{headline(state)}: {state.done} of {state.total} moves finished. <a href="#/moves">Follow it</a></p>;
+/** Keeps the mode and the jobs current for all views, and shows them above the views that do not. */
+function Notices({ view }: { view: string }) {
+  const polledMode = usePolled("mode", 3_000, loadMode);
+  const polledJobs = usePolled("jobs", 1_000, loadJobs);
+  useEffect(() => { mode.value = polledMode.value; }, [polledMode]);
+  useEffect(() => { [jobList.value, jobsError.value] = [polledJobs.value, polledJobs.error]; }, [polledJobs]);
+  const obstacle = phaseObstacle();
+  const showsJobs = view === "moves" || ["drain", "replication"].includes(path.value[2]);
+  return <aside aria-label="Notices">{obstacle && view !== "cluster" && <p class="banner">{obstacle}</p>}{!showsJobs && <JobBanners />}</aside>;
 }
 
 function Page() {
@@ -81,7 +86,7 @@ function Page() {
           <a href={`${source.value}/${location.hash}`}>Open the page of that node</a> to make changes.
         </p>
       )}
-      <PlanBanner />
+      {HAS_METADATA && <Notices view={id} />}
       <main id="main" tabIndex={-1} data-view={id}><View path={rest} /></main>
       <footer class="bottom">{HAS_METADATA && <a href="/docs">HTTP API</a>}<span>{best.value?.version && `YAKt ${best.value.version}`}</span></footer>
       <Confirmation />
@@ -90,7 +95,6 @@ function Page() {
 }
 
 addEventListener("hashchange", route);
-addEventListener("beforeunload", (event) => { if (isBusy()) event.preventDefault(); });
 document.addEventListener("visibilitychange", refresh);
 // Asks who the user is once the page's own node answers. A node of an older release has no such route.
 effect(() => {

@@ -1,10 +1,11 @@
 // The dialog that explains a change, asks for its values, and makes it.
 
-import type { JSX } from "preact";
+import type { ComponentProps, JSX } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { signal } from "@preact/signals";
 import { Icon } from "../shared/ui";
 import { ApiError, change, HOME, homeAnswers, hostOf, newKey, source, type Change } from "./api";
+import { isInControl, phaseObstacle } from "./mode";
 import { lacking, type Right } from "./session";
 import { Curl, Failure, refresh } from "./ui";
 
@@ -15,6 +16,8 @@ export interface Field {
   placeholder?: string;
   /** The form of a valid value, as a regular expression. */
   pattern?: string;
+  /** Why a value is invalid, or `null`. */
+  fault?: (value: string) => string | null;
   optional?: boolean;
   /** The only valid value. The user types it to confirm a loss. */
   expected?: string;
@@ -38,6 +41,8 @@ export interface Operation {
   /** The only node that can make the change, if it is not the page's own. */
   elsewhere?: string;
   change: Change | ((values: Values) => Change);
+  /** Whether the request is repeated while its answer has `more`. */
+  repeats?: boolean;
   onDone?: (values: Values) => void;
 }
 
@@ -45,6 +50,9 @@ const pending = signal<{ id: string; operation: Operation } | null>(null);
 
 /** Asks for a confirmation, and then makes the change. */
 export const propose = (operation: Operation): void => { pending.value = { id: newKey(), operation }; };
+
+/** A button for a change of the metadata. It is absent in the phases that refuse all such changes. */
+export const Action = (props: ComponentProps<"button">): JSX.Element | null => (isInControl() ? <button {...props} /> : null);
 
 const dismiss = (): void => { pending.value = null; };
 
@@ -55,24 +63,31 @@ function Dialog({ operation }: { operation: Operation }): JSX.Element {
   const { fields = [], elsewhere } = operation;
   const dialog = useRef<HTMLDialogElement>(null);
   const [values, setValues] = useState<Values>(() => Object.fromEntries(fields.map((field) => [field.name, field.initial ?? ""])));
-  const [state, setState] = useState<{ key: string; busy: boolean; error?: unknown }>(() => ({ key: newKey(), busy: false }));
+  const [state, setState] = useState<{ key: string; busy: boolean; fault?: string; error?: unknown }>(() => ({ key: newKey(), busy: false }));
   useLayoutEffect(() => dialog.current!.showModal(), []);
   const request = typeof operation.change === "function" ? operation.change(values) : operation.change;
-  const forbidden = lacking(operation.needs ?? "admin");
+  // The phase may change while the dialog is open. It does not concern the nodes themselves.
+  const forbidden = lacking(operation.needs ?? "admin") ?? (request.path.startsWith("/cluster/") ? null : phaseObstacle());
   const isConfirmed = fields.every(({ name, expected }) => expected === undefined || values[name] === expected);
   const isReady = isConfirmed && !state.busy && !elsewhere && !forbidden && homeAnswers.value;
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (!isReady) return;
-    setState({ key: state.key, busy: true });
+    const [fault] = fields.flatMap((field) => {
+      const text = field.fault?.(values[field.name]);
+      return text ? `${field.label}: ${text}` : [];
+    });
+    let { key } = state;
+    setState({ key, busy: !fault, fault });
+    if (fault) return;
     try {
-      await change(request, state.key);
+      while ((await change(request, key))?.more && operation.repeats && dialog.current?.open) key = newKey();
       dialog.current?.close();
       operation.onDone?.(values);
       refresh();
     } catch (error) {
       // After an unknown outcome the same key is sent again, so a second attempt is safe.
-      setState({ key: isFinal(error) ? newKey() : state.key, busy: false, error });
+      setState({ key: isFinal(error) ? newKey() : key, busy: false, error });
     }
   };
   return (
@@ -90,6 +105,7 @@ function Dialog({ operation }: { operation: Operation }): JSX.Element {
               onInput={(event) => { setValues({ ...values, [field.name]: event.currentTarget.value }); setState({ key: newKey(), busy: false }); }} />
           </label>
         ))}
+        {state.fault && <p class="failure" role="alert"><Icon name="TriangleAlert" /> {state.fault}</p>}
         <Curl path={request.path} change={request} origin={elsewhere} />
         {elsewhere && <p><a href={`${elsewhere}/${location.hash}`}>Open the page of {hostOf(elsewhere)}</a></p>}
         {forbidden && <p class="failure"><Icon name="TriangleAlert" /> {forbidden}</p>}

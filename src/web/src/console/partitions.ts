@@ -34,9 +34,10 @@ export function isUnbalanced({ leader, replicas, ISR }: Partition): boolean {
 
 /** For each filter: the API's classes of health that are read, in this order, and a test for the rest. */
 const filters = {
-  "": [["leaderless", "underReplicated", "healthy"], () => true],
+  "": [["leaderless", "belowMinIsr", "underReplicated", "healthy"], () => true],
   offline: [["leaderless"], () => true],
-  "under-replicated": [["underReplicated"], isUnderReplicated],
+  "below-min-isr": [["belowMinIsr"], () => true],
+  "under-replicated": [["belowMinIsr", "underReplicated"], isUnderReplicated],
   unbalanced: [["underReplicated", "healthy"], isUnbalanced],
 } satisfies Record<string, [string[], (partition: Partition) => boolean]>;
 
@@ -67,9 +68,11 @@ export async function findPartitions(search: Search, { health, after }: Cursor, 
   const answer = await get<Lists>(`/get_partitions?${query}`, stop);
   const names = new Map(answer.records.TopicRecord!.map(({ fields }) => [fields.topicUUID, fields.name]));
   const isWanted = (name: string): boolean => (topic ? name === topic : matches(name, text));
+  // The class `underReplicated` contains the class `belowMinIsr`.
+  const isRepeated = (row: Partition): boolean => row.belowMinIsr === true && classes.slice(0, health).includes("belowMinIsr");
   const rows = answer.records.PartitionRecord!
     .map(({ fields }) => ({ ...fields, topic: names.get(fields.topicUUID) ?? fields.topicUUID }))
-    .filter((row) => isWanted(row.topic) && test(row) && (broker === undefined || row.replicas.includes(broker)));
+    .filter((row) => isWanted(row.topic) && test(row) && !isRepeated(row) && (broker === undefined || row.replicas.includes(broker)));
   const next = String(answer.next ?? "");
   const reached = next.slice(0, next.lastIndexOf("/"));
   // A topic comes before all others whose names begin with its name.

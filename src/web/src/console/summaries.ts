@@ -16,6 +16,7 @@ export interface Summary {
   /** The different numbers of replicas, in ascending order. */
   factors: number[];
   offline: number;
+  belowMinIsr: number;
   underReplicated: number;
   moving: number;
 }
@@ -30,11 +31,13 @@ export async function summarize(name: string, stop: AbortSignal): Promise<Summar
     partitions: partitions.length,
     factors: [...new Set(partitions.map((p) => p.replicas.length - p.removingReplicas.length))].sort((a, b) => a - b),
     offline: partitions.filter((partition) => !partition.leader).length,
+    belowMinIsr: partitions.filter((partition) => partition.belowMinIsr).length,
     underReplicated: partitions.filter(isUnderReplicated).length,
     moving: partitions.filter(isMoving).length,
   };
   // A problem among the later partitions must not be hidden.
   if (more) summary.offline ||= (await firstPartitions({ topic: name, only: "offline" }, 1, stop)).length;
+  if (more) summary.belowMinIsr ||= (await firstPartitions({ topic: name, only: "below-min-isr" }, 1, stop)).length;
   if (more) summary.underReplicated ||= (await firstPartitions({ topic: name, only: "under-replicated" }, 1, stop)).length;
   return summary;
 }

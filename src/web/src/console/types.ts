@@ -52,6 +52,11 @@ export interface Config {
   default: string | null;
   isSensitive: boolean;
   documentation: string;
+  /** Whether `value` is only a default, which a broker's file may override. */
+  fileMayOverride?: boolean;
+  /** Why the cluster refuses every new value over HTTP. */
+  setRefusal?: string;
+  resetRefusal?: string;
 }
 
 export interface Lists {
@@ -79,9 +84,14 @@ export interface ClusterHealth {
   topics: number;
   partitions: number;
   offline: number;
+  /** `underReplicated` includes these. */
+  belowMinIsr?: number;
+  /** The minimum that the count assumes, because the cluster stores no default. */
+  assumedMinIsr?: number;
   underReplicated: number;
   unbalanced: number;
   moving: number;
+  awaitedBrokers?: number[];
   problems?: { kind: string; message: string }[];
   migration?: Migration;
 }
@@ -128,8 +138,88 @@ export interface Plan {
   moves: PlannedMove[];
   stuck: { topic: string; partitionId: number; reason: string }[];
   /** The pairs are the numbers now and after the plan. */
-  brokers: { brokerId: number; rackId: string | null; replicas: [number, number]; leaders: [number, number] }[];
-  more: boolean;
+  brokers: { brokerId: number; rackId: string | null; replicas: [number, number]; leaders: [number, number]; bytes?: [number, number]; roomBytes?: number }[];
+  /** The whole plan. The lists contain only its beginning. */
+  total: { moves: number; copies: number; stuck: number; bytes?: number };
+  sizesNote?: string;
+}
+
+export interface Job {
+  id: number;
+  kind: "drain" | "rebalance" | "replicate";
+  brokers: number[];
+  topic: string | null;
+  replicationFactor: number | null;
+  state: "running" | "paused" | "done" | "cancelled" | "failed";
+  maxMoves: number;
+  throttle: number | null;
+  started: number;
+  ended: number | null;
+  done: number;
+  moving: number;
+  /** `null` before the first plan. */
+  waiting: number | null;
+  stuck: number;
+  bytesDone: number | null;
+  bytesTotal: number | null;
+  reason: string | null;
+  /** Whether the job needs an operator. */
+  blocked: boolean;
+}
+
+export interface JobList {
+  /** Whether the active version has jobs and cordons. */
+  available: boolean;
+  jobs: Job[];
+  cordonedBrokers: number[];
+}
+
+export interface RepairPlan {
+  offset: number;
+  someLost: number;
+  allLost: number;
+  left: number;
+  internal: number;
+  unfinished: number;
+  partitions: { topic: string; partitionId: number; loss: "some" | "all" | null; detail: string }[];
+}
+
+export interface StopAnswer {
+  canStop: boolean;
+  offline: number;
+  belowMinIsr: number;
+  unavoidable: number;
+  partitions: { topic: string; partitionId: number; effect: string; replicas: number[]; remaining: number[]; minIsr: number; unavoidable: boolean }[];
+  silentBrokers: number[];
+  warnings: string[];
+}
+
+export interface GuardRails {
+  minReplicationFactor: number | null;
+  maxPartitions: number | null;
+  protectedTopics: string[];
+}
+
+export interface HistoryEntry {
+  id: number;
+  timestamp: number;
+  caller: string | null;
+  address: string | null;
+  via: string;
+  action: string;
+  kind: string;
+  name: string;
+  changes: { field: string; before: string | null; after: string | null }[];
+  omittedChanges: number;
+  partitions: number;
+  uncleanElections: number;
+}
+
+export interface HistoryPage {
+  entries: HistoryEntry[];
+  next: number | null;
+  recording: boolean;
+  completeSince: number | null;
 }
 
 /** One term, as one node has seen it. */

@@ -29,6 +29,15 @@ export function Failure({ error, silence = "No node answers. The page tries agai
   return <p class="failure" role="status"><Icon name="TriangleAlert" /> {text}</p>;
 }
 
+/** Renders a component again every `interval` milliseconds. */
+export function useClock(interval: number) {
+  const [, tick] = useState(0);
+  useEffect(() => {
+    const timer = setInterval(() => tick((n) => n + 1), interval);
+    return () => clearInterval(timer);
+  }, [interval]);
+}
+
 /** The value that `load` returns, loaded again every `interval` milliseconds and when `key` changes. */
 export function usePolled<T>(key: string, interval: number, load: (signal: AbortSignal) => Promise<T>) {
   const [state, setState] = useState<{ key: string; value?: T; error?: unknown }>({ key });

@@ -32,6 +32,8 @@ export interface Partition {
   recovering: boolean;
   eligibleLeaderReplicas?: number[];
   lastKnownLeader?: number;
+  /** Only in the lists of the HTTP API. */
+  belowMinIsr?: boolean;
 }
 
 export interface Producer {

@@ -2,7 +2,9 @@
 
 import { plural } from "../../shared/format";
 import type { Broker } from "../../shared/records";
+import type { Change } from "../api";
 import { addressOf } from "../brokers";
+import { hasCordon } from "../jobs";
 import { propose } from "../operation";
 import type { BrokerWork } from "../types";
 
@@ -33,6 +35,28 @@ export function unfence(broker: Broker) {
   });
 }
 
+const cordoning = (id: number, cordoned: boolean): Change => ({ method: "POST", path: "/cordon_brokers", body: { brokers: [id], cordoned } });
+
+export function cordon(id: number): void {
+  propose({
+    title: `Cordon broker ${id}?`,
+    effects: ["It gets no new replicas until you uncordon it. It keeps the replicas that it has, and still leads partitions."],
+    verb: "Cordon it",
+    needs: "write",
+    change: cordoning(id, true),
+  });
+}
+
+export function uncordon(id: number): void {
+  propose({
+    title: `Uncordon broker ${id}?`,
+    effects: ["New partitions and moves may place replicas on it again. A rebalance gives it a share of the existing ones."],
+    verb: "Uncordon it",
+    needs: "write",
+    change: cordoning(id, false),
+  });
+}
+
 export function unregister(broker: Broker, work?: BrokerWork, isDrained = false) {
   propose({
     title: `Unregister ${name(broker)}?`,
@@ -41,6 +65,7 @@ export function unregister(broker: Broker, work?: BrokerWork, isDrained = false)
       isDrained ? "It has no replicas, and is closed for good."
         : `It is closed for good, and loses the lead of ${plural(work?.leads ?? 0, "partition")}. It stays in the replica lists of its partitions until you move them.`,
       "A broker may register with the same id again. It then counts as a new one.",
+      ...(hasCordon(broker.brokerId) ? ["The cordon stays, and applies to the next broker with this id."] : []),
     ],
     verb: "Unregister it",
     danger: true,

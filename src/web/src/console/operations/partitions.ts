@@ -4,15 +4,20 @@ import { list, plural } from "../../shared/format";
 import { plain } from "../../shared/text";
 import type { Change } from "../api";
 import { brokers, isActive, isCordoned } from "../brokers";
-import { reassignment } from "../mover";
+import { brokersTitle, hasCordon } from "../jobs";
 import { propose } from "../operation";
 import { completeReplicas, lastHope, runningReplicas, type NamedPartition } from "../partitions";
+import type { RepairPlan } from "../types";
 
 /** The largest number of partitions in one request for elections. */
 export const ELECTIONS_MAX = 500;
 
 const name = ({ topic, partitionId }: NamedPartition): string => `${plain(topic)} / ${partitionId}`;
-const activeIds = (): number[] => brokers.value.filter((broker) => isActive(broker) && !isCordoned(broker)).map((broker) => broker.brokerId);
+const activeIds = (): number[] => brokers.value.filter((broker) => isActive(broker) && !isCordoned(broker)).map((broker) => broker.brokerId).filter((id) => !hasCordon(id));
+
+/** The request that moves a partition to `replicas`. `null` cancels its move. */
+const reassignment = ({ topicUUID, partitionId }: NamedPartition, replicas: number[] | null): Change =>
+  ({ method: "POST", path: "/reassign_partition", body: { topicUUID, partitionId, replicas } });
 
 const election = (electionType: "PREFERRED" | "UNCLEAN", partitions: NamedPartition[]): Change => ({
   method: "POST", path: "/elect_leaders",
@@ -56,13 +61,37 @@ export function repair(partition: NamedPartition): void {
   });
 }
 
+export const repairable = ({ someLost, allLost, unfinished }: RepairPlan): number => someLost + allLost + unfinished;
+
+export const lossOf = ({ someLost, allLost, internal }: RepairPlan): string => [
+  allLost && `${plural(allLost, "partition")} will lose all records.`,
+  someLost && `${plural(someLost, "partition")} may lose records, even acknowledged ones.`,
+  internal && `This includes ${plural(internal, "partition")} of Kafka's internal topics, which store offsets and transactions.`,
+].filter(Boolean).join(" ");
+
+/** Repairs the offline partitions of the lost brokers `ids`. */
+export function repairAll(ids: number[], plan: RepairPlan): void {
+  propose({
+    title: `Repair ${plural(repairable(plan), "partition")} of ${brokersTitle(ids)}?`,
+    warning: lossOf(plan),
+    effects: ["Each partition gets a leader on a running broker. This cannot be undone, even if a lost broker returns.",
+      "A partition that has changed since this plan is left alone."],
+    fields: [{ name: "word", label: "Type “repair” to confirm", expected: "repair" }],
+    verb: "Repair and accept the loss",
+    danger: true,
+    needs: "write",
+    change: { method: "POST", path: "/repair_partitions", body: { brokers: ids, offset: plan.offset } },
+    repeats: true,
+  });
+}
+
 export function move(partition: NamedPartition, texts?: { title: string; warning: string; effects: string[]; initial: number[] }): void {
   const initial = texts?.initial ?? partition.replicas.filter((id) => !partition.removingReplicas.includes(id));
   propose({
     title: texts?.title ?? `Move ${name(partition)}?`,
     warning: texts?.warning,
     effects: [...texts?.effects ?? ["The new replicas copy the records. The old ones are removed when the new ones are in sync."],
-      `Running brokers: ${list(activeIds()) || "none"}.`],
+      `Brokers that accept new replicas: ${list(activeIds()) || "none"}.`],
     fields: [{ name: "replicas", label: "Brokers, the preferred leader first", initial: initial.join(", "), pattern: " *[0-9]+([, ]+[0-9]+)* *" }],
     verb: "Move it",
     danger: texts !== undefined,
@@ -74,7 +103,7 @@ export function move(partition: NamedPartition, texts?: { title: string; warning
 export function cancelMove(partition: NamedPartition): void {
   propose({
     title: `Cancel the move of ${name(partition)}?`,
-    effects: ["The partition keeps the replicas from before the move. The new replicas delete their copies."],
+    effects: ["The partition keeps the replicas from before the move. The new replicas delete their copies.", "If the move belongs to a job, that job pauses."],
     verb: "Cancel the move",
     needs: "write",
     change: reassignment(partition, null),

@@ -7,7 +7,10 @@ import { plain } from "../../shared/text";
 import { Badge, Choice, SearchBox, type Tone } from "../../shared/ui";
 import type { Change } from "../api";
 import { addressOf, isCordoned, loadBrokersAtWork, statusReason } from "../brokers";
+import { hasCordon, jobList } from "../jobs";
 import { brokerPage } from "../links";
+import { maySetStatus, mayUnregister } from "../mode";
+import { Action } from "../operation";
 import { fence, unfence, unregister } from "../operations/brokers";
 import { matches } from "../topics";
 import { Curl, Failure, Heading, usePolled } from "../ui";
@@ -17,7 +20,9 @@ const tones: Record<string, Tone> = { ALIVE: "good", UNFENCED: "good", FENCED: "
 export const BrokerStatus = ({ broker }: { broker: Broker }) => (
   <>
     <Badge tone={tones[broker.brokerStatus]}>{broker.inControlledShutdown ? "shutting down" : broker.brokerStatus.toLowerCase()}</Badge>
-    {broker.cordonedLogDirs && <> <Badge tone="accent">{isCordoned(broker) ? "cordoned" : "partly cordoned"}</Badge></>}
+    {(broker.cordonedLogDirs || hasCordon(broker.brokerId)) && (
+      <> <Badge tone="accent">{isCordoned(broker) || hasCordon(broker.brokerId) ? "cordoned" : "partly cordoned"}</Badge></>
+    )}
   </>
 );
 
@@ -32,11 +37,12 @@ export function BrokerList() {
   const fenced = all.filter(({ broker }) => broker.brokerStatus === "FENCED");
   const shown = (only === "fenced" ? fenced : all).filter(({ broker }) =>
     matches(`${broker.brokerId} ${broker.brokerHost}:${broker.brokerPort} ${broker.rackId}`, text));
+  const gone = value && jobList.value?.cordonedBrokers.filter((id) => all.every(({ broker }) => broker.brokerId !== id));
   if (value && !all.length) {
     return (
       <>
-        <Heading title="Brokers">No broker has registered yet. This command registers one:</Heading>
-        <Curl path={EXAMPLE.path} change={EXAMPLE} />
+        <Heading title="Brokers">No broker has registered yet. {maySetStatus() && "This command registers one:"}</Heading>
+        {maySetStatus() && <Curl path={EXAMPLE.path} change={EXAMPLE} />}
         <Failure error={error} />
       </>
     );
@@ -75,9 +81,9 @@ export function BrokerList() {
                   <td class="number">{silent === null ? "–" : `${duration(silent)} ago`}</td>
                   <td class="reason">{statusReason(broker, work)}</td>
                   <td class="actions">
-                    {isFenced ? <button class="quiet" disabled={broker.sessionTimeoutMs !== null} aria-label={`Return broker ${broker.brokerId}`} onClick={() => unfence(broker)}>Return</button>
-                      : <button class="quiet risky" aria-label={`Fence broker ${broker.brokerId}`} onClick={() => fence(broker, work)}>Fence</button>}
-                    <button class="quiet risky" aria-label={`Unregister broker ${broker.brokerId}`} onClick={() => unregister(broker, work)}>Unregister</button>
+                    {maySetStatus() && (isFenced ? <Action class="quiet" disabled={broker.sessionTimeoutMs !== null} aria-label={`Return broker ${broker.brokerId}`} onClick={() => unfence(broker)}>Return</Action>
+                      : <Action class="quiet risky" aria-label={`Fence broker ${broker.brokerId}`} onClick={() => fence(broker, work)}>Fence</Action>)}
+                    {mayUnregister(broker) && <Action class="quiet risky" aria-label={`Unregister broker ${broker.brokerId}`} onClick={() => unregister(broker, work)}>Unregister</Action>}
                   </td>
                 </tr>
               );
@@ -85,6 +91,7 @@ export function BrokerList() {
           </tbody>
         </table>
       </div>
+      {gone?.map((id) => <p class="soft note"><a href={brokerPage(id)}>Broker {id}</a> is unregistered, but its id is still cordoned.</p>)}
     </>
   );
 }

@@ -1,6 +1,6 @@
 // The first page: the health, the nodes, the leader and the elections.
 
-import { useState, useEffect } from "preact/hooks";
+import { useState } from "preact/hooks";
 import { Elections } from "../../shared/elections";
 import { count, date, duration, plural, timeAndMillis } from "../../shared/format";
 import { gap, RoleBadge, type Election } from "../../shared/lanes";
@@ -8,22 +8,13 @@ import { plain } from "../../shared/text";
 import { originAt } from "../api";
 import { best, elections, home, lanes, members, now, originOf, rate, reign, statuses } from "../cluster";
 import { allElections, ballots, voters, type KnownElection } from "../history";
+import { mode } from "../mode";
 import { propose } from "../operation";
-import { HAS_METADATA } from "../service";
 import type { Member } from "../types";
-import { Curl } from "../ui";
+import { Curl, useClock } from "../ui";
 import { Health } from "./health";
 import { Kafka } from "./kafka";
 import { Timeline, type View } from "./timeline";
-
-/** Renders a component again every `interval` milliseconds. */
-export function useClock(interval: number) {
-  const [, tick] = useState(0);
-  useEffect(() => {
-    const timer = setInterval(() => tick((n) => n + 1), interval);
-    return () => clearInterval(timer);
-  }, [interval]);
-}
 
 function Headline() {
   const present = reign.value;
@@ -223,7 +214,7 @@ export function Cluster() {
         <Curl path="/cluster" />
       </section>
       <Seen zoom={zoom} />
-      {HAS_METADATA && <Kafka />}
+      {mode.value?.isKafka && <Kafka />}
     </>
   );
 }

@@ -6,6 +6,7 @@ import { plural } from "../../shared/format";
 import { plain } from "../../shared/text";
 import { Badge, Choice, SearchBox } from "../../shared/ui";
 import { get } from "../api";
+import { Action } from "../operation";
 import { resetConfig, resourceTitle, setConfig, type Resource } from "../operations/topics";
 import { matches } from "../topics";
 import type { Config } from "../types";
@@ -15,18 +16,29 @@ const sources: Record<string, string> = { TOPIC: "this topic", BROKER: "this bro
 
 const pathOf = (resource: Resource): string => `/describe_configs?${new URLSearchParams({ ...resource })}`;
 
+export const loadConfigs = async (resource: Resource, stop: AbortSignal): Promise<Config[]> =>
+  (await get<{ configs: Config[] }>(`${pathOf(resource)}&consistency=stale`, stop)).configs;
+
 function ConfigRow({ resource, config }: { resource: Resource; config: Config }): JSX.Element {
   const isOwn = config.source === (resource.resourceName ? resource.resourceType : "CLUSTER_DEFAULT");
   const name = plain(config.name);
+  const { fileMayOverride, setRefusal, resetRefusal } = config;
+  const refusal = setRefusal ?? resetRefusal;
+  const value = <code>{config.isSensitive ? "hidden" : config.value === "" ? "(empty)" : plain(config.value ?? "–")}</code>;
   return (
     <tr>
       <th scope="row"><code>{name}</code></th>
-      <td class="value"><code>{config.isSensitive ? "hidden" : config.value === "" ? "(empty)" : plain(config.value ?? "–")}</code></td>
-      <td><Badge tone={config.source === "BUILT_IN" ? "plain" : "accent"}>{sources[config.source] ?? config.source}</Badge></td>
-      <td class="meaning">{config.documentation}{config.source !== "BUILT_IN" && config.default !== null && <> The default is <code>{config.default || "(empty)"}</code>.</>}</td>
+      <td class="value">
+        {fileMayOverride ? <span class="soft">broker's file{config.value !== null && <>, or {value}</>}</span> : value}
+      </td>
+      <td><Badge tone={config.source === "BUILT_IN" ? "plain" : "accent"}>{fileMayOverride ? "not set here" : sources[config.source] ?? config.source}</Badge></td>
+      <td class="meaning">
+        {config.documentation}{config.source !== "BUILT_IN" && config.default !== null && <> The built-in default is <code>{config.default || "(empty)"}</code>.</>}
+        {refusal && <small class="sentence">{plain(refusal)}</small>}
+      </td>
       <td class="actions">
-        {isOwn && <button class="quiet" aria-label={`Reset ${name}`} onClick={() => resetConfig(resource, config)}>Reset</button>}
-        <button class="quiet" aria-label={`Edit ${name}`} onClick={() => setConfig(resource, config)}>Edit</button>
+        {isOwn && !resetRefusal && <Action class="quiet" aria-label={`Reset ${name}`} onClick={() => resetConfig(resource, config)}>Reset</Action>}
+        {!setRefusal && <Action class="quiet" aria-label={`Edit ${name}`} onClick={() => setConfig(resource, config)}>Edit</Action>}
       </td>
     </tr>
   );
@@ -35,8 +47,7 @@ function ConfigRow({ resource, config }: { resource: Resource; config: Config })
 export function ConfigTable({ resource }: { resource: Resource }): JSX.Element {
   const [text, setText] = useState("");
   const [only, setOnly] = useState("all");
-  const path = pathOf(resource);
-  const { value, error } = usePolled(path, 5_000, async (stop) => (await get<{ configs: Config[] }>(`${path}&consistency=stale`, stop)).configs);
+  const { value, error } = usePolled(pathOf(resource), 5_000, (stop) => loadConfigs(resource, stop));
   const changed = (value ?? []).filter((config) => config.source !== "BUILT_IN");
   const shown = (only === "changed" ? changed : value ?? []).filter((config) => matches(config.name, text));
   return (
@@ -44,7 +55,7 @@ export function ConfigTable({ resource }: { resource: Resource }): JSX.Element {
       <div class="tools">
         <SearchBox label="Names that contain …" value={text} onInput={setText} />
         <Choice label="Configs to show" options={[["all", "All"], ["changed", "Changed"]]} value={only} onChange={setOnly} />
-        {value && <span class="soft">{plural(value.length, "config")}, {changed.length ? `${changed.length} of them changed` : "all with their default"}.</span>}
+        {value && <span class="soft">{plural(value.length, "config")}, {changed.length || "none"} of them set in the cluster.</span>}
       </div>
       <Failure error={error} />
       <div class="scroll" tabIndex={0} role="region" aria-label="Configs">

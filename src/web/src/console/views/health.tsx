@@ -4,9 +4,9 @@ import type { ComponentChildren, JSX } from "preact";
 import { count, duration, list, plural } from "../../shared/format";
 import { plain } from "../../shared/text";
 import { Icon, type Tone } from "../../shared/ui";
-import { get } from "../api";
 import { best, lanes, members, reign, statuses } from "../cluster";
 import { brokerPage, PartitionName } from "../links";
+import { loadHealth } from "../mode";
 import { firstPartitions } from "../partitions";
 import { HAS_METADATA } from "../service";
 import type { ClusterHealth, Member, Migration } from "../types";
@@ -15,7 +15,8 @@ import { Failure, usePolled } from "../ui";
 /** Objects that a tile links to. */
 const NAMED_MAX = 3;
 
-export const loadHealth = (stop: AbortSignal): Promise<ClusterHealth> => get("/describe_health?consistency=stale", stop);
+/** The only kind of problem that exists outside Kafka mode. */
+const BLOCKED_JOB = "blocked_job";
 
 /** Whether a node is down. Behind a proxy, the page reaches only one node, and relies on the leader for the others. */
 function isDown({ id, unreachable }: Member): boolean {
@@ -36,12 +37,16 @@ function Tile(props: { title: string; href?: string; tone: Tone; value: number |
 /** The problems in words, the worst first. */
 function problemsOf(health: ClusterHealth | undefined, down: Member[], troubled: number): string[] {
   const some = (n: number | undefined, noun: string, state: string): string => (n ? `${plural(n, noun)} ${n === 1 ? "is" : "are"} ${state}` : "");
+  const blocked = health?.problems?.filter(({ kind }) => kind === BLOCKED_JOB).length ?? 0;
+  const ofKafka = (health?.problems?.length ?? 0) - blocked;
   return [
     reign.value?.ended != null || best.value?.leader === null ? "The cluster has no leader" : "",
     some(health?.offline, "partition", "offline"),
+    some(health?.belowMinIsr, "partition", "below the minimum ISR"),
     some(down.length, "node", "down"),
     some(health?.fencedBrokers.length, "broker", "fenced"),
-    health?.problems?.length ? `Kafka mode has ${plural(health.problems.length, "problem")}` : "",
+    some(blocked, "job", "blocked"),
+    ofKafka ? `Kafka mode has ${plural(ofKafka, "problem")}` : "",
     some(health?.underReplicated, "partition", "under-replicated"),
     troubled ? `${plural(troubled, "node")} ${troubled === 1 ? "reports" : "report"} a problem` : "",
   ].filter(Boolean);
@@ -75,7 +80,10 @@ function MetadataTiles({ health, offline }: Partial<Awaited<ReturnType<typeof lo
       <Tile title="Offline partitions" href="#/partitions/offline" tone="bad" value={health?.offline}>
         {offline?.map((partition) => <PartitionName topic={partition.topic} id={partition.partitionId} />)}{(health?.offline ?? 0) > NAMED_MAX && "…"}
       </Tile>
-      <Tile title="Under-replicated" href="#/partitions/under-replicated" tone="bad" value={health?.underReplicated} />
+      <Tile title="Below minimum ISR" href="#/partitions/below-min-isr" tone="bad" value={health?.belowMinIsr}>
+        {health?.belowMinIsr ? "Writes are refused" : health?.assumedMinIsr !== undefined && <span class="soft">if the default is {health.assumedMinIsr}</span>}
+      </Tile>
+      <Tile title="Under-replicated" href="#/partitions/under-replicated" tone="warn" value={health?.underReplicated} />
       <Tile title="Not on preferred leader" href="#/partitions/unbalanced" tone="plain" value={health?.unbalanced} />
       <Tile title="Moves" href="#/moves" tone="accent" value={health?.moving} />
     </>
@@ -107,7 +115,7 @@ export function Health(): JSX.Element {
               <a href="#/partitions">{plural(health.partitions, "partition")}</a>.</>}
           </p>
           {health?.migration && <Phase {...health.migration} />}
-          {health?.problems?.map(({ message }) => <p><strong>Kafka:</strong> {plain(message)}</p>)}
+          {health?.problems?.map(({ kind, message }) => <p><strong>{kind === BLOCKED_JOB ? <a href="#/moves">Jobs</a> : "Kafka"}:</strong> {plain(message)}</p>)}
           {troubled.flatMap(({ node, problems }) => problems?.map((problem) => <p><strong>Node {node}:</strong> {problem}</p>))}
         </div>
       </header>

@@ -4,8 +4,9 @@ import type { JSX } from "preact";
 import { count, date, plural } from "../../shared/format";
 import { plain } from "../../shared/text";
 import { get } from "../api";
+import { loadFeatures } from "../mode";
 import { caller, lacking } from "../session";
-import type { DelegationToken, Feature, KafkaStatus, Migration } from "../types";
+import type { DelegationToken, KafkaStatus, Migration } from "../types";
 import { Curl, usePolled } from "../ui";
 
 /** Rows that a table shows. */
@@ -40,9 +41,7 @@ function foreignRows({ phase, kafkaLeader, controllers }: Migration): (string | 
 export function Kafka(): JSX.Element | null {
   const isAdmin = caller.value !== null && lacking("admin") === null;
   const { value } = usePolled(`kafka ${isAdmin}`, 10_000, async (stop) => {
-    const { features } = await get<{ features: Feature[] }>("/get_features?consistency=stale", stop);
-    // Outside Kafka mode, the status is a search through all topics.
-    if (!features.some(({ name }) => name === "kraft.version")) return null;
+    const features = await loadFeatures(stop);
     const status = await get<KafkaStatus>("/describe_kafka?consistency=stale", stop);
     return { features, status, tokens: isAdmin ? await get<DelegationToken[]>("/get_delegation_tokens?consistency=stale", stop) : [] };
   });

@@ -1,20 +1,22 @@
-// The partitions that move, and the plan of a rebalance.
+// The jobs, the partitions that move, and the plan of a rebalance.
 
 import type { JSX } from "preact";
-import { useState } from "preact/hooks";
 import { plural } from "../../shared/format";
+import { get } from "../api";
 import { loadBrokers } from "../brokers";
+import { isCurrent, isUnfinished, jobs } from "../jobs";
 import { ShortList } from "../list";
-import { isBusy, loadMoves, progress } from "../mover";
 import type { NamedPartition } from "../partitions";
 import { learnNames, topicName } from "../topics";
-import type { Plan } from "../types";
+import type { Lists } from "../types";
 import { Failure, Heading, usePolled } from "../ui";
+import { JobPanel, JobPanels } from "./job";
 import { PARTITION_HEAD, partitionCells, ReplicaLegend } from "./partition-list";
-import { loadPlan, PlanProgress, PlanReview } from "./plan";
+import { PlanForm } from "./plan";
 
 export async function loadNamedMoves(stop: AbortSignal): Promise<NamedPartition[]> {
-  const [moves] = await Promise.all([loadMoves(stop), loadBrokers(stop)]);
+  const [answer] = await Promise.all([get<Lists>("/get_reassignments", stop), loadBrokers(stop)]);
+  const moves = answer.records.PartitionRecord!.map(({ fields }) => fields);
   await learnNames(moves.map((partition) => partition.topicUUID));
   return moves.map((partition) => ({ ...partition, topic: topicName(partition.topicUUID) }));
 }
@@ -29,37 +31,31 @@ export function MoveList({ moves }: { moves: NamedPartition[] }): JSX.Element | 
   );
 }
 
-function Rebalance(): JSX.Element {
-  const [state, setState] = useState<{ busy?: boolean; plan?: Plan; error?: unknown }>({});
-  const plan = (): void => {
-    setState({ busy: true });
-    loadPlan(null).then((plan) => setState({ plan }), (error: unknown) => setState({ error }));
-  };
+function Rebalance(): JSX.Element | null {
+  const rebalances = jobs().filter(({ kind }) => kind === "rebalance");
+  if (rebalances.some(isUnfinished)) return null;
   return (
     <section>
       <h2>Rebalance</h2>
       <p class="soft">A rebalance evens out replicas and leaders across the brokers and racks. To empty one broker, choose Drain on <a href="#/brokers">its page</a>.</p>
-      <div class="tools">
-        <button disabled={state.busy || isBusy()} onClick={plan}>Plan a rebalance</button>
-        {state.plan?.moves.length === 0 && <span role="status">No move would improve the balance.</span>}
-      </div>
-      <Failure error={state.error} silence="No node answers." />
-      {state.plan && <PlanReview broker={null} plan={state.plan} onStart={() => setState({})} />}
+      <PlanForm key={rebalances[0]?.id} goal={{ kind: "rebalance" }} verb="Plan a rebalance" empty="No move would improve the balance." />
     </section>
   );
 }
 
 export function Moves(): JSX.Element {
   const { value, error } = usePolled("moves", 1_000, loadNamedMoves);
+  const earlier = jobs().slice(1).filter((job) => !isCurrent(job));
   return (
     <>
       <Heading title="Moves" path="/get_reassignments">
         {!value ? "Loading …" : value.length ? `${plural(value.length, "move")} in flight. A move ends when its new replicas are in sync.` : "No partition is moving."}
       </Heading>
       <Failure error={error} />
-      {progress.value && <PlanProgress state={progress.value} />}
+      <JobPanels jobs={jobs()} />
       <MoveList moves={value ?? []} />
       <Rebalance />
+      {earlier.length > 0 && <section><h2>Earlier jobs</h2>{earlier.map((job) => <JobPanel key={job.id} job={job} />)}</section>}
     </>
   );
 }

@@ -8,6 +8,7 @@ import { Badge, type Tone } from "../../shared/ui";
 import { brokerName, loadBrokers } from "../brokers";
 import { brokerPage, PartitionName } from "../links";
 import { LongList } from "../list";
+import { Action } from "../operation";
 import { cancelMove, electPreferred, ELECTIONS_MAX, move, repair } from "../operations/partitions";
 import {
   completeReplicas, findPartitions, firstPartitions, isMoving, isUnbalanced, isUnderReplicated, lastHope, runningReplicas,
@@ -23,6 +24,7 @@ function condition(partition: Partition): [Tone, string, string] {
       : !completeReplicas(partition).length ? lastHope(partition)
       : `Broker ${completeReplicas(partition).join(", ")} has all data, and is not running. The others may lack records.`];
   }
+  if (partition.belowMinIsr) return ["bad", "below min ISR", "Too few replicas are in sync, so it refuses writes with acks=all."];
   if (isUnderReplicated(partition)) return ["warn", "under-replicated", "Some replicas are not in sync."];
   if (isMoving(partition)) return ["accent", "moving", "The partition moves to other brokers."];
   return ["good", "in sync", "All replicas have all records."];
@@ -40,7 +42,7 @@ function Replica({ id, partition }: { id: number; partition: Partition }): JSX.E
 export function partitionCells(row: NamedPartition): ComponentChildren[] {
   const [tone, text, meaning] = condition(row);
   const button = (verb: string, act: () => void, style = ""): JSX.Element =>
-    <button class={`quiet ${style}`} aria-label={`${verb} ${row.topic} / ${row.partitionId}`} onClick={act}>{verb}</button>;
+    <Action class={`quiet ${style}`} aria-label={`${verb} ${row.topic} / ${row.partitionId}`} onClick={act}>{verb}</Action>;
   return [
     <span title={meaning}><Badge tone={tone}>{text}</Badge></span>,
     <PartitionName topic={row.topic} id={row.partitionId} />,
@@ -87,7 +89,7 @@ export function ElectPreferred({ search }: { search: Search }): JSX.Element {
   };
   return (
     <>
-      <button disabled={state.busy} onClick={find} onBlur={() => state.none && setState({})}>Elect preferred leaders</button>
+      <Action disabled={state.busy} onClick={find} onBlur={() => state.none && setState({})}>Elect preferred leaders</Action>
       {state.none && <span class="soft" role="status">Each preferred leader leads already, or is not in sync.</span>}
       <Failure error={state.error} silence="No node answers." />
     </>

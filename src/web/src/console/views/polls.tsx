@@ -7,8 +7,7 @@ import { asciiJson } from "../../shared/text";
 import { Badge, Choice } from "../../shared/ui";
 import { ask } from "../api";
 import { now } from "../cluster";
-import { Curl, Failure, Heading, usePolled } from "../ui";
-import { useClock } from "./cluster";
+import { Curl, Failure, Heading, useClock, usePolled } from "../ui";
 
 /** The rule's limit. */
 const CURRENT_MAX_S = 600;
