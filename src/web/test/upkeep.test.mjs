@@ -81,7 +81,7 @@ test("a drain outlives its tab, is throttled and paused, and leaves a cordon", a
   }
   await inspect(page, "throttle");
   await click(page, "Cancel");
-  for (const [typed, shown, rate] of [[" 1.5 MiB/s ", "Its throttle is 1.5 MiB/s", 1_572_864], ["", "It has no throttle", null]]) {
+  for (const [typed, shown, rate] of [[" 1.5 m/s ", "Its throttle is 1.5 MiB/s", 1_572_864], ["", "It has no throttle", null]]) {
     await click(page, `Throttle job ${id}`);
     await page.getByLabel("Throttle, in bytes").fill(typed);
     await confirm(page, "Change it");
@@ -139,10 +139,10 @@ test("plans and jobs show their true totals, in bytes", async () => {
   const GiB = 2 ** 30;
   const job = { ...await lastJob(), state: "running", ended: null, bytesDone: GiB, bytesTotal: 3.5 * GiB, blocked: true, reason: "<b>no room" };
   const brokers = [{ brokerId: 2, rackId: "east", replicas: [14_419, 0], leaders: [4_800, 0], bytes: [900 * GiB, 0], roomBytes: 40 * GiB }];
-  const plan = { brokers, moves: [{ topic: "orders", partitionId: 0, replicas: [2], target: [1] }], total: { moves: 14_419, copies: 14_419, stuck: 0, bytes: 900 * GiB }, sizesNote: undefined };
+  const plan = { brokers, moves: [{ topic: "orders", partitionId: 0, replicas: [2], target: [1] }], total: { moves: 14_419, copies: 14_419, stuck: 0, belowMinIsr: 7, bytes: 900 * GiB }, sizesNote: undefined };
   await open("#/moves", { "/plan_moves": plan, "/get_jobs": { jobs: [job] } });
   await click(page, "Plan a rebalance");
-  for (const text of ["The plan has 14,419 moves", "replicas with 900 GiB", "1 GiB of 3.5 GiB copied", "is blocked", "<b>no room"]) await shows(text);
+  for (const text of ["The plan has 14,419 moves", "replicas with 900 GiB", "1 GiB of 3.5 GiB copied", "7 partitions will refuse", "is blocked", "<b>no room"]) await shows(text);
   await inspect(page, "bytes");
 
   // Before version 3, the command makes the moves.
@@ -189,8 +189,8 @@ test("the history has pages, filters, callers and former values", async () => {
   await shows("anonymous at 127.0.0.1, over HTTP");
   await click(page, "Older");
   await shows("retention.ms: none → 1");
-  await click(page, "Jobs");
-  await page.locator('[data-action="start_job"]').first().waitFor();
+  await click(page, "Brokers");
+  await shows("Broker 3 began to drain.");
   assert.equal(await page.getByText("retention.ms").count(), 0);
   await inspect(page, "history");
 });

@@ -17,8 +17,9 @@ export const exactRate = (n: number): string => [bytes(n, 1_000), bytes(n)].find
 /** Bytes per second from a text such as `50MB` or `1.5 GiB/s`. 0 means no throttle, and `null` is for any other text. */
 export function parseRate(text: string): number | null {
   if (/^\s*(none|0)?\s*$/i.test(text)) return 0;
-  const [, number, prefix = " ", binary] = /^(\d+(?:\.\d+)?)\s*(?:([kmgt])(i)?)?b?(?:\/s)?$/i.exec(text.trim()) ?? [];
-  const rate = Math.round(Number(number) * (binary ? 1_024 : 1_000) ** (PREFIXES.indexOf(prefix.toUpperCase()) + 1));
+  const [, number, prefix = " ", suffix = ""] = /^(\d+(?:\.\d+)?)\s*(?:([kmgt])(i?b?)|b)?(?:\/s)?$/i.exec(text.trim()) ?? [];
+  // As on the command line, `50M` means `50MiB`.
+  const rate = Math.round(Number(number) * (suffix.toLowerCase() === "b" ? 1_000 : 1_024) ** (PREFIXES.indexOf(prefix.toUpperCase()) + 1));
   return Number.isSafeInteger(rate) && rate >= RATE_MIN ? rate : null;
 }
 

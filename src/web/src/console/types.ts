@@ -140,7 +140,7 @@ export interface Plan {
   /** The pairs are the numbers now and after the plan. */
   brokers: { brokerId: number; rackId: string | null; replicas: [number, number]; leaders: [number, number]; bytes?: [number, number]; roomBytes?: number }[];
   /** The whole plan. The lists contain only its beginning. */
-  total: { moves: number; copies: number; stuck: number; bytes?: number };
+  total: { moves: number; copies: number; stuck: number; belowMinIsr: number; bytes?: number };
   sizesNote?: string;
 }
 
@@ -168,7 +168,7 @@ export interface Job {
 }
 
 export interface JobList {
-  /** Whether the active version has jobs and cordons. */
+  /** Whether the active version has jobs, cordons and repairs. */
   available: boolean;
   jobs: Job[];
   cordonedBrokers: number[];
@@ -180,7 +180,6 @@ export interface RepairPlan {
   allLost: number;
   left: number;
   internal: number;
-  unfinished: number;
   partitions: { topic: string; partitionId: number; loss: "some" | "all" | null; detail: string }[];
 }
 

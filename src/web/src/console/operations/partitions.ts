@@ -61,7 +61,7 @@ export function repair(partition: NamedPartition): void {
   });
 }
 
-export const repairable = ({ someLost, allLost, unfinished }: RepairPlan): number => someLost + allLost + unfinished;
+export const repairable = ({ someLost, allLost }: RepairPlan): number => someLost + allLost;
 
 export const lossOf = ({ someLost, allLost, internal }: RepairPlan): string => [
   allLost && `${plural(allLost, "partition")} will lose all records.`,
@@ -74,7 +74,7 @@ export function repairAll(ids: number[], plan: RepairPlan): void {
   propose({
     title: `Repair ${plural(repairable(plan), "partition")} of ${brokersTitle(ids)}?`,
     warning: lossOf(plan),
-    effects: ["Each partition gets a leader on a running broker. This cannot be undone, even if a lost broker returns.",
+    effects: ["Each partition gets a leader on a running broker: the one with the longest log, if the nodes can ask the brokers. This cannot be undone, even if a lost broker returns.",
       "A partition that has changed since this plan is left alone."],
     fields: [{ name: "word", label: "Type “repair” to confirm", expected: "repair" }],
     verb: "Repair and accept the loss",

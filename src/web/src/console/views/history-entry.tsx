@@ -13,6 +13,9 @@ const predicates: Record<string, string> = {
   reassign_partition: "had a partition reassigned", elect_leaders: "had leaders elected", alter_partition: "changed its in-sync replicas",
   register_broker: "registered", update_broker: "was updated", unregister_broker: "was unregistered",
   fence_broker: "was fenced", unfence_broker: "was unfenced", shut_down_broker: "began to shut down",
+  cordon_brokers: "was cordoned", uncordon_brokers: "was uncordoned", drain_brokers: "began to drain", rebalance: "began to rebalance",
+  replicate_topic: "began to change its replication factor", alter_job: "was changed", advance_job: "advanced", end_job: "ended",
+  repair_partitions: "had offline partitions repaired", alter_guard_rails: "had its guard rails changed",
 };
 
 const routes: Record<string, string> = { http: "over HTTP", broker: "through a broker", kafka: "over Kafka's protocol", controller: "by the controller" };

@@ -105,6 +105,12 @@ export function PlanReview({ goal, plan }: { goal: Goal; plan: Plan }): JSX.Elem
             No partition moves until you start it. {moves.length < total.moves && `The list shows the first ${count(moves.length)}.`}
           </p>
           {note}
+          {total.belowMinIsr > 0 && (
+            <p class="obstacles">
+              {plural(total.belowMinIsr, "partition")} will refuse writes with <code>acks=all</code> during the copy. To avoid that, first
+              lower <code>min.insync.replicas</code> to the present number of replicas.
+            </p>
+          )}
           <Start goal={goal} />
           <div class="plan">
             <Loads plan={plan} />
