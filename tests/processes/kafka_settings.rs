@@ -61,6 +61,14 @@ impl Site {
         refuses(&self.0, &line.split(' ').collect::<Vec<_>>(), expected);
     }
 
+    pub(crate) fn refuses_usage(&self, line: &str, expected: &str) {
+        let line = format!("{line} --addr={}", self.0.node(1).http);
+        let mut command = crate::procedure::yakt(&self.0, &line.split(' ').collect::<Vec<_>>());
+        let output = command.output().expect("the program runs");
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.code() == Some(2) && said.contains(expected), "{line}: {said}");
+    }
+
     /// Registers and unfences a broker. Returns its heartbeat. Its listener has TLS, so that the
     /// node does not ask it for sizes.
     pub(crate) fn join(&self, broker_id: i32, run: u64) -> brokers::BrokerHeartbeatRequest {

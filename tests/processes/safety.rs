@@ -48,7 +48,7 @@ fn a_stop_is_judged_by_the_minimum_and_names_its_assumption() {
         );
         assert_eq!(site.succeeds("brokers can-stop 3").trim(), "broker 3 can stop");
         site.refuses("brokers can-stop 9", "there is no broker 9");
-        site.refuses("brokers can-stop 1 --stale", "leave out --stale");
+        site.refuses_usage("brokers can-stop 1 --stale", "leave out --stale");
         scope(|threads| {
             threads.spawn(|| site.succeeds("brokers can-stop 1 --wait 10m"));
             site.refuses("brokers can-stop 1 --json", r#""canStop": false"#);
@@ -136,7 +136,7 @@ fn the_guard_rails_of_the_manual_hold_over_http_and_through_brokers() {
     assert_eq!(forward(site.addr(), "ann", &deletion, 5).topics[0].error, code::POLICY_VIOLATION);
 
     site.refuses("guard-rails unprotect pay-old", "no entry pay-old");
-    site.refuses("guard-rails protect *-old", "one * at its end");
+    site.refuses_usage("guard-rails protect *-old", "one * at its end");
     site.refuses("guard-rails set --min-replication-factor 65", "at most 64");
     assert!(site.succeeds("guard-rails protect pay --dry-run").contains("no topic matches pay"));
     site.succeeds("guard-rails unprotect pay-*");
