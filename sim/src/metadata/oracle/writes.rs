@@ -115,6 +115,10 @@ pub(in crate::metadata) fn asks_for(exchange: &Exchange, logged: &Proposed) -> b
             Proposed::Plain(logged) => {
                 intent::of(exchange).is_some_and(|asked| intent::is_meant(&asked, logged))
             }
+            Proposed::Kafka(KafkaChange::AlterGuardRails(change)) => {
+                let asked = serde_json::from_value(intent::fields(exchange).clone()).ok();
+                exchange.path() == "/alter_guard_rails" && asked.as_ref() == Some(change)
+            }
             Proposed::Kafka(KafkaChange::AlterScram { user, changes }) => {
                 let asked = intent::fields(exchange);
                 exchange.path() == "/alter_scram_user"
