@@ -49,6 +49,7 @@ mod bad_input;
 mod blocks;
 mod busy_disk;
 #[allow(dead_code, reason = "benches/failover.rs uses the rest")]
+mod change_history;
 mod client;
 mod cluster;
 mod command_line;

@@ -11,6 +11,7 @@ const OPERATIONS: &str = concat!(
     include_str!("../../docs/operations/backup.md"),
     include_str!("../../docs/operations/brokers.md"),
     include_str!("../../docs/operations/console.md"),
+    include_str!("../../docs/operations/history.md"),
     include_str!("../../docs/operations/machines.md"),
     include_str!("../../docs/operations/members.md"),
     include_str!("../../docs/operations/monitor.md"),

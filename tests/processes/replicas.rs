@@ -229,6 +229,8 @@ fn leaderless_partitions_get_unclean_leaders_once_the_config_allows_it() {
     assert_eq!(site.led(2), [0, 2_500]);
     site.wait_for_line("held a round of unclean elections");
     site.wait_for_line("unclean elections chose replicas that may lack records");
+    let named = || site.0.node(1).log().matches("unclean election partition=\"t-").count();
+    wait_for("a line for each partition", || (named() == 2_500).then_some(()));
 }
 
 #[test]

@@ -62,6 +62,7 @@ const READS: &[&str] = &[
     "/get_reassignments",
     "/describe_configs?resourceType=BROKER",
     "/get_features",
+    "/get_history",
     "/get_producers",
 ];
 

@@ -17,6 +17,7 @@ use crate::{busy_disk, scratch_dir, yakt};
 
 mod authorities;
 mod files;
+mod history;
 mod kafka;
 mod listener;
 mod properties;

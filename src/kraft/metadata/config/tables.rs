@@ -11,7 +11,7 @@ use crate::kraft::metadata::{
 };
 
 /// The text that replaces a value which the reader may not see.
-const HIDDEN: &str = "[hidden]";
+pub(in crate::kraft::metadata) const HIDDEN: &str = "[hidden]";
 
 /// The tables of Kafka mode.
 pub(super) const fn kafka_tables(of: ResourceType) -> &'static [&'static [ConfigDefinition]] {

@@ -13,6 +13,7 @@ use crate::machine::Machine;
 
 mod brokers;
 mod configs;
+mod history;
 mod jobs;
 mod kafka;
 mod large;

@@ -78,7 +78,7 @@ pub struct HistoryEntry {
     pub action: String,
     /// The kind of the object, such as `topic`. Later releases may add kinds.
     pub kind: String,
-    /// The name of the object. Empty for the cluster, and for several objects.
+    /// The name of the object. `3,4` for several brokers; empty for the cluster, or several others.
     pub name: String,
     /// The first 32 changed values.
     pub changes: Vec<ChangedValue>,
@@ -134,8 +134,10 @@ impl<'a> Filter<'a> {
                 it.name == shortened(wanted) || it.name.strip_prefix("User:") == Some(wanted)
             })
         };
+        let has_broker =
+            |id: &str| head.kind == Kind::Broker && head.name.split(',').any(|it| it == id);
         let is_object = self.kind.is_none_or(|it| it == head.kind)
-            && name.as_deref().is_none_or(|it| shortened(it) == head.name);
+            && name.as_deref().is_none_or(|it| shortened(it) == head.name || has_broker(it));
         let may_list = event.counts.partitions > 0 && self.kind.is_none_or(|it| it == Kind::Topic);
         let topic = name.as_deref().filter(|_| may_list);
         (self.is_admin || !head.kind.is_for_admins())

@@ -1,15 +1,17 @@
 //! The event of the command that is being applied.
 
 use std::fmt::Display;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde::Serialize;
 
 use super::subject::{Object, Subject};
-use super::{Action, Counts, Event, Head, Lane};
+use super::{Action, Counts, Event, Head, Lane, fields_in};
 use crate::audit::Author;
 use crate::kraft::metadata::rules::Rule;
-use crate::kraft::metadata::{Op, RecordOffset, State, Timestamp};
+use crate::kraft::metadata::state::jobs::Jobs;
+use crate::kraft::metadata::{Note, Op, RecordOffset, State, Timestamp};
 use crate::quote::shortened;
 
 /// Largest number of fields in an event.
@@ -22,6 +24,7 @@ const USUAL_BYTES: usize = 256;
 pub(crate) struct Draft {
     lane: Lane,
     text: Vec<u8>,
+    head_bytes: usize,
     fields: usize,
     pub(super) counts: Counts,
     /// Whether the command is about single partitions. Others only count theirs.
@@ -32,6 +35,8 @@ pub(crate) struct Draft {
     partitions: usize,
     /// The number of partitions to which the command raises a topic.
     total: Option<u32>,
+    /// The jobs before a command that may change them.
+    jobs: Option<Arc<Jobs>>,
 }
 
 impl Draft {
@@ -55,6 +60,19 @@ impl Draft {
         if self.admits() {
             self.fields += 1;
             self.append(&(shortened(name), before.map(shortened), after.map(shortened)));
+        }
+    }
+
+    /// A job's own changes come before its throttles and moves, which may fill the event.
+    fn put_jobs_first(&mut self, before: &Jobs, after: &Jobs) {
+        let others = self.text.split_off(self.head_bytes);
+        self.fields = 0;
+        self.note_jobs(before, after);
+        if self.fields > 0 && self.lane == Lane::Routine {
+            self.lane = Lane::Settings;
+        }
+        for (name, before, after) in fields_in(&others) {
+            self.add(name, before, after);
         }
     }
 
@@ -90,27 +108,40 @@ impl State {
         let mut draft = Draft {
             lane: if is_periodic { Lane::Routine } else { lane },
             text: Vec::with_capacity(USUAL_BYTES),
+            head_bytes: 0,
             fields: 0,
+            jobs: matches!(op, Op::Job(_) | Op::Switch(..)).then(|| Arc::clone(&self.jobs)),
             counts: Counts::default(),
             lists_partitions: matches!(
                 action,
-                Action::ReassignPartition | Action::ElectLeaders | Action::AlterPartition
+                Action::ReassignPartition
+                    | Action::ElectLeaders
+                    | Action::AlterPartition
+                    | Action::RepairPartitions
+                    | Action::AdvanceJob
             ),
             offset: (!matches!(op, Op::Switch(..))).then_some(self.next_offset),
             partitions: self.partitions.len(),
             total: if let Op::CreatePartitions(it) = op { Some(it.count) } else { None },
         };
         draft.append(&Head { action, kind, name: &shortened(&name), author });
+        draft.head_bytes = draft.text.len();
+        if let Op::Note(Note::GuardRails(change)) = op {
+            draft.note_guard_rails(self.guard_rails(), &self.guard_rails().with(change));
+        }
         self.draft = Some(draft);
     }
 
     /// Keeps the open event if its command was accepted, and has changed something.
     pub(in crate::kraft::metadata) fn close_event(&mut self, stamp: Timestamp, is_accepted: bool) {
         self.unclean.forget_old(stamp);
-        let has_changed = |it: &Draft| it.fields > 0 || it.offset != Some(self.next_offset);
-        let Some(mut draft) = self.draft.take().filter(|it| is_accepted && has_changed(it)) else {
+        let Some(mut draft) = self.draft.take().filter(|_| is_accepted) else { return };
+        if let Some(before) = draft.jobs.take() {
+            draft.put_jobs_first(&before, &self.jobs);
+        }
+        if draft.fields == 0 && draft.offset == Some(self.next_offset) {
             return;
-        };
+        }
         // A deleted partition has no entry.
         let grown = self.partitions.len().abs_diff(draft.partitions);
         draft.counts.partitions = draft.counts.partitions.max(grown);

@@ -4,15 +4,13 @@ use std::fmt::{self, Display};
 
 use super::Draft;
 use super::subject::{acl_resource, of_configs, text_of};
+use crate::kraft::metadata::config::HIDDEN;
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::state::{Entry, KafkaMode, Row, State};
 use crate::kraft::metadata::{
     ConfigRecord, ConfigValue, Record, RegisterBrokerRecord, ScramMechanism, SecurityRecord,
     is_secret,
 };
-
-/// Stands for a secret value.
-const HIDDEN: &str = "[hidden]";
 
 /// Items with commas between them.
 #[derive(PartialEq)]

@@ -10,6 +10,7 @@
 //! | `subject` | the action and the object of each command |
 //! | `draft` | the event of the command that is being applied |
 //! | `fields` | the old and new values in each entry, without secrets |
+//! | `unrecorded` | the same for jobs, cordons and guard rails |
 //! | `unclean` | every recent unclean election, for the audit log |
 
 use bytes::Bytes;
@@ -23,6 +24,7 @@ mod draft;
 mod fields;
 mod subject;
 mod unclean;
+mod unrecorded;
 mod words;
 
 pub(super) use self::draft::Draft;
@@ -79,15 +81,18 @@ pub(crate) type Field<'a> = (&'a str, Option<&'a str>, Option<&'a str>);
 
 impl Event {
     /// `None` only in a damaged snapshot, which [`History::restore`] refuses.
-    pub(crate) fn read(&self) -> Option<(Head<'_>, impl Iterator<Item = Field<'_>> + Clone)> {
-        let (head, mut rest) = postcard::take_from_bytes(&self.text).ok()?;
-        let fields = std::iter::from_fn(move || {
-            let (field, after) = postcard::take_from_bytes(rest).ok()?;
-            rest = after;
-            Some(field)
-        });
-        Some((head, fields))
+    pub(crate) fn read(&self) -> Option<(Head<'_>, impl Iterator<Item = Field<'_>>)> {
+        let (head, rest) = postcard::take_from_bytes(&self.text).ok()?;
+        Some((head, fields_in(rest)))
     }
+}
+
+fn fields_in(mut text: &[u8]) -> impl Iterator<Item = Field<'_>> {
+    std::iter::from_fn(move || {
+        let (field, rest) = postcard::take_from_bytes(text).ok()?;
+        text = rest;
+        Some(field)
+    })
 }
 
 /// The events of one lane, oldest first.

@@ -1,12 +1,13 @@
 //! The action and the object of each command. The history and the audit log use the same ones.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use super::{Action, Kind, Lane};
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::{
-    Acl, BrokerRef, ClientResource, ConfigResource, KafkaResource, Op, QuotaEntity, State, Switch,
-    TokenPeriod, Uuid,
+    Acl, BrokerId, BrokerRef, ClientResource, ConfigResource, JobChange, JobGoal, KafkaResource,
+    Note, Op, QuotaEntity, State, Switch, TokenPeriod, Uuid,
 };
 use crate::quote::shortened;
 
@@ -104,6 +105,10 @@ impl State {
         let (topic, broker) = (|it| self.topic_object(it), |id| numbered(Kind::Broker, id));
         let (action, lane, object) = match *op {
             Op::CreateTopic(it) => (A::CreateTopic, Layout, (Kind::Topic, it.name.as_str().into())),
+            // The service sends this for a name that it cannot find. It deletes nothing.
+            Op::DeleteTopic(it) if it.topic.is_nil() && self.topic(&it.topic).is_none() => {
+                return None;
+            }
             Op::DeleteTopic(it) => (A::DeleteTopic, Removals, topic(it.topic)),
             Op::CreatePartitions(it) => (A::CreatePartitions, Layout, topic(it.topic)),
             Op::CreatePartition(it) => (A::CreatePartitions, Layout, topic(it.topic)),
@@ -115,8 +120,8 @@ impl State {
                 (A::ElectLeaders, Layout, common(topics, Kind::Cluster))
             }
             Op::Repair(all) => (
-                A::ElectLeaders,
-                Removals,
+                A::RepairPartitions,
+                Lane::Unclean,
                 common(all.iter().map(|it| topic(it.topic)), Kind::Cluster),
             ),
             Op::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
@@ -169,9 +174,39 @@ impl State {
             }
             Op::Enable(_) => (A::EnableKafka, Removals, CLUSTER),
             Op::Switch(_, step) => (action_of(step)?, Removals, CLUSTER),
-            Op::Announce(_) | Op::Retire(_) | Op::Idle | Op::Job(_) | Op::Note(_) => return None,
+            Op::Job(change) => self.job_subject(change),
+            Op::Note(Note::GuardRails(_)) => (A::AlterGuardRails, Settings, CLUSTER),
+            Op::Announce(_) | Op::Retire(_) | Op::Idle | Op::Note(_) => return None,
         };
         Some(Subject { action, lane, object })
+    }
+
+    /// A job that starts is named by its goal, because its id is not known yet.
+    fn job_subject(&self, change: &JobChange) -> (Action, Lane, Object<'_>) {
+        let of = |brokers: &BTreeSet<BrokerId>| {
+            numbered(
+                Kind::Broker,
+                brokers.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(","),
+            )
+        };
+        let (action, object) = match change {
+            JobChange::Start { goal, .. } => match goal {
+                JobGoal::Drain(brokers) => (Action::DrainBrokers, of(brokers)),
+                JobGoal::Rebalance => (Action::Rebalance, CLUSTER),
+                JobGoal::Replicate { topic, .. } => {
+                    (Action::ReplicateTopic, self.topic_object(*topic))
+                }
+            },
+            JobChange::Cordon { brokers, is_cordoned: true } => {
+                (Action::CordonBrokers, of(brokers))
+            }
+            JobChange::Cordon { brokers, .. } => (Action::UncordonBrokers, of(brokers)),
+            JobChange::Alter { id, .. } => (Action::AlterJob, numbered(Kind::Job, id)),
+            JobChange::End { id, .. } => (Action::EndJob, numbered(Kind::Job, id)),
+            JobChange::Advance { id, .. } => (Action::AdvanceJob, numbered(Kind::Job, id)),
+            JobChange::Settle => (Action::AdvanceJob, (Kind::Job, "".into())),
+        };
+        (action, if action == Action::AdvanceJob { Lane::Routine } else { Lane::Settings }, object)
     }
 
     fn topic_object(&self, uuid: Uuid) -> Object<'_> {

@@ -68,6 +68,16 @@ words! {
     FreezeKafka = "freeze_kafka",
     ThawKafka = "thaw_kafka",
     RetireSignposts = "retire_signposts",
+    RepairPartitions = "repair_partitions",
+    AlterGuardRails = "alter_guard_rails",
+    CordonBrokers = "cordon_brokers",
+    UncordonBrokers = "uncordon_brokers",
+    DrainBrokers = "drain_brokers",
+    Rebalance = "rebalance",
+    ReplicateTopic = "replicate_topic",
+    AlterJob = "alter_job",
+    AdvanceJob = "advance_job",
+    EndJob = "end_job",
 }
 
 words! {
@@ -83,6 +93,7 @@ words! {
     User = "user",
     Quota = "quota",
     Token = "token",
+    Job = "job",
 }
 
 impl Kind {
