@@ -10,7 +10,7 @@
 use yakt::metadata::BrokerStatus;
 
 use self::pair::Pair;
-use self::pair::kafka::KINDS;
+use self::pair::kafka::{KINDS, jobs};
 use self::pair::plan::{
     Broker, Clock, Leader, Plan, PlannedChange, PlannedLayout, PlannedPartition, Step, Wish,
 };
@@ -49,7 +49,9 @@ fn step([kind, when, key, a, b, c, d, e]: [u8; STEP_BYTES]) -> Step {
     if let Some(place) = kind.checked_sub(200) {
         let number = u32::from_le_bytes([a, b, c, key]).into();
         return KINDS
-            .get(usize::from(place))
+            .iter()
+            .chain(jobs::KINDS)
+            .nth(usize::from(place))
             .map_or(Step::Upgrade, |kind| Step::Kafka(kind, number));
     }
     let change = match kind % 20 {

@@ -4,7 +4,7 @@
 use proptest::prelude::*;
 use yakt::metadata::BrokerStatus;
 
-use crate::pair::kafka::KINDS;
+use crate::pair::kafka::{KINDS, jobs};
 use crate::pair::plan::{
     Broker, Clock, Leader, Plan, PlannedChange, PlannedLayout, PlannedPartition, Step, Wish,
 };
@@ -42,6 +42,16 @@ pub(crate) fn kafka_steps() -> impl Strategy<Value = Vec<Step>> {
         prop::collection::vec(step, 0..100)
     });
     (beginning.map(of_kind), rest).prop_map(|(first, rest)| first.into_iter().chain(rest).collect())
+}
+
+/// Steps in either mode. Commands about jobs come between the others.
+pub(crate) fn job_steps() -> impl Strategy<Value = Vec<Step>> {
+    let own = (prop::sample::select(jobs::KINDS), any::<u64>()).no_shrink();
+    let own = prop::collection::vec(own.prop_map(|(kind, number)| Step::Kafka(kind, number)), 0..5);
+    let others = prop_oneof![steps(), kafka_steps()];
+    (others, prop::collection::vec(own, 40)).prop_map(|(others, own)| {
+        others.into_iter().zip(own).flat_map(|(other, own)| [vec![other], own].concat()).collect()
+    })
 }
 
 fn small_cluster() -> impl Iterator<Item = Step> {

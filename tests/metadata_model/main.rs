@@ -16,7 +16,7 @@ use yakt::codec::decode_versioned;
 use yakt::machine::{Applied, Proposal};
 use yakt::metadata::Change;
 
-use crate::draw::{kafka_steps, steps};
+use crate::draw::{job_steps, kafka_steps, steps};
 use crate::pair::plan::Step;
 use crate::pair::{Metadata, Pair};
 
@@ -37,6 +37,15 @@ proptest! {
 
     #[test]
     fn the_state_behaves_like_the_model(steps in steps()) {
+        let mut pair = Pair::default();
+        for step in &steps {
+            pair.step(step);
+        }
+        pair.finish();
+    }
+
+    #[test]
+    fn jobs_behave_like_the_model_and_keep_their_promises(steps in job_steps()) {
         let mut pair = Pair::default();
         for step in &steps {
             pair.step(step);

@@ -27,6 +27,7 @@ use crate::world::rng::SeededRng;
 pub mod check;
 pub mod contract;
 pub mod fleet;
+mod jobs;
 mod kafka;
 #[allow(dead_code, reason = "the property test and the fuzz target use the rest")]
 mod model;

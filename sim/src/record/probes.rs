@@ -94,6 +94,12 @@ pub(crate) fn reach_points(points: impl IntoIterator<Item = String>) {
     });
 }
 
+/// Counts a rare event. It is also a point, so that each scenario decides whether it is due.
+pub(crate) fn reach_event(name: &'static str) {
+    ThisThread.sometimes(name, true);
+    reach_points([name.to_owned()]);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -81,6 +81,7 @@ impl Pair {
         self.model.activate(self.state.active_version().machine);
         let expected = self.model.apply(command, &placed(command, &self.state));
         assert_eq!(self.model.misplaced, None, "{command:?}");
+        assert_eq!(self.model.broken_promise, None, "{command:?}");
         assert!(applied.stamp > before.last_stamp() && applied.stamp == self.state.last_stamp());
         assert_eq!(applied.stamp.micros(), self.model.now);
         let output = applied.output::<State>().unwrap();
@@ -136,7 +137,8 @@ impl Pair {
         assert_eq!(state.object_count(), model.object_count());
         if self.is_followed() {
             assert!(
-                encode_versioned(&state.written()) == encode_versioned(&self.follower.written()),
+                encode_versioned(&inspect::without_jobs(state).written())
+                    == encode_versioned(&self.follower.written()),
                 "a replay of the records leads to another state"
             );
         } else {

@@ -76,6 +76,13 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "POST /alter_guard_rails",
     "GET /get_partitions with health=belowMinIsr",
     "GET /plan_moves",
+    // Half of the runs of `fleet` and `kafka` have jobs, which have their own points.
+    "GET /get_jobs",
+    "POST /start_job",
+    "POST /alter_job",
+    "POST /cordon_brokers",
+    "code unknown_job",
+    "code job_conflict",
 ];
 
 /// Name prefixes of the points that only the scenario `fleet` reaches. It also sends every

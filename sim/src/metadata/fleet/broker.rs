@@ -15,7 +15,8 @@ use yakt::api::{AlterPartitionRequest, RegisterBrokerRequest, Replicas};
 use yakt::client::{BrokerSession, Client, ClientError, Event, SessionState};
 use yakt::env::{Env, Listener, rt};
 use yakt::metadata::{
-    BrokerId, BrokerRef, Record, RecordOffset, RegisterBrokerRecord, Timestamp, Uuid,
+    BrokerId, BrokerRef, ConfigResource, Record, RecordOffset, RegisterBrokerRecord, Timestamp,
+    Uuid,
 };
 use yakt::sync::Mutex;
 
@@ -24,6 +25,8 @@ use super::partition::{Leading, Roles};
 use super::polls::{Partitions, Polled};
 use super::tap;
 use super::wire::{self, Answer, Key, Request};
+use crate::metadata::jobs::is_held_back;
+use crate::metadata::model::jobs::LISTS;
 use crate::metadata::oracle::Belief;
 use crate::record::hosts::http;
 use crate::world::env::SimEnv;
@@ -137,6 +140,10 @@ struct Memory {
     reached: RecordOffset,
     /// The ids of the registered brokers.
     brokers: BTreeMap<Uuid, u32>,
+    /// The id of the latest topic with each name.
+    topics: BTreeMap<ConfigResource, Uuid>,
+    /// The throttled followers of each topic.
+    throttled: BTreeMap<Uuid, String>,
     roles: Roles,
     /// The partition and the leader epoch of each fetch that waits for its answer.
     fetching: BTreeSet<(Key, u32)>,
@@ -331,6 +338,18 @@ impl Broker {
             Record::RegisterBroker(broker) => {
                 state.brokers.insert(broker.fields.uuid, broker.fields.broker_id.get());
             }
+            Record::Topic(topic) => {
+                state
+                    .topics
+                    .insert(ConfigResource::Topic(topic.fields.name.clone()), topic.fields.uuid);
+            }
+            Record::Config(config) if config.fields.name.as_str() == LISTS[1] => {
+                let list =
+                    config.fields.value.as_ref().map(ToString::to_string).unwrap_or_default();
+                state
+                    .throttled
+                    .extend(state.topics.get(&config.fields.resource).map(|id| (*id, list)));
+            }
             Record::RemoveTopic(topic) => {
                 let is_other = |key: &Key| key.0 != topic.fields.uuid;
                 disk.partitions.retain(|key, _| is_other(key));
@@ -386,8 +405,12 @@ impl Broker {
                 let Some(uuid) = state.uuid else { continue };
                 let followed = disk.partitions.iter().filter_map(|(key, partition)| {
                     let leader = partition.leader.filter(|leader| *leader != uuid)?;
-                    let is_replica = partition.replicas.iter().any(|id| id.get() == self.id);
-                    let leader = *state.brokers.get(&leader).filter(|_| is_replica)?;
+                    let is_in = |ids: &[BrokerId]| ids.iter().any(|id| id.get() == self.id);
+                    let is_new = is_in(&partition.adding) && !is_in(&partition.isr);
+                    let list = state.throttled.get(&key.0).filter(|_| is_new);
+                    let fetches = is_in(&partition.replicas)
+                        && !list.is_some_and(|it| is_held_back(it, key.1, self.id));
+                    let leader = *state.brokers.get(&leader).filter(|_| fetches)?;
                     Some((*key, leader, partition.leader_epoch.get(), uuid))
                 });
                 followed.collect()

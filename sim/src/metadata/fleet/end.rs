@@ -100,15 +100,15 @@ pub(super) async fn check_balance(fleet: &Fleet) -> Checked {
 /// Starts all brokers, and waits until every replica is in sync. Returns the partitions.
 async fn recover(fleet: &Fleet) -> Result<Vec<PartitionRecord>, Violation> {
     (1..=BROKERS).for_each(|id| fleet.start(id));
-    fleet
-        .cluster
-        .wait_for(RECOVERY, || {
-            look(fleet, |state| {
-                force_elections(fleet, state);
-                recovered(fleet, state)
-            })
-        })
-        .await
+    fleet.cluster.wait_for(RECOVERY, || repair(fleet)).await
+}
+
+/// Does the next repair. Returns the partitions, if none needs one.
+pub(super) fn repair(fleet: &Fleet) -> Result<Vec<PartitionRecord>, String> {
+    look(fleet, |state| {
+        force_elections(fleet, state);
+        recovered(fleet, state)
+    })
 }
 
 /// Asks for an unclean election in one partition whose last in-sync replica has lost its disk.

@@ -26,7 +26,7 @@ use crate::record::exchanges::Exchange;
 /// separately, at the end of the run.
 #[derive(Debug)]
 pub(super) struct FleetJudge {
-    metadata: MetadataJudge,
+    pub(super) metadata: MetadataJudge,
     /// The last index that any node has applied.
     index: u64,
     replay: ReplayCheck,

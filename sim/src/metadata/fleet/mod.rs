@@ -15,6 +15,7 @@
 //! | `wire` | the messages between brokers |
 //! | `judge`, `promise`, `replay` | the checks of each state of the metadata |
 //! | `end` | the checks at the end of a run |
+//! | `jobs` | the fleet as the brokers of drains and other jobs |
 //! | `tap` | records the requests at the nodes, and the statements of the library's client |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -55,6 +56,7 @@ mod disruptions;
 mod end;
 #[cfg(test)]
 mod forged;
+mod jobs;
 mod judge;
 pub(super) mod log;
 mod manners;
@@ -107,10 +109,11 @@ const THEME: Theme = Theme {
 };
 
 /// The scenario in which all brokers watch the metadata.
-pub const SCENARIO: Scenario = Scenario::drawn(
+pub const SCENARIO: Scenario = Scenario::extended(
     &FleetService { has_pollers: false, is_mixed: false },
     THEME,
     "brokers that replicate records lose none, whatever happens to them and to the nodes",
+    super::jobs::extend,
 );
 
 /// The scenario in which three of the five brokers poll for diffs instead.
@@ -313,6 +316,7 @@ impl Clients for FleetService {
         Box::pin(async {
             let fleet = cluster.attached::<Fleet>();
             if !self.is_mixed {
+                super::jobs::finish(fleet.as_ref()).await?;
                 end::check(&fleet).await?;
                 // This check takes several times as long as the rest of the run.
                 if self.has_pollers && cluster.world().draw().is_multiple_of(BALANCE_EVERY) {
@@ -331,7 +335,11 @@ impl Clients for FleetService {
     }
 
     fn points_due(&self, seeds: u64) -> Vec<String> {
-        if self.is_mixed { Vec::new() } else { contract::due_in_fleet(seeds) }
+        let mut due = if self.is_mixed { Vec::new() } else { contract::due_in_fleet(seeds) };
+        if !self.has_pollers {
+            due.extend(super::jobs::points_due(seeds));
+        }
+        due
     }
 
     /// This scenario need not reach any coverage site. The `swarm` scenario covers node faults.

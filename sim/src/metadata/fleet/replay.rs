@@ -5,6 +5,7 @@
 //! would diverge from the cluster.
 
 use yakt::codec::encode_versioned;
+use yakt::kraft::kafka::inspect;
 use yakt::machine::{Extension, Machine, Snapshot};
 use yakt::metadata::{Incarnation, KafkaChange, State};
 
@@ -52,12 +53,12 @@ impl ReplayCheck {
     }
 }
 
-/// The snapshot of `state` without the silences that leaders have noted for each other.
+/// The snapshot of `state` without its jobs, and without the silences that leaders have noted for each other.
 fn bytes(state: &State) -> Vec<u8> {
     let brokers = state.brokers().map(|it| &it.fields);
     let cleared = brokers
         .map(|it| (Incarnation { broker_id: it.broker_id, broker_epoch: it.broker_epoch }, 0));
-    let (mut state, now) = (state.clone(), state.last_change());
+    let (mut state, now) = (inspect::without_jobs(state), state.last_change());
     KafkaChange::NoteSilences(cleared.collect()).begin(&mut state, now);
     encode_versioned(&state.written())
 }

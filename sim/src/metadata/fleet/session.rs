@@ -21,6 +21,7 @@ use crate::check::judge::machine;
 use crate::cluster::service::Pinned;
 use crate::load::operation::Operation;
 use crate::load::{self, Session};
+use crate::metadata::jobs::Operator;
 use crate::metadata::oracle::Belief;
 use crate::record::Violation;
 use crate::record::hosts::{host, http};
@@ -61,6 +62,7 @@ pub(super) struct Player {
     raw: load::client::Client,
     /// Executes the operations of `swarm`. The lock only makes the player `Sync`.
     swarm: tokio::sync::Mutex<Box<dyn Session>>,
+    jobs: Operator,
     fleet: Arc<Fleet>,
 }
 
@@ -77,7 +79,8 @@ impl Player {
         let nodes = (1..=fleet.cluster.size()).map(http);
         let env = raw.env().clone();
         let client = Client::new(env.clone(), nodes).with_limit(LIMIT);
-        Self { env, client, raw, swarm: swarm.into(), fleet }
+        let jobs = Operator::new(env.clone(), fleet.clone());
+        Self { env, client, raw, swarm: swarm.into(), jobs, fleet }
     }
 
     fn key(&self, topic: u32, partition: u32) -> Option<Key> {
@@ -352,6 +355,9 @@ impl Player {
 impl Session for Player {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
         Box::pin(async move {
+            if Operator::knows(operation) {
+                return self.jobs.play(operation).await;
+            }
             if !operation.request.contains_key("fleet") {
                 return self.swarm.get_mut().play(operation).await;
             }

@@ -10,10 +10,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use yakt::kraft::kafka::protocol::records::LogRecord;
+use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord};
 use yakt::kraft::kafka::protocol::resource::{BROKER, TOPIC};
 
 use super::image::Image;
+use crate::metadata::jobs::is_held_back;
+use crate::metadata::model::jobs::LISTS;
 
 /// Values by the kind of their owner, its name, and the name of the config.
 pub(super) type Values = BTreeMap<(i8, String, String), String>;
@@ -41,6 +43,14 @@ fn is_true(value: Option<&str>) -> bool {
 
 pub(super) fn allows_unclean(values: &Values, topic: &str) -> bool {
     is_true(value(values, TOPIC, topic, UNCLEAN).or_else(|| value(values, BROKER, "", UNCLEAN)))
+}
+
+/// Whether a throttle keeps `broker` from fetching its new replica of `partition` now.
+pub(super) fn is_throttled(image: &Image, partition: &PartitionRecord, broker: i32) -> bool {
+    let is_new = partition.adding.contains(&broker) && !partition.isr.contains(&broker);
+    let topic = image.topics.get(&partition.topic).filter(|_| is_new);
+    let list = topic.and_then(|name| value(&image.configs, TOPIC, name, LISTS[1]));
+    list.is_some_and(|it| is_held_back(it, partition.index.cast_unsigned(), broker.cast_unsigned()))
 }
 
 /// The settings of one topic on one broker.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use yakt::env::rt;
 use yakt::metadata::Uuid;
 
+use super::configs::is_throttled;
 use super::disk::{Disk, below};
 use super::site::{BROKERS, Site};
 use crate::check::nanos;
@@ -73,8 +74,10 @@ impl Site {
         let is_linked = |id| (1..=BROKERS).contains(&id) && !self.disk(id).lock().process.is_alone;
         let leader = |disk: &Disk, key: Key| {
             let record = disk.image.partitions.get(&(key.0, key.1.cast_signed()))?;
-            let follows =
-                disk.process.is_serving && record.leader != id && record.replicas.contains(&id);
+            let follows = disk.process.is_serving
+                && record.leader != id
+                && record.replicas.contains(&id)
+                && !is_throttled(&disk.image, record, id);
             follows.then_some((record.leader, record.leader_epoch.cast_unsigned()))
         };
         loop {

@@ -32,6 +32,7 @@ use yakt::raft::{LogEntry, NodeId, Reply};
 use self::crew::Crew;
 use self::site::{Judges, Site};
 use super::SYSTEM;
+use super::jobs::{self, Operator};
 use crate::check::judge::Judge;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Pinned, Server, Service};
@@ -107,6 +108,7 @@ struct KafkaService {
 /// One client: an operator with its tool, a producer, or one that breaks brokers.
 struct Player {
     tool: tools::Tool,
+    jobs: Operator,
     crew: Arc<Crew>,
 }
 
@@ -114,6 +116,8 @@ impl Session for Player {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
         if ["produce", "break"].iter().any(|key| operation.request.contains_key(*key)) {
             Box::pin(self.crew.act(operation.request()))
+        } else if Operator::knows(operation) {
+            Box::pin(self.jobs.play(operation))
         } else {
             self.tool.play(operation)
         }
@@ -198,11 +202,16 @@ impl Clients for KafkaService {
 
     fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
         let crew = cluster.attached::<Crew>();
-        Box::new(Player { tool: tools::Tool::new(client, Arc::clone(&crew.site)), crew })
+        let jobs = Operator::new(client.env().clone(), crew.clone());
+        Box::new(Player { tool: tools::Tool::new(client, Arc::clone(&crew.site)), jobs, crew })
     }
 
     fn points_due(&self, seeds: u64) -> Vec<String> {
-        judge::points_due(seeds)
+        let mut due = judge::points_due(seeds);
+        if !self.upgrades {
+            due.extend(jobs::points_due(seeds));
+        }
+        due
     }
 
     /// This scenario need not reach any coverage site. The `swarm` scenario covers node faults.

@@ -17,6 +17,7 @@ use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
 use crate::faults::{self, Loss, Target};
 use crate::load::Demand;
 use crate::load::operation::{LEADER, Operation};
+use crate::metadata::jobs;
 use crate::world::rng::{SeededRng, spread};
 
 /// The number of topics that belong to no story.
@@ -154,7 +155,7 @@ pub(super) fn draw_clients(rng: &mut SeededRng, demand: &Demand<'_>) -> [Vec<Ope
     [messages, faults.collect()]
 }
 
-/// Adds the topics, their changes, and the stories.
+/// Adds the topics, their changes, the stories, and jobs.
 pub(super) fn extend(schedule: &mut FullSchedule) {
     let rng = &mut SeededRng::new(schedule.released.seed ^ 0x5702_1e50_0000_0000);
     let faults::Settings { nodes, duration_millis: end, .. } = schedule.released.settings;
@@ -185,6 +186,7 @@ pub(super) fn extend(schedule: &mut FullSchedule) {
     if let Some(steps) = &mut schedule.upgrade {
         steps.push(Action::RaiseLevels.into());
     }
+    jobs::extend(schedule);
 }
 
 fn create(topic: u32, replicas: Vec<Vec<i32>>, configs: &[(&str, &str)]) -> Step {

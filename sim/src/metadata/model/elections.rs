@@ -121,8 +121,12 @@ impl Model {
     /// The size of an ISR below which no message is committed.
     fn isr_min(&self, topic: Uuid) -> usize {
         let first = self.partitions.iter().find(|it| (it.topic, it.id) == (topic, 0));
-        let wanted = self.of_topic(topic, "min.insync.replicas").and_then(|it| it.parse().ok());
-        first.map_or(1, |first| first.replicas.len().min(wanted.unwrap_or(1)))
+        first.map_or(1, |first| first.replicas.len().min(self.wanted_isr(topic)))
+    }
+
+    /// The `min.insync.replicas` of a topic.
+    pub(super) fn wanted_isr(&self, topic: Uuid) -> usize {
+        self.of_topic(topic, "min.insync.replicas").and_then(|it| it.parse().ok()).unwrap_or(1)
     }
 
     pub(super) fn elect_leaders(&mut self, change: &ElectLeaders) -> Answer {

@@ -1,7 +1,7 @@
 //! The minimum ISR in the model, and the effects of stopping brokers: `docs/operations/restart.md`.
 
 use serde_json::{Value, json};
-use yakt::metadata::ConfigResource;
+use yakt::metadata::{ConfigResource, Uuid};
 
 use super::Model;
 use super::partitions::Partition;
@@ -29,16 +29,19 @@ fn moved(it: &Partition) -> Partition {
 }
 
 impl Model {
-    fn topic_name(&self, it: &Partition) -> &str {
-        self.topics.iter().find(|topic| topic.0 == it.topic).map_or("", |topic| &topic.1)
+    /// The highest `min.insync.replicas` of a topic at any of these leaders.
+    pub(crate) fn strictest_minimum(&self, topic: Uuid, leaders: &[u32]) -> usize {
+        let topic = self.topic_resource(topic);
+        let at = |leader: &u32| {
+            let brokers = [(*leader).try_into().ok(), None].map(ConfigResource::Broker);
+            topic.iter().chain(&brokers).find_map(|owner| self.value(owner, MINIMUM))?.parse().ok()
+        };
+        leaders.iter().filter_map(at).max().unwrap_or(1)
     }
 
     /// Whether `leader` refuses a write with `in_sync` replicas in the ISR, as Kafka's `Partition` does.
     fn refuses(&self, it: &Partition, leader: u32, in_sync: usize) -> bool {
-        let topic = self.topic_name(it).parse().ok().map(ConfigResource::Topic);
-        let brokers = [leader.try_into().ok(), None].map(ConfigResource::Broker);
-        let value = topic.iter().chain(&brokers).find_map(|owner| self.value(owner, MINIMUM));
-        in_sync < it.replicas.len().min(value.and_then(|it| it.parse().ok()).unwrap_or(1))
+        in_sync < it.replicas.len().min(self.strictest_minimum(it.topic, &[leader]))
     }
 
     /// The records of the partitions that refuse writes.
@@ -86,7 +89,12 @@ impl Model {
                 Service::OnlyReads => "belowMinIsr",
                 Service::Offline => "offline",
             };
-            Some(json!([self.topic_name(it), it.id, effect, self.service(&best, named) >= worst]))
+            Some(json!([
+                self.topic_name(it.topic),
+                it.id,
+                effect,
+                self.service(&best, named) >= worst
+            ]))
         };
         Ok(self.partitions.iter().filter(|it| it.leader.is_some()).filter_map(harm).collect())
     }

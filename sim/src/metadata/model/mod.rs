@@ -12,10 +12,11 @@ use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::kraft::kafka::protocol::records::{LogRecord, NoOpRecord};
 use yakt::machine::{IdempotencyKey, Timestamp};
-use yakt::metadata::{BrokerRef, Change, KafkaChange, Uuid};
+use yakt::metadata::{BrokerRef, Change, JobChange, KafkaChange, Uuid};
 
 use self::brokers::Broker;
 use self::features::Feature;
+use self::jobs::{Jobs, Promises};
 use self::kafka::Kafka;
 use self::partitions::Partition;
 pub(crate) use self::placement::{Placed, placed};
@@ -28,6 +29,7 @@ mod directories;
 mod elections;
 mod features;
 mod guard_rails;
+pub(crate) mod jobs;
 pub(crate) mod kafka;
 mod minimum;
 mod partitions;
@@ -80,6 +82,11 @@ pub(crate) const fn change_in(content: &Proposed) -> Option<&Change> {
     }
 }
 
+/// The command about jobs in `content`, if it has one.
+pub(crate) const fn job_change_in(content: &Proposed) -> Option<&JobChange> {
+    if let Proposed::Kafka(KafkaChange::Job(change)) = content { Some(change) } else { None }
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Model {
     /// The active version of the machine.
@@ -98,6 +105,11 @@ pub(crate) struct Model {
     losses: Vec<u32>,
     /// The rule that the placement of the last command broke.
     pub(crate) misplaced: Option<String>,
+    pub(crate) jobs: Jobs,
+    /// `None` before the first command about jobs.
+    pub(crate) promises: Option<Promises>,
+    /// The promise of jobs that a command has broken.
+    pub(crate) broken_promise: Option<String>,
     /// Every incarnation, in the order of registration.
     brokers: Vec<Broker>,
     changes: Vec<Arc<Value>>,
@@ -105,7 +117,7 @@ pub(crate) struct Model {
     topics: Vec<(Uuid, String, u64)>,
     /// The stamp and the record of each deletion of a topic.
     removed: Vec<(u64, Arc<Value>)>,
-    partitions: Vec<Partition>,
+    pub(crate) partitions: Vec<Partition>,
     /// Id, record.
     producers: Vec<(u64, Value)>,
     /// The first producer id after the latest block of ids, and the block's record.
@@ -138,19 +150,35 @@ impl Model {
         self.now = if clock > self.now && clock <= CLOCK_MAX { clock } else { self.now + 1 };
         (self.batch, self.fetched, self.misplaced) = (vec![], vec![], None);
         let Some(key) = command.key.as_ref().filter(|_| command.content != Proposed::Tick) else {
-            return self.run(&command.content, placed);
+            return self.run_and_judge(&command.content, placed);
         };
         match self.answers.get(key.key()).cloned() {
             Some((stamp, print, answer)) if self.now - stamp <= RETENTION => {
                 if print == key.fingerprint() { answer } else { Err("idempotency_key_reused") }
             }
             _ => {
-                let answer = self.run(&command.content, placed);
+                let answer = self.run_and_judge(&command.content, placed);
                 let entry = (self.now, key.fingerprint(), answer.clone());
                 self.answers.insert(key.key().to_owned(), entry);
                 answer
             }
         }
+    }
+
+    /// Like [`run`](Self::run), and holds the result against the promises of jobs.
+    fn run_and_judge(&mut self, content: &Proposed, placed: &Placed) -> Answer {
+        let first = job_change_in(content).map(|_| Promises::new(self));
+        let Some(mut promises) = self.promises.take().or(first) else {
+            return self.run(content, placed);
+        };
+        let (before, answer) = (self.copy(), self.run(content, placed));
+        if answer.is_ok()
+            && let Err(broken) = promises.check(&before, content, self)
+        {
+            self.broken_promise.get_or_insert(broken);
+        }
+        self.promises = Some(promises);
+        answer
     }
 
     /// The answer that `change` would get. Changes nothing.

@@ -12,21 +12,21 @@ use super::ballot::Ballot;
 use super::{Answer, Model, envelope};
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Partition {
-    pub(super) topic: Uuid,
-    pub(super) id: u32,
-    pub(super) replicas: Vec<u32>,
-    pub(super) isr: Vec<u32>,
+pub(crate) struct Partition {
+    pub(crate) topic: Uuid,
+    pub(crate) id: u32,
+    pub(crate) replicas: Vec<u32>,
+    pub(crate) isr: Vec<u32>,
     pub(super) removing: Vec<u32>,
     pub(super) adding: Vec<u32>,
     /// The replicas from before the move in progress, if they are remembered.
     pub(super) origin: Option<Vec<u32>>,
-    pub(super) leader: Option<u32>,
+    pub(crate) leader: Option<u32>,
     pub(super) epoch: u32,
     pub(super) leader_epoch: u32,
     pub(super) recovering: bool,
     /// The eligible leader replicas, by id.
-    pub(super) elr: Vec<u32>,
+    pub(crate) elr: Vec<u32>,
     pub(super) last_leader: Option<u32>,
     /// The log directory of each replica, in Kafka mode.
     pub(super) directories: BTreeMap<u32, Uuid>,
@@ -34,7 +34,28 @@ pub(super) struct Partition {
 }
 
 impl Partition {
-    pub(super) fn moves(&self) -> bool {
+    pub(super) const fn key(&self) -> (Uuid, u32) {
+        (self.topic, self.id)
+    }
+
+    /// The replicas after the move in progress.
+    pub(super) fn target(&self) -> Vec<u32> {
+        self.replicas.iter().copied().filter(|id| !self.removing.contains(id)).collect()
+    }
+
+    /// Begins a move, or changes its target.
+    pub(crate) fn aim(&mut self, target: Vec<u32>) {
+        let without = |ids: &[u32], others: &[u32]| {
+            sorted(ids.iter().copied().filter(|id| !others.contains(id)).collect())
+        };
+        let origin = self.origin();
+        self.removing = without(&self.replicas, &target);
+        self.adding = without(&target, &origin);
+        self.replicas = [target, self.removing.clone()].concat();
+        self.origin = Some(origin);
+    }
+
+    pub(crate) fn moves(&self) -> bool {
         !self.removing.is_empty() || !self.adding.is_empty()
     }
 
@@ -60,7 +81,7 @@ impl Partition {
     }
 
     /// The replicas that a cancel restores.
-    fn origin(&self) -> Vec<u32> {
+    pub(crate) fn origin(&self) -> Vec<u32> {
         let settled = self.replicas.iter().copied().filter(|id| !self.adding.contains(id));
         self.origin.clone().unwrap_or_else(|| settled.collect())
     }
@@ -181,7 +202,7 @@ impl Model {
             return Err("duplicate_partition");
         }
         let replicas = self.ids(&change.replicas, None, "invalid_replicas")?;
-        if replicas.iter().any(|id| self.is_cordoned(*id)) {
+        if !replicas.iter().all(|id| self.takes_replicas(*id)) {
             return Err("invalid_assignment");
         }
         let is_active = |id: &u32| self.is_active(*id);
@@ -279,7 +300,7 @@ impl Model {
         }
         next.isr = next.replicas.iter().copied().filter(|id| isr.contains(id)).collect();
         next.recovering = change.recovering;
-        next.settle();
+        self.settle(&mut next);
         self.hold(at, next, Ballot::USUAL);
         Ok(Some(self.partition_record(&self.partitions[at])))
     }
@@ -290,18 +311,15 @@ impl Model {
         let mut ballot = Ballot::CLEAN;
         if let Some(target) = &change.replicas {
             let target = self.ids(target, None, "").map_err(|_| "invalid_assignment")?;
-            if target.is_empty() || target.iter().any(|id| self.is_cordoned(*id)) {
+            let is_barred = |id: &u32| {
+                self.is_cordoned(*id) || !(next.replicas.contains(id) || self.takes_replicas(*id))
+            };
+            if target.is_empty() || target.iter().any(is_barred) {
                 return Err("invalid_assignment");
             }
-            let without = |ids: &[u32], others: &[u32]| {
-                sorted(ids.iter().copied().filter(|id| !others.contains(id)).collect())
-            };
-            let settled = next.origin();
-            self.allow_move(settled.len(), target.len())?;
-            next.origin = self.is_revised().then(|| settled.clone());
-            next.removing = without(&next.replicas, &target);
-            next.adding = without(&target, &settled);
-            next.replicas = [target, next.removing.clone()].concat();
+            self.allow_move(next.origin().len(), target.len())?;
+            next.aim(target);
+            next.origin.take_if(|_| !self.is_revised());
             next.settle();
         } else {
             if !next.moves() {

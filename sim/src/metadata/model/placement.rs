@@ -31,7 +31,7 @@ pub(crate) fn placed(command: &Command, after: &State) -> Placed {
 impl Model {
     /// The brokers that may get new replicas.
     pub(super) fn usable(&self) -> impl Iterator<Item = &Broker> {
-        self.brokers.iter().filter(|it| it.status != "CLOSED" && !self.is_cordoned(it.id))
+        self.brokers.iter().filter(|it| it.status != "CLOSED" && self.takes_replicas(it.id))
     }
 
     /// The replicas of the new partitions `ids`. Notes a rule that they break in `misplaced`.

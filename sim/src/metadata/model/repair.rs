@@ -23,7 +23,7 @@ impl Model {
         }
         let mut new = next.replicas.iter().filter(|id| !before.replicas.contains(id));
         let is_possible = (before.leader, before.epoch) == (None, change.partition_epoch.get())
-            && new.all(|id| self.is_active(*id) && !self.is_cordoned(*id))
+            && new.all(|id| self.is_active(*id) && self.takes_replicas(*id))
             && BTreeSet::from_iter(&next.replicas).len() == next.replicas.len()
             && next.replicas.len() <= before.replicas.len()
             && next.replicas.contains(&leader)

@@ -126,6 +126,8 @@ pub(super) fn allows(value_type: ConfigType, value: &str) -> bool {
         ConfigType::Integer { min, max } => value.parse().is_ok_and(|n| (min..=max).contains(&n)),
         ConfigType::Ratio => value.parse().is_ok_and(|ratio| (0.0..=1.0).contains(&ratio)),
         ConfigType::Choice(choices) => choices.contains(&value),
+        // In a list of throttled replicas, `*` must stand alone.
+        ConfigType::List([]) if items(value).contains(&"*") => value == "*",
         ConfigType::List(choices) => {
             choices.is_empty() || items(value).iter().all(|item| choices.contains(item))
         }

@@ -24,6 +24,14 @@ impl Model {
         self.topics.iter().map(|topic| topic.1.clone()).collect()
     }
 
+    pub(crate) fn topic_name(&self, topic: Uuid) -> Option<String> {
+        self.topics.iter().find(|it| it.0 == topic).map(|it| it.1.clone())
+    }
+
+    pub(super) fn topic_resource(&self, topic: Uuid) -> Option<ConfigResource> {
+        self.topic_name(topic)?.parse().ok().map(ConfigResource::Topic)
+    }
+
     /// The record of the topic with this UUID or name.
     pub(crate) fn topic(&self, name: &str) -> Option<Value> {
         let uuid = Uuid::try_parse(name).ok();
@@ -88,7 +96,7 @@ impl Model {
             let mut ids = vec![];
             for broker in list {
                 let id = self.live(broker).map_err(|_| "invalid_assignment")?.id;
-                if ids.contains(&id) || self.is_cordoned(id) {
+                if ids.contains(&id) || !self.takes_replicas(id) {
                     return Err("invalid_assignment");
                 }
                 ids.push(id);

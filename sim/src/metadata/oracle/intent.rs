@@ -24,7 +24,7 @@ pub(super) fn fields(exchange: &Exchange) -> &Value {
 }
 
 /// The value of a field. `None` if the field is missing, or contains a placeholder.
-fn field<T: DeserializeOwned>(fields: &Value, name: &str) -> Option<T> {
+pub(super) fn field<T: DeserializeOwned>(fields: &Value, name: &str) -> Option<T> {
     let value = fields.get(name)?;
     // A number may be a text, and a port may be a number.
     let other_form = || match value {

@@ -10,6 +10,7 @@
 //! | `writes`, `intent` | a write became the command that it asks for, and got that answer |
 //! | `retries` | every attempt with an idempotency key gets the answer of the first command |
 //! | `watches` | a stream has exactly the records that its filter selects |
+//! | `jobs` | the answers about jobs and cordons |
 //! | `kafka` | the fields and kinds that only Kafka mode shows |
 //! | `safety` | stops of brokers, the minimum ISR, and guard rails |
 //! | `beliefs` | the statements of the library's client |
@@ -34,11 +35,12 @@ use super::model::{Answer, Command, Model, Placed, change_in, placed};
 use crate::check::facts::Facts;
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
-use crate::record::Blame;
 use crate::record::exchanges::{Effect, Exchange};
+use crate::record::{Blame, probes};
 
 mod beliefs;
 mod intent;
+mod jobs;
 mod kafka;
 mod reads;
 mod retries;
@@ -148,6 +150,11 @@ impl Oracle {
         self.log.last().zip(Some(&mut self.model))
     }
 
+    /// A copy of the model after the last command.
+    pub(super) fn model(&mut self) -> Model {
+        self.model.copy()
+    }
+
     /// Returns to the entry at `index`, because the nodes start from a backup that ends there.
     pub(super) fn restored(&mut self, index: u64) {
         self.log.retain(|logged| logged.index <= index);
@@ -162,6 +169,9 @@ impl Oracle {
         let placed = placed(&command, state);
         self.model.activate(version);
         let answer = self.model.apply(&command, &placed);
+        for event in self.model.promises.iter_mut().flat_map(|it| it.events.drain(..)) {
+            probes::reach_event(event);
+        }
         let (stamp, records) = (self.model.now, std::mem::take(&mut self.model.batch));
         let (offset, fetched) =
             (self.model.records - records.len() as u64, std::mem::take(&mut self.model.fetched));
@@ -211,6 +221,9 @@ impl Oracle {
         }
         if let Some(rule) = &model.misplaced {
             return Err(format!("placement: {rule}"));
+        }
+        if let Some(promise) = &model.broken_promise {
+            return Err(format!("jobs: {promise}"));
         }
         if model.kafka.is_some() {
             let fetched = inspect::records(state, last.offset)
@@ -282,6 +295,10 @@ impl Oracle {
         let states = self.states(begun, exchange.ended.unwrap_or(u64::MAX));
         if exchange.path().starts_with("/watch/") {
             self.claims_of_watch(exchange, answer)
+        } else if exchange.path() == "/get_jobs" {
+            Ok(vec![Claim::new(states, |model| jobs::check_list(model, exchange, &answer.body))])
+        } else if jobs::is_write(exchange) {
+            Ok(self.claim_of_job(exchange, answer, states)?.into_iter().collect())
         } else if exchange.request.method == Method::GET {
             Ok(self.claim_of_read(exchange, answer, states)?.into_iter().collect())
         } else if exchange.path() == super::safety::ALTER_RAILS {

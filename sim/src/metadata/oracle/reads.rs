@@ -288,7 +288,11 @@ fn describe_brokers(model: &Model) -> Value {
         let (id, uuid) = (&broker["fields"]["brokerId"], &broker["fields"]["internalUUID"]);
         let leads = partitions.iter().filter(|it| it["fields"]["leader"] == *uuid).count();
         let in_sync = partitions.iter().filter(|it| items(&it["fields"]["ISR"]).contains(id));
-        json!({ "brokerId": id, "leads": leads, "inSync": in_sync.count() })
+        let mut described = json!({ "brokerId": id, "leads": leads, "inSync": in_sync.count() });
+        if model.jobs.cordons.iter().any(|it| id == it) {
+            described["cordoned"] = json!(true);
+        }
+        described
     };
     json!({ "brokers": model.live_brokers().into_iter().map(describe).collect::<Value>() })
 }

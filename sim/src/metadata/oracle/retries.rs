@@ -14,7 +14,7 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 use yakt::metadata::RejectionCode;
 
-use super::{Checked, Logged, Oracle, intent};
+use super::{Checked, Logged, Oracle, intent, jobs};
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
 use crate::record::Blame;
@@ -87,6 +87,13 @@ impl Use<'_> {
     ) -> Checked {
         match self.answer_to(exchange) {
             Some(known) if known == answer => return Ok(()),
+            // A retry shows the same job as it is now.
+            Some(known)
+                if jobs::is_write(exchange)
+                    && known.body.get("id").is_some_and(|id| *id == answer.body["id"]) =>
+            {
+                return Ok(());
+            }
             Some(known) => return Err(format!("another attempt got {}", shown(known))),
             None if precedes_the_log(exchange, answer) => return Ok(()),
             None => {}

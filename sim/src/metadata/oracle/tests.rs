@@ -261,3 +261,17 @@ fn only_an_accepted_heartbeat_may_miss_what_its_leader_has_not_applied() {
     facts.leads(21 * SECOND, 2, 2);
     assert!(!may_accept(&facts, 22), "a replaced leader has answered");
 }
+
+#[test]
+fn a_pause_without_a_command_or_a_wrong_list_of_jobs_is_caught() {
+    let pause = || Request::post("/alter_job", json!({ "id": 1, "action": "pause" }));
+    assert!(accepts(3, pause(), 404, refusal("unknown_job")));
+    assert!(!accepts(3, pause(), 409, refusal("job_conflict")));
+    assert!(!accepts(3, pause(), 200, json!({ "id": 1, "state": "paused" })));
+    let lists = |jobs: Value, cordons: Value| {
+        let body = json!({ "available": true, "jobs": jobs, "cordonedBrokers": cordons });
+        accepts(3, Request::get("/get_jobs"), 200, body)
+    };
+    assert!(lists(json!([]), json!([])));
+    assert!(!lists(json!([{ "id": 1 }]), json!([])) && !lists(json!([]), json!([1])));
+}

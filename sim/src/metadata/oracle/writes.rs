@@ -13,7 +13,7 @@ use yakt::metadata::{
     RegisterBroker, Session, Uuid,
 };
 
-use super::{Checked, Claim, Logged, Oracle, intent, same};
+use super::{Checked, Claim, Logged, Oracle, intent, jobs, same};
 use crate::check::facts::Facts;
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
@@ -119,6 +119,7 @@ pub(in crate::metadata) fn asks_for(exchange: &Exchange, logged: &Proposed) -> b
                 let asked = serde_json::from_value(intent::fields(exchange).clone()).ok();
                 exchange.path() == "/alter_guard_rails" && asked.as_ref() == Some(change)
             }
+            Proposed::Kafka(KafkaChange::Job(logged)) => jobs::is_meant(exchange, logged),
             Proposed::Kafka(KafkaChange::AlterScram { user, changes }) => {
                 let asked = intent::fields(exchange);
                 exchange.path() == "/alter_scram_user"

@@ -144,7 +144,8 @@ mod tests {
 
     #[test]
     fn every_route_with_a_key_is_retried() {
-        let in_kafka = ["alter_scram_user", "enable_kafka"];
+        let in_kafka =
+            ["alter_scram_user", "enable_kafka", "start_job", "alter_job", "cordon_brokers"];
         let precautions = ["alter_guard_rails"];
         let in_takeover = ["freeze_kafka", "hand_back_kafka", "take_over_kafka", "thaw_kafka"];
         // No scenario retires a signpost. The route shares its code for keys with a takeover.

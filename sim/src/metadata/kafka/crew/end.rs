@@ -15,13 +15,17 @@ use yakt::kraft::kafka::protocol::records::PartitionRecord;
 use super::super::ledger::{DATA, key};
 use super::super::site::BROKERS;
 use super::{Crew, RETURN_LIMIT};
+use crate::metadata::jobs;
 use crate::record::Violation;
 use crate::world::env::SimEnv;
 
 impl Crew {
     pub(in super::super) async fn check_end(&self, upgrades: bool) -> Result<(), Violation> {
-        let (cluster, deadline) = (&self.site.cluster, rt::now::<SimEnv>() + RETURN_LIMIT);
         (1..=BROKERS).for_each(|id| self.mend(id, u32::MAX));
+        if let Err(violation) = jobs::finish(self).await {
+            return self.site.with_judges(|judges| judges.verdict()).and(Err(violation));
+        }
+        let (cluster, deadline) = (&self.site.cluster, rt::now::<SimEnv>() + RETURN_LIMIT);
         // Nodes that have lost acknowledged entries owe their brokers nothing.
         while !cluster.is_unrecoverable() {
             let recovered = self.recover(upgrades).await;
@@ -45,6 +49,16 @@ impl Crew {
 
     /// Does the next repair. The error is the first thing that is still missing.
     async fn recover(&self, upgrades: bool) -> Result<(), String> {
+        let partitions = self.repair_partitions(upgrades).await?;
+        let checks = partitions.iter().map(|it| self.check_messages(it));
+        futures_util::future::try_join_all(checks).await.map(drop)
+    }
+
+    /// Returns the partitions with messages, if all their replicas are in sync.
+    pub(super) async fn repair_partitions(
+        &self,
+        upgrades: bool,
+    ) -> Result<Vec<PartitionRecord>, String> {
         let site = &self.site;
         self.dismiss_puppets().await;
         self.check_brokers()?;
@@ -67,8 +81,7 @@ impl Crew {
         if let Some(it) = partitions.iter().find(|(_, it)| is_behind(it)) {
             return Err(format!("a partition does not recover: {it:?}"));
         }
-        let checks = partitions.iter().map(|(_, it)| self.check_messages(it));
-        futures_util::future::try_join_all(checks).await.map(drop)
+        Ok(partitions.into_iter().map(|(_, it)| it).collect())
     }
 
     fn check_brokers(&self) -> Result<(), String> {

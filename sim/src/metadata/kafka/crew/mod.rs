@@ -22,6 +22,7 @@ use crate::world::env::SimEnv;
 
 mod admin;
 mod end;
+mod jobs;
 mod plans;
 mod restore;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{Change, ConfigResource, Election, KafkaChange};
+use yakt::metadata::{Change, ConfigResource, Election, JobChange, KafkaChange};
 
 use super::super::security::SESSION_MILLIS;
 use super::case::{Call, Case, Memory, Step};
@@ -31,6 +31,7 @@ pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, n
         Proposed::Plain(Change::ElectLeaders(it)) if it.election == Election::Preferred => recent()
             .any(|it| {
                 it.text(&ConfigResource::Broker(None), "auto.leader.rebalance.enable") != "false"
+                    || it.jobs.all.values().any(|job| job.state == "running")
             }),
         Proposed::Plain(Change::ElectLeaders(it)) => it
             .partitions
@@ -54,6 +55,7 @@ pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, n
                 | K::Retire(_)
                 | K::SweepTokens { .. }
                 | K::Idle
+                | K::Job(JobChange::Advance { .. } | JobChange::End { .. } | JobChange::Settle)
         ),
         Proposed::Tick | Proposed::Resume => true,
     }

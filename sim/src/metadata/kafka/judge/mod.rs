@@ -34,6 +34,7 @@ use super::image::Image;
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
 use crate::check::nanos;
+use crate::metadata::model::Model;
 use crate::metadata::oracle::Oracle;
 use crate::record::Violation;
 use crate::record::exchanges::Exchange;
@@ -57,7 +58,7 @@ mod writes;
 #[derive(Debug)]
 pub(super) struct KafkaJudge {
     oracle: Oracle,
-    /// The model at the start, and after each command that wrote a record or activated a version.
+    /// The model at the start, and after each change of its records, jobs, guard rails or version.
     steps: Vec<Step>,
     /// The nodes' newest state, and the index of its last entry.
     latest: Option<(u64, State)>,
@@ -120,6 +121,11 @@ impl KafkaJudge {
     /// The model's newest metadata in Kafka mode.
     pub(super) fn image(&self) -> Option<&Image> {
         self.latest().and(self.steps.last()).map(|step| &step.image)
+    }
+
+    /// A copy of the model after the last command.
+    pub(super) fn model(&mut self) -> Model {
+        self.oracle.model()
     }
 
     /// The model's first offset since the last restore, and its next offset.
@@ -214,10 +220,16 @@ impl KafkaJudge {
 
     /// Keeps the model's state, if the oracle's last command has changed it.
     fn note_step(&mut self, nanos: u64) -> Result<(), String> {
-        let version = self.steps.last().map(|step| step.model.version);
+        let unwritten = self
+            .steps
+            .last()
+            .map(|step| (step.model.version, &step.model.jobs, step.model.guard_rails()));
         let Some((logged, model)) = self.oracle.newest() else { return Ok(()) };
         let is_known = self.steps.last().is_some_and(|step| step.index >= logged.index);
-        if is_known || (logged.fetched.is_empty() && version == Some(model.version)) {
+        if is_known
+            || (logged.fetched.is_empty()
+                && unwritten == Some((model.version, &model.jobs, model.guard_rails())))
+        {
             return Ok(());
         }
         let step = Step::after(logged, model.copy())?;

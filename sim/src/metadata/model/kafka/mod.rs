@@ -70,7 +70,9 @@ impl Model {
 
     /// The kind of each problem that `yakt health` must name, apart from harmful configs.
     pub(crate) fn problems(&self) -> Vec<&'static str> {
-        let Some(kafka) = &self.kafka else { return vec![] };
+        let blocked =
+            self.jobs.all.values().filter(|it| it.outlook.is_blocked).map(|_| "blocked_job");
+        let Some(kafka) = &self.kafka else { return blocked.collect() };
         let live = || self.brokers.iter().filter(|it| it.status != "CLOSED");
         let awaited = live().filter(|it| it.registered_at < kafka.first_offset);
         let outdated = live().filter(|it| kafka.outdated.contains(&it.uuid));
@@ -79,6 +81,7 @@ impl Model {
         (awaited.map(|_| "awaited_broker"))
             .chain(is_ignored.then_some("ignored_acl"))
             .chain(outdated.map(|_| "outdated_broker"))
+            .chain(blocked)
             .collect()
     }
 
@@ -128,7 +131,7 @@ impl Model {
             K::Found { cluster_id, level, only_if_unused } => {
                 self.enable(cluster_id.clone(), *level, *only_if_unused)
             }
-            K::Job(_) => panic!("the model has no jobs"),
+            K::Job(change) => self.change_jobs(change),
             K::NoteSilences(_) => Ok(None),
             K::Plain(_) => unreachable!("`Proposed` has its own variant for it"),
             K::AlterGuardRails(change) => self.alter_guard_rails(change),
@@ -310,6 +313,7 @@ impl Model {
     /// Continues after a restore. Offsets, producer ids and epochs skip the values that the lost
     /// commands may have used.
     pub(super) fn resume(&mut self) {
+        self.pause_jobs();
         if self.is_revised() {
             self.records = self.records.max(self.now);
         }

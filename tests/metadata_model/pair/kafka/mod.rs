@@ -19,6 +19,8 @@ use super::model::kafka::known_configs::{
 use super::model::{Command, Model};
 use super::plan::session;
 
+pub(crate) mod jobs;
+
 #[rustfmt::skip]
 pub(crate) const KINDS: &[&str] = &[
     "found", "enable", "voter", "resume", "idle", "controller", "levels", "elr",
@@ -57,6 +59,7 @@ pub(crate) fn command(kind: &str, number: u64, model: &Model) -> Command {
     }
     let content = match kind {
         "resume" if model.kafka.is_some() && draw.one_in(3) => Proposed::Resume,
+        _ if jobs::KINDS.contains(&kind) => draw.of_jobs(kind).unwrap_or(Proposed::Tick),
         _ if kind.ends_with("config") => draw.configs(kind),
         _ => {
             let change = draw.of_cluster(kind).or_else(|| draw.of_broker(kind));

@@ -1,0 +1,35 @@
+//! The fleet as the brokers of [jobs](crate::metadata::jobs).
+
+use super::judge::FleetJudge;
+use super::{BROKERS, Fleet, broker, end};
+use crate::cluster::Cluster;
+use crate::cluster::service::Pinned;
+use crate::metadata::jobs::Brokers;
+use crate::metadata::model::Model;
+
+impl Brokers for Fleet {
+    fn cluster(&self) -> &Cluster {
+        &self.cluster
+    }
+
+    fn count(&self) -> u32 {
+        BROKERS
+    }
+
+    fn has_messages(&self, topic: &str) -> bool {
+        topic.starts_with("fleet-")
+    }
+
+    fn model(&self) -> Model {
+        self.cluster.watch().with_judge(|judge: &mut FleetJudge| judge.metadata.oracle.model())
+    }
+
+    fn set_down(&self, id: u32, is_down: bool) {
+        if is_down { self.cluster.world().kill(&broker::host(id)) } else { self.start(id) }
+    }
+
+    fn repair(&self) -> Pinned<'_, Result<(), String>> {
+        (1..=BROKERS).for_each(|id| self.start(id));
+        Box::pin(async { end::repair(self).map(drop) })
+    }
+}

@@ -1,0 +1,119 @@
+//! The answers about jobs and cordons. A write shows its job as it is at some time after the command.
+
+use std::ops::RangeInclusive;
+
+use serde_json::{Value, json};
+use yakt::kraft::kafka::inspect::Proposed;
+use yakt::metadata::{JobChange, JobGoal, JobPace, KafkaChange, Uuid};
+
+use super::intent::{field, fields};
+use super::{Checked, Claim, Logged, Oracle, items, parameter, same};
+use crate::metadata::model::{Model, Placed, job_change_in};
+use crate::record::exchanges::Exchange;
+use crate::record::request::Answer;
+
+/// The command of a write, if its topic's name stands for `topic`.
+fn intent(exchange: &Exchange, topic: Uuid) -> Option<JobChange> {
+    let it = fields(exchange);
+    let pace = JobPace {
+        max_moves: field(it, "maxMoves"),
+        throttle: field(it, "throttle"),
+        replan_after_ms: field(it, "replanAfterMs"),
+    };
+    let start = |goal| JobChange::Start { goal, pace, cordon: it["cordon"] == true };
+    Some(match (exchange.path(), it["kind"].as_str()) {
+        ("/start_job", Some("drain")) => start(JobGoal::Drain(field(it, "brokers")?)),
+        ("/start_job", Some("rebalance")) => start(JobGoal::Rebalance),
+        ("/start_job", _) => {
+            start(JobGoal::Replicate { topic, factor: field(it, "replicationFactor")? })
+        }
+        ("/alter_job", _) => {
+            JobChange::Alter { id: field(it, "id")?, action: field(it, "action"), pace }
+        }
+        ("/cordon_brokers", _) => JobChange::Cordon {
+            brokers: field(it, "brokers")?,
+            is_cordoned: field(it, "cordoned")?,
+        },
+        _ => return None,
+    })
+}
+
+pub(super) fn is_write(exchange: &Exchange) -> bool {
+    intent(exchange, Uuid::nil()).is_some()
+}
+
+/// Whether `exchange` asks for `logged`. Only its answer shows whether the topic is the right one.
+pub(super) fn is_meant(exchange: &Exchange, logged: &JobChange) -> bool {
+    let topic = match logged {
+        JobChange::Start { goal: JobGoal::Replicate { topic, .. }, .. } => *topic,
+        _ => Uuid::nil(),
+    };
+    intent(exchange, topic).as_ref() == Some(logged)
+}
+
+impl Oracle {
+    /// The claim of a write. `None` if the log alone explains the answer.
+    pub(super) fn claim_of_job<'a>(
+        &self,
+        exchange: &'a Exchange,
+        answer: &'a Answer,
+        states: RangeInclusive<usize>,
+    ) -> Result<Option<Claim<'a>>, String> {
+        let explains = |it: &Logged| {
+            job_change_in(&it.command.content).is_some_and(|logged| is_meant(exchange, logged))
+                && it.answer.as_ref().err().copied() == answer.body["code"].as_str()
+        };
+        let (first, last) = states.into_inner();
+        let place = self.log[first..last].iter().position(explains);
+        match (place, answer.status.is_success()) {
+            (Some(_), false) => Ok(None),
+            (_, is_success) if !is_success || exchange.only_validates() => {
+                Ok(Some(Claim::new(first..=last, |model| check_preview(model, exchange, answer))))
+            }
+            (Some(place), _) => {
+                let after = first + place + 1..=last;
+                Ok(Some(Claim::new(after, |model| check_answer(model, exchange, &answer.body))))
+            }
+            (None, _) => Err("no command in the log explains the success".to_owned()),
+        }
+    }
+}
+
+fn check_preview(model: &mut Model, exchange: &Exchange, answer: &Answer) -> Checked {
+    let topic = fields(exchange)["topic"].as_str().and_then(|name| model.topic(name));
+    let topic = topic.and_then(|it| field(&it["fields"], "topicUUID")).unwrap_or_default();
+    let asked = KafkaChange::Job(intent(exchange, topic).ok_or("the request is malformed")?);
+    let mut after = model.copy();
+    let refusal = after.run(&Proposed::Kafka(asked), &Placed::new()).err();
+    same("the error code", &answer.body["code"], &json!(refusal))?;
+    if refusal.is_some() { Ok(()) } else { check_answer(&after, exchange, &answer.body) }
+}
+
+/// The answer must show the job that the request names.
+fn check_answer(model: &Model, exchange: &Exchange, body: &Value) -> Checked {
+    if exchange.path() == "/cordon_brokers" {
+        return Ok(());
+    }
+    for name in ["id", "kind", "topic", "replicationFactor"] {
+        fields(exchange).get(name).map_or(Ok(()), |asked| same(name, &body[name], asked))?;
+    }
+    check_job(model, body)
+}
+
+fn check_job(model: &Model, found: &Value) -> Checked {
+    let job = found["id"].as_u64().and_then(|id| model.jobs.all.get_key_value(&id));
+    let expected = job.map(|(id, job)| job.describe(*id)).ok_or("the job does not exist")?;
+    let mut known = expected.as_object().into_iter().flatten();
+    known.try_for_each(|(name, value)| same(&format!("the job's {name}"), &found[name], value))
+}
+
+/// Judges the answer to `/get_jobs`.
+pub(super) fn check_list(model: &Model, exchange: &Exchange, body: &Value) -> Checked {
+    let is_asked = |id: &&u64| parameter(exchange, "id").is_none_or(|it| it == id.to_string());
+    let ids: Vec<_> = model.jobs.all.keys().filter(is_asked).collect();
+    let found = items(&body["jobs"]).iter().map(|job| job["id"].clone()).collect();
+    same("the ids of the jobs", &found, &json!(ids))?;
+    same("available", &body["available"], &json!(model.is_guarded()))?;
+    same("cordonedBrokers", &body["cordonedBrokers"], &json!(model.jobs.cordons))?;
+    items(&body["jobs"]).iter().try_for_each(|job| check_job(model, job))
+}
