@@ -35,6 +35,11 @@ impl Site {
         wait_for("a controller", || self.get("/describe_kafka")["controllers"].get(0).map(drop));
     }
 
+    pub(crate) fn restart(&mut self, flags: &[&str]) {
+        self.0.kill(1);
+        self.start(flags);
+    }
+
     pub(crate) fn addr(&self) -> SocketAddr {
         listener(self.0.node(1))
     }

@@ -7,10 +7,13 @@ use serde_json::{Value, json};
 use yakt::kraft::kafka::protocol::brokers::{BrokerHeartbeatRequest, BrokerListener};
 use yakt::kraft::kafka::protocol::{Header, Request, code, logs, security};
 
+use crate::cluster::wait_for;
 use crate::kafka_client::call;
 use crate::kafka_settings::Site;
 
 const GIB: i64 = 1 << 30;
+
+const SASL_PLAINTEXT: i16 = 2;
 
 /// The answers of a broker. Each volume has 100 GiB.
 #[derive(Clone, Copy, Default)]
@@ -22,7 +25,7 @@ struct Mock {
     /// The end of every log.
     end: i64,
     error: i16,
-    /// The id of its security protocol. It never speaks TLS.
+    /// The id of its security protocol. It never speaks TLS, and refuses every password.
     protocol: i16,
 }
 
@@ -37,13 +40,30 @@ impl Mock {
     }
 
     fn serve(self, mut stream: TcpStream) -> io::Result<()> {
+        loop {
+            self.answer(&mut stream)?;
+        }
+    }
+
+    fn answer(self, stream: &mut TcpStream) -> io::Result<()> {
         let mut size = [0; 4];
         stream.read_exact(&mut size)?;
         let (mut frame, mut bytes) = (vec![0; u32::from_be_bytes(size) as usize], Vec::new());
         stream.read_exact(&mut frame)?;
         let (header, body) = Header::read(&frame).expect("a header");
-        assert_ne!(header.key, security::SaslHandshakeRequest::API.key);
-        if header.key == logs::ListOffsetsRequest::API.key {
+        if header.key == security::SaslHandshakeRequest::API.key {
+            assert_eq!(self.protocol, SASL_PLAINTEXT);
+            header.respond::<security::SaslHandshakeRequest>(
+                &security::SaslHandshakeResponse::default(),
+                &mut bytes,
+            );
+        } else if header.key == security::SaslAuthenticateRequest::API.key {
+            let answer = security::SaslAuthenticateResponse {
+                error: code::SASL_AUTHENTICATION_FAILED,
+                ..Default::default()
+            };
+            header.respond::<security::SaslAuthenticateRequest>(&answer, &mut bytes);
+        } else if header.key == logs::ListOffsetsRequest::API.key {
             let asked: logs::ListOffsetsRequest = header.body(body).expect("a request");
             let end = |it: &logs::SoughtOffset| logs::FoundOffset {
                 index: it.index,
@@ -82,6 +102,14 @@ impl Mock {
     }
 }
 
+/// On a busy machine, a plan may not wait long enough for the brokers.
+fn answered_plan(site: &Site, query: &str) -> Value {
+    wait_for("the brokers answer", || {
+        Some(site.get(&format!("/plan_moves{query}")))
+            .filter(|it| !it["sizesNote"].to_string().contains("not answered yet"))
+    })
+}
+
 fn stop(site: &Site, beat: &BrokerHeartbeatRequest) {
     site.fence(beat);
     let beat = BrokerHeartbeatRequest { want_shut_down: true, ..beat.clone() };
@@ -107,7 +135,7 @@ fn a_plan_counts_bytes_and_fills_no_disk() {
     site.succeeds("partitions move moving 0 --to 3");
     site.fence(&dead);
 
-    let plan = site.get("/plan_moves?drain=1");
+    let plan = answered_plan(&site, "?drain=1");
     assert_eq!(
         plan["total"],
         json!({ "moves": 1, "copies": 1, "stuck": 1, "belowMinIsr": 0, "bytes": 8 * GIB })
@@ -124,14 +152,27 @@ fn a_plan_counts_bytes_and_fills_no_disk() {
 
 #[test]
 fn a_node_asks_only_a_listener_that_its_operator_allows() {
-    for (flags, protocol, expected) in [
-        (&[][..], 2, "it has no PLAINTEXT listener"),
-        (&["--kafka-broker-listener=inner"], 2, "needs SASL_PLAINTEXT, but this node calls with"),
-        (&["--kafka-broker-listener=NONE"], 0, "it has no listener NONE"),
+    let folder = crate::scratch::Directory::new(crate::scratch_dir());
+    let file = folder.path().join("own.properties");
+    let settings = "controller.listener.names=C
+        sasl.enabled.mechanisms=PLAIN
+        sasl.mechanism.controller.protocol=PLAIN
+        listener.name.c.plain.sasl.jaas.config=\
+        org.apache.kafka.common.security.plain.PlainLoginModule required username=ann password=x;";
+    std::fs::write(&file, settings).expect("a file");
+    let (file, named) =
+        (format!("--kafka-properties={}", file.display()), "--kafka-broker-listener=inner");
+    let (file, sasl) = (file.as_str(), "--kafka-security-protocol=SASL_PLAINTEXT");
+    let mut site = Site::new(&[]);
+    Mock { protocol: SASL_PLAINTEXT, ..Mock::default() }.join(&site, 1);
+    for (flags, expected) in [
+        (&[file, sasl][..], "it has no PLAINTEXT listener"),
+        (&[file, sasl, named], "it refuses the user or the password"),
+        (&[named], "needs SASL_PLAINTEXT, but this node calls with PLAINTEXT"),
+        (&["--kafka-broker-listener=NONE"], "it has no listener NONE"),
     ] {
-        let site = Site::new(flags);
-        Mock { protocol, ..Mock::default() }.join(&site, 1);
-        let note = site.get("/plan_moves")["sizesNote"].to_string();
+        site.restart(flags);
+        let note = answered_plan(&site, "")["sizesNote"].to_string();
         assert!(note.contains("counting replicas") && note.contains(expected), "{note}");
     }
 }
