@@ -85,19 +85,15 @@ impl<E: Env> Front<E> {
     }
 
     async fn chunk(&self, asked: &SnapshotPartition, max_bytes: i32) -> Result<Chunk, i16> {
-        let all = self.snapshots.bytes(self.service.node().env(), &asked.snapshot).await;
-        let all = all.ok_or(code::SNAPSHOT_NOT_FOUND)?;
-        let start = usize::try_from(asked.position).ok().filter(|start| *start < all.len());
-        let start = start.ok_or(code::POSITION_OUT_OF_RANGE)?;
+        let start = usize::try_from(asked.position).unwrap_or(usize::MAX);
         let is_small = buggify!("a Kafka broker gets a snapshot in small chunks");
         let max = if is_small { SMALL_CHUNK_BYTES } else { CHUNK_BYTES_MAX };
         let length = usize::try_from(max_bytes).unwrap_or(0).clamp(1, max);
-        let bytes = all.slice(start..all.len().min(start + length));
-        Ok(Chunk {
-            size: long(all.len() as u64),
-            position: asked.position,
-            bytes,
-            ..Chunk::default()
-        })
+        let read = self.snapshots.read(self.service.node().env(), &asked.snapshot, start, length);
+        let (size, bytes) = read.await.ok_or(code::SNAPSHOT_NOT_FOUND)?;
+        if start >= size {
+            return Err(code::POSITION_OUT_OF_RANGE);
+        }
+        Ok(Chunk { size: long(size as u64), position: asked.position, bytes, ..Chunk::default() })
     }
 }

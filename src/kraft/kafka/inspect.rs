@@ -4,6 +4,8 @@
 
 use bytes::Bytes;
 
+use super::encoder::Encoder;
+use super::protocol::batch::EncodedRecord;
 use super::protocol::records::LogRecord;
 use super::{render, snapshots};
 use crate::codec::DecodeError;
@@ -58,9 +60,22 @@ impl Proposed {
 }
 
 /// The records that a broker gets from `offset` on, if `state` has them in memory.
+///
+/// # Panics
+///
+/// When the quick encoding of a record differs from the general one.
 pub fn records(state: &State, offset: u64) -> Option<Vec<LogRecord>> {
     let entries = state.kafka_records_from(offset.try_into().ok()?)?;
-    Some(entries.map(|(_, entry)| render::record(state, entry)).collect())
+    Some(
+        entries
+            .map(|(_, entry)| {
+                let (record, mut bytes) = (render::record(state, entry.clone()), Vec::new());
+                Encoder::new(state).write(entry, &mut bytes);
+                assert_eq!(bytes, EncodedRecord::of(&record).value, "two encodings of {record:?}");
+                record
+            })
+            .collect(),
+    )
 }
 
 /// The snapshot that a broker gets for `state`.

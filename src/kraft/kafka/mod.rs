@@ -20,7 +20,7 @@
 //! | `logs` | asks brokers for the sizes and the ends of their logs |
 //! | `archive` | the records on the disk |
 //! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
-//! | `render`, `fault`, `number` | Kafka's form of records, errors and numbers |
+//! | `render`, `encoder`, `fault`, `number` | Kafka's form of records, errors and numbers |
 //! | `protocol`, `properties` | the bytes of messages, and of Java's files |
 
 use std::collections::BTreeMap;
@@ -48,10 +48,13 @@ mod configs;
 mod controllers;
 mod dead_end;
 mod dispatch;
+mod encoder;
 mod fault;
 mod features;
 mod fetch;
 mod fetch_snapshot;
+#[cfg(test)]
+mod fixture;
 mod front;
 mod grants;
 #[cfg(feature = "inspect")]

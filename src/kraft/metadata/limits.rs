@@ -96,6 +96,9 @@ pub const REMOVED_TOPICS_MAX: usize = 100_000;
 /// Largest number of recent records that are kept for watchers.
 pub const RECORDS_KEPT_MAX: usize = 20_000;
 
+/// This many of the smallest records of partitions fill the 100 MiB that are kept for Kafka's brokers.
+pub(crate) const BURST_RECORDS: usize = 1_650_000;
+
 /// A batch (the records of one command) is kept for watchers only if it has at most this many
 /// records.
 pub const BATCH_KEPT_MAX: usize = 10_000;

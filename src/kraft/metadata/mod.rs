@@ -114,7 +114,9 @@ pub use self::record::{
 };
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
 pub(crate) use self::state::history::{Action, Kind};
-pub(crate) use self::state::{Entry, Flight, PartitionEntry, PartitionKey, StoredJob, Succession};
+pub(crate) use self::state::{
+    Entry, Flight, PartitionEntry, PartitionKey, Row, StoredJob, Succession, TopicEntry,
+};
 pub use self::state::{JobState, KafkaMode, PartitionTroubles, State};
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,

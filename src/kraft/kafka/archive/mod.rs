@@ -18,14 +18,13 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use xxhash_rust::xxh3::xxh3_64;
 
-use self::frame::FRAME_BYTES;
+use self::backlog::Backlog;
 pub(super) use self::frame::Frame;
 pub(super) use self::ring::Budget;
 use self::ring::Ring;
 use self::segment::Segment;
 
-use super::render;
-use crate::codec::{decode_versioned, encode_versioned, encoded_len};
+use crate::codec::{decode_versioned, encode_versioned};
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{RecordOffset, State};
 use crate::kraft::service::Node;
@@ -34,6 +33,7 @@ use crate::raft::companion::Companion;
 use crate::raft::config::FRAME_BYTES_MAX;
 use crate::sync::Mutex;
 
+mod backlog;
 mod frame;
 mod ring;
 mod segment;
@@ -47,17 +47,14 @@ const TINY_KEPT_BYTES: u64 = 1 << 10;
 /// The number of files. One of them is being filled.
 const FILES: u64 = 5;
 
-/// The node's thread encodes a command of at most this many records, in less than a millisecond.
-const BRIEF_RECORDS: u64 = 256;
+/// A burst of large commands is written after this time without a further one.
+const BURST_PAUSE: Duration = Duration::from_millis(500);
 
 /// Waiting records are written when they take this much memory.
 const WRITE_BYTES: usize = 256 << 10;
 
 /// At this size of the waiting records, the next entry waits for the disk.
 const BACKLOG_BYTES_MAX: usize = 32 << 20;
-
-/// The estimated memory that a waiting state keeps from being freed.
-const STATE_BYTES: usize = 2 << 20;
 
 /// The size of an answer to another member.
 const PEER_BUDGET: Budget = Budget { soft: 256 << 10, hard: FRAME_BYTES_MAX / 2 };
@@ -71,23 +68,6 @@ const DISK_LIMIT: Duration = Duration::from_secs(10);
 /// Asks a member for its [published](Archive::publish) options. Every other request is an offset.
 pub(super) const PROFILE_REQUEST: &[u8] = b"the profile of this node";
 
-/// The records of one command, before they are written.
-enum Waiting {
-    Encoded(Vec<Frame>),
-    /// The records of this state from this offset on.
-    Large(Box<State>, RecordOffset),
-}
-
-#[derive(Default)]
-struct Backlog {
-    waiting: Vec<Waiting>,
-    bytes: usize,
-    /// The next offset of the last applied state.
-    next: Option<RecordOffset>,
-    /// Whether a task is about to write `waiting`.
-    is_due: bool,
-}
-
 /// The open archive.
 struct Store<E> {
     env: E,
@@ -96,23 +76,6 @@ struct Store<E> {
     /// The first error of the disk. The content of the files is unknown afterwards.
     failure: OnceLock<String>,
     profile: Arc<OnceLock<Bytes>>,
-}
-
-/// The frames for the records of `state` from `from` on, which are those of its last command.
-fn frames(state: &State, from: RecordOffset) -> impl Iterator<Item = Frame> {
-    let mut records = render::log(state, from).into_iter().flatten().peekable();
-    let limit = if buggify!("an archived frame has one record") { 1 } else { FRAME_BYTES };
-    let mut first = from.get();
-    std::iter::from_fn(move || {
-        let (mut frame, mut bytes) =
-            (Frame { first, stamp: records.peek()?.0, records: Vec::new() }, 0);
-        while let Some((_, record)) = records.next_if(|_| bytes < limit) {
-            bytes += encoded_len(&record);
-            frame.records.push(record);
-        }
-        first = frame.end();
-        Some(frame)
-    })
 }
 
 impl<E: Env> Store<E> {
@@ -135,45 +98,34 @@ impl<E: Env> Store<E> {
     }
 
     fn write_backlog(&self, ring: &mut Ring) -> io::Result<()> {
-        let mut waiting = {
-            let mut backlog = self.backlog.lock();
-            (backlog.bytes, backlog.is_due) = (0, false);
-            std::mem::take(&mut backlog.waiting)
-        };
-        ring.extend(waiting.iter_mut().flat_map(|waiting| -> Box<dyn Iterator<Item = Frame>> {
-            match waiting {
-                Waiting::Encoded(frames) => Box::new(frames.drain(..)),
-                Waiting::Large(state, from) => Box::new(frames(state, *from)),
-            }
-        }))
+        let mut waiting = self.backlog.lock().take();
+        ring.extend(waiting.iter_mut().flat_map(backlog::Waiting::frames))
+    }
+
+    async fn write(self: Arc<Self>) {
+        // The next entry gets the error.
+        drop(self.with_files(|_| Ok(())).await);
+    }
+
+    async fn write_after_burst(store: Weak<Self>) {
+        while store.upgrade().is_some_and(|it| it.backlog.lock().has_burst_grown()) {
+            rt::sleep::<E>(BURST_PAUSE).await;
+        }
+        if let Some(store) = store.upgrade() {
+            store.write().await;
+        }
     }
 }
 
 impl<E: Env> Companion<State> for Store<E> {
     fn applied(self: Arc<Self>, state: &State) -> io::Result<bool> {
         self.check()?;
-        let Some(kafka) = state.kafka() else { return Ok(false) };
-        let (mut backlog, end) = (self.backlog.lock(), state.next_offset());
-        let from =
-            backlog.next.replace(end).unwrap_or(RecordOffset::ZERO).max(kafka.first_offset());
-        // An installed snapshot has no records.
-        if from == end || state.kafka_records_from(from).is_none() {
-            return Ok(false);
-        }
-        if end.get() - from.get() > BRIEF_RECORDS
-            || buggify!("a command is archived as a large one")
-        {
-            backlog.bytes += STATE_BYTES;
-            backlog.waiting.push(Waiting::Large(Box::new(state.clone()), from));
-        } else {
-            let frames: Vec<_> = frames(state, from).collect();
-            backlog.bytes += size_of::<Frame>() * frames.capacity() + encoded_len(&frames);
-            backlog.waiting.push(Waiting::Encoded(frames));
+        let mut backlog = self.backlog.lock();
+        if backlog.add(state) {
+            rt::detach::<E>(Self::write_after_burst(Arc::downgrade(&self)));
         }
         if backlog.bytes >= WRITE_BYTES && !std::mem::replace(&mut backlog.is_due, true) {
-            let writing = Arc::clone(&self).with_files(|_| Ok(()));
-            // The next entry gets the error.
-            rt::detach::<E>(async { drop(writing.await) });
+            rt::detach::<E>(Arc::clone(&self).write());
         }
         Ok(backlog.bytes >= BACKLOG_BYTES_MAX)
     }
@@ -225,7 +177,7 @@ impl<E: Env> Archive<E> {
             let kept = if is_tiny { TINY_KEPT_BYTES } else { KEPT_BYTES };
             let ring =
                 Arc::new(Ring::new(files.collect::<io::Result<_>>()?, kept / (FILES - 1)).into());
-            let (backlog, failure) = Default::default();
+            let (backlog, failure) = (Mutex::new(Backlog::new(kept)), OnceLock::new());
             let store = Arc::new(Store {
                 env: env.clone(),
                 backlog,

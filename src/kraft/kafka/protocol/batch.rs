@@ -10,7 +10,7 @@ use super::wire::{Field, Form, Malformed, Reader, Writer};
 const FIXED: Form = Form { version: 0, is_flexible: false };
 
 /// The size of a batch without its records.
-const HEADER_BYTES: usize = 61;
+pub(crate) const HEADER_BYTES: usize = 61;
 
 /// A batch's length counts its bytes from this position on.
 const LENGTH_END: usize = 12;
@@ -65,14 +65,32 @@ pub struct BatchWriter {
     count: i32,
     is_control: bool,
     timestamp_ms: i64,
-    /// Holds one record while its length is unknown.
+    /// Holds the header of a batch.
     scratch: Vec<u8>,
+    /// Holds one record while its length is unknown.
     value: Vec<u8>,
 }
 
 /// Writes a signed varint that is not negative.
+#[inline]
 fn zigzag(to: &mut Vec<u8>, number: usize) {
     Writer { bytes: to, form: FIXED }.varint(number as u64 * 2);
+}
+
+const fn zigzag_size(number: usize) -> usize {
+    (number * 2 + 1).ilog2() as usize / 7 + 1
+}
+
+/// The size of a data record after its length. `index` is its place in the batch.
+const fn body_size(index: usize, value_size: usize) -> usize {
+    2 + zigzag_size(index) + 1 + zigzag_size(value_size) + value_size + 1
+}
+
+/// The bytes that a data record takes at the place `index` of a batch.
+#[inline]
+pub(crate) const fn framed_size(index: usize, value_size: usize) -> usize {
+    let body = body_size(index, value_size);
+    zigzag_size(body) + body
 }
 
 impl BatchWriter {
@@ -89,9 +107,19 @@ impl BatchWriter {
         }
     }
 
+    /// A writer that uses the memory of `bytes`.
+    pub(crate) fn reusing(mut bytes: Vec<u8>, offset: i64, epoch: i32) -> Self {
+        bytes.clear();
+        Self { bytes, ..Self::new(offset, epoch) }
+    }
+
     /// The number of bytes so far.
     pub const fn size(&self) -> usize {
         self.bytes.len()
+    }
+
+    pub(crate) fn next_offset(&self) -> i64 {
+        self.start.0 + i64::from(self.count)
     }
 
     /// Appends a record. A batch has the timestamp of its last record.
@@ -99,12 +127,17 @@ impl BatchWriter {
         if self.bytes.len() - self.start.1 >= BATCH_BYTES {
             self.close();
         }
-        self.push_with(record.control_type(), timestamp_ms, |value| record.write_value(value));
+        let mut value = std::mem::take(&mut self.value);
+        record.write_value(&mut value);
+        self.push_with(record.control_type(), timestamp_ms, value.len(), |to| {
+            to.append(&mut value);
+        });
+        self.value = value;
     }
 
     /// Like [`push`](Self::push), for a record that was encoded earlier, and says where its batch ends.
     pub(crate) fn push_encoded(&mut self, record: &EncodedRecord, timestamp_ms: i64) {
-        self.push_with(record.control, timestamp_ms, |value| {
+        self.push_with(record.control, timestamp_ms, record.value.len(), |value| {
             value.extend_from_slice(&record.value);
         });
         if record.ends_batch {
@@ -120,10 +153,13 @@ impl BatchWriter {
         }
     }
 
-    fn push_with(
+    /// Appends a record whose value has `size` bytes.
+    #[inline]
+    pub(crate) fn push_with(
         &mut self,
         control: Option<i16>,
         timestamp_ms: i64,
+        size: usize,
         write_value: impl FnOnce(&mut Vec<u8>),
     ) {
         if control.is_some() != self.is_control {
@@ -133,23 +169,19 @@ impl BatchWriter {
             self.bytes.resize(self.bytes.len() + HEADER_BYTES, 0);
         }
         (self.is_control, self.timestamp_ms) = (control.is_some(), timestamp_ms);
-        let Self { scratch, value, bytes, .. } = self;
-        value.clear();
-        write_value(value);
-        scratch.clear();
+        let (bytes, index) = (&mut self.bytes, self.count.unsigned_abs() as usize);
+        zigzag(bytes, body_size(index, size) + control.map_or(0, |_| 4));
         // No attributes, and the timestamp of the batch.
-        scratch.extend([0, 0]);
-        zigzag(scratch, self.count.unsigned_abs() as usize);
+        bytes.extend_from_slice(&[0, 0]);
+        zigzag(bytes, index);
         match control.map(i16::to_be_bytes) {
             // A key of four bytes: version 0, and the type.
-            Some([high, low]) => scratch.extend([8, 0, 0, high, low]),
+            Some([high, low]) => bytes.extend([8, 0, 0, high, low]),
             // The length -1: no key.
-            None => scratch.push(1),
+            None => bytes.push(1),
         }
-        zigzag(scratch, value.len());
-        zigzag(bytes, scratch.len() + value.len() + 1);
-        bytes.extend_from_slice(scratch);
-        bytes.extend_from_slice(value);
+        zigzag(bytes, size);
+        write_value(bytes);
         // No headers.
         bytes.push(0);
         self.count += 1;
@@ -179,7 +211,7 @@ impl BatchWriter {
         batch[..HEADER_BYTES].copy_from_slice(&self.scratch);
         let checksum = crc32c::crc32c(&batch[CHECKSUM_END..]);
         batch[CHECKSUM_END - 4..CHECKSUM_END].copy_from_slice(&checksum.to_be_bytes());
-        (self.start, self.count) = ((offset + i64::from(self.count), self.bytes.len()), 0);
+        (self.start, self.count) = ((self.next_offset(), self.bytes.len()), 0);
     }
 
     pub fn finish(mut self) -> Vec<u8> {

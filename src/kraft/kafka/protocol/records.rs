@@ -130,7 +130,7 @@ macro_rules! records {
                 }
             }
 
-            pub(super) fn write_value(&self, bytes: &mut Vec<u8>) {
+            pub(crate) fn write_value(&self, bytes: &mut Vec<u8>) {
                 let mut to = Writer { bytes, form: Form { version: 0, is_flexible: true } };
                 match self {
                     $(Self::$data(record) => {

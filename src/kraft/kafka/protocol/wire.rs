@@ -42,6 +42,7 @@ pub struct Writer<'a> {
 }
 
 impl Writer<'_> {
+    #[inline]
     pub fn varint(&mut self, mut number: u64) {
         while number >= 0x80 {
             self.bytes.push(number.to_le_bytes()[0] | 0x80);
@@ -235,6 +236,8 @@ impl Nullable for String {
 impl Nullable for Bytes {
     fn write_or_null(this: Option<&Self>, to: &mut Writer<'_>) {
         to.length(this.map(Self::len));
+        // Without room for the fields after them, a mebibyte of records would be copied twice.
+        to.bytes.reserve(this.map_or(0, |bytes| bytes.len() + bytes.len() / 64));
         to.bytes.extend_from_slice(this.map_or(&[], |bytes| bytes));
     }
 

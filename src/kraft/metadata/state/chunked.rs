@@ -54,6 +54,14 @@ impl<T: Clone> ChunkedList<T> {
         chunked.chain(self.tail.iter()).skip(self.removed)
     }
 
+    /// The items from `index` on.
+    pub(in crate::kraft::metadata) fn iter_from(&self, index: usize) -> impl Iterator<Item = &T> {
+        let place = index + self.removed;
+        let chunks = (place / CHUNK_ITEMS..=self.chunks.len())
+            .map(|number| self.chunks.get(number).map_or(&self.tail[..], |chunk| chunk));
+        chunks.flatten().skip(place % CHUNK_ITEMS)
+    }
+
     /// The index of the first item for which `is_before` is false. It must be false for all later
     /// items, too.
     pub(in crate::kraft::metadata) fn partition_point(
@@ -87,7 +95,7 @@ impl<T: Clone> ChunkedList<T> {
         let tail = Arc::make_mut(&mut self.tail);
         tail.push(item);
         if tail.len() == CHUNK_ITEMS {
-            self.chunks.push_back(std::mem::take(tail).into());
+            self.chunks.push_back(tail.drain(..).collect());
         }
     }
 
@@ -159,6 +167,9 @@ mod tests {
                 prop_assert!(list.iter().eq(&expected));
                 for index in (0..=expected.len()).chain([usize::MAX]) {
                     prop_assert_eq!(list.get(index), expected.get(index));
+                }
+                for index in (0..expected.len() + 40).step_by(13) {
+                    prop_assert!(list.iter_from(index).eq(expected.iter().skip(index)));
                 }
                 for limit in 0..=numbers.start {
                     let is_before = |number: &usize| *number < limit;

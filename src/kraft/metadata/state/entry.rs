@@ -48,7 +48,7 @@ pub(crate) struct PartitionEntry {
     pub(crate) topic: TopicEntry,
     pub(super) leader: Option<BrokerEntry>,
     /// The directories of the replicas, unless all are in their brokers' homes.
-    pub(super) moved: Option<Arc<[Uuid]>>,
+    pub(crate) moved: Option<Arc<[Uuid]>>,
     /// Whether the level of that time had these fields. A later level must not change Kafka's bytes.
     pub(crate) has_elr_fields: bool,
 }

@@ -4,8 +4,9 @@
 //! digests. The entries of one command, a *batch*, have the same stamp.
 //!
 //! Watchers see only the newest whole batches. A watcher that needs older ones continues with a diff
-//! or a snapshot. In Kafka mode, the log also has room for a change of every partition. It always
-//! has the whole latest batch then, because the archive of records copies it from here.
+//! or a snapshot. In Kafka mode, the log also has room for a change of every partition, up to
+//! [`BURST_RECORDS`] and twice the longest batch. It always has the whole latest batch then, because
+//! the archive of records copies it from here.
 
 use imbl::OrdMap;
 
@@ -13,7 +14,7 @@ use super::chunked::ChunkedList;
 use super::entry::Entry;
 use super::topics::TopicEntry;
 use crate::kraft::metadata::limits::{
-    BATCH_KEPT_BYTES_MAX, BATCH_KEPT_MAX, KEPT_BYTES_MAX, RECORDS_KEPT_MAX,
+    BATCH_KEPT_BYTES_MAX, BATCH_KEPT_MAX, BURST_RECORDS, KEPT_BYTES_MAX, RECORDS_KEPT_MAX,
 };
 use crate::kraft::metadata::{Record, Timestamp, Uuid};
 use crate::probe::buggify;
@@ -36,6 +37,8 @@ pub(in crate::kraft::metadata) struct Log {
     fetched: usize,
     /// The stamp, the length and the weight of the latest batch.
     latest: (Timestamp, usize, usize),
+    /// The length of the longest batch. A broker's return may follow its fencing immediately.
+    longest: usize,
     /// The stamp of the last command that changed more than its entries say.
     hidden: Option<Timestamp>,
     /// The topics whose removal is among the entries, by UUID and the stamp of the removal.
@@ -80,12 +83,14 @@ impl Log {
         let (_, len, bytes) = Some(self.latest).filter(|it| it.0 == stamp).unwrap_or_default();
         let weight = entry.weight();
         self.latest = (stamp, len + 1, bytes + weight);
+        self.longest = self.longest.max(len + 1);
         let is_too_long = len >= BATCH_KEPT_MAX || bytes + weight > BATCH_KEPT_BYTES_MAX;
         // Earlier batches are then useless too, because a watcher needs records without gaps.
         self.watched = if is_too_long || self.hidden == Some(stamp) { 0 } else { self.watched + 1 };
         self.fetched = partitions.map_or(0, |partitions| {
             let is_short = buggify!("the log for Kafka's brokers is short");
-            let max = if is_short { FEW_ENTRIES } else { RECORDS_KEPT_MAX + partitions };
+            let room = partitions.min(BURST_RECORDS + 2 * self.longest);
+            let max = if is_short { FEW_ENTRIES } else { RECORDS_KEPT_MAX + room };
             (self.fetched + 1).min(max.max(len + 1))
         });
         if self.watched + self.fetched == 0 {
@@ -108,10 +113,9 @@ impl Log {
 
     /// Takes the oldest batch from the watchers.
     fn hide_batch(&mut self) {
-        let first = |log: &Self| log.entries.get(log.entries.len() - log.watched).map(|it| it.0);
-        let stamp = first(self);
-        while self.watched > 0 && first(self) == stamp {
-            self.watched -= 1;
+        let mut stamps = self.entries.iter_from(self.entries.len() - self.watched).map(|it| it.0);
+        if let Some(first) = stamps.next() {
+            self.watched -= 1 + stamps.take_while(|stamp| *stamp == first).count();
         }
     }
 

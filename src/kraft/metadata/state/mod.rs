@@ -72,10 +72,12 @@ use self::log::Log;
 pub(super) use self::min_isr::MIN_ISR;
 use self::notes::Notes;
 pub use self::partitions::PartitionTroubles;
-pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Row, Slot, Slots};
+pub(crate) use self::partitions::Row;
+pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Slot, Slots};
 pub(super) use self::producers::Producers;
 pub(super) use self::recent::RecentChange;
 pub(super) use self::settings::{Configs, Features};
+pub(crate) use self::topics::TopicEntry;
 pub(super) use self::topics::{RemovedTopicEntry, TopicNumber, Topics};
 
 /// The replicated metadata.
@@ -322,10 +324,9 @@ impl State {
         )
     }
 
-    pub(super) fn partition_entry(&self, row: Row) -> Entry {
+    pub(crate) fn partition_entry(&self, row: Row) -> Entry {
         let (topic, leader) = (self.topics[row.topic()].clone(), self.leader_of(&row).cloned());
-        let moved = self.kafka().and_then(|kafka| kafka.directories.moved(&row));
-        let has_elr_fields = self.kafka.is_some() && self.has_level(super::level::ELR);
+        let (moved, has_elr_fields) = (self.moved_directories(&row), self.has_elr_fields());
         Entry::Partition(PartitionEntry { row, topic, leader, moved, has_elr_fields })
     }
 

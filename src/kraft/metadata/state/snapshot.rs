@@ -8,7 +8,6 @@
 
 use std::sync::Arc;
 
-use imbl::Vector;
 use serde::ser::SerializeSeq;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -17,7 +16,7 @@ use super::history::{History, UncleanElections, WrittenHistory};
 use super::jobs::Jobs;
 use super::kafka::{KafkaMode, WrittenKafkaMode};
 use super::partitions::{
-    ElectionCounts, Lists, Origins, Partitions, Row, WrittenEligible, WrittenOrigins,
+    ElectionCounts, Lists, Origins, Partitions, Row, Table, WrittenEligible, WrittenOrigins,
 };
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
@@ -127,7 +126,7 @@ fn write_partitions<S: Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     let mut written = serializer.serialize_seq(Some(partitions.rows().len()))?;
-    for row in partitions.rows() {
+    for row in partitions.rows().iter() {
         let lists = row.as_ref().map(|row| (row, row.lists()));
         written.serialize_element(
             &lists.as_ref().map(|(row, lists)| WrittenPartition::of(row, lists)),
@@ -159,7 +158,7 @@ fn read_partitions(
     parts: &mut Parts<'_>,
     count: u64,
     topics: &Topics,
-) -> Result<Vector<Option<Row>>, DecodeError> {
+) -> Result<Table<Option<Row>>, DecodeError> {
     // One record is reused for all partitions, so its lists are allocated only once.
     let fields = PartitionRecord {
         partition_id: PartitionId::MIN,

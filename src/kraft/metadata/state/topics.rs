@@ -16,7 +16,7 @@ use crate::kraft::metadata::limits::{HISTORY_WINDOW, REMOVED_TOPICS_MAX};
 use crate::kraft::metadata::{RemoveTopicRecord, Stamped, Timestamp, TopicName, TopicRecord, Uuid};
 use crate::probe::buggify;
 
-pub(in crate::kraft::metadata) type TopicEntry = Arc<Stamped<TopicRecord>>;
+pub(crate) type TopicEntry = Arc<Stamped<TopicRecord>>;
 pub(in crate::kraft::metadata) type RemovedTopicEntry = Arc<Stamped<RemoveTopicRecord>>;
 
 /// Replaying a record drops at most this many expired deletions (ten minutes or older).
@@ -31,7 +31,7 @@ impl TopicNumber {
         Self(u32::try_from(index).expect("four billion topics do not fit into memory"))
     }
 
-    const fn index(self) -> usize {
+    pub(super) const fn index(self) -> usize {
         self.0 as usize
     }
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::kraft::metadata::state::{Entry, KafkaMode, State};
+use crate::kraft::metadata::state::{Entry, KafkaMode, Row, State, TopicEntry};
 use crate::kraft::metadata::{
     BrokerId, ClientConfig, ConfigName, ConfigResource, ConfigValue, METADATA_VERSION, PartitionId,
-    Record, RecordOffset, Timestamp, Uuid,
+    Record, RecordOffset, Timestamp, Uuid, level,
 };
 
 /// The replicas outside the ISR that a partition may elect (KIP-966).
@@ -46,31 +46,50 @@ impl State {
     pub(crate) fn kafka_records_from(
         &self,
         offset: RecordOffset,
-    ) -> Option<impl Iterator<Item = (Timestamp, Entry)>> {
+    ) -> Option<impl Iterator<Item = &(Timestamp, Entry)>> {
         let (entries, start) =
             (self.log.entries(), self.place_of(offset.get(), self.log.fetched())?);
-        self.kafka().map(|_| (start..entries.len()).map(|place| entries[place].clone()))
+        self.kafka().map(|_| entries.iter_from(start))
     }
 
-    /// The records that lead to this state, without the controllers. `metadata.version` is first,
-    /// and each topic precedes its partitions.
-    pub(crate) fn kafka_snapshot(&self) -> impl Iterator<Item = Entry> {
+    /// The directories of a partition's replicas, unless all of them are certainly at home.
+    pub(crate) fn moved_directories(&self, row: &Row) -> Option<Arc<[Uuid]>> {
+        self.kafka()?.directories.moved(row)
+    }
+
+    /// Whether Kafka's record of a partition has the fields for eligible leader replicas.
+    pub(crate) fn has_elr_fields(&self) -> bool {
+        self.kafka.is_some() && self.has_level(level::ELR)
+    }
+
+    /// The records of a snapshot before its topics, without the controllers. `metadata.version` is
+    /// first.
+    pub(crate) fn kafka_snapshot_head(&self) -> impl Iterator<Item = Entry> {
         let mut features: Vec<_> =
             self.features().filter(|it| it.fields.feature_level > 0).collect();
         features.sort_by_key(|feature| feature.fields.name.as_str() != METADATA_VERSION);
-        let head = (features.into_iter().map(|feature| Entry::from(feature.clone())))
+        (features.into_iter().map(|feature| Entry::from(feature.clone())))
             .chain(self.brokers().map(|broker| self.broker_entry(broker.clone())))
-            .chain(self.producer_id_block().map(|block| block.clone().into()));
-        let topics = self.topics.by_uuid().values().flat_map(move |number| {
-            let slots = self.partitions.of_topic(*number, PartitionId::MIN);
-            let partitions =
-                slots.map(|(_, slot)| self.partition_entry(self.partitions.row(slot).clone()));
-            std::iter::once(self.topics[*number].clone().into()).chain(partitions)
-        });
+            .chain(self.producer_id_block().map(|block| block.clone().into()))
+    }
+
+    /// Each topic, and then its partitions, beginning with the topic or partition `from`.
+    pub(crate) fn kafka_topics_from(
+        &self,
+        from: (Uuid, Option<PartitionId>),
+    ) -> impl Iterator<Item = (&TopicEntry, Option<&Row>)> {
+        self.topics.by_uuid().range(from.0..).flat_map(move |(uuid, number)| {
+            let (topic, first) = (&self.topics[*number], from.1.filter(|_| *uuid == from.0));
+            let slots = self.partitions.of_topic(*number, first.unwrap_or(PartitionId::MIN));
+            let partitions = slots.map(move |(_, slot)| (topic, Some(self.partitions.row(slot))));
+            first.is_none().then_some((topic, None)).into_iter().chain(partitions)
+        })
+    }
+
+    /// The records of a snapshot after its topics.
+    pub(crate) fn kafka_snapshot_tail(&self) -> impl Iterator<Item = Entry> {
         let configs = self.configs().map(|config| config.clone().into());
-        head.chain(topics)
-            .chain(configs)
-            .chain(self.kafka().into_iter().flat_map(KafkaMode::entries))
+        configs.chain(self.kafka().into_iter().flat_map(KafkaMode::entries))
     }
 
     /// The entry of a current object.

@@ -158,9 +158,14 @@ impl KafkaMode {
         self.configs.get(resource).cloned().unwrap_or_default()
     }
 
+    /// The log directory of the replicas of `broker` that have not moved.
+    pub(crate) fn home_directory(&self, broker: BrokerId) -> Uuid {
+        self.directories.home(broker)
+    }
+
     /// The log directory of each replica of `partition`.
     pub(crate) fn directories_in(&self, partition: &PartitionEntry) -> Vec<Uuid> {
-        let homes = partition.row.lists().all.iter().map(|id| self.directories.home(*id));
+        let homes = partition.row.lists().all.iter().map(|id| self.home_directory(*id));
         partition.moved.as_deref().map_or_else(|| homes.collect(), Vec::from)
     }
 

@@ -1,8 +1,8 @@
 //! The partitions of all topics.
 //!
-//! The partitions are rows of an `imbl` vector. A vector saves memory because its leaf nodes are
+//! The partitions are rows of a [`Table`]. A table saves memory because its leaf nodes are
 //! full. A map that is filled in key order has half-empty leaf nodes. A partition's position in the
-//! vector is its *slot*. The lookup indexes refer to a partition by its slot, which takes four
+//! table is its *slot*. The lookup indexes refer to a partition by its slot, which takes four
 //! bytes. A new partition gets the smallest free slot, so every node chooses the same one.
 
 use std::iter::Map;
@@ -26,14 +26,17 @@ mod roles;
 mod row;
 mod slot_map;
 mod slot_set;
+mod table;
 mod troubles;
 
 pub(crate) use self::elections::ElectionCounts;
 pub(super) use self::origins::{Origins, WrittenOrigins};
-pub(in crate::kraft::metadata) use self::row::{Lists, Replicas, Row};
+pub(crate) use self::row::Row;
+pub(in crate::kraft::metadata) use self::row::{Lists, Replicas};
+pub(super) use self::table::Table;
 pub use self::troubles::PartitionTroubles;
 
-/// The index of a partition in the vector.
+/// The index of a partition in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(in crate::kraft::metadata) struct Slot(u32);
 
@@ -60,7 +63,7 @@ pub(super) type WrittenEligible = Vec<(Slot, Vec<BrokerId>, Option<BrokerId>)>;
 #[derive(Clone, Debug, Default)]
 pub(in crate::kraft::metadata) struct Partitions {
     /// By slot. `None` stands for a free slot.
-    rows: Vector<Option<Row>>,
+    rows: Table<Option<Row>>,
     origins: Origins,
     elections: ElectionCounts,
     index: Index,
@@ -85,13 +88,14 @@ impl Partitions {
     /// When two partitions of a topic have the same number.
     pub(super) fn restore(
         now: Timestamp,
-        mut rows: Vector<Option<Row>>,
+        mut rows: Table<Option<Row>>,
         origins: Origins,
         elections: ElectionCounts,
         eligible: WrittenEligible,
     ) -> Result<Self, String> {
         for (slot, elr, last_leader) in eligible {
-            let row = rows.get_mut(slot.index()).and_then(Option::as_mut);
+            let row =
+                if slot.index() < rows.len() { rows.entry(slot.index()).as_mut() } else { None };
             row.ok_or("an unknown partition has eligible leaders")?.set_eligible(elr, last_leader);
         }
         let mut partitions = Self { rows, origins, elections, ..Self::default() };
@@ -117,7 +121,7 @@ impl Partitions {
         let (key, stamp) = (key(&row), row.stamp());
         let slot = self.slot(key.0, key.1).unwrap_or_else(|| self.add(key));
         let Index { roles, recent, .. } = &mut self.index;
-        let stored = &mut self.rows[slot.index()];
+        let stored = self.rows.entry(slot.index());
         match stored {
             Some(before) => {
                 let epochs = (before.partition_epoch(), before.leader_epoch());
@@ -151,10 +155,7 @@ impl Partitions {
 
     /// A slot for a new partition.
     fn add(&mut self, key: Key) -> Slot {
-        let slot = self.index.free.remove_min().unwrap_or_else(|| {
-            self.rows.push_back(None);
-            Slot::new(self.rows.len() - 1)
-        });
+        let slot = self.index.free.remove_min().unwrap_or_else(|| Slot::new(self.rows.len()));
         self.index.slots.insert(key, slot);
         slot
     }
@@ -177,7 +178,7 @@ impl Partitions {
     }
 
     fn remove(&mut self, slot: Slot) {
-        let removed = self.rows.set(slot.index(), None);
+        let removed = self.rows.entry(slot.index()).take();
         if let Some(row) = removed {
             self.index.roles.change(slot, &row.lists(), &Lists::NONE);
             self.shortfalls.change(row.topic(), &row.lists(), &Lists::NONE);
@@ -194,7 +195,7 @@ impl Partitions {
     }
 
     /// All slots that were ever used, with their partitions. `None` is a free slot.
-    pub(super) const fn rows(&self) -> &Vector<Option<Row>> {
+    pub(super) const fn rows(&self) -> &Table<Option<Row>> {
         &self.rows
     }
 
@@ -222,11 +223,13 @@ impl Partitions {
     }
 
     /// The partition in a slot, if there is one.
+    #[inline]
     pub(in crate::kraft::metadata) fn get(&self, slot: Slot) -> Option<&Row> {
         self.rows.get(slot.index())?.as_ref()
     }
 
     /// The partition in a slot that is in use.
+    #[inline]
     pub(in crate::kraft::metadata) fn row(&self, slot: Slot) -> &Row {
         self.get(slot).unwrap_or_else(|| panic!("there is no partition in {slot:?}"))
     }
@@ -321,7 +324,7 @@ impl Partitions {
         let is_latest = |change: &RecentChange<Slot>| self.is_latest(change);
         free.iter().all(|slot| self.get(*slot).is_none())
             && self.iter().count() == self.len()
-            && self.slots().as_ref() == Some(slots)
+            && slots.len() == self.len()
             && self.iter().all(is_found)
             && *roles == Roles::of(self.iter())
             && recent.latest(now, is_latest) == self.recent(now).latest(now, is_latest)
@@ -332,7 +335,7 @@ const fn key(row: &Row) -> Key {
     (row.topic(), row.partition_id())
 }
 
-fn is_latest(rows: &Vector<Option<Row>>, (stamp, slot): &RecentChange<Slot>) -> bool {
+fn is_latest(rows: &Table<Option<Row>>, (stamp, slot): &RecentChange<Slot>) -> bool {
     let row = rows.get(slot.index()).and_then(Option::as_ref);
     row.is_some_and(|row| row.stamp() == *stamp)
 }

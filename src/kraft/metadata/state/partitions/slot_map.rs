@@ -1,15 +1,14 @@
 //! Finds the slot of a partition by its topic and its number.
 //!
-//! The partitions of a topic usually have consecutive numbers. So one entry of the map covers a
-//! *block* of 64 numbers. A partition in a full block takes less than 6 bytes. A map entry per
-//! partition would take about 30 bytes. The drawback is that a topic with a single partition takes
-//! about 100 bytes.
+//! A new topic's partitions usually get consecutive slots. Such a *run* takes 8 bytes, and needs no
+//! search. For all other partitions, one entry of a map covers a *block* of 64 numbers. A partition
+//! in a full block takes less than 6 bytes.
 
 use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::Slot;
+use super::{Slot, Table};
 use crate::kraft::metadata::PartitionId;
 use crate::kraft::metadata::state::topics::TopicNumber;
 
@@ -19,8 +18,15 @@ pub(super) type Key = (TopicNumber, PartitionId);
 /// How many consecutive partition numbers one block covers.
 const BLOCK_LEN: u32 = u64::BITS;
 
+/// The partitions of a topic with the numbers below `len`, whose slots are consecutive.
+#[derive(Clone, Copy, Debug, Default)]
+struct Run {
+    first_slot: u32,
+    len: u32,
+}
+
 /// The existing partitions among [`BLOCK_LEN`] consecutive numbers.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 struct Block {
     /// One bit for each number. The lowest bit belongs to the first number.
     present: u64,
@@ -66,8 +72,10 @@ fn locate((topic, id): Key) -> ((TopicNumber, u32), u32) {
 }
 
 /// A map from partitions to slots. Clones share memory, and a change copies only one block.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct SlotMap {
+    /// By topic. The partitions in its blocks have higher numbers.
+    runs: Table<Run>,
     /// The key of a block is its topic and its first number. No block is empty.
     blocks: OrdMap<(TopicNumber, u32), Arc<Block>>,
 }
@@ -75,20 +83,31 @@ pub(super) struct SlotMap {
 impl SlotMap {
     /// A map of `partitions`, in any order. Returns `None` if a key occurs twice.
     pub(super) fn of(partitions: impl Iterator<Item = (Key, Slot)>) -> Option<Self> {
-        let mut partitions: Vec<_> = partitions.collect();
-        partitions.sort_unstable_by_key(|(key, _)| locate(*key).0);
-        let mut blocks = OrdMap::new();
-        for group in partitions.chunk_by(|a, b| locate(a.0).0 == locate(b.0).0) {
-            let mut block = Block { present: 0, slots: Vec::with_capacity(group.len()) };
-            if !group.iter().all(|(key, slot)| block.insert(locate(*key).1, *slot)) {
+        let mut map = Self::default();
+        for (key, slot) in partitions {
+            if map.get(key).is_some() {
                 return None;
             }
-            blocks.insert(locate(group[0].0).0, Arc::new(block));
+            map.insert(key, slot);
         }
-        Some(Self { blocks })
+        Some(map)
+    }
+
+    /// Counts the partitions.
+    pub(super) fn len(&self) -> usize {
+        let runs = self.runs.iter().map(|run| run.len as usize);
+        runs.chain(self.blocks.values().map(|block| block.slots.len())).sum()
+    }
+
+    fn run(&self, topic: TopicNumber) -> Run {
+        self.runs.get(topic.index()).copied().unwrap_or_default()
     }
 
     pub(super) fn get(&self, key: Key) -> Option<Slot> {
+        let (run, id) = (self.run(key.0), key.1.get());
+        if id < run.len {
+            return Some(Slot(run.first_slot + id));
+        }
         let (block, place) = locate(key);
         let block = self.blocks.get(&block)?;
         Some(block.slots[block.find(place).ok()?])
@@ -96,15 +115,25 @@ impl SlotMap {
 
     /// Adds a new partition.
     pub(super) fn insert(&mut self, key: Key, slot: Slot) {
+        let (Run { first_slot, len }, id) = (self.run(key.0), key.1.get());
+        if id == len && (len == 0 || slot.0 == first_slot + len) {
+            *self.runs.entry(key.0.index()) = Run { first_slot: slot.0 - len, len: len + 1 };
+            return;
+        }
         let (block, place) = locate(key);
         let is_new = Arc::make_mut(self.blocks.entry(block).or_default()).insert(place, slot);
-        assert!(is_new, "the partition {key:?} already has a slot");
+        assert!(is_new && id >= len, "the partition {key:?} already has a slot");
     }
 
     /// Removes the last partition of a topic, and returns its slot.
     pub(super) fn pop(&mut self, topic: TopicNumber) -> Option<Slot> {
         let last = self.blocks.get_prev_mut(&(topic, u32::MAX));
-        let (&key, block) = last.filter(|((other, _), _)| *other == topic)?;
+        let Some((&key, block)) = last.filter(|((other, _), _)| *other == topic) else {
+            let Run { first_slot, len } = self.run(topic);
+            let last = len.checked_sub(1)?;
+            self.runs.entry(topic.index()).len = last;
+            return Some(Slot(first_slot + last));
+        };
         let slot = Arc::make_mut(block).pop();
         if block.slots.is_empty() {
             self.blocks.remove(&key);
@@ -120,10 +149,12 @@ impl SlotMap {
     ) -> impl Iterator<Item = (PartitionId, Slot)> {
         let (first_block, _) = locate((topic, from));
         let blocks = self.blocks.range(first_block..=(topic, u32::MAX));
-        blocks
+        let others = blocks
             .flat_map(|((_, first), block)| block.iter().map(move |(at, slot)| (first + at, slot)))
-            .filter_map(|(id, slot)| Some((PartitionId::try_from(id).ok()?, slot)))
-            .skip_while(move |(id, _)| *id < from)
+            .skip_while(move |(id, _)| *id < from.get());
+        let Run { first_slot, len } = self.run(topic);
+        let run = (from.get()..len).map(move |id| (id, Slot(first_slot + id)));
+        run.chain(others).filter_map(|(id, slot)| Some((PartitionId::try_from(id).ok()?, slot)))
     }
 }
 
@@ -138,8 +169,11 @@ mod tests {
     use crate::kraft::metadata::limits::ID_MAX;
 
     fn key() -> impl Strategy<Value = Key> {
-        (0_u32..20, prop_oneof![0..200_u32, ID_MAX - 70..=ID_MAX])
-            .prop_map(|key| codec::decode_versioned(&codec::encode_versioned(&key)).unwrap())
+        prop_oneof![
+            (0_u32..20, prop_oneof![0..200_u32, ID_MAX - 70..=ID_MAX]),
+            (Just(30), 0..3_u32)
+        ]
+        .prop_map(|key| codec::decode_versioned(&codec::encode_versioned(&key)).unwrap())
     }
 
     proptest! {
@@ -161,12 +195,15 @@ mod tests {
                 let rest = model.range(key..=(topic, PartitionId::MAX));
                 prop_assert!(map.of_topic(topic, from).eq(rest.map(|(key, slot)| (key.1, *slot))));
             }
-            prop_assert_eq!(SlotMap::of(model.into_iter().rev()), Some(map));
+            for map in [SlotMap::of(model.clone().into_iter().rev()).unwrap(), map] {
+                prop_assert_eq!(map.len(), model.len());
+                prop_assert!(model.iter().all(|(key, slot)| map.get(*key) == Some(*slot)));
+            }
         }
 
         #[test]
         fn a_key_that_occurs_twice_is_refused(key in key()) {
-            prop_assert_eq!(SlotMap::of([(key, Slot(0)), (key, Slot(1))].into_iter()), None);
+            prop_assert!(SlotMap::of([(key, Slot(0)), (key, Slot(1))].into_iter()).is_none());
         }
     }
 }

@@ -55,6 +55,11 @@ pub(super) struct SlotSet {
     /// The key of a chunk is a lower bound for its slots. A slot below all keys gets a new chunk
     /// with the key [`Slot::MIN`].
     chunks: OrdMap<Slot, Arc<Chunk>>,
+    /// The slots from `tail_from` on, in order. New partitions come here, without a search.
+    tail: Vec<Slot>,
+    tail_from: u32,
+    /// The key of the chunk that last lost a slot. A broker leaves its ISRs in order.
+    hint: u32,
     len: usize,
 }
 
@@ -62,7 +67,8 @@ impl SlotSet {
     /// A set of `slots`, which must be sorted.
     pub(super) fn of(slots: &[Slot]) -> Self {
         let chunks = slots.chunks(CHUNK_MAX).map(|chunk| (chunk[0], Chunk::of(chunk)));
-        Self { chunks: chunks.collect(), len: slots.len() }
+        let tail_from = slots.last().map_or(0, |last| last.0 + 1);
+        Self { chunks: chunks.collect(), tail: Vec::new(), tail_from, hint: 0, len: slots.len() }
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -75,37 +81,48 @@ impl SlotSet {
 
     /// All slots, in order.
     pub(super) fn iter(&self) -> impl Iterator<Item = Slot> {
-        self.chunks.values().flat_map(|chunk| chunk.iter().copied())
+        self.iter_from(Slot::MIN)
     }
 
     /// The slots from `first` on, in order.
     pub(super) fn iter_from(&self, first: Slot) -> impl Iterator<Item = Slot> {
         let key = self.chunks.get_prev(&first).map_or(first, |(key, _)| *key);
         let slots = self.chunks.range(key..).flat_map(|(_, chunk)| chunk.iter().copied());
-        slots.skip_while(move |slot| *slot < first)
+        slots.chain(self.tail.iter().copied()).skip_while(move |slot| *slot < first)
     }
 
     pub(super) fn insert(&mut self, slot: Slot) {
+        if slot.0 >= self.tail_from {
+            return self.insert_into_tail(slot);
+        }
         let Some((_, chunk)) = self.chunks.get_prev_mut(&slot) else {
-            return self.add_chunk(Slot::MIN, slot);
+            self.chunks.insert(Slot::MIN, Chunk::of(&[slot]));
+            self.len += 1;
+            return;
         };
         let Err(index) = chunk.binary_search(&slot) else { return };
         if chunk.len() < CHUNK_MAX {
             Arc::make_mut(chunk).insert(index, slot);
             self.len += 1;
-        } else if index == CHUNK_MAX && self.chunks.get_next(&slot).is_none() {
-            // Slots are usually added in order. Starting a new chunk instead of splitting the last
-            // one keeps the chunks full.
-            self.add_chunk(slot, slot);
         } else {
             self.split(slot);
             self.insert(slot);
         }
     }
 
-    fn add_chunk(&mut self, key: Slot, slot: Slot) {
-        self.chunks.insert(key, Chunk::of(&[slot]));
+    fn insert_into_tail(&mut self, slot: Slot) {
+        let index =
+            self.tail.iter().rposition(|other| *other < slot).map_or(0, |before| before + 1);
+        if self.tail.get(index) == Some(&slot) {
+            return;
+        }
+        self.tail.insert(index, slot);
         self.len += 1;
+        if self.tail.len() == CHUNK_MAX {
+            self.chunks.insert(Slot(self.tail_from), Chunk::of(&self.tail));
+            self.tail_from = self.tail[CHUNK_MAX - 1].0 + 1;
+            self.tail.clear();
+        }
     }
 
     /// Splits the chunk to which `slot` belongs into halves.
@@ -118,15 +135,29 @@ impl SlotSet {
     }
 
     pub(super) fn remove(&mut self, slot: Slot) {
-        let Some((key, chunk)) = self.chunks.get_prev_mut(&slot) else { return };
-        let Ok(index) = chunk.binary_search(&slot) else { return };
+        if slot.0 >= self.tail_from {
+            self.len -= self.tail.extract_if(.., |other| *other == slot).count();
+            return;
+        }
+        if !self.remove_from(Slot(self.hint), slot)
+            && let Some((&key, _)) = self.chunks.get_prev(&slot)
+        {
+            self.hint = key.0;
+            self.remove_from(key, slot);
+        }
+    }
+
+    /// Returns whether the chunk with `key` contained `slot`.
+    fn remove_from(&mut self, key: Slot, slot: Slot) -> bool {
+        let Some(chunk) = self.chunks.get_mut(&key) else { return false };
+        let Ok(index) = chunk.binary_search(&slot) else { return false };
         self.len -= 1;
         if chunk.len() > 1 {
             Arc::make_mut(chunk).remove(index);
         } else {
-            let key = *key;
             self.chunks.remove(&key);
         }
+        true
     }
 }
 
@@ -156,7 +187,7 @@ mod tests {
         for slot in &all {
             set.insert(*slot);
         }
-        assert_eq!(set.chunks.len(), 18);
+        assert_eq!(set.chunks.len(), 17);
         assert_eq!(set, SlotSet::of(&all));
     }
 

@@ -1,23 +1,28 @@
 //! Snapshots: the whole metadata, for a broker that is new or far behind.
 //!
-//! A snapshot is made from the current state when a broker first needs one. Its bytes stay in memory
-//! while brokers download them, and later brokers get the same ones as long as records continue them.
+//! A snapshot is made from the current state when a broker first needs one. That state stays in
+//! memory while brokers download it, and later brokers get the same one as long as records continue it.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::OnceCell;
 
+use self::download::Download;
+use self::outline::Outline;
 use super::leadership::Leadership;
-use super::number::{long, millis};
-use super::protocol::batch::{BatchWriter, EncodedRecord};
+use super::number::long;
+use super::protocol::batch::EncodedRecord;
 use super::protocol::quorum::SnapshotId;
-use super::protocol::records::{LogRecord, SnapshotFooterRecord, SnapshotHeaderRecord};
 use super::render;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{Entry, Phase, RecordOffset, State, Succession};
 use crate::sync::Mutex;
+
+mod download;
+mod outline;
 
 /// Largest number of snapshots in memory. A broker whose snapshot is dropped begins again.
 const SNAPSHOTS_MAX: usize = 2;
@@ -28,7 +33,7 @@ const IDLE_LIMIT: Duration = Duration::from_secs(10);
 struct Snapshot {
     id: SnapshotId,
     state: State,
-    bytes: OnceCell<Bytes>,
+    download: OnceCell<Arc<Download>>,
 }
 
 /// The snapshots in memory, oldest first, each with the time of its last use.
@@ -58,8 +63,9 @@ impl<E: Env> Snapshots<E> {
         }
         let epoch = now.epoch_at(state.next_offset().get() - 1).unwrap_or(now.epoch);
         let id = SnapshotId { end_offset: long(state.next_offset()), epoch };
-        let snapshot =
-            Snapshot { id: id.clone(), state: State::clone(state), bytes: OnceCell::new() };
+        let mut state = State::clone(state);
+        state.forget_log();
+        let snapshot = Snapshot { id: id.clone(), state, download: OnceCell::new() };
         all.push((Arc::new(snapshot), rt::now::<E>()));
         id
     }
@@ -68,21 +74,45 @@ impl<E: Env> Snapshots<E> {
         self.0.lock().retain(|(_, used)| rt::now::<E>() - *used < IDLE_LIMIT);
     }
 
-    /// The bytes of a snapshot, if it is still in memory.
-    pub(super) async fn bytes(&self, env: &E, id: &SnapshotId) -> Option<Bytes> {
+    /// The size of a snapshot, and up to `length` of its bytes from `start` on. `None` if it is no
+    /// longer in memory.
+    pub(super) async fn read(
+        &self,
+        env: &E,
+        id: &SnapshotId,
+        start: usize,
+        length: usize,
+    ) -> Option<(usize, Bytes)> {
         let snapshot =
             self.0.lock().iter_mut().find(|(it, _)| it.id == *id).map(|(it, used)| {
                 *used = rt::now::<E>();
                 Arc::clone(it)
             })?;
-        let own = Arc::clone(&snapshot);
-        let encoding = || env.blocking(move || encode(&own.state, own.id.epoch));
-        let bytes = snapshot.bytes.get_or_try_init(encoding).await;
-        bytes.inspect_err(|error| tracing::error!(%error, "cannot encode a snapshot")).ok().cloned()
+        let read = snapshot.read(env, start, length).await;
+        read.inspect_err(|error| tracing::error!(%error, "cannot encode a snapshot")).ok()
     }
 }
 
+impl Snapshot {
+    async fn read<E: Env>(
+        self: Arc<Self>,
+        env: &E,
+        start: usize,
+        length: usize,
+    ) -> io::Result<(usize, Bytes)> {
+        let own = Arc::clone(&self);
+        let measure = move || Arc::new(Download::new(outline(&own.state, own.id.epoch)));
+        let download = self.download.get_or_try_init(|| env.blocking(measure)).await?;
+        Ok((download.size(), download.read(env, start, length).await?))
+    }
+}
+
+#[cfg(any(test, feature = "inspect"))]
 pub(super) fn encode(state: &State, epoch: i32) -> Bytes {
+    outline(state, epoch).encode_all()
+}
+
+fn outline(state: &State, epoch: i32) -> Outline {
     // A snapshot counts as committed, so it never has a seal that may be cut off.
     let voters = state.kafka().and_then(|kafka| match &kafka.succession {
         Succession { phase: Phase::Leading | Phase::Frozen(_), .. } => {
@@ -91,27 +121,15 @@ pub(super) fn encode(state: &State, epoch: i32) -> Bytes {
         old => old.is_dynamic.then(|| render::kafka_voters(&old.voters)),
     });
     let head: Vec<_> = voters.iter().flat_map(render::dynamic_quorum).collect();
-    encode_with(state, epoch, &head, |_| true)
+    Outline::new(state, epoch, &head, |_| true)
 }
 
-/// A snapshot with the control records `head`, and the entries that `keep` accepts.
+/// A snapshot with the control records `head`. `keep` chooses among the entries after the topics.
 pub(super) fn encode_with(
     state: &State,
     epoch: i32,
     head: &[EncodedRecord],
     keep: impl Fn(&Entry) -> bool,
 ) -> Bytes {
-    let (mut writer, time) = (BatchWriter::new(0, epoch), millis(state.last_change()));
-    writer.push(
-        &LogRecord::SnapshotHeader(SnapshotHeaderRecord { version: 0, last_timestamp_ms: time }),
-        time,
-    );
-    for record in head {
-        writer.push_encoded(record, time);
-    }
-    for entry in state.kafka_snapshot().filter(keep) {
-        writer.push(&render::record(state, entry), time);
-    }
-    writer.push(&LogRecord::SnapshotFooter(SnapshotFooterRecord { version: 0 }), time);
-    writer.finish().into()
+    Outline::new(state, epoch, head, keep).encode_all()
 }
