@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::clock::Clocks;
 use super::coalesce::Coalesce;
+use super::gathering::Gathering;
 use super::ledger::Ledger;
 use super::rivalry::Rivals;
 use super::service::ServiceSlot;
@@ -99,6 +100,7 @@ pub(super) struct TaskState<E: Env> {
     pub(super) reports: crate::sync::Mutex<BTreeMap<Uuid, Versions>>,
     /// The size of the state, and the growth that this leader has accepted.
     pub(super) ledger: crate::sync::Mutex<Ledger>,
+    pub(super) gathering: Gathering,
     /// The start of the last linearizable read that confirmed the credentials: see `warrant`.
     pub(super) confirmed: crate::sync::Mutex<Option<rt::Instant<E>>>,
     /// The number of leaderships that this process has seen after its first one.
@@ -136,6 +138,7 @@ impl<E: Env> Default for TaskState<E> {
             copy_lines: crate::sync::Mutex::default(),
             first_move: crate::sync::Mutex::default(),
             reports: crate::sync::Mutex::default(),
+            gathering: Gathering::default(),
             ledger: crate::sync::Mutex::default(),
             confirmed: crate::sync::Mutex::default(),
             leaders_seen: AtomicU64::default(),

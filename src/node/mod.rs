@@ -24,7 +24,7 @@
 //! |---|---|
 //! | `start`, `run` | the life of a node |
 //! | `drain`, `requests` | a clean stop, and the requests that it waits for |
-//! | `propose`, `read` | requests of clients |
+//! | `propose`, `gathering`, `read` | requests of clients |
 //! | `quota`, `ledger` | the limit on the size of the state |
 //! | `periodic` | regular work, most of it the leader's |
 //! | `leadership/` | the leader, the proof of its leadership, stalled leaders, handover |
@@ -56,6 +56,7 @@ mod default_machine;
 mod drain;
 mod elections;
 mod error;
+mod gathering;
 mod leadership;
 mod ledger;
 mod member;

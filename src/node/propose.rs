@@ -215,6 +215,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         limit: Duration,
     ) -> AttemptResult {
         let began = rt::now::<E>();
+        let _under_way = self.shared.gathering.join::<E>().await;
         if self.has_no_command() {
             let begun = rt::timeout::<E, _>(limit, Box::pin(self.begin_at_newest())).await;
             if begun != Some(true) {

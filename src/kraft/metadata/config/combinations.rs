@@ -257,9 +257,8 @@ impl<'a> Proposed<'a> {
             ResourceType::Topic => OF_TOPICS,
             ResourceType::Broker => OF_BROKERS,
         };
-        let known =
-            rules.iter().filter(move |rule| self.state.definition(of, rule.names[0]).is_some());
-        known.filter(move |rule| rule.inputs().any(is_changed))
+        let changed = rules.iter().filter(move |rule| rule.inputs().any(is_changed));
+        changed.filter(move |rule| self.state.definition(of, rule.names[0]).is_some())
     }
 
     fn check_brokers(&self) -> Result<(), String> {
