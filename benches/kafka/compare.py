@@ -142,11 +142,13 @@ def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
         yield f"… 1 of {BROKERS} brokers fenced, and the records fetched, ms", milliseconds_since(begin)
 
         quorum.leader(whole=True)
+        peak = quorum.peak_megabytes()
         quorum.kill()
         begin = time.monotonic()
         quorum.start()
         first_write(quorum)
         yield "… restart to the first write, ms", milliseconds_since(begin)
+        yield "… peak memory, MB", max(peak, quorum.peak_megabytes())
 
 
 def common_options(about: str) -> argparse.ArgumentParser:

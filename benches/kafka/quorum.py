@@ -78,6 +78,11 @@ class Quorum(ABC):
         pages = [int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids]
         return max(pages) * os.sysconf("SC_PAGE_SIZE") / 1e6
 
+    def peak_megabytes(self) -> float:
+        """The largest resident size that a running node has had."""
+        texts = [Path(f"/proc/{process.pid}/status").read_text() for process in self.processes.values()]
+        return max(int(text.split("VmHWM:")[1].split()[0]) for text in texts) * 1024 / 1e6
+
 
 class Kafka(Quorum):
     id_base = 1000
