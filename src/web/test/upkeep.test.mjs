@@ -78,6 +78,7 @@ test("a drain outlives its tab, is throttled and paused, and leaves a cordon", a
     await page.getByLabel("Throttle, in bytes").fill(wrong);
     await click(page, "Change it");
     await page.getByRole("alert").getByText("such as 50MB").waitFor();
+    assert.equal(await page.locator("dialog .command").count(), 0);
   }
   await inspect(page, "throttle");
   await click(page, "Cancel");
@@ -153,7 +154,8 @@ test("plans and jobs show their true totals, in bytes", async () => {
 
 test("one confirmation repairs all offline partitions of a lost broker", async () => {
   for (const id of [5, 6]) await register(id);
-  await cluster.post("/create_topic", { name: "fragile", assignments: [[5, 6], ...Array(199).fill([5])] });
+  await cluster.post("/create_topic", { name: "fragile", assignments: Array(199).fill([5]) });
+  await cluster.post("/create_topic", { name: "behind", assignments: [[5, 6]] });
   for (const [id, status] of [[6, "FENCED"], [5, "FENCED"], [6, "ALIVE"]]) await cluster.setStatus(id, status);
   await open("#/partitions/offline");
   await follow(page, "broker 5");

@@ -68,15 +68,15 @@ function Dialog({ operation }: { operation: Operation }): JSX.Element {
   const request = typeof operation.change === "function" ? operation.change(values) : operation.change;
   // The phase may change while the dialog is open. It does not concern the nodes themselves.
   const forbidden = lacking(operation.needs ?? "admin") ?? (request.path.startsWith("/cluster/") ? null : phaseObstacle());
+  const [fault] = fields.flatMap((field) => {
+    const text = field.fault?.(values[field.name]);
+    return text ? `${field.label}: ${text}` : [];
+  });
   const isConfirmed = fields.every(({ name, expected }) => expected === undefined || values[name] === expected);
   const isReady = isConfirmed && !state.busy && !elsewhere && !forbidden && homeAnswers.value;
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault();
     if (!isReady) return;
-    const [fault] = fields.flatMap((field) => {
-      const text = field.fault?.(values[field.name]);
-      return text ? `${field.label}: ${text}` : [];
-    });
     let { key } = state;
     setState({ key, busy: !fault, fault });
     if (fault) return;
@@ -106,7 +106,7 @@ function Dialog({ operation }: { operation: Operation }): JSX.Element {
           </label>
         ))}
         {state.fault && <p class="failure" role="alert"><Icon name="TriangleAlert" /> {state.fault}</p>}
-        <Curl path={request.path} change={request} origin={elsewhere} />
+        {!fault && <Curl path={request.path} change={request} origin={elsewhere} />}
         {elsewhere && <p><a href={`${elsewhere}/${location.hash}`}>Open the page of {hostOf(elsewhere)}</a></p>}
         {forbidden && <p class="failure"><Icon name="TriangleAlert" /> {forbidden}</p>}
         {!homeAnswers.value && (

@@ -84,7 +84,7 @@ function MetadataTiles({ health, offline }: Partial<Awaited<ReturnType<typeof lo
         {health?.belowMinIsr ? "Writes are refused" : health?.assumedMinIsr !== undefined && <span class="soft">if the default is {health.assumedMinIsr}</span>}
       </Tile>
       <Tile title="Under-replicated" href="#/partitions/under-replicated" tone="warn" value={health?.underReplicated} />
-      <Tile title="Not on preferred leader" href="#/partitions/unbalanced" tone="plain" value={health?.unbalanced} />
+      <Tile title="Leader not preferred" href="#/partitions/unbalanced" tone="plain" value={health?.unbalanced} />
       <Tile title="Moves" href="#/moves" tone="accent" value={health?.moving} />
     </>
   );

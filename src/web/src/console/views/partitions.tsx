@@ -12,7 +12,7 @@ import type { ClusterHealth } from "../types";
 import { Heading, usePolled } from "../ui";
 import { ElectPreferred, PartitionList, ReplicaLegend } from "./partition-list";
 
-const tabs = [["", "All"], ["offline", "Offline"], ["below-min-isr", "Below minimum ISR"], ["under-replicated", "Under-replicated"], ["unbalanced", "Not on preferred leader"]] as const;
+const tabs = [["", "All"], ["offline", "Offline"], ["below-min-isr", "Below minimum ISR"], ["under-replicated", "Under-replicated"], ["unbalanced", "Leader not preferred"]] as const;
 
 const kinds: Record<Filter, { path: string; none: string }> = {
   "": { path: "/get_partitions", none: "There are no partitions yet." },

@@ -30,7 +30,7 @@ function Harmed({ answer: { partitions, offline, belowMinIsr } }: { answer: Stop
             <span><Badge tone="bad">{it.effect === "offline" ? "goes offline" : "refuses writes"}</Badge></span>
             <PartitionName topic={it.topic} id={it.partitionId} />
             <span class="soft">
-              It keeps {it.remaining.length} of {plural(it.replicas.length, "replica")} in sync, and needs {it.minIsr}. {it.unavoidable && "Waiting does not help."}
+              It would keep {it.remaining.length} of {plural(it.replicas.length, "replica")} in sync, and needs {it.minIsr}. {it.unavoidable && "Waiting does not help."}
             </span>
           </li>
         ))}
