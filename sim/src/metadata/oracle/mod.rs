@@ -13,6 +13,7 @@
 //! | `jobs` | the answers about jobs and cordons |
 //! | `kafka` | the fields and kinds that only Kafka mode shows |
 //! | `safety` | stops of brokers, the minimum ISR, and guard rails |
+//! | `history` | the entry of each command, and the pages of the history |
 //! | `beliefs` | the statements of the library's client |
 
 use std::collections::BTreeMap;
@@ -23,7 +24,7 @@ use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::{self, Proposed};
 use yakt::kraft::kafka::protocol::records::LogRecord;
 use yakt::machine::Outcome;
-use yakt::metadata::{Audience, Batch, Change, RecordOffset, SnapshotKind, State};
+use yakt::metadata::{Audience, Batch, Change, HistoryEntry, RecordOffset, SnapshotKind, State};
 use yakt::raft::{LogEntry, Payload, Reply};
 
 pub(super) use self::beliefs::Belief;
@@ -39,6 +40,7 @@ use crate::record::exchanges::{Effect, Exchange};
 use crate::record::{Blame, probes};
 
 mod beliefs;
+mod history;
 mod intent;
 mod jobs;
 mod kafka;
@@ -90,6 +92,8 @@ pub(super) struct Logged {
     records: Vec<Value>,
     /// The records for Kafka's brokers. After the comparison, they have the order of the nodes.
     pub(super) fetched: Vec<LogRecord>,
+    /// Its entry in the history of the first node that applied it.
+    pub(super) entry: Option<HistoryEntry>,
 }
 
 impl Logged {
@@ -187,6 +191,7 @@ impl Oracle {
             offset,
             records,
             fetched,
+            entry: history::entry_in(state, stamp),
         };
         self.log.push(logged);
     }
@@ -240,6 +245,7 @@ impl Oracle {
         }
         let ends = json!([state.last_stamp().micros(), state.next_offset()]);
         same("the stamp and the next offset", &ends, &json!([model.now, model.records]))?;
+        history::check_entry(last, earlier)?;
         let interval = model.object_count().max(COMPARISON_INTERVAL_MIN);
         if !is_kept || self.log.len() >= self.compared + interval {
             self.compared = self.log.len();
@@ -299,6 +305,8 @@ impl Oracle {
             Ok(vec![Claim::new(states, |model| jobs::check_list(model, exchange, &answer.body))])
         } else if jobs::is_write(exchange) {
             Ok(self.claim_of_job(exchange, answer, states)?.into_iter().collect())
+        } else if exchange.path() == "/get_history" {
+            Ok(vec![self.claim_of_history(exchange, answer, states)])
         } else if exchange.request.method == Method::GET {
             Ok(self.claim_of_read(exchange, answer, states)?.into_iter().collect())
         } else if exchange.path() == super::safety::ALTER_RAILS {

@@ -275,3 +275,21 @@ fn a_pause_without_a_command_or_a_wrong_list_of_jobs_is_caught() {
     assert!(lists(json!([]), json!([])));
     assert!(!lists(json!([{ "id": 1 }]), json!([])) && !lists(json!([]), json!([1])));
 }
+
+#[test]
+fn a_false_or_incomplete_history_is_caught() {
+    let mut oracle = history().0;
+    let accepts = |oracle: &Oracle, count: usize| {
+        let entries: Vec<_> = oracle.log[..count].iter().rev().map(|it| &it.entry).collect();
+        let read = exchange(3, Request::get("/get_history"), 200, json!({ "entries": entries }));
+        oracle.check(&[read], &[], &Facts::default()).is_ok()
+    };
+    assert!(!accepts(&oracle, 2), "the entries have no callers");
+    for entry in oracle.log.iter_mut().filter_map(|it| it.entry.as_mut()) {
+        entry.caller = Some("anonymous".to_owned());
+    }
+    assert!(accepts(&oracle, 2) && !accepts(&oracle, 1));
+    oracle.log[1].entry = oracle.log[0].entry.take();
+    assert!(history::check_entry(&oracle.log[0], &[]).unwrap_err().contains("the action"));
+    assert!(history::check_entry(&oracle.log[1], &[]).unwrap_err().contains("the topic"));
+}

@@ -13,7 +13,7 @@ use yakt::metadata::{
     RegisterBroker, Session, Uuid,
 };
 
-use super::{Checked, Claim, Logged, Oracle, intent, jobs, same};
+use super::{Checked, Claim, Logged, Oracle, history, intent, jobs, same};
 use crate::check::facts::Facts;
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
@@ -66,6 +66,9 @@ impl Oracle {
     ) -> Result<Option<Claim<'a>>, String> {
         let during = &self.log[*states.start()..*states.end()];
         let mut answering = during.iter().filter(|logged| logged.has_answer(answer));
+        if answer.status.is_success() && !exchange.only_validates() {
+            history::check_way(answering.clone())?;
+        }
         if let Some(topic) = exchange.path().strip_prefix("/delete_topic/") {
             let is_logged = answering.next().is_some();
             return Ok(claim_of_deletion(exchange, topic, answer, is_logged, states));

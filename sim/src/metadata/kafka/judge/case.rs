@@ -57,6 +57,8 @@ pub(super) struct Step {
     /// The epoch of these records, if they keep it.
     pub(super) epoch: Option<i32>,
     pub(super) has_cause: Cell<bool>,
+    /// The way and the caller that the history names.
+    author: Option<(String, String)>,
     pub(super) model: Model,
     pub(super) image: Image,
 }
@@ -71,6 +73,7 @@ impl Step {
             records,
             epoch: None,
             has_cause: true.into(),
+            author: None,
             model,
             image,
         }
@@ -88,9 +91,16 @@ impl Step {
             records,
             epoch: model.log_epoch(logged.term),
             has_cause: false.into(),
+            author: logged.entry.clone().and_then(|it| Some((it.via, it.caller?))),
             model,
             image,
         })
+    }
+
+    /// Whether the history names no other author than `caller`.
+    pub(super) fn may_be_of(&self, caller: &Caller) -> bool {
+        let way = if caller.is_forwarded { "broker" } else { "kafka" };
+        self.author.as_ref().is_none_or(|(via, name)| via == way && *name == caller.principal)
     }
 
     /// The next offset.

@@ -141,7 +141,7 @@ fn explain<R: Write>(command: &Proposed, first: usize, case: &Case<'_>) {
         let fits =
             |it| trial(&before.model, it, Some(next)).is_ok_and(|after| is_logged(&after, next));
         let choices = R::choices(command, &before.model, Some(next), case);
-        next.has_cause.set(choices.iter().any(fits));
+        next.has_cause.set(next.may_be_of(&case.caller) && choices.iter().any(fits));
     }
 }
 
@@ -299,6 +299,7 @@ impl<R: Write> Hearing<'_, R> {
             let next =
                 next.filter(|next| is_logged(after, next)).ok_or("the log lacks its records")?;
             ensure(self.has_current(key, Result::is_ok), "the caller had lost its right")?;
+            ensure(next.may_be_of(&self.case.caller), "the history names another caller")?;
             next.has_cause.set(true);
         }
         Ok(())

@@ -1,0 +1,196 @@
+//! The history of changes.
+//!
+//! - Each command's entry must fit the model's records, and the earlier values in the model's log.
+//! - A write that succeeds over HTTP must be named as such. `kafka::judge` compares Kafka's callers.
+//! - A page must have exactly these entries, from any node and after any restart.
+
+use std::ops::RangeInclusive;
+
+use serde_json::{Value, json};
+use yakt::kraft::kafka::inspect::Proposed;
+use yakt::metadata::{Change, HistoryEntry, HistoryQuery, KafkaChange, State, Timestamp};
+
+use super::{Checked, Claim, Logged, Oracle, items, parameter, same};
+use crate::metadata::model::change_in;
+use crate::record::exchanges::Exchange;
+use crate::record::request::Answer;
+
+/// The version of the machine with which the history begins.
+const VERSION: u32 = 3;
+
+/// The actions that no node takes by itself.
+const REQUESTED: [&str; 7] = [
+    "create_topic",
+    "delete_topic",
+    "create_partitions",
+    "alter_configs",
+    "create_acls",
+    "delete_acls",
+    "alter_user",
+];
+
+/// The nodes' entry for their last command, which has `stamp`.
+pub(super) fn entry_in(state: &State, stamp: u64) -> Option<HistoryEntry> {
+    let mut query = HistoryQuery::default();
+    (query.since, query.routine) = (Some(Timestamp::from_micros(stamp)), true);
+    state.history_page(&query, true).ok()?.entries.pop()
+}
+
+/// The action of a command that has an entry exactly if it writes records.
+fn action_of(command: &Proposed) -> Option<&'static str> {
+    use KafkaChange as K;
+    Some(match (change_in(command), command) {
+        (Some(change), _) => match change {
+            Change::RegisterBroker(_) => "register_broker",
+            Change::UpdateBroker(_) => "update_broker",
+            Change::UnregisterBroker(_) => "unregister_broker",
+            Change::FenceBroker(_) => "fence_broker",
+            Change::UnfenceBroker(_) => "unfence_broker",
+            Change::BeginShutdown(_) => "shut_down_broker",
+            Change::CreateTopic(_) => "create_topic",
+            Change::DeleteTopic(_) => "delete_topic",
+            Change::CreatePartition(_) | Change::CreatePartitions(_) => "create_partitions",
+            Change::AlterPartition(_) => "alter_partition",
+            Change::ElectLeaders(_) => "elect_leaders",
+            Change::ReassignPartition(_) => "reassign_partition",
+            Change::RegisterProducer(_) | Change::AllocateProducerIds(_) => "allocate_producer_ids",
+            Change::AlterConfigs(_) => "alter_configs",
+            Change::UpdateFeature(_) => "update_features",
+        },
+        (_, Proposed::Kafka(change)) => match change {
+            K::Register { .. } => "register_broker",
+            K::AlterConfigs { .. } | K::ForwardConfigs { .. } => "alter_configs",
+            K::UpdateFeatures(_) => "update_features",
+            K::ReassignEqually(_) => "reassign_partition",
+            K::AlterAcls { exist: true, .. } => "create_acls",
+            K::AlterAcls { exist: false, .. } => "delete_acls",
+            K::AlterScram { .. } => "alter_user",
+            K::AlterQuotas { .. } => "alter_quotas",
+            K::CreateToken(_) => "create_token",
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+/// The fields of the last record in `log` that has the name of `record`, and its values for `keys`.
+fn previous<'a>(log: &'a [Logged], record: &Value, keys: &[&str]) -> Option<&'a Value> {
+    let (mut all, fields) = (log.iter().flat_map(|it| &it.records), &record["fields"]);
+    let found = all.rfind(|it| match it["name"].as_str() {
+        Some("RemoveTopicRecord") => {
+            fields["resourceType"] == "TOPIC" && it["fields"]["name"] == fields["resourceName"]
+        }
+        _ => {
+            it["name"] == record["name"] && keys.iter().all(|key| it["fields"][key] == fields[key])
+        }
+    });
+    found.map(|it| &it["fields"])
+}
+
+/// Judges the entry of the command `last`.
+pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
+    let Some(action) = action_of(&last.command.content) else { return Ok(()) };
+    let action = (last.version >= VERSION && !last.records.is_empty()).then_some(action);
+    let found = last.entry.as_ref().map(|it| &it.action);
+    same("the action in the history", &json!(found), &json!(action))?;
+    let Some(entry) = &last.entry else { return Ok(()) };
+    let (mut partitions, mut recovering, mut unclean) = (0, 0, 0);
+    for record in &last.records {
+        let fields = &record["fields"];
+        match record["name"].as_str().unwrap_or_default() {
+            "TopicRecord" | "RemoveTopicRecord" => {
+                same("the topic in the history", &json!(entry.name), &fields["name"])?;
+                let len = |it: &Value| Some(it["last"].as_u64()? + 1 - it["first"].as_u64()?);
+                partitions += items(&fields["partitions"]).iter().filter_map(len).sum::<u64>();
+            }
+            "PartitionRecord" => partitions += 1,
+            "ConfigRecord" if fields["resourceName"] == entry.name => {
+                check_config(entry, record, earlier)?;
+            }
+            _ => {}
+        }
+        if fields["recovering"] == true {
+            let before = previous(earlier, record, &["topicUUID", "partitionId"]);
+            let is_elected = |it: &Value| {
+                it["recovering"] == false && !items(&it["ISR"]).contains(&fields["ISR"][0])
+            };
+            recovering += 1;
+            unclean += usize::from(before.is_some_and(is_elected));
+        }
+    }
+    // These records do not show whether a partition that was still recovering had an eligible leader.
+    let counts = json!([partitions, entry.unclean_elections.clamp(unclean, recovering)]);
+    same(
+        "the counts in the history",
+        &json!([entry.partitions, entry.unclean_elections]),
+        &counts,
+    )?;
+    let mut secrets =
+        entry.changes.iter().filter(|it| entry.kind == "user" || it.field.ends_with("password"));
+    let shown = secrets.find(|it| it.before.iter().chain(&it.after).any(|it| it != "[hidden]"));
+    shown.map_or(Ok(()), |it| Err(format!("the history shows the secret {it:?}")))
+}
+
+fn check_config(entry: &HistoryEntry, record: &Value, earlier: &[Logged]) -> Checked {
+    let fields = &record["fields"];
+    let before = previous(earlier, record, &["resourceType", "resourceName", "name"]);
+    let values = [before.and_then(|it| it["value"].as_str()), fields["value"].as_str()];
+    let fits = |shown: Option<&str>, value: Option<&str>| match shown.zip(value) {
+        Some(("[hidden]", _)) => fields["resourceType"] == "BROKER",
+        Some((shown, value)) => {
+            shown.strip_suffix('…').map_or(shown == value, |it| value.starts_with(it))
+        }
+        None => shown == value,
+    };
+    match entry.changes.iter().find(|it| fields["name"] == it.field) {
+        None if values[0] == values[1] || entry.omitted_changes > 0 => Ok(()),
+        Some(it)
+            if fits(it.before.as_deref(), values[0]) && fits(it.after.as_deref(), values[1]) =>
+        {
+            Ok(())
+        }
+        found => Err(format!("the history has {found:?} for {}, not {values:?}", fields["name"])),
+    }
+}
+
+/// One of the `commands` that can have answered a request must not have come by Kafka's protocol.
+pub(super) fn check_way<'a>(commands: impl Iterator<Item = &'a Logged>) -> Checked {
+    let ways: Vec<_> = commands.map(|it| it.entry.as_ref().map(|it| it.via.as_str())).collect();
+    if !ways.is_empty() && ways.iter().all(|it| matches!(it, Some("kafka" | "broker"))) {
+        return Err("the history ascribes this request to a client of Kafka".to_owned());
+    }
+    Ok(())
+}
+
+impl Oracle {
+    pub(super) fn claim_of_history<'a>(
+        &'a self,
+        exchange: &'a Exchange,
+        answer: &'a Answer,
+        states: RangeInclusive<usize>,
+    ) -> Claim<'a> {
+        let first = if exchange.is_stale() { 0 } else { *states.start() };
+        Claim::new(first..=*states.end(), move |model| {
+            self.check_page(exchange, &answer.body, model.now)
+        })
+    }
+
+    fn check_page(&self, exchange: &Exchange, page: &Value, now: u64) -> Checked {
+        let asked = |name| parameter(exchange, name);
+        let limit = asked("limit").and_then(|it| it.parse().ok()).unwrap_or(100);
+        let is_wanted = |it: &&HistoryEntry| {
+            it.id <= now
+                && asked("action")
+                    .map_or(!it.routine || asked("routine").is_some(), |action| it.action == action)
+        };
+        let mut all = self.log.iter().rev().filter_map(|it| it.entry.as_ref()).filter(is_wanted);
+        let entries: Vec<_> = all.by_ref().take(limit).collect();
+        same("the history", &page["entries"], &json!(entries))?;
+        same("next", &page["next"], &json!(all.next().and(entries.last()).map(|it| it.id)))?;
+        // A node that has not yet applied an upgrade sends no caller.
+        let is_upgraded = self.log.iter().any(|it| it.version < VERSION);
+        let nameless =
+            entries.iter().find(|it| it.caller.is_none() && REQUESTED.contains(&&*it.action));
+        nameless.filter(|_| !is_upgraded).map_or(Ok(()), |it| Err(format!("{it:?} has no caller")))
+    }
+}
