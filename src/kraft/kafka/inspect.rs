@@ -83,7 +83,7 @@ pub fn snapshot(state: &State) -> Bytes {
     snapshots::encode(state, 0)
 }
 
-/// `state` without its jobs and cordons, which no record shows.
+/// `state` without its jobs, cordons and history, which no record shows.
 pub fn without_jobs(state: &State) -> State {
-    state.without_jobs()
+    state.without_jobs().without_history()
 }

@@ -66,9 +66,7 @@ fn change() -> impl Strategy<Value = Change> {
 
 /// The snapshot without the history, which no record describes.
 pub(super) fn bytes(state: &State) -> Vec<u8> {
-    let mut state = state.clone();
-    state.history = State::new().history;
-    encode_versioned(&state.written())
+    encode_versioned(&state.without_history().written())
 }
 
 proptest! {

@@ -156,3 +156,11 @@ impl History {
         Ok(history)
     }
 }
+
+#[cfg(any(test, feature = "inspect"))]
+impl super::State {
+    /// No record describes the history, so a replay of records lacks it.
+    pub(crate) fn without_history(&self) -> Self {
+        Self { history: History::default(), ..self.clone() }
+    }
+}
