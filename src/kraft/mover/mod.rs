@@ -25,6 +25,9 @@ const PLAN_PAUSE: Duration = Duration::from_secs(2);
 /// partitions.
 const PLAN_PAUSE_FACTOR: u32 = 20;
 
+/// A plan may also be slow because it waits for a silent broker.
+const PLAN_PAUSE_MAX: Duration = Duration::from_secs(30);
+
 /// After this time without a further move, the job names a slow one.
 const SLOW: Duration = Duration::from_mins(2);
 
@@ -51,6 +54,8 @@ pub(crate) struct Mover {
     down: BTreeMap<(PartitionKey, BrokerId), Duration>,
     /// The number of plans since a move last began.
     fruitless: u32,
+    /// The time since which every plan was empty, and no broker could change that by its return.
+    hopeless_since: Option<Duration>,
     /// The reason why the last moves did not begin.
     refusal: Option<String>,
     last_begin: Duration,
@@ -80,14 +85,18 @@ impl Mover {
         let left = (plan.total.moves as u64, plan.total.bytes);
         self.fruitless = self.fruitless.saturating_add(1);
         self.refusal.take_if(|_| plan.moves.is_empty());
+        let is_last = plan.moves.is_empty() && sight.is_idle();
+        let is_hopeless = is_last && sight.absent.is_empty() && plan.silent_brokers.is_empty();
+        self.hopeless_since = self.hopeless_since.or(Some(now)).filter(|_| is_hopeless);
         self.plan = Some(Adopted {
             left,
             left_before: left,
             made: now,
-            pause: PLAN_PAUSE.max(now.saturating_sub(sight.now) * PLAN_PAUSE_FACTOR),
+            pause: (now.saturating_sub(sight.now) * PLAN_PAUSE_FACTOR)
+                .clamp(PLAN_PAUSE, PLAN_PAUSE_MAX),
             open: sight.open.clone(),
             absent: sight.absent.clone(),
-            is_last: plan.moves.is_empty() && sight.is_idle(),
+            is_last,
             is_outdated: false,
             rest: plan,
         });
@@ -129,7 +138,7 @@ impl Mover {
         if plan.is_last && !self.has_elected {
             return Step::Elect;
         }
-        if let Some(end) = plan.end(sight, self.fruitless) {
+        if let Some(end) = plan.end(sight, self.hopeless_since) {
             // The cluster refuses the end if a partition was added meanwhile.
             plan.is_outdated = true;
             return end;
@@ -228,10 +237,11 @@ impl Adopted {
     }
 
     /// A job fails only if no broker can return, and a second plan has confirmed the obstacle.
-    fn end(&self, sight: &Sight, fruitless: u32) -> Option<Step> {
+    fn end(&self, sight: &Sight, hopeless_since: Option<Duration>) -> Option<Step> {
         let failure = self.is_last.then(|| self.obstacle(sight))?;
-        let has_hope = !sight.absent.is_empty() || !self.rest.silent_brokers.is_empty();
-        (failure.is_none() || (!has_hope && fruitless > 1)).then_some(Step::End(failure))
+        let is_confirmed = hopeless_since.is_some_and(|since| self.made >= since + PLAN_PAUSE);
+        (failure.is_none() || (is_confirmed && sight.absent.is_empty()))
+            .then_some(Step::End(failure))
     }
 
     /// The reason why a plan without moves has not reached the goal.

@@ -99,13 +99,13 @@ fn a_job_ends_after_an_empty_plan_and_the_elections() {
 fn a_stuck_job_fails_only_when_no_broker_can_return() {
     let mut mover = Mover::default();
     mover.note_elections();
-    for now in [sight(0, &[2]), sight(2, &[2])] {
+    for now in [sight(0, &[2]), sight(2, &[2]), sight(3, &[])] {
         plan(&mut mover, &now, &[], 1);
         assert_eq!(mover.next(&now), Step::Wait);
         assert!(mover.outlook(&now).unwrap().is_blocked);
     }
-    plan(&mut mover, &sight(3, &[]), &[], 1);
-    assert_eq!(mover.next(&sight(3, &[])), Step::End(Some("t/9 stays: no room".into())));
+    plan(&mut mover, &sight(5, &[]), &[], 1);
+    assert_eq!(mover.next(&sight(5, &[])), Step::End(Some("t/9 stays: no room".into())));
 }
 
 #[test]

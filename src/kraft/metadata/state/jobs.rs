@@ -112,7 +112,7 @@ pub(crate) struct Flight {
     pub(crate) bytes: u64,
     /// Whether it is from before a restore. It may have ended in the lost history, and then only
     /// its target has the messages. So it is not undone until its brokers are back, and the job is
-    /// resumed.
+    /// resumed or cancelled.
     pub(crate) is_restored: bool,
 }
 

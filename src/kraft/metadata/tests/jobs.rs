@@ -211,12 +211,15 @@ fn a_drain_does_not_end_over_a_replica_that_its_plan_lacks() {
 
 #[test]
 fn a_restore_pauses_a_job_and_keeps_its_moves() {
-    let mut cluster = draining();
-    cluster.advance(&[4, 2, 3]).unwrap();
+    let mut cluster = Cluster::for_kafka();
+    cluster.topic("t", &[&[1]]);
+    cluster.start_job(JobGoal::Rebalance).unwrap();
+    cluster.advance(&[2]).unwrap();
+    cluster.clock += 1_000;
     cluster.state.resume_after_loss(Timestamp::from_micros(cluster.clock));
     assert!(cluster.job().state == JobState::Paused && cluster.job().outlook.is_blocked);
     cluster.act(1, JobAction::Cancel);
-    assert_eq!((cluster.holders(), cluster.throttles()), (vec![4, 2, 3, 1], 10));
+    assert_eq!((cluster.holders(), cluster.throttles()), (vec![2, 1], 6));
 }
 
 #[test]

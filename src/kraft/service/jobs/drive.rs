@@ -132,7 +132,9 @@ impl<E: Env> Driver<'_, E> {
         let Leader { node, planner, .. } = self.leader;
         match planner.plan(node, goal, Consistency::Linearizable, FULL_PATIENCE).await {
             Ok(plan) => self.mover.adopt(plan, sight, self.now()),
-            Err(ServiceError::Rejected(refusal)) => self.end(Some(refusal.message)).await?,
+            Err(ServiceError::Rejected(refusal)) if job.flights.is_empty() => {
+                self.end(Some(refusal.message)).await?;
+            }
             Err(error) => return Err(error),
         }
         Ok(())

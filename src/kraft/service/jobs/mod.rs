@@ -58,10 +58,10 @@ fn goal_of(state: &State, request: &StartJobRequest) -> Result<JobGoal, ServiceE
         (JobKind::Drain, None, None) => broker_set(brokers).map(JobGoal::Drain),
         (JobKind::Rebalance, None, None) => Ok(JobGoal::Rebalance),
         (JobKind::Replicate, Some(name), Some(factor)) => {
-            let topic = state.topic_by_name(name.as_str()).ok_or_else(|| {
-                Rejection::new(RejectionCode::UnknownTopic, format!("there is no topic {name}"))
-            })?;
-            Ok(JobGoal::Replicate { topic: topic.fields.uuid, factor })
+            // The machine refuses an unknown topic, so that a retry gets the answer of its first attempt.
+            let topic =
+                state.topic_by_name(name.as_str()).map(|it| it.fields.uuid).unwrap_or_default();
+            Ok(JobGoal::Replicate { topic, factor })
         }
         _ => invalid("kind: replicate needs topic and replicationFactor, and no other takes them"),
     }
@@ -104,7 +104,17 @@ impl<E: Env> Service<E> {
         let deadline = Deadline::from_now();
         let goal = goal_of(&self.read_for_jobs().await?.state, &request)?;
         let change = JobChange::Start { goal: goal.clone(), pace, cordon: cordon == Some(true) };
-        self.change_job(change, options, &deadline, |_, job| job.goal == goal).await
+        let is_meant = |_, job: &StoredJob| {
+            job.topic == request.topic && (job.topic.is_some() || job.goal == goal)
+        };
+        match (self.change_job(change, options, &deadline, is_meant).await, &request.topic) {
+            (Err(ServiceError::Rejected(it)), Some(name))
+                if it.code == RejectionCode::UnknownTopic =>
+            {
+                Err(Rejection::new(it.code, format!("there is no topic {name}")).into())
+            }
+            (answer, _) => answer,
+        }
     }
 
     /// Pauses, resumes or cancels a job, or changes its pace.

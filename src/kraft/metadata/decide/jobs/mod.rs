@@ -217,6 +217,12 @@ impl Draft<'_> {
         job.max_moves = pace.max_moves.unwrap_or(job.max_moves);
         job.throttle = pace.throttle.or(job.throttle).filter(|rate| *rate > 0);
         job.replan_after_ms = pace.replan_after_ms.unwrap_or(job.replan_after_ms);
+        if matches!(action, Some(JobAction::Resume | JobAction::Cancel)) {
+            for flight in job.flights.values_mut() {
+                let mut brokers = flight.origin.iter().chain(&flight.target);
+                flight.is_restored &= brokers.any(|id| state.is_awaited(*id));
+            }
+        }
         match action {
             None => {}
             Some(_) if job.state.has_ended() => job.outlook.is_blocked = false,
@@ -224,10 +230,6 @@ impl Draft<'_> {
             Some(JobAction::Cancel) => job.enter(JobState::Cancelled, now, None),
             Some(JobAction::Resume) => {
                 job.enter(JobState::Running, now, None);
-                for flight in job.flights.values_mut() {
-                    let mut brokers = flight.origin.iter().chain(&flight.target);
-                    flight.is_restored &= brokers.any(|id| state.is_awaited(*id));
-                }
                 self.watch_running_moves(id)?;
             }
         }
