@@ -4,9 +4,9 @@
 //! digests. The entries of one command, a *batch*, have the same stamp.
 //!
 //! Watchers see only the newest whole batches. A watcher that needs older ones continues with a diff
-//! or a snapshot. In Kafka mode, the log also has room for a change of every partition, up to
-//! [`BURST_RECORDS`] and twice the longest batch. It always has the whole latest batch then, because
-//! the archive of records copies it from here.
+//! or a snapshot. In Kafka mode, the log also has room for a change of every partition. Only long
+//! batches extend it beyond [`BURST_RECORDS`]. It always has the whole latest batch then, because the
+//! archive of records copies it from here.
 
 use imbl::OrdMap;
 
@@ -21,6 +21,9 @@ use crate::probe::buggify;
 
 /// The number of entries that a simulated node sometimes keeps for brokers.
 const FEW_ENTRIES: usize = 8;
+
+/// A batch with more entries is long.
+const BRIEF_BATCH: usize = 2_000;
 
 /// Entries with the stamps of their commands, oldest first and without gaps.
 pub(in crate::kraft::metadata) type Entries = ChunkedList<(Timestamp, Entry)>;
@@ -37,8 +40,9 @@ pub(in crate::kraft::metadata) struct Log {
     fetched: usize,
     /// The stamp, the length and the weight of the latest batch.
     latest: (Timestamp, usize, usize),
-    /// The length of the longest batch. A broker's return may follow its fencing immediately.
-    longest: usize,
+    /// The entries that batches have had beyond their first [`BRIEF_BATCH`]. The outage of a rack
+    /// writes such batches faster than brokers read them.
+    excess: usize,
     /// The stamp of the last command that changed more than its entries say.
     hidden: Option<Timestamp>,
     /// The topics whose removal is among the entries, by UUID and the stamp of the removal.
@@ -83,13 +87,13 @@ impl Log {
         let (_, len, bytes) = Some(self.latest).filter(|it| it.0 == stamp).unwrap_or_default();
         let weight = entry.weight();
         self.latest = (stamp, len + 1, bytes + weight);
-        self.longest = self.longest.max(len + 1);
+        self.excess += usize::from(len >= BRIEF_BATCH);
         let is_too_long = len >= BATCH_KEPT_MAX || bytes + weight > BATCH_KEPT_BYTES_MAX;
         // Earlier batches are then useless too, because a watcher needs records without gaps.
         self.watched = if is_too_long || self.hidden == Some(stamp) { 0 } else { self.watched + 1 };
         self.fetched = partitions.map_or(0, |partitions| {
             let is_short = buggify!("the log for Kafka's brokers is short");
-            let room = partitions.min(BURST_RECORDS + 2 * self.longest);
+            let room = partitions.min(BURST_RECORDS + 2 * self.excess);
             let max = if is_short { FEW_ENTRIES } else { RECORDS_KEPT_MAX + room };
             (self.fetched + 1).min(max.max(len + 1))
         });
