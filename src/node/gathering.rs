@@ -52,36 +52,45 @@ impl Gathering {
 
     fn enter<E: Env>(&self) -> Option<oneshot::Receiver<()>> {
         let mut groups = self.groups.lock();
-        if groups.waiting.is_empty() {
-            let is_busy = Arc::strong_count(&self.under_way).max(groups.last_size)
-                >= BUSY_PROPOSALS
-                || Arc::strong_count(&self.held) > 1;
-            if !is_busy && !buggify!("few proposals are gathered") {
-                return None;
-            }
-            // A caller may stop polling its future, so none of them leads the group.
-            rt::detach::<E>(release::<E>(Arc::clone(&self.groups)));
+        let is_first = groups.waiting.is_empty();
+        let is_busy = Arc::strong_count(&self.under_way).max(groups.last_size) >= BUSY_PROPOSALS
+            || Arc::strong_count(&self.held) > 1;
+        if is_first && !is_busy && !buggify!("few proposals are gathered") {
+            return None;
         }
         let (sender, departure) = oneshot::channel();
         groups.waiting.push(sender);
+        drop(groups);
+        if is_first {
+            // A caller may stop polling its future, so none of them leads the group.
+            rt::detach::<E>(Door(Arc::clone(&self.groups)).hold::<E>());
+        }
         Some(departure)
     }
 }
 
-/// Lets the group go once a look at the sockets has added nothing to it.
-async fn release<E: Env>(groups: Arc<Mutex<Groups>>) {
-    let begun = rt::now::<E>();
-    loop {
-        let before = groups.lock().waiting.len();
-        // The runtime reads the sockets in the first turn, and their tasks run in the second.
-        rt::yield_now().await;
-        rt::yield_now().await;
-        let mut groups = groups.lock();
-        let size = groups.waiting.len();
-        if size == before || size >= GROUP_PROPOSALS || rt::now::<E>() - begun >= GROUP_AGE {
-            groups.last_size = size;
-            return groups.waiting.clear();
+/// Lets the next group go when it is dropped, even with its runtime.
+struct Door(Arc<Mutex<Groups>>);
+
+impl Door {
+    /// Ends once a look at the sockets has added nothing to the group.
+    async fn hold<E: Env>(self) {
+        let (begun, size) = (rt::now::<E>(), || self.0.lock().waiting.len());
+        let mut seen = 0;
+        while (seen + 1..GROUP_PROPOSALS).contains(&size()) && rt::now::<E>() - begun < GROUP_AGE {
+            seen = size();
+            // The runtime reads the sockets in the first turn, and their tasks run in the second.
+            rt::yield_now().await;
+            rt::yield_now().await;
         }
+    }
+}
+
+impl Drop for Door {
+    fn drop(&mut self) {
+        let mut groups = self.0.lock();
+        groups.last_size = groups.waiting.len();
+        groups.waiting.clear();
     }
 }
 
