@@ -19,9 +19,6 @@ use crate::http::sharing::aside;
 const FORWARDED: [i16; 22] =
     [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67, 80, 81, 94];
 
-/// No error code of Kafka is higher.
-const CODE_MAX: i16 = 150;
-
 /// The keys of the changes of operators.
 const AUDITED: [i16; 17] = [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 49, 51, 57, 64, 94];
 
@@ -54,8 +51,7 @@ fn is_misdirected(key: i16, response: &impl Field) -> bool {
 
 /// Logs an operator's request as a whole, unless the lines of its changes say everything. An item
 /// that is refused before it becomes a command has no line of its own.
-fn audit(request: &str, has_error: &dyn Fn(i16) -> bool) {
-    let error = (-1..=CODE_MAX).find(|it| *it != code::NONE && has_error(*it));
+fn audit(request: &str, error: Option<i16>) {
     if let Some(visit) = Visit::current().filter(|it| error.is_some() || !it.is_audited()) {
         let Author { via, name: caller, address } = visit.author.borrowed();
         let (request, error_code) =
@@ -83,7 +79,7 @@ macro_rules! dispatch {
                         let response = Box::pin(self.$method(header.body(rest)?, call)).await;
                         header.respond::<protocol::$module::$request>(&response, answer);
                         if AUDITED.contains(&$key) {
-                            audit(stringify!($request), &|code| response.has_error(code));
+                            audit(stringify!($request), response.find_error(None));
                         }
                         Ok(is_misdirected($key, &response))
                     })*

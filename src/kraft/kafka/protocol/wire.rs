@@ -30,8 +30,13 @@ pub trait Field: Sized {
     fn read(from: &mut Reader<'_>) -> Result<Self, Malformed>;
 
     /// Whether a field named `error` has this code, at any depth.
-    fn has_error(&self, _code: i16) -> bool {
-        false
+    fn has_error(&self, code: i16) -> bool {
+        self.find_error(Some(code)).is_some()
+    }
+
+    /// The first such field that has this code, or any error if there is no code.
+    fn find_error(&self, _code: Option<i16>) -> Option<i16> {
+        None
     }
 }
 
@@ -179,9 +184,9 @@ pub trait Nullable: Sized {
     fn write_or_null(this: Option<&Self>, to: &mut Writer<'_>);
     fn read_or_null(from: &mut Reader<'_>) -> Result<Option<Self>, Malformed>;
 
-    /// See [`Field::has_error`].
-    fn holds_error(&self, _code: i16) -> bool {
-        false
+    /// See [`Field::find_error`].
+    fn held_error(&self, _code: Option<i16>) -> Option<i16> {
+        None
     }
 }
 
@@ -194,8 +199,8 @@ impl<T: Nullable> Field for T {
         T::read_or_null(from)?.ok_or(Malformed("a required field is null"))
     }
 
-    fn has_error(&self, code: i16) -> bool {
-        self.holds_error(code)
+    fn find_error(&self, code: Option<i16>) -> Option<i16> {
+        self.held_error(code)
     }
 }
 
@@ -208,8 +213,8 @@ impl<T: Nullable> Field for Option<T> {
         T::read_or_null(from)
     }
 
-    fn has_error(&self, code: i16) -> bool {
-        self.as_ref().is_some_and(|it| it.holds_error(code))
+    fn find_error(&self, code: Option<i16>) -> Option<i16> {
+        self.as_ref()?.held_error(code)
     }
 }
 
@@ -265,8 +270,8 @@ impl<T: Field> Nullable for Vec<T> {
         Ok(Some(items))
     }
 
-    fn holds_error(&self, code: i16) -> bool {
-        self.iter().any(|item| item.has_error(code))
+    fn held_error(&self, code: Option<i16>) -> Option<i16> {
+        self.iter().find_map(|item| item.find_error(code))
     }
 }
 
@@ -278,8 +283,10 @@ macro_rules! messages {
     (@default $default:expr) => { $default };
     (@has $form:expr) => { true };
     (@has $form:expr, $versions:pat) => { matches!($form.version, $versions) };
-    (@error error, $value:expr, $code:expr) => { $value == $code };
-    (@error $name:ident, $value:expr, $code:expr) => { $value.has_error($code) };
+    (@error error, $value:expr, $code:expr) => {
+        $code.map_or($value != 0, |code| code == $value).then_some($value)
+    };
+    (@error $name:ident, $value:expr, $code:expr) => { $value.find_error($code) };
     (@tag) => { None::<u32> };
     (@tag $tag:literal) => { Some::<u32>($tag) };
     ($($message:ident {
@@ -340,8 +347,11 @@ macro_rules! messages {
             }
 
             #[inline]
-            fn has_error(&self, code: i16) -> bool {
-                false $(|| messages!(@error $name, self.$name, code))*
+            fn find_error(&self, code: Option<i16>) -> Option<i16> {
+                $(if let Some(found) = messages!(@error $name, self.$name, code) {
+                    return Some(found);
+                })*
+                None
             }
         }
     )*};
@@ -387,6 +397,7 @@ mod tests {
         let results = [0, 41].map(|error| AclResult { error, ..AclResult::default() }).into();
         let response = CreateAclsResponse { results, ..CreateAclsResponse::default() };
         assert!(response.has_error(41) && !response.has_error(29));
+        assert_eq!(response.find_error(None), Some(41));
     }
 
     #[test]
