@@ -22,6 +22,7 @@ const USUAL_BYTES: usize = 256;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Draft {
+    pub(super) action: Action,
     lane: Lane,
     text: Vec<u8>,
     head_bytes: usize,
@@ -108,6 +109,7 @@ impl State {
         let mut draft = Draft {
             lane: if is_periodic { Lane::Routine } else { lane },
             text: Vec::with_capacity(USUAL_BYTES),
+            action,
             head_bytes: 0,
             fields: 0,
             jobs: matches!(op, Op::Job(_) | Op::Switch(..)).then(|| Arc::clone(&self.jobs)),

@@ -2,14 +2,14 @@
 
 use std::fmt::{self, Display};
 
-use super::Draft;
 use super::subject::{acl_resource, of_configs, text_of};
+use super::{Action, Draft};
 use crate::kraft::metadata::config::HIDDEN;
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::state::{Entry, KafkaMode, Row, State};
 use crate::kraft::metadata::{
-    ConfigRecord, ConfigValue, Record, RegisterBrokerRecord, ScramMechanism, SecurityRecord,
-    is_secret,
+    BrokerStatus, ConfigRecord, ConfigResource, ConfigValue, Record, RegisterBrokerRecord,
+    ScramMechanism, SecurityRecord, is_secret,
 };
 
 /// Items with commas between them.
@@ -78,7 +78,26 @@ impl State {
 impl Draft {
     fn note(&mut self, state: &State, entry: &Entry) {
         match (entry, state.kafka()) {
+            // The job's throttle stands for the configs of all its brokers and topics.
+            (Entry::Plain(Record::Config(_)), _)
+                if matches!(self.action, Action::AlterJob | Action::EndJob) => {}
             (Entry::Plain(Record::Config(it)), _) => self.note_config(state, &it.fields),
+            // Outside Kafka mode, a topic's configs end without records of their own.
+            (Entry::Plain(Record::RemoveTopic(it)), _) => {
+                for (name, value) in
+                    state.configs.of(&ConfigResource::Topic(it.fields.name.clone()))
+                {
+                    self.note_value(
+                        name.as_str(),
+                        is_secret(name.as_str()),
+                        Some(value.as_str()),
+                        None,
+                    );
+                }
+            }
+            // A registration first closes the former incarnation.
+            (Entry::Broker(it, _), _)
+                if self.action == Action::RegisterBroker && it.fields.is_closed() => {}
             (Entry::Plain(Record::FeatureLevel(it)), _) => {
                 let name = it.fields.name.as_str();
                 self.compare(name, Some(state.feature_level(name)), Some(it.fields.feature_level));
@@ -136,7 +155,17 @@ impl Draft {
     }
 
     fn note_broker(&mut self, before: Option<&RegisterBrokerRecord>, after: &RegisterBrokerRecord) {
-        self.compare("status", before.map(|it| it.broker_status), Some(after.broker_status));
+        let status = |it: &RegisterBrokerRecord| match it.broker_status {
+            BrokerStatus::Alive | BrokerStatus::Unfenced if it.in_controlled_shutdown => {
+                "SHUTTING_DOWN"
+            }
+            status => status.as_str(),
+        };
+        self.compare(
+            "status",
+            before.filter(|it| it.uuid == after.uuid).map(status),
+            Some(status(after)),
+        );
         self.compare("host", before.map(|it| &it.broker_host), Some(&after.broker_host));
         self.compare("port", before.map(|it| &it.broker_port), Some(&after.broker_port));
         let Some(before) = before else { return };
