@@ -93,8 +93,11 @@ fn chores(brokers: &dyn Brokers, model: &Model) -> Vec<Request> {
     }
     chores.extend(model.topic_uuids().into_iter().filter_map(|it| free_topic(brokers, model, it)));
     chores.extend(model.jobs.cordons.iter().map(|id| cordon([id], false)));
-    let paused = model.jobs.all.iter().filter(|(_, job)| job.state == "paused");
-    chores.extend(paused.map(|(id, _)| steer(*id, "resume")));
+    for (id, job) in &model.jobs.all {
+        if job.state == "paused" || job.moves.values().any(|it| it.is_restored) {
+            chores.push(steer(*id, if job.state == "cancelled" { "cancel" } else { "resume" }));
+        }
+    }
     chores
 }
 

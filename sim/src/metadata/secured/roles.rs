@@ -60,6 +60,10 @@ impl Call {
             | "/create_partitions"
             | "/delete_topic"
             | "/elect_leaders"
+            | "/start_job"
+            | "/alter_job"
+            | "/cordon_brokers"
+            | "/repair_partitions"
             | "/reassign_partition" => writes,
             "/alter_configs" => writes && self.is_of_topic,
             "/register_producer" => writes || is_own,

@@ -65,7 +65,7 @@ pub(crate) struct Move {
     pub(crate) origin: Vec<u32>,
     pub(crate) target: Vec<u32>,
     /// Whether it began before a restore.
-    is_restored: bool,
+    pub(crate) is_restored: bool,
 }
 
 fn numbers<'a>(brokers: impl IntoIterator<Item = &'a BrokerId>) -> Vec<u32> {
@@ -240,6 +240,9 @@ impl Model {
         pace: JobPace,
         rows: &mut Rows,
     ) -> Accepted {
+        if matches!(action, Some(JobAction::Resume | JobAction::Cancel)) {
+            self.release_moves(id)?;
+        }
         let (now, job) = (self.now, self.job(id)?);
         require(job.is_open() || pace == JobPace::default())?;
         job.max_moves = pace.max_moves.unwrap_or(job.max_moves);
@@ -250,7 +253,7 @@ impl Model {
             Some(JobAction::Resume) => {
                 require(!job.has_ended())?;
                 job.enter("running", now, false);
-                self.adopt_moves(id)?;
+                self.watch_moves(id)?;
             }
             Some(_) if job.has_ended() => job.outlook.is_blocked = false,
             Some(JobAction::Pause) => job.enter("paused", now, false),

@@ -70,17 +70,23 @@ impl Model {
         }
     }
 
-    /// Job `id` is resumed, and finds these moves.
-    pub(super) fn adopt_moves(&mut self, id: u64) -> Accepted {
+    /// Job `id` may change its moves from before a restore again, if their brokers are back.
+    pub(super) fn release_moves(&mut self, id: u64) -> Accepted {
         let mut job = self.job(id)?.clone();
         for it in job.moves.values_mut() {
             it.is_restored &= it.origin.iter().chain(&it.target).any(|id| self.is_awaited(*id));
         }
+        *self.job(id)? = job;
+        Ok(())
+    }
+
+    /// Job `id` is resumed, and finds these moves of operators.
+    pub(super) fn watch_moves(&mut self, id: u64) -> Accepted {
+        let job = self.job(id)?.clone();
         let serving = self.partitions.iter().filter(|it| {
             it.moves() && self.move_of(it.key()).is_none() && job.concerns(it.topic, &it.removing)
         });
-        job.watched = serving.map(|it| (it.key(), it.target())).collect();
-        *self.job(id)? = job;
+        self.job(id)?.watched = serving.map(|it| (it.key(), it.target())).collect();
         Ok(())
     }
 
