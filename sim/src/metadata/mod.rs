@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::machine::{Inspect, Replicated, Timestamp, Version};
-use yakt::metadata::State;
+use yakt::metadata::{KafkaChange, State};
 use yakt::node::NodeOptions;
 use yakt::raft::{LogEntry, NodeId, Payload, Reply};
 
@@ -106,13 +106,13 @@ impl Service for MetadataService {
     fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
         let change = match &entry.payload {
             Payload::Normal(proposal) => match Proposed::of(&proposal.0) {
-                Ok(Proposed::Plain(change)) => Some(change),
+                Ok(Proposed::Plain(change)) => Some(format!("{change:?}")),
+                Ok(Proposed::Kafka(KafkaChange::Job(change))) => Some(format!("{change:?}")),
                 _ => None,
             },
             _ => None,
         };
-        let change =
-            change.map_or_else(|| entry.payload.to_string(), |change| format!("{change:?}"));
+        let change = change.unwrap_or_else(|| entry.payload.to_string());
         let output = reply.0.as_ref().and_then(|applied| applied.output::<State>().ok().flatten());
         let output = output.map_or_else(|| reply.to_string(), |output| format!("{output:?}"));
         format!("{change} → {output}")

@@ -29,6 +29,9 @@ const KINDS: [(Kind, u32); 15] = [
     (Kind::Read, 3),
 ];
 
+/// Largest number of operations of a client. More would make long runs slow.
+const OPERATIONS_MAX: u64 = 80;
+
 /// The mean pause between two kills, in milliseconds.
 const KILL_PAUSE_MILLIS: u64 = 4_000;
 
@@ -54,6 +57,7 @@ pub(in crate::metadata) fn extend(schedule: &mut FullSchedule) {
     let rng = &mut SeededRng::new(schedule.seed ^ 0x10b5_0000_0000_0000);
     let kinds = KINDS.map(|(kind, weight)| (kind, weight << rng.random_range(0..2)));
     for (pause, kills) in [(spread(rng, 200, 1_200), false), (KILL_PAUSE_MILLIS, true)] {
+        let pause = pause.max(schedule.settings.duration_millis / OPERATIONS_MAX);
         let operation = |_| {
             let (kind, _) =
                 kinds.choose_weighted(rng, |it| it.1).expect("the weights are positive");

@@ -66,7 +66,8 @@ impl Oracle {
         let (first, last) = states.into_inner();
         let place = self.log[first..last].iter().position(explains);
         match (place, answer.status.is_success()) {
-            (Some(_), false) => Ok(None),
+            // The proposer looks the topic up, so the log cannot show that it was missing.
+            (Some(_), false) if answer.body["code"] != "unknown_topic" => Ok(None),
             (_, is_success) if !is_success || exchange.only_validates() => {
                 Ok(Some(Claim::new(first..=last, |model| check_preview(model, exchange, answer))))
             }
