@@ -1,6 +1,7 @@
 //! Answers whether brokers can stop.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::overview::problems::awaited_brokers;
@@ -28,7 +29,7 @@ struct Basis {
 /// A caller that waits causes no further search until the metadata changes. The lock admits one search
 /// at a time.
 #[derive(Default)]
-pub(super) struct LastForecast(tokio::sync::Mutex<Option<(Basis, Forecast)>>);
+pub(super) struct LastForecast(Arc<tokio::sync::Mutex<Option<(Basis, Forecast)>>>);
 
 impl<E: Env> Service<E> {
     /// Whether some brokers can stop, so that no partition goes offline or refuses writes.
@@ -107,16 +108,16 @@ impl<E: Env> Service<E> {
     }
 
     async fn forecast(&self, view: View<E>, basis: Basis) -> Result<Forecast, ReadError> {
-        let mut last = self.0.last_forecast.0.lock().await;
+        let mut last = Arc::clone(&self.0.last_forecast.0).lock_owned().await;
         if let Some((_, forecast)) = last.as_ref().filter(|(known, _)| *known == basis) {
             return Ok(forecast.clone());
         }
+        // The search owns the lock, because it goes on when its caller hangs up.
         let search = move || {
             let forecast = view.state.forecast_stop(&basis.named, &basis.silent);
-            (basis, forecast)
+            last.insert((basis, forecast)).1.clone()
         };
-        let found = self.node().env().blocking(search).await.map_err(|_| ReadError::Stopping)?;
-        Ok(last.insert(found).1.clone())
+        self.node().env().blocking(search).await.map_err(|_| ReadError::Stopping)
     }
 }
 

@@ -1,5 +1,6 @@
 //! `yakt brokers can-stop`.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use crate::config::{ConfigError, parse_duration};
 use crate::env::TokioEnv;
 use crate::kraft::api::{StopAnswer, StopQuestion};
 use crate::kraft::client::Client;
-use crate::kraft::metadata::{BrokerRef, EndangeredPartition, StopEffect};
+use crate::kraft::metadata::{BrokerId, BrokerRef, EndangeredPartition, StopEffect};
 
 /// Check that no partition goes offline or refuses writes if brokers stop.
 ///
@@ -40,7 +41,14 @@ pub(super) async fn run(
     }
     let brokers = find_ids(client, &named).await?;
     let question = StopQuestion { brokers, accept_unavoidable };
-    let waiting = |it: &StopAnswer| print::progress(&format!("waiting: {}", harm(it)));
+    let mut shown = String::new();
+    let waiting = |it: &StopAnswer| {
+        let line = format!("waiting for {}: {}", awaited(it), harm(it));
+        if line != shown {
+            print::progress(&line);
+            shown = line;
+        }
+    };
     let answer = client.wait_until_can_stop(&question, wait.unwrap_or_default(), waiting).await;
     print::progress("");
     let answer = answer?;
@@ -49,6 +57,18 @@ pub(super) async fn run(
     }
     common.print_answer(&answer, report(&question, &answer))?;
     if answer.can_stop { Ok(()) } else { Err(Reported(ExitCode::FAILURE).into()) }
+}
+
+fn named_brokers(brokers: &[BrokerId]) -> String {
+    format!("broker{} {}", if brokers.len() == 1 { "" } else { "s" }, ids(brokers))
+}
+
+/// The brokers that the listed partitions lack.
+fn awaited(answer: &StopAnswer) -> String {
+    let avoidable = answer.partitions.iter().filter(|it| !it.unavoidable);
+    let behind = avoidable.flat_map(|it| it.replicas.iter().filter(|id| !it.isr.contains(id)));
+    let all: BTreeSet<_> = behind.chain(&answer.silent_brokers).copied().collect();
+    if all.is_empty() { "moves".to_owned() } else { named_brokers(&Vec::from_iter(all)) }
 }
 
 fn harm(answer: &StopAnswer) -> String {
@@ -60,8 +80,7 @@ fn harm(answer: &StopAnswer) -> String {
 }
 
 fn report(question: &StopQuestion, answer: &StopAnswer) -> String {
-    let plural = if question.brokers.len() == 1 { "" } else { "s" };
-    let subject = format!("broker{plural} {}", ids(&question.brokers));
+    let subject = named_brokers(&question.brokers);
     if answer.partitions.is_empty() {
         return format!("{subject} can stop");
     }
