@@ -16,13 +16,14 @@ import org.apache.kafka.common.serialization.LongSerializer;
 /**
  * Sends the numbers from 0 on to every partition of a topic, with acks=all. The line "pause" on
  * standard input interrupts it. After "finish", it sends one more round, and checks that each
- * partition has each number once.
+ * partition has each number once. The third argument says how many of the first rounds carry 32 KiB
+ * of padding.
  */
 public class Traffic {
   public static void main(String[] args) throws Exception {
     String servers = args[0], topic = args[1];
     var orders = new BufferedReader(new InputStreamReader(System.in));
-    long rounds = 0;
+    long rounds = 0, heavyRounds = Long.parseLong(args[2]);
     Map<String, Object> settings =
         Map.of("bootstrap.servers", servers, "acks", "all", "request.timeout.ms", 3000);
     var partitions = new ArrayList<TopicPartition>();
@@ -38,7 +39,11 @@ public class Traffic {
         }
         var sent = new ArrayList<Future<?>>();
         for (var partition : partitions) {
-          sent.add(producer.send(new ProducerRecord<>(topic, partition.partition(), null, rounds)));
+          var message = new ProducerRecord<Long, Long>(topic, partition.partition(), null, rounds);
+          if (rounds < heavyRounds) {
+            message.headers().add("padding", new byte[32 * 1024]);
+          }
+          sent.add(producer.send(message));
         }
         for (var message : sent) {
           message.get();

@@ -128,6 +128,20 @@ class Process:
             self.child.stdin.close()
 
 
+class Toolbox(Process):
+    """One JVM for many calls of Kafka's tools."""
+
+    def __init__(self, case, release=USUAL):
+        super().__init__(case, "tools", [*java(release, "error"), HERE / "Tools.java"])
+
+    def call(self, name, *words, check=True):
+        begin = len(self.output())
+        self.tell("\t".join(map(str, [name, *words])))
+        output, status = self.wait_for(r"(?s)\A(.*)\nstatus (-?\d+)\n", begin).groups()
+        assert status == "0" or not check, f"{name} {words} failed:\n{output[-3000:]}"
+        return output
+
+
 class Server(Process):
     """A process of `kafka.Kafka`."""
 
@@ -325,14 +339,19 @@ class Case(unittest.TestCase):
 class Traffic:
     """A producer with acks=all that sends until `finish`, and then checks its topic."""
 
-    def __init__(self, case, brokers, topic):
+    def __init__(self, case, brokers, topic, heavy_rounds=0):
         servers = ",".join(broker.addr for broker in brokers)
-        self.process = Process(case, f"traffic-{topic}", [*java(USUAL, "error"), HERE / "Traffic.java", servers, topic])
-        self.process.start()
+        command = [*java(USUAL, "warn"), HERE / "Traffic.java", servers, topic, heavy_rounds]
+        self.process = Process(case, f"traffic-{topic}", command).start()
+        self.process.wait_for(f"acknowledged {heavy_rounds}\n")
         self.advance()
 
     def acknowledged(self):
-        return self.process.output().count("acknowledged")
+        return len(re.findall(r"(?m)^acknowledged", self.process.output()))
+
+    def refusals(self):
+        """The sends that met too few in-sync replicas. The producer repeats them, so only its log shows them."""
+        return re.findall(r".*NOT_ENOUGH_REPLICAS.*", self.process.output())
 
     def advance(self):
         """Waits until every partition has acknowledged further messages."""

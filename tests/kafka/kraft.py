@@ -3,7 +3,7 @@
 import json
 import re
 
-from harness import HERE, USUAL, Process, Server, java, new_id, run, until
+from harness import HERE, USUAL, Process, Server, Toolbox, java, new_id, run, until
 from manual import ManualCase
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
@@ -58,7 +58,7 @@ class KraftCase(ManualCase):
     def start_kafka(self, release=USUAL, voters=(0, 1, 2), brokers=(5, 6), is_static=False, further=""):
         """An id in both lists is a combined node."""
         self.release, self.servers = release, {}
-        self.tools = Process(self, "tools", [*java(release, "error"), HERE / "Tools.java"]).start()
+        self.tools = Toolbox(self, release).start()
         quorum = ",".join(f"{it}@" * is_static + self.controller_addr(it) for it in voters)
         self.settings = f"""
             controller.listener.names=CONTROLLER
@@ -140,11 +140,7 @@ class KraftCase(ManualCase):
 
     def tool(self, name, *words, check=True):
         """The output of a tool of the cluster's release, such as `TopicCommand`."""
-        begin = len(self.tools.output())
-        self.tools.tell("\t".join(map(str, [name, *words])))
-        output, status = self.tools.wait_for(r"(?s)\A(.*)\nstatus (-?\d+)\n", begin).groups()
-        assert status == "0" or not check, f"{name} {words} failed:\n{output[-3000:]}"
-        return output
+        return self.tools.call(name, *words, check=check)
 
     def admin(self, name, words, user="admin", check=True):
         """Runs a tool against the brokers."""

@@ -89,6 +89,8 @@ class SecuredManual(ManualCase):
         self.assertIn("orders-of-alice", shown)
         self.assertNotIn("-secret", shown + "".join(node.output() for node in self.nodes.values()))
         self.sign_in_with_a_token(clients)
+        self.must(f"{create.replace('--create', '--delete')} orders-of-alice")
+        self.assertRegex(self.must("yakt history --topic orders-of-alice --action delete_topic"), "User:alice")
         self.assert_no_faults(first, second)
 
     def sign_in_with_a_token(self, clients):
