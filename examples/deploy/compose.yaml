@@ -16,6 +16,8 @@ x-node: &node
     # Only Kafka needs the other flags. Name the release of your oldest broker.
     - --kafka=0.0.0.0:5012
     - --kafka-release=4.4
+    # Plans ask this listener of the brokers for the sizes of partitions.
+    - --kafka-broker-listener=SSL
     - --kafka-authorizer
     # All brokers have one principal, so a new broker needs no restart of the nodes.
     - --kafka-ssl-principal-mapping-rules=RULE:CN=[^,]+,OU=yakt-(node|broker-[0-9]+)/yakt-server/,DEFAULT

@@ -43,17 +43,24 @@ class Broker(Host):
     """The container of the README's broker, with its mounted folder. `engine` names a block of the README."""
 
     def __init__(self, site, engine):
-        variables, node = files.readme(f"{engine} broker"), site.nodes[0]
-        super().__init__(site, re.search(r"host=(\S+)", variables)[1])
-        assert f" {node.name.split('.')[0]}" in variables, "the README enters another container"
-        until("all nodes are controllers", lambda: node.execute("yakt", "kafka", "status").stdout.count("CONTROLLER") == 5)
+        """Only the nodes that start later can resolve the broker's name."""
+        self.choices = files.readme(f"{engine} broker")
+        super().__init__(site, re.search(r"host=(\S+)", self.choices)[1])
+
+    def create_files(self):
+        """Returns the broker's settings."""
+        site, node = self.site, self.site.nodes[0]
+        assert f" {node.name.split('.')[0]}" in self.choices, "the README enters another container"
+        until(
+            "all nodes are controllers", lambda: node.execute("yakt", "kafka", "status").stdout.count("CONTROLLER") == 5
+        )
         shutil.copy(files.EXAMPLES / "broker.properties", site.operator.root)
         enter = shlex.join(["env", *(f"{name}={value}" for name, value in node.environment().items())])
-        output(site.shell(f'{variables}in_node() {{ {enter} "$@"; }}\n{files.readme("broker files")}'))
+        output(site.shell(f'{self.choices}in_node() {{ {enter} "$@"; }}\n{files.readme("broker files")}'))
         shutil.copytree(site.pki / "broker-1", self.path("/etc/yakt"))
         file = self.path("/etc/yakt/server.properties")
         file.write_text(self.local(file.read_text().replace(str(node.root), "")))
-        self.settings = dict(line.split("=", 1) for line in files.lines(file.read_text()))
+        return dict(line.split("=", 1) for line in files.lines(file.read_text()))
 
     def start(self):
         hosts = self.environment()["NSS_WRAPPER_HOSTS"]

@@ -16,7 +16,7 @@ class Containers(Case):
     """The checks that both engines share."""
 
     def assert_admits_brokers(self, engine):
-        site, settings = self.site, Broker(self.site, engine).settings
+        site, settings = self.site, Broker(self.site, engine).create_files()
         servers = settings["controller.quorum.bootstrap.servers"].split(",")
         self.assertEqual(servers, [f"{node.name}:{KAFKA}" for node in site.nodes])
         for name in ("super.users", "ssl.principal.mapping.rules"):
@@ -28,18 +28,25 @@ class Containers(Case):
             self.assertEqual(errors, [0, 0, CLUSTER_AUTHORIZATION_FAILED])
 
     def assert_serves_a_real_broker(self, engine):
-        site = self.site
+        site, broker = self.site, Broker(self.site, engine)
         site.start()
-        broker = Broker(site, engine)
+        broker.create_files()
         broker.start()
         # The broker must find the next leader by its name.
         site.nodes[until("a node leads", lambda: site.nodes[0].cluster()["leader"]) - 1].stop()
-        created = site.shell(files.readme(f"{engine} broker") + files.readme("broker use"))
+        created = site.shell(broker.choices + files.readme("broker use"))
         self.assertIn("Created topic orders", output(created))
         topic = f"--bootstrap-server {broker.name}:{BROKER} --command-config pki/admin.properties --topic orders"
         output(site.shell(f"echo hello | kafka-console-producer.sh {topic} --sync"))
         read = site.shell(f"kafka-console-consumer.sh {topic} --partition 0 --offset 0 --max-messages 1")
         self.assertIn("hello", output(read).splitlines())
+        node = next(it for it in site.nodes if it.child.poll() is None)
+        size = next(broker.root.rglob("orders-0/*.log")).stat().st_size
+
+        def planned_bytes():
+            return json.loads(node.ask("GET", "/plan_moves", token=site.token())[1])["brokers"][0].get("bytes")
+
+        until("a plan knows the broker's bytes", lambda: planned_bytes() == [size, size])
 
 
 class Compose(Containers):
