@@ -44,6 +44,7 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         KafkaChange::Idle,
         KafkaChange::RaiseEpoch,
         KafkaChange::NoteSnapshot(Uuid::nil()),
+        KafkaChange::Repair(Vec::new()),
         KafkaChange::NoteSilences(vec![(broker, 1)]),
         json(r#"{"Switch":[0,"Shadow"]}"#),
         json(r#"{"NoteSettings":[{},{}]}"#),

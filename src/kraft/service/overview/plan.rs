@@ -150,9 +150,25 @@ impl<'a> Draft<'a> {
         if !replicas.iter().all(|id| self.layout.knows(*id)) {
             return Some(UNREGISTERED);
         }
-        if matches!(self.goal, JobGoal::Replicate { factor, .. } if usize::from(*factor) < replicas.len())
-        {
-            return None;
+        if replicas.iter().any(|id| self.state.is_awaited(*id)) {
+            return Some(
+                "a replica's broker has not returned since the restore; start or remove it",
+            );
+        }
+        match *self.goal {
+            JobGoal::Replicate { topic, factor } if usize::from(factor) < replicas.len() => {
+                let name = &self.state.topic(&topic)?.fields.name;
+                let checked =
+                    self.state.guard_rails().check_move(name, replicas.len(), factor.into());
+                return checked.is_err().then_some("a guard rail demands more replicas");
+            }
+            JobGoal::Rebalance
+                if self.state.kafka().is_some()
+                    && self.state.copy_blocks_writes(&partition.topic, replicas.len()) =>
+            {
+                return Some("it would refuse writes during its copy");
+            }
+            _ => {}
         }
         self.refusal(replicas.iter().filter(|id| !self.goal.empties(**id)))
             .or((!has_size).then_some("no in-sync replica has reported its size"))
