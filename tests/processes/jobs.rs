@@ -99,7 +99,7 @@ fn a_throttled_drain_outlives_its_command_its_leader_and_a_target() {
     operator.expect(true, "brokers drain 1 --detach --replan-after 1ms", "job 1 runs");
     operator.copy_until(|| operator.job()["state"] == "done");
     assert!(
-        waiting.wait().success() && waiting.log().contains("6 moves done"),
+        waiting.wait().success() && waiting.log().contains("6 moves made"),
         "{}",
         waiting.log()
     );
@@ -146,7 +146,9 @@ fn the_jobs_of_the_manual_do_what_it_says() {
 fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
     let operator = Operator::with_brokers(2);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1, 2]] }));
-    assert_eq!(operator.json("brokers drain 1 --detach")["id"], 1);
+    operator.expect(false, "brokers drain 1 --detach", "orders/0 stays");
+    assert_eq!(operator.fetch("/get_jobs")["cordonedBrokers"], json!([]));
+    operator.post("/start_job", &json!({ "kind": "drain", "brokers": [1] }));
     operator.expect(false, "jobs wait 1", "orders/0 stays");
     operator.expect(false, "health", "job 1 has failed");
     operator.add_brokers(3..=3);
@@ -182,4 +184,21 @@ fn before_the_upgrade_the_command_makes_the_moves() {
         command.log()
     );
     assert!(!operator.stores(&lost) && operator.job().is_null());
+}
+
+#[test]
+fn a_job_whose_many_moves_are_refused_says_why() {
+    let operator = Operator::with_brokers(3);
+    let set = |status| {
+        for id in [2, 3] {
+            operator.post("/update_broker", &json!({ "brokerId": id, "brokerStatus": status }));
+        }
+    };
+    operator
+        .post("/create_topic", &json!({ "name": "orders", "assignments": vec![[1, 2, 3]; 500] }));
+    set("FENCED");
+    set("ALIVE");
+    assert_eq!(operator.json("topics replicate orders --replication-factor 2 --detach")["id"], 1);
+    wait_for("the job is blocked", || (operator.job()["blocked"] == true).then_some(()));
+    operator.expect(true, "jobs describe 1", "in sync");
 }

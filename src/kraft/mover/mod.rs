@@ -28,6 +28,9 @@ const PLAN_PAUSE_FACTOR: u32 = 20;
 /// A plan may also be slow because it waits for a silent broker.
 const PLAN_PAUSE_MAX: Duration = Duration::from_secs(30);
 
+/// A rebalance fails after this wait for a broker that runs, but does not report its disks.
+const SILENCE_MAX: Duration = Duration::from_mins(1);
+
 /// After this time without a further move, the job names a slow one.
 const SLOW: Duration = Duration::from_mins(2);
 
@@ -56,8 +59,8 @@ pub(crate) struct Mover {
     fruitless: u32,
     /// The time since which every plan was empty, and no broker could change that by its return.
     hopeless_since: Option<Duration>,
-    /// The reason why the last moves did not begin.
-    refusal: Option<String>,
+    /// The reason why the last moves did not begin, and the time since which none has.
+    refusal: Option<(String, Duration)>,
     last_begin: Duration,
     has_elected: bool,
 }
@@ -69,7 +72,10 @@ struct Adopted {
     left: (u64, Option<u64>),
     /// The same before the last step.
     left_before: (u64, Option<u64>),
-    made: Duration,
+    /// The time of its adoption, or of its last refused step.
+    tried: Duration,
+    /// The time since which one of its targets is absent.
+    missed_since: Option<Duration>,
     pause: Duration,
     /// The brokers at that time, as in [`Sight`].
     open: BTreeSet<BrokerId>,
@@ -81,17 +87,29 @@ struct Adopted {
 
 impl Mover {
     /// Takes a plan that was begun after `sight`, and is complete at `now`.
-    pub(crate) fn adopt(&mut self, plan: MovePlan, sight: &Sight, now: Duration) {
-        let left = (plan.total.moves as u64, plan.total.bytes);
+    pub(crate) fn adopt(&mut self, mut plan: MovePlan, sight: &Sight, now: Duration) {
+        let left = (
+            plan.total.moves as u64,
+            plan.total.bytes.or(sight.bytes.map(|it| if plan.moves.is_empty() { 0 } else { it })),
+        );
         self.fruitless = self.fruitless.saturating_add(1);
         self.refusal.take_if(|_| plan.moves.is_empty());
         let is_last = plan.moves.is_empty() && sight.is_idle();
-        let is_hopeless = is_last && sight.absent.is_empty() && plan.silent_brokers.is_empty();
+        let is_hopeless = is_last
+            && (sight.is_rebalance || (sight.absent.is_empty() && plan.silent_brokers.is_empty()));
+        // Such a plan checks no disk, and so contains the very moves that did not fit.
+        if sight.bytes.is_some() && plan.total.bytes.is_none() && plan.total.copies > 0 {
+            plan.moves.clear();
+            let reason =
+                "waits for the brokers to report their disks again; a new job would check none";
+            self.note_outcome(Err(reason.to_owned()), now);
+        }
         self.hopeless_since = self.hopeless_since.or(Some(now)).filter(|_| is_hopeless);
         self.plan = Some(Adopted {
             left,
             left_before: left,
-            made: now,
+            tried: now,
+            missed_since: None,
             pause: (now.saturating_sub(sight.now) * PLAN_PAUSE_FACTOR)
                 .clamp(PLAN_PAUSE, PLAN_PAUSE_MAX),
             open: sight.open.clone(),
@@ -108,11 +126,12 @@ impl Mover {
 
     /// Takes the result of a [`Step::Begin`]. It has failed if no move has begun.
     pub(crate) fn note_outcome(&mut self, outcome: Result<(), String>, now: Duration) {
-        self.refusal = outcome.err();
+        let since = self.refusal.take().map_or(now, |(_, since)| since);
+        self.refusal = outcome.err().map(|reason| (reason, since));
         if self.refusal.is_none() {
             (self.fruitless, self.last_begin, self.has_elected) = (0, now, false);
         } else if let Some(plan) = &mut self.plan {
-            plan.left = plan.left_before;
+            (plan.left, plan.tried) = (plan.left_before, now);
         }
     }
 
@@ -131,6 +150,7 @@ impl Mover {
         }
         let Some(plan) = self.plan.as_mut().filter(|it| it.holds(sight)) else { return Step::Plan };
         plan.is_last &= sight.is_idle();
+        plan.missed_since = plan.missed(sight).and(plan.missed_since.or(Some(sight.now)));
         let moves = plan.take(sight);
         if !moves.is_empty() {
             return Step::Begin(moves);
@@ -201,7 +221,11 @@ impl Mover {
             return plan.obstacle(sight).map(|text| (text, true));
         }
         // A single refusal is usual: a partition has changed since the plan.
-        self.refusal.clone().filter(|_| self.fruitless > 1).map(|text| (text, true))
+        let lasting = self.refusal.clone().filter(|(_, since)| sight.now >= *since + PLAN_PAUSE);
+        let awaited = plan
+            .awaited(sight)
+            .map(|id| (format!("waits for broker {id}, which is not active"), false));
+        lasting.map(|(text, _)| (text, true)).or(awaited)
     }
 }
 
@@ -225,30 +249,52 @@ impl Adopted {
         moves
     }
 
+    fn missed(&self, sight: &Sight) -> Option<BrokerId> {
+        self.open.intersection(&sight.absent).next().copied()
+    }
+
+    /// A target that may only be restarting, and for which the remaining moves wait. A drain does
+    /// not stand still for it, but a rebalance would end without it.
+    fn awaited(&self, sight: &Sight) -> Option<BrokerId> {
+        let is_patient = sight.now < self.missed_since? + sight.replan_after
+            && (sight.is_rebalance || !sight.flights.is_empty());
+        self.missed(sight).filter(|_| is_patient && !self.rest.moves.is_empty())
+    }
+
     /// Whether another plan is due, now that no move of this one can begin.
     fn is_spent(&self, sight: &Sight, fruitless: u32) -> bool {
-        let age = sight.now.saturating_sub(self.made);
+        let age = sight.now.saturating_sub(self.tried);
         if self.left.0 == 0 {
             return sight.is_idle() && (!self.is_last || age >= self.pause);
         }
-        let awaits_broker =
-            !self.rest.moves.is_empty() && !sight.flights.is_empty() && age < sight.replan_after;
-        sight.free > 0 && !awaits_broker && (fruitless == 0 || age >= self.pause)
+
+        sight.free > 0 && self.awaited(sight).is_none() && (fruitless == 0 || age >= self.pause)
     }
 
     /// A job fails only if no broker can return, and a second plan has confirmed the obstacle.
     fn end(&self, sight: &Sight, hopeless_since: Option<Duration>) -> Option<Step> {
         let failure = self.is_last.then(|| self.obstacle(sight))?;
-        let is_confirmed = hopeless_since.is_some_and(|since| self.made >= since + PLAN_PAUSE);
-        (failure.is_none() || (is_confirmed && sight.absent.is_empty()))
-            .then_some(Step::End(failure))
+        let patience = if sight.is_rebalance { SILENCE_MAX } else { PLAN_PAUSE };
+        let is_confirmed = hopeless_since.is_some_and(|since| self.tried >= since + patience);
+        (failure.is_none() || is_confirmed).then_some(Step::End(failure))
     }
 
     /// The reason why a plan without moves has not reached the goal.
     fn obstacle(&self, sight: &Sight) -> Option<String> {
         let Some(first) = self.rest.stuck.first() else {
-            let silent = self.rest.silent_brokers.first().filter(|_| sight.is_rebalance)?;
-            return Some(format!("waits for broker {silent}, which does not report its disks"));
+            // A silent broker gets no copies, which matters only if it has too few.
+            let mut open = self
+                .rest
+                .brokers
+                .iter()
+                .filter(|it| sight.is_rebalance && sight.open.contains(&it.broker_id));
+            let most = open.clone().map(|it| it.replicas[1]).max()?;
+            let silent = open
+                .find(|it| {
+                    self.rest.silent_brokers.contains(&it.broker_id) && it.replicas[1] + 1 < most
+                })?
+                .broker_id;
+            return Some(format!("broker {silent} gets no replicas, because it reports no disks"));
         };
         let who = match self.rest.total.stuck {
             ..=1 => "stays".to_owned(),

@@ -17,6 +17,8 @@ pub(crate) struct Sight {
     pub(crate) free: usize,
     /// The longest wait for a new replica that cannot copy.
     pub(crate) replan_after: Duration,
+    /// The bytes that were left to begin, if an earlier plan knew sizes.
+    pub(crate) bytes: Option<u64>,
     /// The job's own moves.
     pub(crate) flights: Vec<Moving>,
     /// Another move that concerns the goal. It matters only while the job has none.

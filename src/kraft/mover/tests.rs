@@ -51,7 +51,7 @@ fn plan(mover: &mut Mover, sight: &Sight, targets: &[u32], stuck: usize) {
     let plan = json!({
         "offset": 1, "moves": moves.collect::<Value>(), "brokers": [], "more": false,
         "stuck": vec![json!({"topic": "t", "partitionId": 9, "reason": "no room"}); stuck],
-        "total": {"moves": targets.len(), "copies": 0, "stuck": stuck},
+        "total": {"moves": targets.len(), "copies": targets.len(), "stuck": stuck},
     });
     mover.adopt(serde_json::from_value(plan).unwrap(), sight, sight.now);
 }
@@ -118,4 +118,21 @@ fn refused_moves_are_planned_again_after_a_pause_and_then_reported() {
         assert_eq!(mover.next(&now), Step::Wait);
         assert_eq!(mover.outlook(&now).unwrap().reason.as_deref(), reason);
     }
+}
+
+#[test]
+fn a_job_that_knew_sizes_begins_no_copy_without_them() {
+    let (mut mover, now) = (Mover::default(), Sight { bytes: Some(7), ..sight(0, &[]) });
+    plan(&mut mover, &now, &[2], 0);
+    assert_eq!(mover.next(&now), Step::Wait);
+    assert_eq!(mover.outlook(&now).unwrap().bytes, Some(7));
+}
+
+#[test]
+fn a_rebalance_waits_for_a_target_that_restarts() {
+    let mut mover = Mover::default();
+    plan(&mut mover, &sight(0, &[]), &[2], 0);
+    let steps =
+        [500, 559, 560].map(|now| mover.next(&Sight { is_rebalance: true, ..sight(now, &[2]) }));
+    assert_eq!(steps, [Step::Wait, Step::Wait, Step::Plan]);
 }

@@ -1,5 +1,6 @@
 //! `yakt jobs`, and the cordons of `yakt brokers`.
 
+use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
@@ -20,6 +21,9 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A command stops waiting for a job after this time without an answer.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
+
+/// Pause between two lines in a file that differ only in their bytes.
+const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -204,13 +208,14 @@ pub(super) fn check_undone(left: u64) -> Result<(), Failure> {
 /// The line of progress. It is printed only when it changes.
 pub(super) struct Progress {
     begun: Instant,
+    printed: Instant,
     line: String,
     reason: Option<String>,
 }
 
 impl Progress {
     pub(super) fn new() -> Self {
-        Self { begun: Instant::now(), line: String::new(), reason: None }
+        Self { begun: Instant::now(), printed: Instant::now(), line: String::new(), reason: None }
     }
 
     pub(super) fn counts(done: u64, moving: u64, waiting: Option<u64>) -> String {
@@ -225,10 +230,14 @@ impl Progress {
             print::notice(format_args!("{}\n", print::line(new)));
             self.line.clear();
         }
-        if line != self.line {
+        let is_due = std::io::stderr().is_terminal()
+            || self.printed.elapsed() >= LOG_INTERVAL
+            || line.split(';').next() != self.line.split(';').next();
+        if is_due && line != self.line {
             print::progress(&format!("{:>4} s: {line}", self.begun.elapsed().as_secs()));
+            (self.line, self.printed) = (line, Instant::now());
         }
-        (self.line, self.reason) = (line, reason);
+        self.reason = reason;
     }
 }
 
@@ -246,7 +255,7 @@ fn goal(job: &Job) -> String {
 
 fn progress(job: &Job) -> String {
     let counts = if job.state.has_ended() && job.moving == 0 {
-        format!("{} done", moves(job.done))
+        format!("{} made", moves(job.done))
     } else {
         Progress::counts(job.done, job.moving, job.waiting)
     };

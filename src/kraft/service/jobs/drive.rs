@@ -111,7 +111,12 @@ impl<E: Env> Driver<'_, E> {
         let sight = sight(state, job, self.now());
         match self.mover.next(&sight) {
             Step::Plan => self.plan(job, &sight).await?,
-            Step::Begin(moves) => return Ok(self.begin(state, job, &sight, moves).await),
+            Step::Begin(moves) => {
+                if !self.begin(state, job, &sight, moves).await {
+                    // A refused command stores no outlook.
+                    return self.advance(job, &sight, &[]).await.map(|()| false);
+                }
+            }
             Step::Redirect(moves) => {
                 self.advance(job, &sight, &moves).await?;
                 let moves = moves.len();
@@ -148,7 +153,10 @@ impl<E: Env> Driver<'_, E> {
         sight: &Sight,
         mut moves: Vec<PlannedMove>,
     ) -> bool {
-        let sizes = self.leader.planner.sizes(self.leader.node, Duration::ZERO).await;
+        // After a long move, the last reports have expired.
+        let patience =
+            if moves.iter().any(|it| it.bytes.is_some()) { FULL_PATIENCE } else { Duration::ZERO };
+        let sizes = self.leader.planner.sizes(self.leader.node, patience).await;
         let mut full = None;
         for planned in std::mem::take(&mut moves) {
             match sizes.lacks_room(state, &planned) {
@@ -207,7 +215,12 @@ impl<E: Env> Driver<'_, E> {
                 || (self.is_successor && has_changed(key))
         };
         let Leader { node, term, .. } = self.leader;
-        let is_done = elect_preferred_leaders(node, *term, state, is_meant, || true).await;
+        let is_on = || {
+            node.image().is_some_and(|now| {
+                now.state.jobs().all.get(&self.id).is_some_and(StoredJob::is_running)
+            })
+        };
+        let is_done = elect_preferred_leaders(node, *term, state, is_meant, is_on).await;
         if is_done {
             self.mover.note_elections();
         }
@@ -248,6 +261,7 @@ fn sight(state: &State, job: &StoredJob, now: Duration) -> Sight {
     Sight {
         now,
         is_running: job.is_running(),
+        bytes: job.outlook.bytes,
         is_rebalance: job.goal == JobGoal::Rebalance,
         free: free.min(JOB_MOVES_MAX.saturating_sub(state.jobs().flight_count())),
         replan_after: Duration::from_millis(job.replan_after_ms.into()),

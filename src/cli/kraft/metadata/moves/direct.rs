@@ -64,9 +64,10 @@ pub(super) async fn run(
     let (origins, moved, names, done) = Default::default();
     let mut driver =
         Driver { client, task, pace, begun: Instant::now(), origins, targets, moved, names, done };
-    let (mut mover, mut progress) = (Mover::default(), Progress::new());
+    let (mut mover, mut progress, mut bytes) = (Mover::default(), Progress::new(), None);
     loop {
-        let sight = driver.look().await?;
+        bytes = mover.plan().and_then(|it| it.total.bytes).or(bytes);
+        let sight = driver.look(bytes).await?;
         match mover.next(&sight) {
             Step::Plan => mover.adopt(task.plan(client).await?, &sight, driver.begun.elapsed()),
             Step::Begin(all) => {
@@ -97,7 +98,7 @@ pub(super) async fn run(
 }
 
 impl Driver<'_> {
-    async fn look(&mut self) -> Result<Sight, Failure> {
+    async fn look(&mut self, bytes: Option<u64>) -> Result<Sight, Failure> {
         let running = self.client.reassignments().await?.into_iter();
         let running: BTreeMap<_, _> = running.map(|it| (name_of(&it.fields), it.fields)).collect();
         if running.keys().any(|it| !self.names.contains_key(&it.topic)) {
@@ -124,6 +125,7 @@ impl Driver<'_> {
         Ok(Sight {
             now: self.begun.elapsed(),
             is_running: true,
+            bytes,
             is_rebalance: matches!(self.task, Task::Rebalance),
             free: usize::from(limit).saturating_sub(running.len()),
             replan_after: Duration::from_millis(patience.into()),

@@ -171,13 +171,7 @@ pub(super) async fn run(
     if common.dry_run {
         return plan::stuck(&planned);
     }
-    if planned.total.stuck > 0 {
-        let stuck = super::counted(planned.total.stuck, "partition");
-        print::notice(format_args!("{stuck} cannot move yet\n"));
-    }
-    if !planned.moves.is_empty() {
-        common.confirm(format_args!("Make these moves, {limit} at a time?"))?;
-    }
+    approve(common, client, &planned, request.cordon == Some(true), limit).await?;
     if pace.detach {
         let job @ Job { id, .. } = start(client, &request).await?;
         return common.print_answer(&job, format_args!("job {id} runs; see `yakt jobs wait {id}`"));
@@ -193,6 +187,30 @@ pub(super) async fn run(
     print::progress("");
     let sentence = task.success(done?);
     if common.json { Ok(()) } else { print::result(sentence) }
+}
+
+async fn approve(
+    common: &Common,
+    client: &Client<TokioEnv>,
+    planned: &MovePlan,
+    cordons: bool,
+    limit: u16,
+) -> Result<(), Failure> {
+    if planned.total.stuck > 0 {
+        // The job would fail, and leave a cordon that keeps topics from being created.
+        if cordons && planned.moves.is_empty() && client.health().await?.fenced_brokers.is_empty() {
+            return plan::stuck(planned);
+        }
+        let stuck = super::counted(planned.total.stuck, "partition");
+        print::notice(format_args!("{stuck} cannot move yet\n"));
+    }
+    match (cordons, planned.moves.is_empty()) {
+        (false, true) => Ok(()),
+        (true, true) => common.confirm("Cordon the brokers?"),
+        (false, false) => common.confirm(format_args!("Make these moves, {limit} at a time?")),
+        (true, false) => common
+            .confirm(format_args!("Cordon the brokers, and make these moves, {limit} at a time?")),
+    }
 }
 
 async fn start(client: &Client<TokioEnv>, request: &StartJobRequest) -> Result<Job, Failure> {
