@@ -28,6 +28,9 @@ mod security;
 /// The name under which brokers fetch the metadata.
 const RESERVED: &str = "__cluster_metadata";
 
+/// Largest number of problems of one kind in an answer.
+const REPORTED_MAX: usize = 20;
+
 /// The base of the epochs after their first raise.
 const RAISED_BASE_MIN: u64 = 1 << 20;
 
@@ -70,8 +73,13 @@ impl Model {
 
     /// The kind of each problem that `yakt health` must name, apart from harmful configs.
     pub(crate) fn problems(&self) -> Vec<&'static str> {
-        let blocked =
-            self.jobs.all.values().filter(|it| it.outlook.is_blocked).map(|_| "blocked_job");
+        let blocked = self
+            .jobs
+            .all
+            .values()
+            .filter(|it| it.outlook.is_blocked)
+            .take(REPORTED_MAX)
+            .map(|_| "blocked_job");
         let Some(kafka) = &self.kafka else { return blocked.collect() };
         let live = || self.brokers.iter().filter(|it| it.status != "CLOSED");
         let awaited = live().filter(|it| it.registered_at < kafka.first_offset);
