@@ -6,7 +6,7 @@ use yakt::kraft::kafka::protocol::{admin, encode_request, quorum, resource};
 use crate::client::Request;
 use crate::cluster::{Cluster, Node, wait_for};
 use crate::kafka_client::{call, listener};
-use crate::procedure::{follow, refuses, succeeds};
+use crate::procedure::{self, follow, succeeds};
 use crate::{scratch_dir, yakt};
 
 fn entries(node: &Node, query: &str) -> Value {
@@ -47,7 +47,9 @@ fn every_node_names_each_change_once_even_after_a_restart() {
     let shown = follow(&mut cluster, "history");
     assert_eq!([0, 1].map(|it| shown[it].lines().count()), [3, 2], "{shown:?}");
     assert!(shown[1].contains("topic orders  retention.ms: 1000 → (none)"), "{shown:?}");
-    refuses(&cluster, &["history", "--action", "drop"], "delete_topic");
+    let wrong = procedure::yakt(&cluster, &["history", "--action", "drop"]).output().unwrap();
+    assert_eq!(wrong.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&wrong.stderr).contains("delete_topic"));
 }
 
 #[test]
