@@ -142,7 +142,8 @@ fn check_config(entry: &HistoryEntry, record: &Value, earlier: &[Logged]) -> Che
         }
         None => shown == value,
     };
-    match entry.changes.iter().find(|it| fields["name"] == it.field) {
+    // An entry about several features names the owner of a config, as in "NAME of OWNER".
+    match entry.changes.iter().find(|it| fields["name"].as_str() == it.field.split(" of ").next()) {
         None if values[0] == values[1] || entry.omitted_changes > 0 => Ok(()),
         Some(it)
             if fits(it.before.as_deref(), values[0]) && fits(it.after.as_deref(), values[1]) =>

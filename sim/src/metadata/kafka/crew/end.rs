@@ -23,13 +23,13 @@ impl Crew {
     pub(in super::super) async fn check_end(&self, upgrades: bool) -> Result<(), Violation> {
         (1..=BROKERS).for_each(|id| self.mend(id, u32::MAX));
         if let Err(violation) = jobs::finish(self).await {
-            return self.site.with_judges(|judges| judges.verdict()).and(Err(violation));
+            return self.verdict().and(Err(violation));
         }
         let (cluster, deadline) = (&self.site.cluster, rt::now::<SimEnv>() + RETURN_LIMIT);
         // Nodes that have lost acknowledged entries owe their brokers nothing.
         while !cluster.is_unrecoverable() {
             let recovered = self.recover(upgrades).await;
-            self.site.with_judges(|judges| judges.verdict())?;
+            self.verdict()?;
             let Err(lack) = recovered else { break };
             if rt::now::<SimEnv>() > deadline {
                 return Err(Violation::liveness(format!("kafka: {lack}{}", cluster.beliefs())));
@@ -45,6 +45,12 @@ impl Crew {
             cluster.wait_for(RETURN_LIMIT, || self.site.judged(|judge| judge.check_idle())).await?;
         }
         Ok(())
+    }
+
+    /// A violation of the oracle comes first, because every later answer then seems wrong.
+    fn verdict(&self) -> Result<(), Violation> {
+        self.site.cluster.watch().violation().map_or(Ok(()), Err)?;
+        self.site.with_judges(|judges| judges.verdict())
     }
 
     /// Does the next repair. The error is the first thing that is still missing.

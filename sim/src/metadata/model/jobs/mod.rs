@@ -143,7 +143,9 @@ impl Model {
         self.count_ended_moves();
         self.decide_for_jobs(change, &mut rows).inspect_err(|_| self.jobs = before)?;
         self.write_throttles();
-        for (at, next) in rows {
+        // The minimum for eligible replicas depends on partition 0 as it was before the command.
+        let (firsts, others): (Rows, Rows) = rows.into_iter().partition(|(_, it)| it.id == 0);
+        for (at, next) in others.into_iter().chain(firsts) {
             self.hold(at, next, Ballot::CLEAN);
         }
         Ok(None)
