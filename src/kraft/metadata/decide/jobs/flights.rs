@@ -75,7 +75,8 @@ impl<'a> Decider<'a> {
             return;
         }
         let key = (self.state.topics[row.topic()].fields.uuid, row.partition_id());
-        match self.state.jobs().flight(&key).filter(|it| it.target == next.target()) {
+        let goes_on = |it: &&Flight| self.fate(&key, Some(&it.origin), &it.target) == Fate::Moving;
+        match self.state.jobs().flight(&key).filter(goes_on) {
             Some(flight) => self.complete_safely(row, &flight.origin, next),
             None => next.complete_reassignment(),
         }
