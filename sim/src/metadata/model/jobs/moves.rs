@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use yakt::metadata::{JobGoal, JobMove};
 
 use super::super::Model;
+use super::super::ballot::Ballot;
 use super::super::partitions::Partition;
 use super::{Accepted, CONFLICT, Key, Move, Rows, numbers, require};
 
@@ -100,7 +101,7 @@ impl Model {
             job.moves.remove(&next.key());
             job.done += u64::from(origin != target);
         }
-        if next != self.partitions[at] {
+        if self.copy().hold(at, next.clone(), Ballot::CLEAN) {
             rows.insert(at, next);
         }
     }
