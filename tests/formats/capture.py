@@ -20,11 +20,12 @@ import tempfile
 from pathlib import Path
 
 import kafka_commands
-from nodes import HTTP, KAFKA, Cluster, Tap, address, send
+from nodes import HTTP, KAFKA, Cluster, Tap, address, send, wait_for
 
 NODES = (1, 2, 3)
 VISITOR = 4
 READS = ["/broker_mgmt/0", "/get_topics", "/get_reassignments", "/get_producers", "/get_scram_users", "/cluster/tokens"]
+READS += ["/get_jobs", "/get_history", "/describe_guard_rails"]
 
 
 def write_every_command(n):
@@ -59,8 +60,25 @@ def write_every_command(n):
     send("/update_feature", {"name": "transaction.version", "featureLevel": 1 + n // 20, "allowDowngrade": True})
     send("/register_producer", {"brokerId": n + 4})
     send("/allocate_producer_ids", sessions[0])
+    write_upkeep(n)
     send("/broker_heartbeat", {**sessions[1], "wantFence": True})
     send("/broker_heartbeat", {**sessions[2], "wantShutDown": True})
+
+
+def write_upkeep(n: int) -> None:
+    """Leaves a repaired partition, an ended job, a cordon, and a paused job with a throttled move."""
+    lost = n + 6
+    send("/register_broker", {"brokerId": lost, "brokerHost": "lost", "brokerPort": 1})
+    send("/create_topic", {"name": f"lost-{n}", "assignments": [[lost]]})
+    send(f"/unregister_broker/{lost}", {})
+    plan = send(f"/plan_repair?brokers={lost}")
+    assert send("/repair_partitions", {"brokers": [lost], "offset": plan["offset"]})["repaired"] == 1
+    send("/start_job", {"kind": "drain", "brokers": [lost]})
+    wait_for("the end of a job", lambda: send("/get_jobs")["jobs"][-1]["state"] == "done")
+    send("/cordon_brokers", {"brokers": [lost], "cordoned": True})
+    job = send("/start_job", {"kind": "replicate", "topic": f"lost-{n}", "replicationFactor": 2, "throttle": 1 << 20})
+    wait_for("a move", lambda: send("/get_jobs")["jobs"][-1]["moving"] == 1)
+    send("/alter_job", {"id": job["id"], "action": "pause"})
 
 
 def write_tokens(n):

@@ -12,7 +12,7 @@ use super::{id, registration};
 use crate::codec::Parts;
 use crate::env::TokioEnv;
 use crate::kraft::metadata::{
-    ConfigResource, Incarnation, KafkaChange, KafkaResource, RecordOffset, State, Uuid,
+    ConfigResource, Incarnation, KafkaChange, KafkaResource, RecordOffset, Signed, State, Uuid,
 };
 use crate::machine::command::{
     Instruction, Label, encode_command, encode_extension, encode_tokens,
@@ -121,7 +121,14 @@ fn every_recorded_frame_and_command_keeps_its_bytes_and_its_version() {
             let again = match Instruction::<State>::decode(&bytes).unwrap() {
                 Instruction::Command(change) => encode_command::<State>(&change, version.machine),
                 Instruction::Extension(_) => {
-                    encode_extension::<State>(&content::<KafkaChange>(&bytes), version.machine)
+                    let parts = &mut Parts::of_format(bytes[0], &bytes).unwrap();
+                    parts.take::<Label>().unwrap();
+                    match KafkaChange::read(parts).unwrap() {
+                        (change, None) => encode_extension::<State>(&change, version.machine),
+                        (change, Some(author)) => {
+                            encode_extension::<State>(&Signed(change, author), version.machine)
+                        }
+                    }
                 }
                 Instruction::Tokens(change) => {
                     assert!(change.format() <= version.format);
