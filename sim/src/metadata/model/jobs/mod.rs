@@ -141,7 +141,7 @@ impl Model {
     pub(super) fn change_jobs(&mut self, change: &JobChange) -> Answer {
         let (before, mut rows) = (self.jobs.clone(), Rows::new());
         self.count_ended_moves();
-        self.decide_for_jobs(change, &mut rows).inspect_err(|_| self.jobs = before)?;
+        self.decide_for_jobs(change, &before, &mut rows).inspect_err(|_| self.jobs = before)?;
         self.write_throttles();
         // The minimum for eligible replicas depends on partition 0 as it was before the command.
         let (firsts, others): (Rows, Rows) = rows.into_iter().partition(|(_, it)| it.id == 0);
@@ -151,7 +151,7 @@ impl Model {
         Ok(None)
     }
 
-    fn decide_for_jobs(&mut self, change: &JobChange, rows: &mut Rows) -> Accepted {
+    fn decide_for_jobs(&mut self, change: &JobChange, before: &Jobs, rows: &mut Rows) -> Accepted {
         match change {
             JobChange::Start { goal, pace, cordon } => {
                 let id = self.job_for(goal)?;
@@ -169,7 +169,8 @@ impl Model {
                 if self.job(*id)?.runs() {
                     self.job(*id)?.outlook = outlook.clone();
                 }
-                let taken: Vec<_> = moves.iter().map(|it| self.take_move(*id, it, rows)).collect();
+                let taken: Vec<_> =
+                    moves.iter().map(|it| self.take_move(*id, it, before, rows)).collect();
                 taken.into_iter().filter(|_| rows.is_empty()).collect::<Accepted>()?;
             }
             JobChange::End { id, failure, planned } => {

@@ -7,7 +7,7 @@ use yakt::metadata::{JobGoal, JobMove};
 use super::super::Model;
 use super::super::ballot::Ballot;
 use super::super::partitions::Partition;
-use super::{Accepted, CONFLICT, Key, Move, Rows, numbers, require};
+use super::{Accepted, CONFLICT, Jobs, Key, Move, Rows, numbers, require};
 
 impl Model {
     fn place(&self, key: Key) -> Option<usize> {
@@ -22,7 +22,8 @@ impl Model {
     fn may_shrink(&self, before: &Partition, isr: &[u32]) -> bool {
         let enough =
             [self.strictest_minimum(before.topic, isr), before.origin().len(), before.isr.len()];
-        enough.iter().any(|count| isr.len() >= *count)
+        let has_heir = isr.iter().any(|id| self.is_active(*id) && self.is_online(before, *id));
+        enough.iter().any(|count| isr.len() >= *count) && (has_heir || isr == before.isr)
     }
 
     fn settle_safely(&self, next: &mut Partition) {
@@ -146,13 +147,19 @@ impl Model {
         Some(next)
     }
 
-    fn is_move_target(&self, id: u32) -> bool {
-        let is_drained = self.jobs.all.values().any(|it| it.runs() && it.drained().contains(&id));
+    fn is_move_target(&self, id: u32, jobs: &Jobs) -> bool {
+        let is_drained = jobs.all.values().any(|it| it.runs() && it.drained().contains(&id));
         self.is_active(id) && !self.is_awaited(id) && self.takes_replicas(id) && !is_drained
     }
 
-    /// Begins or redirects a move of job `id`.
-    pub(super) fn take_move(&mut self, id: u64, planned: &JobMove, rows: &mut Rows) -> Accepted {
+    /// Begins or redirects a move of job `id`. A drain counts if it ran `before` the command.
+    pub(super) fn take_move(
+        &mut self,
+        id: u64,
+        planned: &JobMove,
+        before: &Jobs,
+        rows: &mut Rows,
+    ) -> Accepted {
         let at = self.partition(planned.topic, planned.partition_id)?;
         let (it, job, to) = (&self.partitions[at], &self.jobs.all[&id], numbers(&planned.to));
         require(it.replicas == numbers(&planned.from) && !rows.contains_key(&at))?;
@@ -170,7 +177,7 @@ impl Model {
             require(job.runs() && moving < usize::from(job.max_moves))?;
             require(it.leader.is_some() && !it.replicas.iter().any(|id| self.is_awaited(*id)))?;
             self.allow_move(it.replicas.len(), to.len())?;
-            require(next.adding.iter().all(|id| self.is_move_target(*id)))?;
+            require(next.adding.iter().all(|id| self.is_move_target(*id, before)))?;
             require(!next.adding.is_empty() || !next.moves())?;
         }
         self.note_move(id, at, next, rows);

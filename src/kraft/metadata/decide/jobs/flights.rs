@@ -46,7 +46,8 @@ impl<'a> Decider<'a> {
         format!("{}/{id}", self.state.topic(topic).map_or("", |it| it.fields.name.as_str()))
     }
 
-    /// Whether the ISR shrinks to less than the minimum of a partition with the replicas `origin`.
+    /// Whether the ISR shrinks to less than the minimum of a partition with the replicas `origin`,
+    /// or to replicas that cannot lead.
     fn is_unsafe(
         &self,
         row: &Row,
@@ -57,7 +58,10 @@ impl<'a> Decider<'a> {
         let of_leaders = after.isr.iter().map(|id| self.state.broker_min_isr(*id));
         let minimum =
             self.state.topic_min_isr(row.topic()).or_else(|| of_leaders.max()).unwrap_or(1);
+        // A leader's late report can name a replica whose directory has failed.
+        let has_heir = after.isr.iter().any(|id| self.state.can_lead(row, *id));
         after.isr.len() < minimum.min(origin.len()).max(1).min(before.isr.len())
+            || (after.isr != before.isr && !has_heir)
     }
 
     fn complete_safely(&self, row: &Row, origin: &[BrokerId], next: &mut Replicas) {
