@@ -34,6 +34,22 @@ struct Span {
     bytes: usize,
 }
 
+impl Span {
+    fn write(&self, state: &State, writer: &mut BatchWriter) {
+        let (mut encoder, has_elr_fields) = (Encoder::new(state), state.has_elr_fields());
+        let time = millis(state.last_change());
+        state.kafka_topics_from(self.from).take(self.records).for_each(|(topic, row)| {
+            match row.zip(row.and_then(plain_size)) {
+                Some((row, size)) => writer.push_with(None, time, size, |to| {
+                    let (topic, moved) = (topic.fields.uuid, state.moved_directories(row));
+                    encoder.write_plain(row, topic, moved.as_deref(), has_elr_fields, to);
+                }),
+                None => writer.push(&record(state, topic, row), time),
+            }
+        });
+    }
+}
+
 enum Piece {
     Encoded(Bytes),
     Topics(Span),
@@ -63,14 +79,23 @@ impl Outline {
             writer.push_encoded(record, time);
         }
         state.kafka_snapshot_head().for_each(|it| writer.push(&render::record(state, it), time));
-        let mut offset = writer.next_offset();
-        outline.push(Piece::Encoded(writer.finish().into()));
-        for span in spans(state) {
-            let records = long(span.records as u64);
-            outline.push(Piece::Topics(Span { offset, ..span }));
-            offset += records;
+        match spans(state) {
+            // A small snapshot is one piece, with the batches that earlier releases serve.
+            spans if spans.len() <= 1 => {
+                for span in &spans {
+                    span.write(state, &mut writer);
+                }
+            }
+            spans => {
+                let mut offset = writer.next_offset();
+                outline.push(Piece::Encoded(writer.finish().into()));
+                for span in spans {
+                    outline.push(Piece::Topics(Span { offset, ..span }));
+                    offset += long(span.records as u64);
+                }
+                writer = BatchWriter::new(offset, epoch);
+            }
         }
-        let mut writer = BatchWriter::new(offset, epoch);
         for entry in state.kafka_snapshot_tail().filter(keep) {
             writer.push(&render::record(state, entry), time);
         }
@@ -106,21 +131,11 @@ impl Outline {
             Piece::Encoded(bytes) => return bytes.clone(),
             Piece::Topics(span) => span,
         };
-        let (state, time) = (&self.state, millis(self.state.last_change()));
-        let (mut encoder, has_elr_fields) = (Encoder::new(state), state.has_elr_fields());
         if spare.capacity() < span.bytes {
             spare = Vec::with_capacity(span.bytes.next_power_of_two());
         }
         let mut writer = BatchWriter::reusing(spare, span.offset, self.epoch);
-        state.kafka_topics_from(span.from).take(span.records).for_each(|(topic, row)| {
-            match row.zip(row.and_then(plain_size)) {
-                Some((row, size)) => writer.push_with(None, time, size, |to| {
-                    let (topic, moved) = (topic.fields.uuid, state.moved_directories(row));
-                    encoder.write_plain(row, topic, moved.as_deref(), has_elr_fields, to);
-                }),
-                None => writer.push(&record(state, topic, row), time),
-            }
-        });
+        span.write(&self.state, &mut writer);
         assert_eq!(writer.size(), span.bytes, "a piece of a snapshot must have its measured size");
         writer.finish().into()
     }
