@@ -92,7 +92,9 @@ fn every_marked_block_has_a_test() {
         "secured broker",
         "secured use",
     ];
-    let tested = secured.into_iter().chain(["backup", "restore", "recover", "upgrade", "inspect"]);
+    let tested = secured
+        .into_iter()
+        .chain(["backup", "restore", "recover", "upgrade", "inspect", "history"]);
     let mut tested: Vec<_> = tested.map(|name| format!("test: {name}")).collect();
     tested.sort_unstable();
     marks.sort_unstable();

@@ -286,7 +286,7 @@ fn a_long_request_ends_with_its_acl() {
     std::thread::scope(|scope| {
         let long = scope.spawn(|| send(&cluster, &bob, &call(&request)).1);
         wait_for("the request begins", || {
-            cluster.node(1).log().contains("AlterClientQuotas").then_some(())
+            cluster.node(1).log().contains("alter_quotas").then_some(())
         });
         rule.acls[0].permission = acl::DENY;
         send(&cluster, &root, &call(&rule));
