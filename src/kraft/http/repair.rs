@@ -7,9 +7,10 @@ use serde::Deserialize;
 use super::extract::Query;
 use super::overview::broker_ids;
 use super::schema::{READ, WRITE, rejections};
-use super::write::{Write, WriteParams};
+use super::write::Write;
 use crate::env::Env;
 use crate::http::description::{BODY, refusals};
+use crate::http::validation::Validation;
 use crate::http::{Code, Problem};
 use crate::kraft::api::{RepairAnswer, RepairPlan, RepairRequest};
 use crate::kraft::metadata::{BrokerId, RejectionCode};
@@ -62,14 +63,14 @@ pub(super) async fn plan<E: Env>(
 /// Repair the offline partitions of lost brokers
 ///
 /// This gives up the records that `/plan_repair` has shown. One request repairs at most 250
-/// partitions. Repeat it while the answer has `more`. A repeated idempotency key repairs no further
-/// partition, and its answer counts none.
+/// partitions. Repeat it while the answer has `more`. It needs no idempotency key, because it
+/// skips every partition that has changed since the plan.
 #[utoipa::path(
     post,
     path = "/repair_partitions",
     operation_id = "repairPartitions",
     tag = "partitions",
-    params(WriteParams),
+    params(Validation),
     request_body = inline(RepairRequest),
     responses((status = 200, description = "The counts.", body = RepairAnswer), RepairRefusals)
 )]
@@ -77,5 +78,5 @@ pub(super) async fn repair<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<RepairRequest>,
 ) -> Result<Json<RepairAnswer>, Problem> {
-    Ok(Json(service.repair(request, options).await?))
+    Ok(Json(service.repair(request, options.validate_only).await?))
 }

@@ -50,7 +50,7 @@ impl<E: Env> Service<E> {
     pub(crate) async fn repair(
         &self,
         request: RepairRequest,
-        options: WriteOptions,
+        validate_only: bool,
     ) -> Result<RepairAnswer, ServiceError> {
         let lost = self.check_lost(&request.brokers).await?;
         let choosing = self.planner().examine(self.node(), move |state, now| {
@@ -65,9 +65,9 @@ impl<E: Env> Service<E> {
             return Ok(RepairAnswer::default());
         }
         self.compare_logs(&mut steps).await;
-        let (is_made, count) = (!options.validate_only, steps.len());
+        let (is_made, count) = (!validate_only, steps.len());
         let change = KafkaChange::Repair(steps.iter().map(|it| it.revival.clone()).collect());
-        self.write_for_kafka(&change, options).await?;
+        self.write_for_kafka(&change, WriteOptions::new(None, validate_only)).await?;
         // The command skips the partitions that have changed. A failed read must not deny the change.
         if is_made && let Ok(view) = self.read(Consistency::Linearizable).await {
             steps.retain(|Step { revival, .. }| {
