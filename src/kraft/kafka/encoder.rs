@@ -4,12 +4,15 @@
 //! their rows, without an allocation. The bytes are those of [`render::record`], which makes all
 //! other records.
 
+use bytes::BytesMut;
 use uuid::Uuid;
 
 use super::number::int;
+use super::protocol::batch::EncodedRecord;
 use super::render;
 use crate::kraft::metadata::limits::REPLICAS_MAX;
-use crate::kraft::metadata::{BrokerId, Entry, Row, State};
+use crate::kraft::metadata::{BrokerId, Entry, RecordOffset, Row, State, Timestamp};
+use crate::probe::buggify;
 
 /// The size of a partition's record whose five lists are empty.
 const BARE_BYTES: usize = 3 + 4 + 16 + 5 + 3 * 4 + 1;
@@ -18,6 +21,47 @@ const BARE_BYTES: usize = 3 + 4 + 16 + 5 + 3 * 4 + 1;
 const HOMES: usize = 32;
 
 const _: () = assert!(REPLICAS_MAX + 1 < 0x80, "the length of a list takes one byte");
+
+/// A batch ends with its command, or before an offset that is a multiple of this. So all readers get
+/// the same batches.
+const BATCH_RECORDS: u64 = 64;
+
+/// About the size of a partition with three replicas.
+const USUAL_RECORD_BYTES: usize = 120;
+
+const _: () = assert!(
+    BATCH_RECORDS * crate::machine::COMMAND_BYTES_MAX as u64 <= 8 << 20,
+    "Kafka reads batches of at most 8 MiB"
+);
+
+/// The records in memory from `from` on, each with the stamp of its command.
+pub(super) fn log(
+    state: &State,
+    from: RecordOffset,
+) -> Option<impl Iterator<Item = (Timestamp, EncodedRecord)>> {
+    let (mut entries, mut end) = (state.kafka_records_from(from)?.peekable(), from.get());
+    let size = if buggify!("always: a batch for Kafka has one record") { 1 } else { BATCH_RECORDS };
+    let (mut encoder, mut value) = (Encoder::new(state), Vec::new());
+    let mut values = BytesMut::new();
+    Some(std::iter::from_fn(move || {
+        let &(stamp, ref entry) = entries.next()?;
+        end += 1;
+        if let Entry::Inherited(it) = entry {
+            return Some((stamp, render::original(&it.1)));
+        }
+        let ends_batch =
+            end.is_multiple_of(size) || entries.peek().is_none_or(|next| next.0 != stamp);
+        value.clear();
+        let control = encoder.write(entry, &mut value);
+        if values.capacity() < value.len() {
+            // The records of a batch share one allocation.
+            let left = (state.next_offset().get() - end).min(BATCH_RECORDS);
+            values = BytesMut::with_capacity(value.len() + (0..left).count() * USUAL_RECORD_BYTES);
+        }
+        values.extend_from_slice(&value);
+        Some((stamp, EncodedRecord { control, value: values.split().freeze(), ends_batch }))
+    }))
+}
 
 pub(super) struct Encoder<'a> {
     state: &'a State,

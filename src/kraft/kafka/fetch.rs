@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::archive::{Budget, Found};
+use super::encoder;
 use super::front::{Front, Trouble};
 use super::leadership::Leadership;
 use super::migration::{Fit, fit, is_rescued};
@@ -18,7 +19,6 @@ use super::protocol::quorum::{
 };
 use super::protocol::security::acl;
 use super::protocol::{METADATA_TOPIC_ID, code};
-use super::render;
 use super::session::Call;
 use crate::env::{Env, rt};
 use crate::http::sharing::step_aside;
@@ -339,7 +339,7 @@ fn batches<E: Env>(
     found: Option<&Found>,
     budget: Budget,
 ) -> Option<Vec<u8>> {
-    if let Some(records) = render::log(&now.view.state, from) {
+    if let Some(records) = encoder::log(&now.view.state, from) {
         return encode(now, from, records, budget);
     }
     let Found::Frames(frames) = found? else { return None };

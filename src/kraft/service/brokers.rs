@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join;
 
-use super::write::Deadline;
+use super::deadline::Deadline;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::{Env, rt};
 use crate::kraft::api::{

@@ -1,8 +1,8 @@
 //! The operations of Kafka mode.
 
+use super::deadline::Deadline;
 use super::migration::status;
 use super::signing::Command;
-use super::write::Deadline;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
 use crate::http::sharing::step_aside;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use super::health::problems;
 use super::jobs;
 use super::migration::examiner::Report;
 use super::migration::status;
-use super::overview::problems;
 use crate::kraft::metadata::{BrokerStatus, State};
 use crate::metrics::Scrape;
 

@@ -20,12 +20,13 @@
 //! | `jobs` | jobs and cordons, and the leader's work on jobs |
 //! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
 //! | `migration` | takeover, handback and freeze, and their status |
-//! | `metrics` | the numbers for `/metrics` |
+//! | `plans` | plans for moves, and repairs |
+//! | `health`, `metrics` | the problems and the numbers of the cluster |
 //! | `write`, `signing` | the way of every change into the log, and its author |
 //! | `stop` | whether brokers can stop |
 //! | `poll` | snapshots and diffs by cluster time |
 //! | `feed`, `selection` | every record, in order |
-//! | `contact`, `waiting_room`, `work_queue` | what waiting and long requests share |
+//! | `contact`, `deadline`, `waiting_room`, `work_queue` | what waiting and long requests share |
 
 use std::sync::Arc;
 
@@ -42,15 +43,17 @@ use crate::sync::Mutex;
 
 mod brokers;
 mod contact;
+mod deadline;
 mod error;
 mod feed;
+mod health;
 mod jobs;
 #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls most of it"))]
 mod kafka;
 mod metrics;
 mod migration;
-mod overview;
 mod partitions;
+mod plans;
 mod poll;
 mod scram;
 mod selection;
@@ -68,9 +71,9 @@ pub(crate) use self::feed::Origin;
 pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 #[cfg(feature = "kafka")]
 pub(crate) use self::migration::examiner;
-#[cfg(feature = "kafka")]
-pub(crate) use self::overview::{Disks, LogName, Reach, Volume};
 pub use self::partitions::{PartitionPage, PartitionQuery};
+#[cfg(feature = "kafka")]
+pub(crate) use self::plans::{Disks, LogName, Reach, Volume};
 pub use self::poll::{Poll, Polled};
 #[cfg(feature = "kafka")]
 pub(crate) use self::scram::SCRAM_ITERATIONS;

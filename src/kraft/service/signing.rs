@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::write::Deadline;
+use super::deadline::Deadline;
 use super::{Service, ServiceError};
 use crate::audit::{Line, Visit};
 use crate::env::Env;

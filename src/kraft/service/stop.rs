@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::overview::problems::awaited_brokers;
+use super::health::problems::awaited_brokers;
 use super::{Service, ServiceError, View};
 use crate::env::{Env, rt};
 use crate::kraft::api::{ROLL_CALL_LIMIT, StopAnswer, StopQuestion};

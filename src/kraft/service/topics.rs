@@ -1,6 +1,6 @@
 //! The operations on topics.
 
-use super::write::Deadline;
+use super::deadline::Deadline;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::{Env, rt};
 use crate::kraft::api::{CreatePartitionsRequest, CreateTopicRequest, Replicas};

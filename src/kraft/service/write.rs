@@ -1,16 +1,15 @@
 //! The way of every change into the log.
 
-use std::time::Duration;
-
 use xxhash_rust::xxh3::xxh3_128;
 
+use super::deadline::Deadline;
 use super::signing::Command;
 use super::{Service, ServiceError};
-use crate::env::{Env, rt};
+use crate::env::Env;
 use crate::http::sharing::step_aside;
 use crate::kraft::metadata::{Change, CreateTopic, Layout, Record, RejectionCode};
 use crate::machine::IdempotencyKey;
-use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
+use crate::node::{Consistency, ReadError};
 
 /// The way in which a change is made.
 #[derive(Clone, Debug, Default)]
@@ -27,19 +26,6 @@ impl WriteOptions {
     /// Options with these values.
     pub const fn new(idempotency: Option<IdempotencyKey>, validate_only: bool) -> Self {
         Self { idempotency, validate_only }
-    }
-}
-
-/// The time by which an operation of several steps must end.
-pub(super) struct Deadline<E: Env>(rt::Instant<E>);
-
-impl<E: Env> Deadline<E> {
-    pub(super) fn from_now() -> Self {
-        Self(rt::now::<E>() + REQUEST_DEADLINE)
-    }
-
-    pub(super) fn left(&self) -> Duration {
-        self.0 - rt::now::<E>().min(self.0)
     }
 }
 

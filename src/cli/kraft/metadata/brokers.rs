@@ -121,7 +121,9 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 ]
             })
         }
-        Command::CanStop(args) => can_stop::run(&common, &client, args).await,
+        Command::CanStop(args) => {
+            can_stop::run(&common, &client, find_ids(&client, &args.brokers).await?, args).await
+        }
         Command::Describe { broker } => {
             describe(&common, &client, find(&client, broker).await?).await
         }
@@ -164,7 +166,7 @@ async fn find(
     client.broker(broker).await?.ok_or_else(|| format!("there is no broker {broker}").into())
 }
 
-pub(super) async fn find_ids(
+async fn find_ids(
     client: &Client<TokioEnv>,
     brokers: &[BrokerRef],
 ) -> Result<Vec<BrokerId>, Failure> {

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use super::brokers::find_ids;
 use super::{Common, Failure, counted, ids, print, table};
 use crate::cli::exit::Reported;
 use crate::config::{ConfigError, parse_duration};
@@ -21,7 +20,7 @@ use crate::kraft::metadata::{BrokerId, BrokerRef, EndangeredPartition, StopEffec
 pub(crate) struct Args {
     /// The ids of the brokers that would be down at the same time
     #[arg(value_name = "BROKER", value_delimiter = ',', required = true)]
-    brokers: Vec<BrokerRef>,
+    pub(super) brokers: Vec<BrokerRef>,
     /// Wait for a yes for this long, such as 10m
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     wait: Option<Duration>,
@@ -33,13 +32,13 @@ pub(crate) struct Args {
 pub(super) async fn run(
     common: &Common,
     client: &Client<TokioEnv>,
-    Args { brokers: named, wait, accept_unavoidable }: Args,
+    brokers: Vec<BrokerId>,
+    Args { wait, accept_unavoidable, .. }: Args,
 ) -> Result<(), Failure> {
     if common.stale {
         let reason = "can-stop needs the leader's current data; leave out --stale";
         return Err(ConfigError::Usage(reason.to_owned()).into());
     }
-    let brokers = find_ids(client, &named).await?;
     let question = StopQuestion { brokers, accept_unavoidable };
     let mut shown = String::new();
     let waiting = |it: &StopAnswer| {

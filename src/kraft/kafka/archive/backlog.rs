@@ -6,7 +6,7 @@
 
 use super::frame::{FRAME_BYTES, Frame};
 use crate::codec::encoded_len;
-use crate::kraft::kafka::render;
+use crate::kraft::kafka::encoder;
 use crate::kraft::metadata::limits::BURST_RECORDS;
 use crate::kraft::metadata::{RecordOffset, State};
 use crate::probe::buggify;
@@ -117,7 +117,7 @@ fn first_kept(state: &State, from: RecordOffset, count: u64) -> RecordOffset {
 
 /// The frames for the records of `state` from `from` on.
 fn frames(state: &State, from: RecordOffset) -> impl Iterator<Item = Frame> {
-    let mut records = render::log(state, from).into_iter().flatten().peekable();
+    let mut records = encoder::log(state, from).into_iter().flatten().peekable();
     let limit = if buggify!("an archived frame has one record") { 1 } else { FRAME_BYTES };
     let mut first = from.get();
     std::iter::from_fn(move || {
@@ -150,7 +150,7 @@ mod tests {
                 let from = state.next_offset();
                 fixture::write(&mut state, 1, partitions);
                 assert_eq!(backlog.add(&state), expected.is_empty());
-                expected.extend((from.get()..).zip(render::log(&state, from).unwrap()));
+                expected.extend((from.get()..).zip(encoder::log(&state, from).unwrap()));
             }
             expected.retain(|(offset, _)| offset + kept >= state.next_offset().get());
             let mut waiting = backlog.take();

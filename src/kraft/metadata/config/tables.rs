@@ -6,12 +6,10 @@ use super::{
 };
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::State;
+use crate::kraft::metadata::value::HIDDEN;
 use crate::kraft::metadata::{
     BrokerId, ConfigRecord, ConfigResource, Record, ResourceType, Stamped, Timestamp, level,
 };
-
-/// The text that replaces a value which the reader may not see.
-pub(in crate::kraft::metadata) const HIDDEN: &str = "[hidden]";
 
 /// The tables of Kafka mode.
 pub(super) const fn kafka_tables(of: ResourceType) -> &'static [&'static [ConfigDefinition]] {

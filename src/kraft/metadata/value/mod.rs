@@ -22,3 +22,6 @@ pub use self::text::{
     ConfigName, ConfigValue, FeatureName, Host, ListenerName, Port, RackId, SecurityProtocol,
     TopicName, TopicPattern,
 };
+
+/// The text that replaces a value which the reader may not see.
+pub(super) const HIDDEN: &str = "[hidden]";

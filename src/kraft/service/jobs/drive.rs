@@ -16,7 +16,7 @@ use crate::kraft::metadata::{
     StoredJob, Timestamp,
 };
 use crate::kraft::mover::{Mover, Moving, Sight, Step};
-use crate::kraft::service::overview::{FULL_PATIENCE, Planner};
+use crate::kraft::service::plans::{FULL_PATIENCE, Planner};
 use crate::kraft::service::{Node, ServiceError};
 use crate::node::Consistency;
 use crate::raft::Term;

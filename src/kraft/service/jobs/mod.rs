@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::write::Deadline;
+use super::deadline::Deadline;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{

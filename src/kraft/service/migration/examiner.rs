@@ -16,7 +16,7 @@ use crate::env::Env;
 use crate::kraft::controller::Controller;
 use crate::kraft::metadata::{BrokerId, State, Switch};
 use crate::kraft::service::jobs;
-use crate::kraft::service::overview::Planner;
+use crate::kraft::service::plans::Planner;
 use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
 use crate::raft::Term;
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 pub(super) use self::examiner::Duties;
 use self::examiner::{Examiner, Report, Verdict, Wish};
+use super::deadline::Deadline;
 use super::signing::Command;
-use super::write::Deadline;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{ExportedController, KafkaMigration};

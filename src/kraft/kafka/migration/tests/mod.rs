@@ -11,7 +11,7 @@ use crate::kraft::kafka::number::long;
 use crate::kraft::kafka::protocol::batch::{Batch, BatchWriter, EncodedRecord};
 use crate::kraft::kafka::protocol::brokers::BrokerListener;
 use crate::kraft::kafka::protocol::records::{self, LogRecord};
-use crate::kraft::kafka::{KafkaOptions, render, snapshots};
+use crate::kraft::kafka::{KafkaOptions, encoder, render, snapshots};
 use crate::kraft::metadata::{
     Claim, Inherited, KafkaChange, KafkaVoter, Parcel, Position, State, Succession, Switch,
     Timestamp, Uuid,
@@ -244,6 +244,6 @@ impl Shadow {
     }
 
     fn log(&self, from: u64) -> Vec<EncodedRecord> {
-        render::log(&self.state, from.try_into().unwrap()).unwrap().map(|it| it.1).collect()
+        encoder::log(&self.state, from.try_into().unwrap()).unwrap().map(|it| it.1).collect()
     }
 }

@@ -4,9 +4,9 @@ use std::fmt::{self, Display};
 
 use super::subject::{acl_resource, of_configs, text_of};
 use super::{Action, Draft};
-use crate::kraft::metadata::config::HIDDEN;
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::state::{Entry, KafkaMode, Row, State};
+use crate::kraft::metadata::value::HIDDEN;
 use crate::kraft::metadata::{
     BrokerStatus, ConfigRecord, ConfigResource, ConfigValue, Record, RegisterBrokerRecord,
     ScramMechanism, SecurityRecord, is_secret,

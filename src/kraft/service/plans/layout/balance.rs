@@ -20,7 +20,7 @@ struct Offers {
 }
 
 impl Layout {
-    pub(in crate::kraft::service::overview) fn rebalance(&mut self) {
+    pub(in crate::kraft::service::plans) fn rebalance(&mut self) {
         for place in self.movable() {
             while let Some((from, to)) = self.rack_repair(place) {
                 self.hand_over(Load::Replica, place, from, to);

@@ -1,34 +1,14 @@
-//! The health of the whole cluster, plans for moves, and repairs.
-//!
-//! | file | job |
-//! |---|---|
-//! | `planner`, `plan`, `layout` | the goal of a plan; its input and output; the choice of brokers |
-//! | `survey`, `sizes` | asks the brokers for their disks; computes sizes and room |
-//! | `remedy`, `repair` | the loss of each offline partition; the steps of a repair |
+//! The health of the whole cluster.
 
 use super::Service;
+use super::deadline::Deadline;
 use super::migration::status;
-use super::write::Deadline;
 use crate::env::Env;
 use crate::http::sharing::step_aside;
 use crate::kraft::api::Health;
 use crate::node::{Consistency, ReadError};
 
-mod layout;
-mod plan;
-mod planner;
 pub(super) mod problems;
-mod remedy;
-mod repair;
-mod sizes;
-mod survey;
-
-pub(crate) use self::planner::{FULL_PATIENCE, Planner};
-#[cfg(feature = "kafka")]
-pub(crate) use self::{
-    sizes::{Disks, Volume},
-    survey::{LogName, Reach},
-};
 
 impl<E: Env> Service<E> {
     /// The numbers of brokers and partitions that need attention. Costs O(brokers), and in Kafka
