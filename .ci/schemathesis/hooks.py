@@ -23,6 +23,15 @@ TEXTS = {"brokerPort", "port", "value", "resourceName"}
 # These fields also take a number or a boolean.
 SCALARS = {"value", "resourceName"}
 
+# Refusals that depend on a second field or on the state, and the gap between no throttle and the lowest one.
+RELATIONS = {
+    "/alter_guard_rails": "the protected topics have no entry|names can be protected",
+    "/alter_job": "action: send an action|throttle: expected",
+    "/plan_moves": "send topic and replicationFactor together",
+    "/repair_partitions": "offset: it is in the future",
+    "/start_job": "kind: only a drain|kind: replicate needs|brokers: expected|throttle: expected",
+}
+
 
 def is_lenient(name: str, value: object) -> bool:
     """Whether the field `name` contains a lenient form, at any depth."""
@@ -54,6 +63,8 @@ def filter_failure(_context: object, failure: object, case: Any, response: Any) 
     if isinstance(failure, failures.AcceptedNegativeData):
         return not (is_lenient("", case.body) or repeats_fields(case.body))
     if isinstance(failure, checks.RejectedPositiveData):
+        if case.path in RELATIONS and re.search(RELATIONS[case.path], response.text):
+            return False
         return " is unknown; " not in response.text and not names_reserved_token(case)
     return True
 

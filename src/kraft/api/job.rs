@@ -125,6 +125,7 @@ pub struct StartJobRequest {
     #[schema(minimum = 1, maximum = 65_535)]
     pub max_moves: Option<u16>,
     /// Bytes per second for each broker: at least 1000, or 0 for no throttle. 0 for a new job.
+    #[schema(maximum = 9_007_199_254_740_991_i64)]
     pub throttle: Option<u64>,
     /// The time for which a move waits for a new replica that is down. 60000 for a new job.
     #[schema(maximum = 86_400_000)]
@@ -161,6 +162,7 @@ pub struct AlterJobRequest {
     #[schema(minimum = 1, maximum = 65_535)]
     pub max_moves: Option<u16>,
     /// Bytes per second for each broker: at least 1000, or 0 for no throttle.
+    #[schema(maximum = 9_007_199_254_740_991_i64)]
     pub throttle: Option<u64>,
     /// The time for which a move waits for a new replica that is down.
     #[schema(maximum = 86_400_000)]

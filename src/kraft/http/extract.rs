@@ -13,10 +13,19 @@ use crate::http::extract::{integer, path_text};
 use crate::http::fields::names_of;
 use crate::http::query::{Level, Parameters};
 use crate::http::{Code, Problem};
+use crate::kraft::metadata::limits::EPOCH_MAX;
 use crate::kraft::metadata::{BrokerRef, Timestamp};
 use crate::kraft::service::{Service, View};
 use crate::node;
 use crate::quote::quoted;
+
+/// Reads an id that every JSON parser can hold.
+pub(super) fn exact_id<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
+    match Option::deserialize(from)? {
+        Some(id) if id > EPOCH_MAX => Err(D::Error::custom(format!("{id} exceeds {EPOCH_MAX}"))),
+        id => Ok(id),
+    }
+}
 
 /// The whole query of a request, as up to three structs. A handler has only one `Query`, because
 /// any other parameter counts as unknown.

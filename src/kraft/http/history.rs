@@ -5,7 +5,7 @@ use axum::extract::State;
 use serde::Deserialize;
 use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 
-use super::extract::{Consistency, Query};
+use super::extract::{Consistency, Query, exact_id};
 use super::schema::READ;
 use super::watch_query::since;
 use crate::access::Need;
@@ -42,10 +42,12 @@ pub(super) struct Filters {
     #[serde(default, deserialize_with = "since")]
     since: Option<Timestamp>,
     /// Only entries with a lower `id`. Send the `next` of the previous page.
-    #[param(nullable = false)]
+    #[param(nullable = false, maximum = 9_007_199_254_740_991_i64)]
+    #[serde(default, deserialize_with = "exact_id")]
     before: Option<u64>,
     /// Only entries with a higher `id`.
-    #[param(nullable = false)]
+    #[param(nullable = false, maximum = 9_007_199_254_740_991_i64)]
+    #[serde(default, deserialize_with = "exact_id")]
     after: Option<u64>,
     /// Whether to include routine entries, such as changes of ISRs.
     #[param(nullable = false)]

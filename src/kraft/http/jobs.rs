@@ -5,7 +5,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use serde::Deserialize;
 
-use super::extract::{Consistency, Query};
+use super::extract::{Consistency, Query, exact_id};
 use super::problems::of_read;
 use super::schema::{READ, WRITE, rejections};
 use super::write::{Write, WriteParams};
@@ -35,6 +35,8 @@ refusals! {
 #[into_params(parameter_in = Query)]
 pub(super) struct JobQuery {
     /// Only this job, with all its moves in flight.
+    #[param(maximum = 9_007_199_254_740_991_i64)]
+    #[serde(default, deserialize_with = "exact_id")]
     id: Option<u64>,
 }
 

@@ -42,10 +42,10 @@ pub struct GuardRails {
 #[non_exhaustive]
 pub struct GuardRailsChange {
     /// The new least replication factor. 0 turns it off.
-    #[schema(minimum = 0, maximum = 65_535)]
+    #[schema(minimum = 0, maximum = 64)]
     pub min_replication_factor: Option<u16>,
     /// The new largest partition count of a topic. 0 turns it off.
-    #[schema(minimum = 0, maximum = 4_294_967_295_u32)]
+    #[schema(value_type = Option<u64>, minimum = 0, maximum = 4_294_967_295_u32)]
     pub max_partitions: Option<u32>,
     /// Names and prefixes to add to the protected topics.
     pub protect: Option<Vec<TopicPattern>>,
