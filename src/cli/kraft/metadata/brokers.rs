@@ -197,7 +197,7 @@ async fn warn_of_replicas(client: &Client<TokioEnv>, id: BrokerId) -> Result<(),
             "broker {id} still has {}. {} without it. `yakt brokers drain {id}` moves them first.\n",
             counted(rows.len(), "replica"),
             if last == 0 {
-                "No partition is offline".to_owned()
+                "No further partition goes offline".to_owned()
             } else {
                 counted(last, "partition") + " will be offline"
             },

@@ -312,8 +312,11 @@ pub(super) async fn cordon(
         return Err(unavailable("a cordon"));
     }
     client.cordon_brokers(request).await?;
-    let effect =
-        if request.cordoned { "is cordoned, and gets no new replicas" } else { "is not cordoned" };
+    let effect = if request.cordoned {
+        "is cordoned, and gets no new replicas"
+    } else {
+        "may get new replicas"
+    };
     let lines: Vec<_> = request.brokers.iter().map(|id| format!("broker {id} {effect}")).collect();
     common.print_change(request, lines.join("\n"))
 }

@@ -13,7 +13,7 @@ use crate::kraft::metadata::{
 };
 
 const CORDONED: &str = "another replica is on a cordoned broker; drain both together";
-const UNREGISTERED: &str = "another replica is unregistered; choose the brokers yourself";
+const UNREGISTERED: &str = "another replica is unregistered; drain both brokers together";
 
 impl JobGoal {
     fn empties(&self, id: BrokerId) -> bool {
