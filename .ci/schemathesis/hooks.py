@@ -25,7 +25,7 @@ SCALARS = {"value", "resourceName"}
 
 # Refusals that depend on a second field or on the state, and the gap between no throttle and the lowest one.
 RELATIONS = {
-    "/alter_guard_rails": "the protected topics have no entry|names can be protected",
+    "/alter_guard_rails": "the protected topics have no entry|names can be protected|send at least one of",
     "/alter_job": "action: send an action|throttle: expected",
     "/plan_moves": "send topic and replicationFactor together",
     "/repair_partitions": "offset: it is in the future",

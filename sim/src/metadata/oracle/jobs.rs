@@ -59,6 +59,12 @@ impl Oracle {
         answer: &'a Answer,
         states: RangeInclusive<usize>,
     ) -> Result<Option<Claim<'a>>, String> {
+        if let Some(JobChange::Alter { action: None, pace, .. }) = intent(exchange, Uuid::nil())
+            && pace == JobPace::default()
+        {
+            let code = &answer.body["code"];
+            return same("the error code", code, &json!("invalid_field")).map(|()| None);
+        }
         let explains = |it: &Logged| {
             job_change_in(&it.command.content).is_some_and(|logged| is_meant(exchange, logged))
                 && it.answer.as_ref().err().copied() == answer.body["code"].as_str()
