@@ -66,7 +66,7 @@ fn violation(reason: &str) -> Result<(), Rejection> {
     Err(Rejection::new(RejectionCode::PolicyViolation, message))
 }
 
-pub(super) fn is_internal(topic: &TopicName) -> bool {
+pub(crate) fn is_internal(topic: &TopicName) -> bool {
     INTERNAL_TOPICS.contains(&topic.as_str())
 }
 

@@ -102,6 +102,7 @@ pub use self::config::{
 pub(crate) use self::config::{check_metrics_request, is_secret};
 pub(crate) use self::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::feature::{FEATURES, Feature};
+pub(crate) use self::guard_rails::is_internal;
 pub use self::guard_rails::{GuardRails, GuardRailsChange};
 pub use self::machine::Outcome;
 pub(crate) use self::record::ClientConfig;

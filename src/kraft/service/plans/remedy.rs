@@ -3,10 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::kraft::api::{PLANNED_MAX, PlannedRepair, RecordLoss, RepairPlan};
-use crate::kraft::metadata::{BrokerId, PartitionRecord, Stamped, State, Timestamp};
-
-/// The topics in which Kafka keeps the state of its clients.
-const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
+use crate::kraft::metadata::{BrokerId, PartitionRecord, Stamped, State, Timestamp, is_internal};
 
 pub(super) enum Remedy {
     /// This broker is not lost, and may have records that any repair would give up.
@@ -104,7 +101,7 @@ pub(super) fn plan(state: &State, offset: Timestamp, lost: &BTreeSet<BrokerId>) 
             Some(RecordLoss::Some) => &mut counts[2],
         };
         *count += 1;
-        internal += usize::from(loss.is_some() && INTERNAL.contains(&topic.as_str()));
+        internal += usize::from(loss.is_some() && is_internal(topic));
         if *count <= PLANNED_MAX {
             let detail = remedy.describe(state, lost, &fields);
             let PartitionRecord { partition_id, replicas, .. } = fields;
