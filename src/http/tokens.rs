@@ -45,7 +45,7 @@ pub struct TokenRequest {
     #[schema(value_type = String, pattern = "^(read|write|admin|broker:[0-9]{1,9})$")]
     pub role: AccessRole,
     /// Seconds until it expires. By default, it never does.
-    #[schema(minimum = 1, maximum = 3_153_600_000_i64)]
+    #[schema(minimum = 1, maximum = 3_162_240_000_i64)]
     pub lifetime_seconds: Option<u64>,
 }
 

@@ -42,7 +42,7 @@ pub struct RegisterBrokerRequest {
     #[schema(max_items = 64)]
     pub listeners: Option<Vec<Listener>>,
     /// The ids of its log directories. By default, one new id. Ignored without `sessionTimeoutMs`.
-    #[schema(value_type = Option<Vec<Uuid>>, min_items = 1, max_items = 256)]
+    #[schema(value_type = Option<Vec<Uuid>>, max_items = 256)]
     #[serde(default, deserialize_with = "uuids::list")]
     pub log_dirs: Option<Vec<Uuid>>,
     /// The range of levels that the broker supports for each feature. By default, all levels of all
