@@ -350,6 +350,10 @@ class Requests {
     if (known != null && isr.equals(Controller.sorted(known.replicas))) {
       isr.removeIf(id -> id != sender && oneIn(4));
     }
+    // Only Kafka lets a replica with a failed directory enter the ISR.
+    if (known != null) {
+      isr.removeIf(id -> !Controller.sorted(known.isr).contains(id) && isOffline(known, id));
+    }
     // The controllers order an ISR differently, and count another order as a change.
     if (known != null && isr.stream().sorted().toList().equals(Controller.sorted(known.isr))) {
       isr = new ArrayList<>(List.of(sender));
@@ -380,6 +384,13 @@ class Requests {
               .toList());
     }
     return isrRequest(sender, name, change, version);
+  }
+
+  boolean isOffline(PartitionRegistration partition, int id) {
+    var broker = image.cluster().broker(id);
+    return broker != null
+        && Controller.sorted(partition.replicas).contains(id)
+        && !broker.hasOnlineDir(partition.directory(id));
   }
 
   Request isrRequest(

@@ -295,7 +295,8 @@ impl Model {
                 broker.is_active() && epoch.is_none_or(|it| it.get() == broker.registered_at)
             })
         };
-        if !change.isr.iter().all(is_eligible) {
+        let is_gone = |id: &u32| !next.isr.contains(id) && !self.is_online(&next, *id);
+        if !change.isr.iter().all(is_eligible) || (self.is_guarded() && isr.iter().any(is_gone)) {
             return Err("ineligible_replica");
         }
         next.isr = next.replicas.iter().copied().filter(|id| isr.contains(id)).collect();

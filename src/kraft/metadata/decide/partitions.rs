@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::{ELECTIONS_MAX, REPLICAS_MAX};
-use crate::kraft::metadata::state::{BrokerEntry, Entry, Replicas, Slot};
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::{BrokerEntry, Entry, Replicas, Row, Slot};
 use crate::kraft::metadata::{
     AlterPartition, BrokerId, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation,
     IsrMember, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Rejection,
@@ -175,11 +176,12 @@ impl Decider<'_> {
         self.session(Incarnation { broker_id: *leader, broker_epoch: *broker_epoch })?;
         let slot = self.slot(topic, *partition_id)?;
         self.check_epochs(slot, change)?;
-        let mut next = self.state.partitions.row(slot).lists().to_replicas();
+        let row = self.state.partitions.row(slot);
+        let mut next = row.lists().to_replicas();
         let isr = self.new_isr(&next, change)?;
+        isr.iter().try_for_each(|id| self.check_directory(row, *id))?;
         next.isr = next.all.iter().copied().filter(|id| isr.contains(id)).collect();
         next.recovering = change.recovering;
-        let row = self.state.partitions.row(slot);
         self.complete_move(row, &mut next);
         self.elect(row, &mut next, Unclean::IfAllowed);
         Ok(self.changed(slot, &next))
@@ -255,6 +257,22 @@ impl Decider<'_> {
         }
         change.isr.iter().try_for_each(|member| self.eligible(member).map(drop))?;
         Ok(isr)
+    }
+
+    /// Keeps a replica whose directory has failed out of the ISR.
+    ///
+    /// A directory can fail after its replica has caught up, and before the leader's report arrives.
+    /// KRaft accepts that report. A move then ends, and brokers delete the last good copies.
+    fn check_directory(&self, row: &Row, id: BrokerId) -> Result<(), Rejection> {
+        if !self.state.rules.has(Rule::LostDirectories)
+            || row.lists().isr.contains(&id)
+            || self.state.is_online(row, id)
+        {
+            return Ok(());
+        }
+        let message =
+            format!("the replica on broker {id} has lost its directory, and cannot enter the ISR");
+        Err(Rejection::new(RejectionCode::IneligibleReplica, message))
     }
 
     /// The id of a broker that may enter an ISR.

@@ -116,6 +116,26 @@ fn replicas_in_a_failed_directory_leave_the_isr_and_are_not_elected() {
 }
 
 #[test]
+fn a_late_report_ends_no_move_into_a_failed_directory() {
+    let mut cluster = Cluster::for_kafka();
+    cluster.create_assigned("t", vec![refs(&[2])]);
+    cluster.reassign("t", Some(&[1])).unwrap();
+    cluster.assign(0, 1);
+    let report = cluster.alteration("t", &[1, 2]);
+    let directories = vec![directory(1, 1)];
+    cluster
+        .extend(&KafkaChange::FailDirectories { broker: cluster.session(1), directories })
+        .unwrap();
+    assert_eq!(cluster.run(Change::AlterPartition(report)), Err(RejectionCode::IneligibleReplica));
+    assert_eq!(cluster.led(0), (vec![2], true));
+
+    // The broker copies the partition again, into its other directory.
+    cluster.assign(0, 0);
+    cluster.alter("t", &[1, 2]).unwrap();
+    assert_eq!(cluster.led(0), (vec![1], true));
+}
+
+#[test]
 fn brokers_and_controllers_share_no_id() {
     let mut cluster = Cluster::for_kafka();
     let controller = |kafka_id| {

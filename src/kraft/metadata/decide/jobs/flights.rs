@@ -58,7 +58,7 @@ impl<'a> Decider<'a> {
         let of_leaders = after.isr.iter().map(|id| self.state.broker_min_isr(*id));
         let minimum =
             self.state.topic_min_isr(row.topic()).or_else(|| of_leaders.max()).unwrap_or(1);
-        // A leader's late report can name a replica whose directory has failed.
+        // An ISR from Kafka or from version 2 can contain a replica whose directory has failed.
         let has_heir = after.isr.iter().any(|id| self.state.can_lead(row, *id));
         after.isr.len() < minimum.min(origin.len()).max(1).min(before.isr.len())
             || (after.isr != before.isr && !has_heir)
