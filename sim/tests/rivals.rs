@@ -15,7 +15,7 @@ use yakt::node::{NodeOptions, RunError};
 use yakt::recovery::{Backup, Survivor};
 use yakt_sim::metadata::SYSTEM;
 use yakt_sim::record::hosts::{host, http};
-use yakt_sim::{CrashMode, SimEnv, World, WorldConfig, simulate};
+use yakt_sim::{CrashMode, Request, SimEnv, World, WorldConfig, simulate};
 
 const DATA: &str = "/data";
 
@@ -179,6 +179,46 @@ impl Site {
         })
         .await;
     }
+}
+
+/// Checks the address that the node at `at` shows for itself, as soon as it is ready.
+async fn expect_own_address(site: &Site, at: u64, id: u64) {
+    let sync = Duration::from_millis(50);
+    site.world.disk(&host(at)).set_latency(sync..sync);
+    site.start_as(at, id, &[]);
+    let ask = move |env: SimEnv| async move {
+        for _ in 0..10_000 {
+            let mut probe = yakt_sim::load::client::Client::new(env.clone());
+            let ready = probe.send(&http(at), &Request::get("/readyz")).await;
+            if ready.is_ok_and(|it| it.status.is_success()) {
+                return probe.send(&http(at), &Request::get("/cluster")).await.unwrap().body;
+            }
+            pass(2).await;
+        }
+        panic!("node {id} is never ready");
+    };
+    let status = site.on("judge", ask).await;
+    let own = status["nodes"].as_array().unwrap().iter().find(|it| it["id"] == id).unwrap();
+    assert_eq!(own["http"], http(at));
+}
+
+#[test]
+fn a_restored_node_is_ready_only_with_its_address() {
+    simulate(1, || async {
+        let site = Site::lost().await;
+        site.restore_as(4, 1).await;
+        expect_own_address(&site, 4, 1).await;
+    });
+}
+
+#[test]
+fn a_moved_node_is_ready_only_with_its_address() {
+    simulate(1, || async {
+        let site = Site::living().await;
+        site.crash(&[3]);
+        site.world.disk(&host(4)).copy_from(&site.world.disk(&host(3)));
+        expect_own_address(&site, 4, 3).await;
+    });
 }
 
 #[test]

@@ -20,7 +20,8 @@ impl<E: Env, M: Machine> Node<E, M> {
             _ => None,
         };
         let is_member = member.is_some_and(super::member::Member::is_member);
-        if commits == Some(true) && is_member {
+        let is_recorded = member.is_some_and(super::member::Member::is_recorded);
+        if commits == Some(true) && is_member && is_recorded {
             return Ok(());
         }
         let status = self.status();
@@ -36,7 +37,10 @@ impl<E: Env, M: Machine> Node<E, M> {
             _ if !is_member => {
                 "this node is not a member of its cluster yet; see its log".to_owned()
             }
-            (_, Some(_)) => {
+            (_, Some(true)) => {
+                "the cluster has not recorded this node's addresses yet; see its log".to_owned()
+            }
+            (_, Some(false)) => {
                 "the leader commits no entries; check the disks of the nodes".to_owned()
             }
             (None, None) if silent.is_empty() => "this node knows no leader".to_owned(),

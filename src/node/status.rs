@@ -299,6 +299,12 @@ impl<E: Env, M: Machine> Member<E, M> {
         metrics.borrow_watched().membership_config.membership().get_node(&self.id()).is_some()
     }
 
+    /// Whether the applied membership has this node's present addresses. Until then, commands and
+    /// clients that learn the members cannot reach the node.
+    pub(super) fn is_recorded(&self) -> bool {
+        self.images.borrow().membership.membership().get_node(&self.id()) == Some(&self.own_peer())
+    }
+
     /// See [`Node::log_status`](super::Node::log_status).
     pub(super) fn log_status(&self) -> LogStatus {
         let metrics = self.raft.metrics();
