@@ -253,12 +253,11 @@ impl Adopted {
         self.open.intersection(&sight.absent).next().copied()
     }
 
-    /// A target that may only be restarting, and for which the remaining moves wait. A drain does
-    /// not stand still for it, but a rebalance would end without it.
+    /// A target that may only be restarting, and for which the remaining moves wait. A plan without
+    /// it may put two replicas into one rack, and a rebalance would end without it.
     fn awaited(&self, sight: &Sight) -> Option<BrokerId> {
-        let is_patient = sight.now < self.missed_since? + sight.replan_after
-            && (sight.is_rebalance || !sight.flights.is_empty());
-        self.missed(sight).filter(|_| is_patient && !self.rest.moves.is_empty())
+        let is_patient = sight.now < self.missed_since? + sight.replan_after;
+        self.missed(sight).filter(|_| is_patient && self.left.0 > 0)
     }
 
     /// Whether another plan is due, now that no move of this one can begin.

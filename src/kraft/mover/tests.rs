@@ -89,6 +89,7 @@ fn a_job_ends_after_an_empty_plan_and_the_elections() {
         mover.note_outcome(Ok(()), now.now);
     }
     assert_eq!(mover.outlook(&now).unwrap().waiting, Some(1));
+    let now = sight(60, &[2]);
     plan(&mut mover, &now, &[], 0);
     assert_eq!(mover.next(&now), Step::Elect);
     mover.note_elections();
@@ -129,10 +130,12 @@ fn a_job_that_knew_sizes_begins_no_copy_without_them() {
 }
 
 #[test]
-fn a_rebalance_waits_for_a_target_that_restarts() {
-    let mut mover = Mover::default();
-    plan(&mut mover, &sight(0, &[]), &[2], 0);
-    let steps =
-        [500, 559, 560].map(|now| mover.next(&Sight { is_rebalance: true, ..sight(now, &[2]) }));
-    assert_eq!(steps, [Step::Wait, Step::Wait, Step::Plan]);
+fn an_idle_job_waits_for_a_target_that_restarts() {
+    for is_rebalance in [false, true] {
+        let mut mover = Mover::default();
+        plan(&mut mover, &sight(0, &[]), &[2], 0);
+        let steps =
+            [500, 559, 560].map(|now| mover.next(&Sight { is_rebalance, ..sight(now, &[2]) }));
+        assert_eq!(steps, [Step::Wait, Step::Wait, Step::Plan]);
+    }
 }
