@@ -143,6 +143,16 @@ fn the_jobs_of_the_manual_do_what_it_says() {
 }
 
 #[test]
+fn the_list_of_brokers_names_the_cordon_of_a_removed_one() {
+    let operator = Operator::with_brokers(2);
+    operator.expect(true, "brokers cordon 2", "is cordoned");
+    operator.post("/unregister_broker/2", &json!({}));
+    operator.expect(true, "brokers list", "broker 2 is cordoned until");
+    operator.expect(true, "brokers uncordon 2", "may get new replicas");
+    assert!(!operator.expect(true, "brokers list", "1 ALIVE").contains("cordon"));
+}
+
+#[test]
 fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
     let operator = Operator::with_brokers(2);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1, 2]] }));

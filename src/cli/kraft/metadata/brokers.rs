@@ -99,6 +99,8 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 serde_json::from_value(page["records"]["RegisterBrokerRecord"].take())?;
             let brokers: Vec<_> = all.into_iter().map(Listed::read).collect::<Result<_, _>>()?;
             let cordons = jobs::all(&client).await?.cordoned_brokers;
+            let is_listed = |id| brokers.iter().any(|it| it.parts().0.broker_id == id);
+            jobs::note_cordons(cordons.iter().filter(|id| !is_listed(**id)));
             let columns = ["id", "status", "address", "rack", "broker epoch", "session"];
             common.print_list(columns, &brokers, |broker| {
                 let (broker, cordoned) = broker.parts();
