@@ -121,17 +121,19 @@ fn a_late_report_ends_no_move_into_a_failed_directory() {
     cluster.create_assigned("t", vec![refs(&[2])]);
     cluster.reassign("t", Some(&[1])).unwrap();
     cluster.assign(0, 1);
-    let report = cluster.alteration("t", &[1, 2]);
+    let report =
+        |it: &Cluster| KafkaChange::Trusted(Change::AlterPartition(it.alteration("t", &[1, 2])));
+    let late = report(&cluster);
     let directories = vec![directory(1, 1)];
     cluster
         .extend(&KafkaChange::FailDirectories { broker: cluster.session(1), directories })
         .unwrap();
-    assert_eq!(cluster.run(Change::AlterPartition(report)), Err(RejectionCode::IneligibleReplica));
+    assert_eq!(cluster.extend(&late), Err(RejectionCode::IneligibleReplica));
     assert_eq!(cluster.led(0), (vec![2], true));
 
     // The broker copies the partition again, into its other directory.
     cluster.assign(0, 0);
-    cluster.alter("t", &[1, 2]).unwrap();
+    cluster.extend(&report(&cluster)).unwrap();
     assert_eq!(cluster.led(0), (vec![1], true));
 }
 
