@@ -20,6 +20,8 @@ from results import Results, line
 HERE = Path(__file__).resolve().parent
 FLAGS = [
     *["-Xmx1g", "-Xms256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:ReservedCodeCacheSize=200m", "-ea"],
+    # The adapter adds a second mock maker. Mockito asks the two in hash order, and asserts that only one knows a mock.
+    "-da:org.mockito...",
     *["-Djdk.attach.allowAttachSelf", "-Djunit.jupiter.execution.timeout.default=180s"],
     *(f"--add-opens=java.base/java.{name}=ALL-UNNAMED" for name in ["io", "lang", "nio", "util", "util.concurrent"]),
 ]
