@@ -1,14 +1,17 @@
 """The two things that a broker does at its controller: it keeps a session, and fetches the metadata."""
 
 import struct
+import sys
 import threading
 from contextlib import suppress
 from functools import partial
 
-from protocol import Connection, Position
+from protocol import Connection, Position, SnapshotGone
 from quorum import Quorum
 
 BATCH_HEADER_BYTES = 61
+# Release 0.3.0 drops a snapshot that takes more than 10 s to encode.
+DOWNLOADS_MAX = 5
 
 
 class Sessions:
@@ -55,12 +58,19 @@ class Observer:
 
     def catch_up(self) -> None:
         leadership = self.leader.describe_quorum()
+        downloads = 0
         while self.position.offset < leadership.high_watermark:
             answer = self.leader.fetch(leadership.epoch, self.position)
-            if isinstance(answer, Position):
-                self.download(leadership.epoch, answer)
-            else:
+            if not isinstance(answer, Position):
                 self.skip(answer)
+                continue
+            downloads += 1
+            try:
+                self.download(leadership.epoch, answer)
+            except SnapshotGone:
+                if downloads >= DOWNLOADS_MAX:
+                    raise
+                print("the snapshot was dropped; the next figure includes another download", file=sys.stderr)
 
     def skip(self, batches: bytes) -> None:
         """Moves past the whole batches. Kafka may cut off the last one."""

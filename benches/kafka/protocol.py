@@ -25,6 +25,8 @@ FETCH_SNAPSHOT = 59, 1
 BROKER_REGISTRATION = 62, 4
 BROKER_HEARTBEAT = 63, 1
 
+SNAPSHOT_NOT_FOUND = 98
+
 # The levels that a broker claims to support.
 FEATURES = {
     "metadata.version": (7, 99),
@@ -39,6 +41,10 @@ FEATURES = {
 
 class Refused(OSError):
     """An answer has an error code."""
+
+
+class SnapshotGone(Refused):
+    """The leader has dropped the snapshot of a download."""
 
 
 class Position(NamedTuple):
@@ -102,7 +108,7 @@ class Reader:
 
     def check(self) -> None:
         if code := self.integer(2):
-            raise Refused(f"Kafka's error code {code}")
+            raise (SnapshotGone if code == SNAPSHOT_NOT_FOUND else Refused)(f"Kafka's error code {code}")
 
     def enter_partition(self, has_topic_id: bool = False) -> None:
         """Reads up to the error code of the only partition of the only topic, and checks that code."""
