@@ -229,7 +229,8 @@ fn brokers_that_leave_together_get_no_replicas_and_a_lost_target_gets_no_more() 
     }
     operator.post("/create_topic", &json!({ "name": "u", "assignments": [[1], [1], [1]] }));
     let log = operator.0.directory.path().join("drain.log");
-    let _drain = Process::start(&mut operator.command("brokers drain 1 --max-moves 1"), &log);
+    let line = "brokers drain 1 --max-moves 1 --replan-after 1ms";
+    let _drain = Process::start(&mut operator.command(line), &log);
     let moving = || operator.json("partitions moves").get(0).map(|it| it["fields"].clone());
     let mut first = wait_for("a move begins", moving);
     let kept = first["addingReplicas"][0].clone();
