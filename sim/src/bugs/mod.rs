@@ -12,7 +12,8 @@
 //! planted change is not a bug.
 //!
 //! Some bugs need a rare combination of faults. If no seed catches such a bug, the command replays
-//! the schedule named in the bug's catalogue entry.
+//! the schedule named in the bug's catalogue entry. With `--schedules-first`, it begins with that
+//! schedule, and runs seeds only if the bug survives it.
 //!
 //! With `--together N`, one sweep first runs with `N` bugs on ([`together`]). The number of seeds
 //! until a bug is caught is then an upper bound.
@@ -56,6 +57,7 @@ type Failure = Box<dyn std::error::Error + Send + Sync>;
 
 /// Plants known bugs, and counts the seeds until each is caught
 #[derive(Debug, clap::Args)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(crate) struct Args {
     /// Names of bugs [default: all; see --list]
     #[arg(value_name = "BUG")]
@@ -73,6 +75,9 @@ pub(crate) struct Args {
     #[arg(long, value_name = "COUNT", default_value_t = 1, conflicts_with = "bases",
           value_parser = clap::value_parser!(u64).range(1..20))]
     together: u64,
+    /// Runs no seeds for a bug that its schedule catches
+    #[arg(long, conflicts_with = "together")]
+    schedules_first: bool,
     /// Starts nothing new after this time (90s, 30m, 2h); the next call continues
     #[arg(long, value_name = "TIME", value_parser = yakt_sim::cli::text::duration)]
     time: Option<Duration>,
@@ -199,6 +204,15 @@ impl Search<'_> {
     fn search(&mut self, position: usize, bug: &Bug) -> Result<Finding, Failure> {
         let mut trials: Vec<Trial> = Vec::new();
         print_error(format_args!("{position:>3} {}", bug.name));
+        if let Some(schedule) = &bug.schedule
+            && self.args.schedules_first
+            && !self.is_late()
+        {
+            let replay = self.replay(bug, schedule)?;
+            if replay.caught.is_some() {
+                return Ok(Finding::new(bug.clone(), trials, 0).with_replay(replay));
+            }
+        }
         for base in (0..self.bases()).map(|step| 1 + step * BASE_STEP) {
             let key = Key { tree: self.scratch.digest(), bug, base, limit: self.args.limit };
             if let Some(known) = self.results.get(&key) {

@@ -86,8 +86,8 @@ fn cells(finding: &Finding, limit: u64) -> [String; 9] {
     let hits = trials.iter().filter(|trial| trial.caught.is_some()).count();
     let caught = match status {
         Status::Caught if *control => "NOT CLEAN".to_owned(),
-        Status::Caught if hits == trials.len() => "yes".to_owned(),
         Status::Caught if hits == 0 => "by its schedule".to_owned(),
+        Status::Caught if hits == trials.len() => "yes".to_owned(),
         Status::Caught => format!("{hits} of {}", trials.len()),
         Status::Survived if *control => "clean".to_owned(),
         Status::Survived => "NO".to_owned(),
@@ -100,7 +100,8 @@ fn cells(finding: &Finding, limit: u64) -> [String; 9] {
     let seeds: Vec<_> =
         trials.iter().map(|trial| format!("{}{}", bound(trial), shown(trial.seeds))).collect();
     let median = if trials.is_empty() { String::new() } else { shown(*median) };
-    let time = Duration::from_millis(trials.iter().map(|trial| trial.millis).sum());
+    let runs = trials.iter().chain(&finding.replay);
+    let time = Duration::from_millis(runs.map(|trial| trial.millis).sum());
     let time = format!("{:.0} s", time.as_secs_f64());
     let (seeds, at) = (seeds.join(", "), finding.revisions().join(", "));
     [name.clone(), story.clone(), expected.clone(), caught, by, seeds, median, time, at]
@@ -148,6 +149,15 @@ mod tests {
         assert_eq!(new, format!("above\n{BEGIN}\n{head}{rows}{END}\nbelow\n"));
         assert_eq!(replace(&new, &found, &names(&["a", "b", "c"]), 200).unwrap(), new);
         assert!(replace("no markers", &found, &names(&[]), 200).is_none());
+    }
+
+    #[test]
+    fn a_bug_that_ran_only_its_schedule_has_no_number_of_seeds() {
+        let caught = r#"{"kind":"safety","signature":"order","what":"","seed":1}"#;
+        let caught = Some(serde_json::from_str(caught).unwrap());
+        let found = finding("x", Vec::new()).with_replay(Trial { caught, ..trial("abc") });
+        let row = "| x | by its schedule | safety: order |  |  | 1 s | abc |\n";
+        assert_eq!(markdown(&cells(&found, 40)), row);
     }
 
     #[test]
