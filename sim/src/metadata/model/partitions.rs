@@ -321,10 +321,13 @@ impl Model {
             self.allow_move(next.origin().len(), target.len())?;
             next.aim(target);
             next.origin.take_if(|_| !self.is_revised());
-            next.settle();
+            self.settle_on_good_disks(&mut next);
         } else {
             if !next.moves() {
                 return Err("no_reassignment");
+            }
+            if self.is_stranded(&next, &next.origin()) {
+                return Err("invalid_assignment");
             }
             ballot = Ballot::USUAL;
             next.replicas = next.origin();
@@ -342,6 +345,20 @@ impl Model {
         }
         self.hold(at, next, ballot);
         Ok(Some(self.partition_record(&self.partitions[at])))
+    }
+
+    pub(super) fn settle_on_good_disks(&self, next: &mut Partition) {
+        if !self.is_stranded(next, &next.target()) {
+            next.settle();
+        }
+    }
+
+    /// Whether the in-sync replicas among `kept` are all in failed directories, unlike another.
+    fn is_stranded(&self, partition: &Partition, kept: &[u32]) -> bool {
+        let (staying, leaving): (Vec<u32>, Vec<u32>) =
+            partition.isr.iter().partition(|id| kept.contains(id));
+        let works = |ids: &[u32]| ids.iter().any(|id| self.is_online(partition, *id));
+        self.is_guarded() && !staying.is_empty() && !works(&staying) && works(&leaving)
     }
 
     /// Forgets the partitions of a deleted topic.

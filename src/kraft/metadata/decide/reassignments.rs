@@ -10,7 +10,8 @@
 use super::elections::Unclean;
 use super::{Decider, Decision};
 use crate::kraft::metadata::limits::REPLICAS_MAX;
-use crate::kraft::metadata::state::Replicas;
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::{Replicas, Row};
 use crate::kraft::metadata::{BrokerId, BrokerRef, ReassignPartition, Rejection, RejectionCode};
 
 impl Replicas {
@@ -54,8 +55,13 @@ impl Decider<'_> {
                 let target = self.assignment(target, None, lists.all)?;
                 self.state.guard_rails().check_move(topic, origin.len(), target.len())?;
                 begin(&mut next, &origin, target)?;
-                next.complete_reassignment();
+                self.complete_unless_lost(row, &mut next);
                 self.elect(row, &mut next, Unclean::Never);
+            }
+            None if self.keeps_only_lost(row, &next.isr, |id| origin.contains(id)) => {
+                let message = "the in-sync replicas that would stay have lost their directories, \
+                               so records would be lost";
+                return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
             }
             None => {
                 let heir = self
@@ -66,6 +72,28 @@ impl Decider<'_> {
             }
         }
         Ok(self.changed(slot, &next))
+    }
+
+    /// Completes an operator's move, unless brokers would then delete the last good copies.
+    pub(super) fn complete_unless_lost(&self, row: &Row, next: &mut Replicas) {
+        if !self.keeps_only_lost(row, &next.isr, |id| !next.removing.contains(id)) {
+            next.complete_reassignment();
+        }
+    }
+
+    /// Whether `isr` would lose its good copies, and keep replicas whose directories have failed.
+    /// An ISR from Kafka or from version 2 can contain these.
+    fn keeps_only_lost(
+        &self,
+        row: &Row,
+        isr: &[BrokerId],
+        stays: impl Fn(&BrokerId) -> bool,
+    ) -> bool {
+        let mut good = isr.iter().filter(|id| self.state.is_online(row, **id)).peekable();
+        self.state.rules.has(Rule::LostDirectories)
+            && isr.iter().any(&stays)
+            && good.peek().is_some()
+            && !good.any(stays)
     }
 
     /// A move that must keep the number of replicas (KIP-860).

@@ -15,14 +15,17 @@ pub(super) fn directory(broker: u32, number: u64) -> Uuid {
 impl Cluster {
     /// Kafka mode with the active brokers 1 and 2. Each has two directories.
     pub(super) fn for_kafka() -> Self {
-        let mut cluster = Self::default();
+        Self::default().with_kafka_brokers(2)
+    }
+
+    fn with_kafka_brokers(mut self, count: u32) -> Self {
         let cluster_id = KafkaClusterId::of(Uuid::from_u128(7));
-        cluster.extend(&KafkaChange::Enable { cluster_id, only_if_unused: true }).unwrap();
-        for broker in [1, 2] {
-            cluster.register_for_kafka(broker, broker.into()).unwrap();
-            cluster.run(Change::UnfenceBroker(cluster.session(broker))).unwrap();
+        self.extend(&KafkaChange::Enable { cluster_id, only_if_unused: true }).unwrap();
+        for broker in 1..=count {
+            self.register_for_kafka(broker, broker.into()).unwrap();
+            self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
         }
-        cluster
+        self
     }
 
     /// Applies a command of Kafka mode, and checks that the state survives a snapshot.
@@ -135,6 +138,37 @@ fn a_late_report_ends_no_move_into_a_failed_directory() {
     cluster.assign(0, 0);
     cluster.extend(&report(&cluster)).unwrap();
     assert_eq!(cluster.led(0), (vec![1], true));
+}
+
+#[test]
+fn an_inherited_isr_with_a_failed_directory_keeps_its_good_copy() {
+    let mut old = Cluster::default().at_version(2).with_kafka_brokers(3);
+    old.create_assigned("t", vec![refs(&[1])]);
+    old.assign(0, 1);
+    old.reassign("t", Some(&[2, 3])).unwrap();
+    old.alter("t", &[1, 2]).unwrap();
+    let directories = vec![directory(1, 1)];
+    old.extend(&KafkaChange::FailDirectories { broker: old.session(1), directories }).unwrap();
+    old.alter("t", &[1, 2]).unwrap();
+
+    let mut cluster = old.clone().at_version(3);
+    assert_eq!(cluster.reassign("t", None), Err(RejectionCode::InvalidAssignment));
+    cluster.reassign("t", Some(&[1])).unwrap();
+    cluster.alter("t", &[1, 2]).unwrap();
+    assert_eq!(cluster.led(0), (vec![1, 2], true));
+
+    // The broker copies the partition again, into its other directory.
+    cluster.alter("t", &[2]).unwrap();
+    cluster.assign(0, 0);
+    cluster.alter("t", &[1, 2]).unwrap();
+    assert_eq!(cluster.led(0), (vec![1], true));
+
+    // A log of version 2 replays as it was decided.
+    for target in [None, Some(&[1][..])] {
+        let mut old = old.clone();
+        old.reassign("t", target).unwrap();
+        assert_eq!(old.led(0), (vec![1], false));
+    }
 }
 
 #[test]

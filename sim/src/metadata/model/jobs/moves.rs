@@ -39,7 +39,7 @@ impl Model {
         if self.move_of(next.key()).is_some_and(|it| it.is_under_way(next)) {
             self.settle_safely(next);
         } else {
-            next.settle();
+            self.settle_on_good_disks(next);
         }
     }
 

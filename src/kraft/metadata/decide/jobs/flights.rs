@@ -82,7 +82,7 @@ impl<'a> Decider<'a> {
         let goes_on = |it: &&Flight| self.fate(&key, Some(&it.origin), &it.target) == Fate::Moving;
         match self.state.jobs().flight(&key).filter(goes_on) {
             Some(flight) => self.complete_safely(row, &flight.origin, next),
-            None => next.complete_reassignment(),
+            None => self.complete_unless_lost(row, next),
         }
     }
 
