@@ -142,25 +142,29 @@ fn a_late_report_ends_no_move_into_a_failed_directory() {
 
 #[test]
 fn an_inherited_isr_with_a_failed_directory_keeps_its_good_copy() {
+    let report = |cluster: &mut Cluster, isr: &[u32]| {
+        let change = Change::AlterPartition(cluster.alteration("t", isr));
+        cluster.extend(&KafkaChange::Trusted(change)).unwrap();
+    };
     let mut old = Cluster::default().at_version(2).with_kafka_brokers(3);
     old.create_assigned("t", vec![refs(&[1])]);
     old.assign(0, 1);
     old.reassign("t", Some(&[2, 3])).unwrap();
-    old.alter("t", &[1, 2]).unwrap();
+    report(&mut old, &[1, 2]);
     let directories = vec![directory(1, 1)];
     old.extend(&KafkaChange::FailDirectories { broker: old.session(1), directories }).unwrap();
-    old.alter("t", &[1, 2]).unwrap();
+    report(&mut old, &[1, 2]);
 
     let mut cluster = old.clone().at_version(3);
     assert_eq!(cluster.reassign("t", None), Err(RejectionCode::InvalidAssignment));
     cluster.reassign("t", Some(&[1])).unwrap();
-    cluster.alter("t", &[1, 2]).unwrap();
+    report(&mut cluster, &[1, 2]);
     assert_eq!(cluster.led(0), (vec![1, 2], true));
 
     // The broker copies the partition again, into its other directory.
-    cluster.alter("t", &[2]).unwrap();
+    report(&mut cluster, &[2]);
     cluster.assign(0, 0);
-    cluster.alter("t", &[1, 2]).unwrap();
+    report(&mut cluster, &[1, 2]);
     assert_eq!(cluster.led(0), (vec![1], true));
 
     // A log of version 2 replays as it was decided.
