@@ -326,9 +326,6 @@ impl Model {
             if !next.moves() {
                 return Err("no_reassignment");
             }
-            if self.is_stranded(&next, &next.origin()) {
-                return Err("invalid_assignment");
-            }
             ballot = Ballot::USUAL;
             next.replicas = next.origin();
             next.origin = None;
@@ -342,23 +339,25 @@ impl Model {
                 }
             }
             (next.removing, next.adding) = (vec![], vec![]);
+            if self.is_stranded(&next) {
+                return Err("invalid_assignment");
+            }
         }
         self.hold(at, next, ballot);
         Ok(Some(self.partition_record(&self.partitions[at])))
     }
 
     pub(super) fn settle_on_good_disks(&self, next: &mut Partition) {
-        if !self.is_stranded(next, &next.target()) {
+        if !next.moves() || !self.is_stranded(next) {
             next.settle();
         }
     }
 
-    /// Whether the in-sync replicas among `kept` are all in failed directories, unlike another.
-    fn is_stranded(&self, partition: &Partition, kept: &[u32]) -> bool {
-        let (staying, leaving): (Vec<u32>, Vec<u32>) =
-            partition.isr.iter().partition(|id| kept.contains(id));
-        let works = |ids: &[u32]| ids.iter().any(|id| self.is_online(partition, *id));
-        self.is_guarded() && !staying.is_empty() && !works(&staying) && works(&leaving)
+    /// Whether no replica of the target could win a clean election, because of failed directories.
+    fn is_stranded(&self, it: &Partition) -> bool {
+        let may_win = |id: &u32| it.isr.contains(id) || (it.isr.is_empty() && it.elr.contains(id));
+        self.is_guarded()
+            && it.target().into_iter().filter(may_win).all(|id| !self.is_online(it, id))
     }
 
     /// Forgets the partitions of a deleted topic.

@@ -58,16 +58,16 @@ impl Decider<'_> {
                 self.complete_unless_lost(row, &mut next);
                 self.elect(row, &mut next, Unclean::Never);
             }
-            None if self.keeps_only_lost(row, &next.isr, |id| origin.contains(id)) => {
-                let message = "the in-sync replicas that would stay have lost their directories, \
-                               so records would be lost";
-                return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
-            }
             None => {
                 let heir = self
                     .fullest(origin.iter().copied())
                     .filter(|_| self.state.allows_unclean_leaders(topic));
                 cancel(&mut next, origin, heir)?;
+                if self.has_only_lost_heirs(row, &next) {
+                    let message = "the replicas that would lead have lost their directories, \
+                                   so records would be lost";
+                    return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+                }
                 self.elect(row, &mut next, Unclean::IfAllowed);
             }
         }
@@ -76,24 +76,19 @@ impl Decider<'_> {
 
     /// Completes an operator's move, unless brokers would then delete the last good copies.
     pub(super) fn complete_unless_lost(&self, row: &Row, next: &mut Replicas) {
-        if !self.keeps_only_lost(row, &next.isr, |id| !next.removing.contains(id)) {
-            next.complete_reassignment();
+        let mut completed = next.clone();
+        completed.complete_reassignment();
+        if !self.has_only_lost_heirs(row, &completed) {
+            *next = completed;
         }
     }
 
-    /// Whether `isr` would lose its good copies, and keep replicas whose directories have failed.
-    /// An ISR from Kafka or from version 2 can contain these.
-    fn keeps_only_lost(
-        &self,
-        row: &Row,
-        isr: &[BrokerId],
-        stays: impl Fn(&BrokerId) -> bool,
-    ) -> bool {
-        let mut good = isr.iter().filter(|id| self.state.is_online(row, **id)).peekable();
+    /// Whether all replicas of `next` with a claim to the lead are in failed directories. Any other
+    /// replica may then be the best copy, even an outdated one.
+    fn has_only_lost_heirs(&self, row: &Row, next: &Replicas) -> bool {
+        let heirs = if next.isr.is_empty() { &next.elr } else { &next.isr };
         self.state.rules.has(Rule::LostDirectories)
-            && isr.iter().any(&stays)
-            && good.peek().is_some()
-            && !good.any(stays)
+            && !heirs.iter().any(|id| next.all.contains(id) && self.state.is_online(row, *id))
     }
 
     /// A move that must keep the number of replicas (KIP-860).

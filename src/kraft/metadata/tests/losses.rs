@@ -75,6 +75,11 @@ impl Cluster {
         self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
     }
 
+    fn report_isr(&mut self, isr: &[u32]) {
+        let change = Change::AlterPartition(self.alteration("t", isr));
+        self.extend(&KafkaChange::Trusted(change)).unwrap();
+    }
+
     fn leader(&self) -> Option<u32> {
         self.seen("t").1
     }
@@ -125,8 +130,7 @@ fn the_elr_outlasts_isr_changes_below_the_minimum_but_no_other_minimum() {
         (&[1, 3], "[1, 3] [2] []"),
         (&[1], "[1] [2, 3] []"),
     ] {
-        let change = Change::AlterPartition(cluster.alteration("t", isr));
-        cluster.extend(&KafkaChange::Trusted(change)).unwrap();
+        cluster.report_isr(isr);
         assert_eq!(cluster.claims(), claims);
     }
     cluster.set_config("retention.ms", "1");
@@ -199,6 +203,41 @@ fn a_replica_on_a_new_disk_does_not_lead_while_others_exist() {
         single.start(1, Start::NewDisk);
         single.assign(0, 1);
         assert_eq!(single.leader(), Some(1));
+    }
+}
+
+#[test]
+fn a_move_onto_the_lost_last_leader_keeps_the_outdated_copy() {
+    for level in LEVELS {
+        let mut cluster = Cluster::founded(level, &[1, 2]);
+        cluster.stop(&[2, 1]);
+        cluster.start(2, Start::Unclean);
+        cluster.start(1, Start::NewDisk);
+        cluster.reassign("t", Some(&[1])).unwrap();
+        assert_eq!(numbers(&cluster.first("t").replicas), [1, 2]);
+
+        cluster.assign(0, 1);
+        cluster.elect("t", Election::Unclean).unwrap();
+        assert_eq!(cluster.leader(), Some(2));
+        cluster.report_isr(&[2]);
+        cluster.report_isr(&[1, 2]);
+        assert_eq!(numbers(&cluster.first("t").replicas), [1]);
+    }
+}
+
+#[test]
+fn no_cancel_returns_to_a_lost_directory() {
+    for level in LEVELS {
+        for (stopped, is_unclean) in [(&[2, 1][..], "false"), (&[2, 1], "true"), (&[1], "true")] {
+            let mut cluster = Cluster::founded(level, &[1]);
+            cluster.set_config("unclean.leader.election.enable", is_unclean);
+            cluster.stop(&[3]);
+            cluster.reassign("t", Some(&[2, 3])).unwrap();
+            cluster.report_isr(&[1, 2]);
+            cluster.stop(stopped);
+            cluster.start(1, Start::NewDisk);
+            assert_eq!(cluster.reassign("t", None), Err(RejectionCode::InvalidAssignment));
+        }
     }
 }
 
