@@ -421,6 +421,20 @@ class Requests {
     return new Request(request, version(1, 2));
   }
 
+  /** Only Kafka ends or cancels a move if no replica that would lead has its directory. */
+  boolean keepsOnlyLost(PartitionRegistration partition, List<Integer> target) {
+    var heirs =
+        new ArrayList<>(Controller.sorted(target == null ? partition.replicas : partition.isr));
+    if (target == null) {
+      heirs.removeAll(Controller.sorted(partition.addingReplicas));
+    } else {
+      heirs.retainAll(target);
+    }
+    return !heirs.isEmpty()
+        && heirs.stream()
+            .allMatch(id -> image.cluster().broker(id) == null || isOffline(partition, id));
+  }
+
   Request reassign() {
     String name = topic();
     int index = index();
@@ -433,6 +447,9 @@ class Requests {
         return alterPartition();
       }
       target = null;
+    }
+    if (known != null && keepsOnlyLost(known, target)) {
+      return alterPartition();
     }
     var move =
         new AlterPartitionReassignmentsRequestData.ReassignablePartition()

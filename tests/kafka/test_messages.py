@@ -20,6 +20,33 @@ class Messages(Case):
     def test_brokers_of_4_4_keep_their_messages_with_eligible_leaders(self):
         self.check_all("4.4.0", self.unclean_restart, self.missing_records)
 
+    @slow
+    def test_a_move_onto_a_failed_directory_keeps_the_outdated_copy(self):
+        self.flags = ["--kafka-release", "4.0.2"]
+        self.start_nodes(3)
+        first, second = self.broker(1, "4.0.2", directories=2), self.broker(2, "4.0.2")
+        first.wait()
+        second.wait()
+        for topic in ("a", "b"):
+            self.create(topic, [1, 2])
+            first.send(topic)
+        second.stop()
+
+        # The second directory does not hold the broker's copy of the metadata.
+        failed = first.directories[1]
+        topic = next(failed.glob("?-0")).name[0]
+        shutil.move(failed, self.folder / "failed")
+        failed.touch()
+        until("the partition is offline", lambda: self.leader_of(topic) is None)
+        self.assertEqual(self.partitions(topic)[0]["ISR"], [1])
+        second.start().wait()
+        move = {"topicUUID": self.partitions(topic)[0]["topicUUID"], "partitionId": 0, "replicas": [1]}
+        self.post("/reassign_partition", move)
+        self.wait_until_current(second)
+        self.assertEqual(self.partitions(topic)[0]["replicas"], [1, 2])
+        self.yakt("partitions", "elect", topic, "--unclean", "--yes")
+        self.assertEqual(second.offsets(topic), (0, 1))
+
     def check_all(self, release, *further):
         self.flags, self.has_elr = ["--kafka-release", release], release == "4.4.0"
         self.start_nodes(3)
