@@ -275,7 +275,9 @@ impl Player {
             let mut topics = deleted.take(2).chain(state.topics().map(|it| it.fields.uuid));
             let topic = topics.nth(topic % 10).map(|uuid| format!("topicUUID={uuid}"));
             let filter = KINDS.get(kinds % 6).map(|kinds| format!("kinds={kinds}"));
-            let filter: Vec<_> = filter.into_iter().chain(topic).collect();
+            // Outside Kafka mode, `complete` must change nothing.
+            let complete = (kinds >= 224).then(|| "complete=true".to_owned());
+            let filter: Vec<_> = filter.into_iter().chain(topic).chain(complete).collect();
             (starts.iter().rev().nth(back).copied().unwrap_or_default(), filter.join("&"))
         };
         let node = http(node as u64 % self.fleet.cluster.size() + 1);

@@ -124,7 +124,8 @@ impl Oracle {
         };
         let (created, removed) = (find("TopicRecord"), find("RemoveTopicRecord"));
         Filter {
-            is_complete: parameter(exchange, "complete") == Some("true"),
+            is_complete: parameter(exchange, "complete") == Some("true")
+                && self.model.kafka.is_some(),
             kinds: parameter(exchange, "kinds"),
             topic,
             created,
