@@ -39,11 +39,12 @@ impl Model {
         self.latest(id).is_some_and(|it| it.status != "CLOSED")
     }
 
-    /// Whether the directory of a replica works. An unknown one counts as working.
+    /// Whether the directory of a replica works. An unknown one counts as working. The known
+    /// ones of an unregistered broker are lost.
     pub(super) fn is_online(&self, partition: &Partition, id: u32) -> bool {
         let directory = partition.directory(id);
-        directory <= UNASSIGNED
-            || self.latest(id).is_some_and(|it| it.directories().contains(&directory))
+        let owner = self.latest(id).filter(|it| it.status != "CLOSED");
+        directory <= UNASSIGNED || owner.is_some_and(|it| it.directories().contains(&directory))
     }
 
     /// Whether broker `id` takes no new replica.
