@@ -292,19 +292,10 @@ fn a_long_request_ends_with_its_acl() {
         send(&cluster, &root, &call(&rule));
         // This change follows all that were in the log already.
         send(&cluster, &root, &call(&binding("nobody", acl::CREATE)));
-        let end = || {
-            let log = quorum::QuorumTopic {
-                name: "__cluster_metadata".into(),
-                partitions: vec![quorum::PartitionIndex { index: 0 }],
-            };
-            let status =
-                send(&cluster, &root, &call(&quorum::DescribeQuorumRequest { topics: vec![log] }))
-                    .1;
-            status.split("high_watermark").nth(1).unwrap().split(',').next().unwrap().to_owned()
-        };
-        let before = end();
         assert_eq!(long.join().unwrap().matches("QuotaResult").count(), 10_000);
-        assert_eq!(end(), before);
+        // The end of the log would not do, because an idle leader appends no-ops.
+        let newest = super::admin(&cluster, "history --limit 1");
+        assert!(newest.contains("User:nobody"), "{newest}");
     });
 }
 
