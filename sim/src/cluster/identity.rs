@@ -139,6 +139,27 @@ impl Cluster {
         self.lock().misplaced.remove(&id);
     }
 
+    /// Restarts each node that waits to join, if moves have left it without the address of any
+    /// member. No member knows of such a node, so only the operator can tell it the new addresses.
+    pub(crate) fn restart_stranded(&self) {
+        if !self.has_moved() {
+            return;
+        }
+        let waits = |id: &NodeId| {
+            let metrics = self.node(*id).and_then(|node| node.metrics());
+            metrics.is_some_and(|metrics| metrics.borrow_watched().last_log_index.is_none())
+        };
+        let (waiting, members): (Vec<_>, Vec<_>) = (1..=self.size()).partition(waits);
+        let addrs: Vec<_> = members.into_iter().map(|id| self.right_addr(id)).collect();
+        for id in waiting {
+            let given = self.lock().ensembles.get(&id).cloned().unwrap_or_default();
+            if !given.iter().any(|addr| addrs.contains(addr)) {
+                self.kill(id);
+                self.start(id);
+            }
+        }
+    }
+
     /// The number of voters, or `None` if the membership has not settled. It has settled when the
     /// leader has applied every node's right address and no other change is pending.
     #[must_use]

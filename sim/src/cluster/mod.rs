@@ -105,6 +105,8 @@ struct Inner {
     ended: BTreeSet<NodeId>,
     /// The Raft addresses of nodes that moved.
     addrs: BTreeMap<NodeId, String>,
+    /// The addresses of other nodes that each node got at its last start.
+    ensembles: BTreeMap<NodeId, Vec<String>>,
     /// For each misconfigured node, the wrong address that it uses as its own.
     misplaced: BTreeMap<NodeId, String>,
     /// Nodes with a running copy of their directory.

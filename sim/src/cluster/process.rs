@@ -48,6 +48,7 @@ impl Cluster {
             self.watch.coverage().fire(Site::TornRecovery);
         }
         let options = self.options(id);
+        self.lock().ensembles.insert(id, options.ensemble.clone());
         self.note_addr(id);
         self.watch.with_members(|members| members.starts(nanos(), &options));
         let cluster = self.clone();

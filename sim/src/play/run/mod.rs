@@ -85,6 +85,7 @@ impl Run {
     /// The first violation.
     pub async fn finish(mut self, mut workload: Workload) -> Result<Self, Violation> {
         self.cluster.world().net().heal();
+        self.cluster.restart_stranded();
         for id in 1..=self.cluster.size() {
             self.cluster.start(id);
         }
