@@ -152,6 +152,9 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// entries up to the index in the answer. If the follower's state is not a prefix of this
     /// node's state, the answer says so instead.
     pub(super) async fn read_index_for_peer(&self, reader: Reader) -> Response<E> {
+        if let Some(refusal) = self.refuse_other_history(reader) {
+            return refusal;
+        }
         let Some(read_index) = self.read_index_here().await else {
             return Response::NotLeader(None);
         };
@@ -168,6 +171,17 @@ impl<E: Env, M: Machine> Member<E, M> {
             return Response::OtherHistory(image.state.position());
         }
         Response::ReadIndex(read_index)
+    }
+
+    /// The answer to a follower whose entries this leader has applied too, with another result.
+    ///
+    /// Applied entries are committed, so this needs no proof of leadership. A leader without a
+    /// majority has no proof, but its heartbeats would keep such a follower running and ready.
+    fn refuse_other_history(&self, reader: Reader) -> Option<Response<E>> {
+        let image = self.image();
+        let differs =
+            applied(&image) >= Some(reader.applied) && !image.state.continues(reader.position?);
+        (differs && self.leads()).then(|| Response::OtherHistory(image.state.position()))
     }
 
     /// Proves that this node leads. `None` if it could not.
