@@ -55,6 +55,10 @@ impl Warrant {
         WARRANT.scope(Some(Arc::clone(self)), work)
     }
 
+    fn holds(&self) -> bool {
+        (self.is_used() && self.is_kept.load(Ordering::Relaxed)) || (self.is_valid)()
+    }
+
     /// Whether the request may have changed something.
     pub(crate) fn is_used(&self) -> bool {
         self.is_used.load(Ordering::Relaxed)
@@ -77,10 +81,15 @@ pub(crate) fn keep_once_used() {
     }
 }
 
+/// Whether the caller of the present request has lost its rights since the request began.
+pub(crate) fn has_ended() -> bool {
+    current().is_some_and(|it| !it.holds())
+}
+
 /// Whether the present request, if there is one, may make a change now, by the node's own state.
 pub(super) fn permits() -> bool {
     current().is_none_or(|it| {
-        let is_valid = (it.is_used() && it.is_kept.load(Ordering::Relaxed)) || (it.is_valid)();
+        let is_valid = it.holds();
         it.is_used.fetch_or(is_valid, Ordering::Relaxed);
         is_valid
     })

@@ -11,7 +11,7 @@ use crate::kraft::metadata::{
     Change, KafkaChange, Order, Outcome, Record, Signed, State, Timestamp,
 };
 use crate::machine::IdempotencyKey;
-use crate::node::ProposeError;
+use crate::node::{ProposeError, warrant};
 
 /// A command in either of its stored forms.
 #[derive(Clone, Copy)]
@@ -58,6 +58,8 @@ impl<E: Env> Service<E> {
                 Ok(Ok(_)) => "ok",
                 Ok(Err(rejection)) => rejection.code.as_str(),
                 Err(ProposeError::Unknown) => line.result,
+                // The node has no error of its own for this.
+                Err(ProposeError::NoLeader) if warrant::has_ended() => "rights_ended",
                 Err(error) => Problem::from(error.clone()).code_name(),
             };
         }

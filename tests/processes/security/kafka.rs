@@ -8,8 +8,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::TokioEnv;
 use yakt::kraft::kafka::protocol::security::{self, acl};
 use yakt::kraft::kafka::protocol::{
-    APIS, Request, admin, brokers, controllers, decode_response, encode_request, quorum, resource,
-    tokens,
+    APIS, Request, admin, brokers, code, controllers, decode_response, encode_request, quorum,
+    resource, tokens,
 };
 use yakt::transport::Transport;
 
@@ -292,7 +292,13 @@ fn a_long_request_ends_with_its_acl() {
         send(&cluster, &root, &call(&rule));
         // This change follows all that were in the log already.
         send(&cluster, &root, &call(&binding("nobody", acl::CREATE)));
-        assert_eq!(long.join().unwrap().matches("QuotaResult").count(), 10_000);
+        let answer = long.join().unwrap();
+        assert_eq!(answer.matches("QuotaResult").count(), 10_000);
+        let failed = answer.matches(&format!("error: {}", code::NOT_CONTROLLER)).count();
+        wait_for("the audit log names the cause for each failed item", || {
+            (cluster.node(1).log().matches(r#"result="rights_ended""#).count() == failed)
+                .then_some(())
+        });
         // The end of the log would not do, because an idle leader appends no-ops.
         let newest = super::admin(&cluster, "history --limit 1");
         assert!(newest.contains("User:nobody"), "{newest}");
