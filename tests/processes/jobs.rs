@@ -153,6 +153,33 @@ fn the_list_of_brokers_names_the_cordon_of_a_removed_one() {
 }
 
 #[test]
+fn a_rebalance_names_the_brokers_that_it_leaves_out() {
+    let operator = Operator::with_brokers(3);
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[1]; 6] }));
+    operator.expect(true, "brokers cordon 2", "is cordoned");
+    operator.post("/update_broker", &json!({ "brokerId": 3, "brokerStatus": "FENCED" }));
+    for line in ["rebalance --dry-run", "rebalance"] {
+        let said = operator.expect(true, line, "broker 2 is left out: it is cordoned");
+        assert!(
+            said.contains("3 is left out: it is fenced") && !said.contains("1 is left"),
+            "{said}"
+        );
+    }
+}
+
+#[test]
+fn the_cancel_of_a_drain_names_another_job_that_it_ends() {
+    let operator = Operator::with_brokers(3);
+    let assignments = [vec![[1]; 3], vec![[2]; 3]].concat();
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": assignments }));
+    operator.expect(true, "rebalance --detach", "job 1 runs");
+    wait_for("the moves begin", || (operator.copying().len() == 2).then_some(()));
+    operator.expect(true, "brokers drain 3 --cancel", "cancelled 0 moves");
+    let said = operator.expect(true, "brokers drain 1 --cancel", "job 1 (rebalance) is cancelled");
+    assert!(said.contains("cancelled 2 moves") && operator.copying().is_empty(), "{said}");
+}
+
+#[test]
 fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
     let operator = Operator::with_brokers(2);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1, 2]] }));
@@ -160,9 +187,10 @@ fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
     assert_eq!(operator.fetch("/get_jobs")["cordonedBrokers"], json!([]));
     operator.post("/start_job", &json!({ "kind": "drain", "brokers": [1] }));
     operator.expect(false, "jobs wait 1", "orders/0 stays");
+    operator.expect(true, "jobs list", "0 moves made, 1 stuck");
     operator.expect(false, "health", "job 1 has failed");
     operator.add_brokers(3..=3);
-    operator.expect(false, "brokers drain 1 --timeout 200ms", "to resume");
+    operator.expect(false, "brokers drain 1 --timeout 200ms", "so job 2 is paused");
     assert_eq!(operator.job()["state"], "paused");
     operator.expect(true, "health", "3 of 3 active");
 }

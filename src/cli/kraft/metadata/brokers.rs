@@ -1,17 +1,15 @@
 //! `yakt brokers`.
 
 use clap::Subcommand;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::cordons::Listed;
 use super::listing::Listing;
 use super::{Args, Common, Failure, can_stop, counted, jobs, moves, print};
 use crate::env::TokioEnv;
 use crate::kraft::api::CordonBrokersRequest;
 use crate::kraft::client::Client;
-use crate::kraft::metadata::{
-    BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped, Uuid,
-};
+use crate::kraft::metadata::{BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -58,55 +56,19 @@ pub(crate) struct Several {
     brokers: Vec<BrokerRef>,
 }
 
-/// A broker with the fields that its released record lacks.
-#[derive(Serialize)]
-#[serde(untagged)]
-enum Listed {
-    Plain(Stamped<RegisterBrokerRecord>),
-    Cordoned {
-        #[serde(skip)]
-        record: Stamped<RegisterBrokerRecord>,
-        #[serde(skip)]
-        directories: Vec<Uuid>,
-        #[serde(flatten)]
-        envelope: Value,
-    },
-}
-
-impl Listed {
-    fn read(envelope: Value) -> Result<Self, Failure> {
-        let record = Stamped::deserialize(&envelope)?;
-        Ok(match Option::deserialize(&envelope["fields"]["cordonedLogDirs"])? {
-            Some(directories) => Self::Cordoned { record, directories, envelope },
-            None => Self::Plain(record),
-        })
-    }
-
-    fn parts(&self) -> (&RegisterBrokerRecord, &[Uuid]) {
-        match self {
-            Self::Plain(record) => (&record.fields, &[]),
-            Self::Cordoned { record, directories, .. } => (&record.fields, directories),
-        }
-    }
-}
-
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
     let client = common.client().await?;
     match command {
         Command::List => {
-            let mut page: Value = client.get("/get_brokers").await?;
-            let all: Vec<Value> =
-                serde_json::from_value(page["records"]["RegisterBrokerRecord"].take())?;
-            let brokers: Vec<_> = all.into_iter().map(Listed::read).collect::<Result<_, _>>()?;
+            let brokers = Listed::all(&client).await?;
             let cordons = jobs::all(&client).await?.cordoned_brokers;
             let is_listed = |id| brokers.iter().any(|it| it.parts().0.broker_id == id);
             jobs::note_cordons(cordons.iter().filter(|id| !is_listed(**id)));
             let columns = ["id", "status", "address", "rack", "broker epoch", "session"];
-            common.print_list(columns, &brokers, |broker| {
-                let (broker, cordoned) = broker.parts();
-                let is_cordoned = cordons.contains(&broker.broker_id)
-                    || (!cordoned.is_empty()
-                        && broker.log_dirs.iter().all(|it| cordoned.contains(it)));
+            common.print_list(columns, &brokers, |listed| {
+                let broker = listed.parts().0;
+                let is_cordoned =
+                    cordons.contains(&broker.broker_id) || listed.has_only_cordoned_directories();
                 let session =
                     broker.session_timeout_ms.map(|timeout| format!("{:?}", timeout.get()));
                 [

@@ -98,8 +98,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Pause(Id { id }) => AlterJobRequest::new(id, Some(JobAction::Pause)),
         Command::Resume(Id { id }) => AlterJobRequest::new(id, Some(JobAction::Resume)),
         Command::Cancel(Id { id }) => {
-            common
-                .confirm(format_args!("Cancel job {id} ({})?", goal(&find(&client, id).await?)))?;
+            common.confirm(format_args!("Cancel {}?", title(&find(&client, id).await?)))?;
             AlterJobRequest::new(id, Some(JobAction::Cancel))
         }
         Command::Throttle { job, rate } => {
@@ -253,13 +252,21 @@ fn goal(job: &Job) -> String {
     }
 }
 
+pub(super) fn title(job: &Job) -> String {
+    format!("job {} ({})", job.id, goal(job))
+}
+
+/// The total of bytes lacks the stuck partitions, and the moves that an ended job gave up.
 fn progress(job: &Job) -> String {
-    let counts = if job.state.has_ended() && job.moving == 0 {
-        format!("{} made", moves(job.done))
+    let is_over = job.state.has_ended() && job.moving == 0;
+    let stuck = if job.stuck > 0 { format!(", {} stuck", job.stuck) } else { String::new() };
+    let counts = if is_over {
+        format!("{} made{stuck}", moves(job.done))
     } else {
-        Progress::counts(job.done, job.moving, job.waiting)
+        Progress::counts(job.done, job.moving, job.waiting) + &stuck
     };
     match job.bytes_done.zip(job.bytes_total) {
+        Some((done, _)) if is_over => format!("{counts}; {} copied", bytes(done)),
         Some((done, total)) => format!("{counts}; {} of {}", bytes(done), bytes(total)),
         None if job.waiting.is_some() && !job.state.has_ended() => counts + " (sizes unknown)",
         None => counts,
@@ -267,7 +274,7 @@ fn progress(job: &Job) -> String {
 }
 
 fn summary(job: &Job) -> String {
-    format!("job {} ({}): {}, {}", job.id, goal(job), job.state.as_str(), progress(job))
+    format!("{}: {}, {}", title(job), job.state.as_str(), progress(job))
 }
 
 /// The throttle in the unit in which it was most likely given.
@@ -287,7 +294,6 @@ fn describe(common: &Common, job: &Job) -> Result<(), Failure> {
         ("state", Some(job.state.as_str().to_owned())),
         ("reason", job.reason.clone()),
         ("progress", Some(progress(job))),
-        ("stuck", (job.stuck > 0).then(|| job.stuck.to_string())),
         ("max moves", Some(job.max_moves.to_string())),
         ("throttle", Some(throttle(job))),
         ("started", Some(date(job.started))),

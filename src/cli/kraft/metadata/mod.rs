@@ -13,6 +13,7 @@ use crate::kraft::metadata::BrokerId;
 pub(super) mod brokers;
 mod can_stop;
 pub(super) mod configs;
+mod cordons;
 mod elect;
 mod eligible;
 pub(super) mod features;

@@ -25,6 +25,37 @@ impl Task {
             all.iter().map(|it| &it.fields).filter(|it| goal.concerns(it.topic, &it.removing));
         Ok(own.map(name_of).collect())
     }
+
+    /// The jobs that a cancel ends, and the task's running moves that belong to no job.
+    async fn affected(
+        &self,
+        client: &Client<TokioEnv>,
+        known: &JobList,
+    ) -> Result<(Vec<Job>, BTreeSet<PartitionName>), Failure> {
+        let (mut ending, mut running) = (Vec::new(), self.running(client).await?);
+        for listed in known.jobs.iter().filter(|it| is_current(it)) {
+            let job = jobs::find(client, listed.id).await?;
+            let shared = job.moves.iter().filter(|it| running.remove(&name_of_move(it))).count();
+            if shared > 0 || self.overlaps(&job) {
+                ending.push(job);
+            }
+        }
+        Ok((ending, running))
+    }
+}
+
+/// Whether a cancel would still change something.
+fn is_current(job: &Job) -> bool {
+    !job.state.has_ended() || job.moving > 0 || job.blocked
+}
+
+/// A job is cancelled as a whole, so the question names all that it is moving.
+fn question(ending: &[Job], others: usize) -> Option<String> {
+    let named =
+        ending.iter().map(|it| format!("{} with {}", jobs::title(it), jobs::moves(it.moving)));
+    let noun = if ending.is_empty() { "move" } else { "other move" };
+    let parts: Vec<_> = named.chain((others > 0).then(|| counted(others, noun))).collect();
+    (!parts.is_empty()).then(|| format!("Cancel {}?", parts.join(", and ")))
 }
 
 pub(super) async fn run(
@@ -33,18 +64,16 @@ pub(super) async fn run(
     task: &Task,
     known: &JobList,
 ) -> Result<(), Failure> {
-    let count = task.running(client).await?.len();
-    if count > 0 {
-        common.confirm(format_args!("Cancel {}?", counted(count, "move")))?;
+    let (named, others) = task.affected(client, known).await?;
+    if let Some(question) = question(&named, others.len()) {
+        common.confirm(question)?;
     }
-    let mut running = task.running(client).await?;
+    // The moves went on while the operator thought.
+    let running = task.affected(client, known).await?.1;
     let (mut cancelled, mut refused) = (Vec::new(), 0);
-    for listed in
-        known.jobs.iter().filter(|it| !it.state.has_ended() || it.moving > 0 || it.blocked)
-    {
-        let job = jobs::find(client, listed.id).await?;
-        let shared = job.moves.iter().filter(|it| running.remove(&name_of_move(it))).count();
-        if shared > 0 || task.overlaps(&job) {
+    for job in named {
+        let job = jobs::find(client, job.id).await?;
+        if is_current(&job) {
             refused += cancel_job(common, client, &job, &mut cancelled).await?;
             jobs::note_cordons_of(&job, known);
         }
@@ -74,7 +103,7 @@ async fn cancel_job(
 ) -> Result<u64, Failure> {
     let after = client.alter_job(&AlterJobRequest::new(job.id, Some(JobAction::Cancel))).await?;
     let verb = if common.dry_run { "would be" } else { "is" };
-    print::notice(format_args!("job {} {verb} {}\n", job.id, after.state.as_str()));
+    print::notice(format_args!("{} {verb} {}\n", jobs::title(job), after.state.as_str()));
     for one in job.moves.iter().filter(|it| !after.moves.contains(it)) {
         // It may have reached its target just before.
         let now = client.partition(name_of_move(one)).await?;

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 
-use super::{Common, Failure, ids, jobs, plan, print};
+use super::{Common, Failure, cordons, ids, jobs, plan, print};
 use crate::cli::signals::asked_to_stop;
 use crate::config::parse_duration;
 use crate::env::TokioEnv;
@@ -168,6 +168,9 @@ pub(super) async fn run(
     if !(common.json && pace.detach) || common.dry_run {
         plan::show(common, &planned)?;
     }
+    if matches!(task, Task::Rebalance) {
+        cordons::note_left_out(client, &known.cordoned_brokers).await?;
+    }
     if common.dry_run {
         return plan::stuck(&planned);
     }
@@ -256,7 +259,10 @@ async fn attend(client: &Client<TokioEnv>, task: &Task, pace: &Pace) -> Result<u
         Ok(job) => job,
         Err(why) => {
             let job = pause().await?;
-            Some(job).filter(|it| it.state.has_ended()).ok_or_else(|| unfinished(why))?
+            if !job.state.has_ended() {
+                return Err(unfinished(&format!("{why}, so job {id} is paused")));
+            }
+            job
         }
     };
     // The operator hears of the trouble here, so the cluster's health need not repeat it.

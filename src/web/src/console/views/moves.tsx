@@ -37,7 +37,7 @@ function Rebalance(): JSX.Element | null {
   return (
     <section>
       <h2>Rebalance</h2>
-      <p class="soft">A rebalance evens out replicas and leaders across the brokers and racks. To empty one broker, choose Drain on <a href="#/brokers">its page</a>.</p>
+      <p class="soft">A rebalance evens out replicas and leaders across the brokers and racks. It leaves out fenced and cordoned brokers. To empty one broker, choose Drain on <a href="#/brokers">its page</a>.</p>
       <PlanForm key={rebalances[0]?.id} goal={{ kind: "rebalance" }} verb="Plan a rebalance" empty="No move would improve the balance." />
     </section>
   );
