@@ -139,5 +139,9 @@ fn jobs_cordons_guard_rails_and_repairs_are_in_the_history_and_the_log() {
         wait_for_line(node, &format!("action={action:?} object={object:?} result=\"ok\""));
     }
     assert!(run("history --broker 2").contains("uncordon_brokers"));
+    let typo =
+        procedure::yakt(&cluster, &["history", "--topic=typo", &format!("--addr={}", node.http)])
+            .output();
+    assert_eq!(String::from_utf8_lossy(&typo.unwrap().stderr), "no change matches\n");
     wait_for_line(node, r#"unclean election partition="t-1""#);
 }

@@ -140,6 +140,7 @@ fn the_guard_rails_of_the_manual_hold_over_http_and_through_brokers() {
     site.refuses("guard-rails set --min-replication-factor 65", "at most 64");
     assert!(site.succeeds("guard-rails protect pay --dry-run").contains("no topic matches pay"));
     site.succeeds("guard-rails unprotect pay-*");
+    site.succeeds("guard-rails set --max-partitions none");
     site.succeeds("guard-rails set --max-partitions off");
     site.succeeds("topics delete pay-old");
     let left =

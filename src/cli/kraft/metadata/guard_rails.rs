@@ -43,7 +43,8 @@ pub(crate) struct Limits {
 }
 
 fn limit<T: FromStr<Err = ParseIntError>>(text: &str) -> Result<T, String> {
-    let number = if text.trim().eq_ignore_ascii_case("off") { "0" } else { text.trim() };
+    let is_off = ["off", "none"].iter().any(|word| text.trim().eq_ignore_ascii_case(word));
+    let number = if is_off { "0" } else { text.trim() };
     number.parse().map_err(|error| format!("{error}; expected a whole number, or off"))
 }
 

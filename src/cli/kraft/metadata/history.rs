@@ -124,6 +124,9 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     }
     let columns = ["time", "caller", "address", "via", "action", "object", "change"];
     common.print_answer(&page, table::table(columns, page.entries.iter().map(row)))?;
+    if page.entries.is_empty() {
+        print::notice("no change matches\n");
+    }
     if page.entries.iter().any(|it| it.caller.is_none() && it.via != "controller") {
         print::notice("only an admin sees the callers\n");
     }
