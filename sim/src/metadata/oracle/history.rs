@@ -4,6 +4,7 @@
 //! - A write that succeeds over HTTP must be named as such. `kafka::judge` compares Kafka's callers.
 //! - A page must have exactly these entries, from any node and after any restart.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
@@ -87,6 +88,32 @@ fn previous<'a>(log: &'a [Logged], record: &Value, keys: &[&str]) -> Option<&'a 
     found.map(|it| &it["fields"])
 }
 
+/// Counts the `records` whose partition was not recovering, and lacked their leader in its ISR. One
+/// command can have thousands, so this reads `log` only once.
+fn unclean_among<'a>(records: impl Iterator<Item = &'a Value>, log: &'a [Logged]) -> usize {
+    let key = |it: &'a Value| {
+        let fields = &it["fields"];
+        (it["name"].as_str(), fields["topicUUID"].as_str(), fields["partitionId"].to_string())
+    };
+    let mut leaders = BTreeMap::<_, Vec<&Value>>::new();
+    for record in records {
+        leaders.entry(key(record)).or_default().push(&record["fields"]["ISR"][0]);
+    }
+    let mut unclean = 0;
+    for record in log.iter().flat_map(|it| &it.records).rev() {
+        if leaders.is_empty() {
+            break;
+        }
+        let before = &record["fields"];
+        if let Some(elected) = leaders.remove(&key(record))
+            && before["recovering"] == false
+        {
+            unclean += elected.into_iter().filter(|it| !items(&before["ISR"]).contains(it)).count();
+        }
+    }
+    unclean
+}
+
 /// Judges the entry of the command `last`.
 pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
     let Some(action) = action_of(&last.command.content) else { return Ok(()) };
@@ -94,7 +121,7 @@ pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
     let found = last.entry.as_ref().map(|it| &it.action);
     same("the action in the history", &json!(found), &json!(action))?;
     let Some(entry) = &last.entry else { return Ok(()) };
-    let (mut partitions, mut recovering, mut unclean) = (0, 0, 0);
+    let mut partitions = 0;
     for record in &last.records {
         let fields = &record["fields"];
         match record["name"].as_str().unwrap_or_default() {
@@ -109,15 +136,9 @@ pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
             }
             _ => {}
         }
-        if fields["recovering"] == true {
-            let before = previous(earlier, record, &["topicUUID", "partitionId"]);
-            let is_elected = |it: &Value| {
-                it["recovering"] == false && !items(&it["ISR"]).contains(&fields["ISR"][0])
-            };
-            recovering += 1;
-            unclean += usize::from(before.is_some_and(is_elected));
-        }
     }
+    let recovering = last.records.iter().filter(|it| it["fields"]["recovering"] == true);
+    let (unclean, recovering) = (unclean_among(recovering.clone(), earlier), recovering.count());
     // These records do not show whether a partition that was still recovering had an eligible leader.
     let counts = json!([partitions, entry.unclean_elections.clamp(unclean, recovering)]);
     same(
