@@ -15,7 +15,7 @@
 //! because it waits only for the network. It runs thousands of times per second on a fast network,
 //! and hundreds of times on the slowest one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::{self, Write};
 use std::time::Duration;
 
@@ -123,8 +123,6 @@ pub struct SpinCheck {
     /// The audit lines that each node may still write for the requests of Kafka's clients.
     audits: BTreeMap<NodeId, u64>,
     changes: BTreeMap<NodeId, Window>,
-    /// The second of each node's latest unclean election, and the partitions that it logged in it.
-    elected: BTreeMap<NodeId, (u64, BTreeSet<String>)>,
     /// The requests of the clients.
     pub(super) clients: Exchanges,
 }
@@ -149,16 +147,8 @@ impl SpinCheck {
 
     /// Whether `line` is about a change, and `node` has not written too many of these.
     pub(super) fn takes_as_change(&mut self, node: NodeId, line: &str, now: Duration) -> bool {
-        if let Some(fields) = line.strip_prefix("unclean election partition=") {
-            // One command can elect every partition. A loop names a partition again.
-            let (second, partitions) = self.elected.entry(node).or_default();
-            if std::mem::replace(second, now.as_secs()) != now.as_secs() {
-                partitions.clear();
-            }
-            if partitions.insert(fields.split(' ').next().unwrap_or_default().to_owned()) {
-                return true;
-            }
-        } else if !["change caller=", "request of a client"].iter().any(|it| line.starts_with(it)) {
+        let starts = ["change caller=", "unclean election partition=", "request of a client"];
+        if !starts.iter().any(|it| line.starts_with(it)) {
             return false;
         }
         let sum = self.changes.entry(node).or_default().add(now, 1);
@@ -247,20 +237,6 @@ mod tests {
         assert!(!takes("cannot accept"));
         assert!((0..CHANGES_MAX).all(|_| takes("change caller=a")));
         assert!(!takes("change caller=a"));
-    }
-
-    #[test]
-    fn unclean_elections_are_a_loop_only_if_their_partitions_repeat() {
-        let mut check = SpinCheck::default();
-        let mut takes = |partition, second| {
-            let line = format!("unclean election partition=\"t-{partition}\" leader=1");
-            check.takes_as_change(1, &line, Duration::from_secs(second))
-        };
-        for second in 0..2 {
-            assert!((0..4 * CHANGES_MAX).all(|partition| takes(partition, second)));
-            assert!((0..CHANGES_MAX).all(|partition| takes(partition, second)));
-            assert!(!takes(0, second));
-        }
     }
 
     #[test]
