@@ -59,6 +59,13 @@ pub trait Judge: Any + Debug + Send {
         None
     }
 
+    /// The index of the committed command for which a leader must write `line` to its log, if any.
+    /// One command may need more lines than the check for loops allows. Each leader may write each
+    /// of them once.
+    fn command_behind(&self, _line: &str) -> Option<u64> {
+        None
+    }
+
     /// A node installed a snapshot that ends at `index`.
     fn installed(&mut self, _index: u64, _state: &dyn Inspect) {}
 

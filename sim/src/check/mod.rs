@@ -294,8 +294,8 @@ impl Watch {
     /// `node` wrote `line` to its log.
     pub fn wrote_line(&self, node: NodeId, line: &str) {
         self.recorder.note(Some(host(node)), "log", || line.to_owned());
-        let is_change = self.lock().spin.takes_as_change(node, line, Duration::from_nanos(nanos()));
-        if !is_change && !self.lock().spin.takes_as_audit(node, line) {
+        // The lock is taken if a checker has logged the line: see `spun`.
+        if self.seen.try_lock().is_some_and(|mut seen| !seen.explains(node, line)) {
             self.spun(node, Act::Line, 1, line);
         }
     }
@@ -341,6 +341,7 @@ impl Watch {
         let mut seen = self.lock();
         seen.facts.starts(nanos(), node);
         seen.removals.started(nanos(), node);
+        seen.spin.started(node);
     }
 
     /// The process of `node` has ended, or is about to be killed.
@@ -369,6 +370,7 @@ impl Watch {
     pub fn leads(&self, node: NodeId, term: Term) -> bool {
         let mut seen = self.lock();
         seen.facts.leads(nanos(), node, term);
+        seen.spin.leads(node, term);
         match seen.raft.leads(node, term) {
             Ok(is_new) => {
                 if is_new {
@@ -571,6 +573,14 @@ impl Seen {
         }
     }
 
+    /// Whether a command or a request explains `line` in the log of `node`.
+    fn explains(&mut self, node: NodeId, line: &str) -> bool {
+        let command = self.judge.command_behind(line);
+        command.is_some_and(|index| self.spin.takes_as_sequel(node, index, line))
+            || self.spin.takes_as_change(node, line, Duration::from_nanos(nanos()))
+            || self.spin.takes_as_audit(node, line)
+    }
+
     fn judge_members(&mut self, judge: impl FnOnce(&mut MemberCheck) -> Result<(), String>) {
         if let Err(what) = judge(&mut self.members) {
             self.report(members::violation(&what));
@@ -629,6 +639,16 @@ mod tests {
         assert_eq!(watch.violation(), None);
         watch.at_rest(3, 9, &ticked(6));
         assert!(found(&watch).starts_with("safety: nodes 1 and 3 have different states"));
+    }
+
+    /// A judge may run the service's machine, and that may log.
+    #[test]
+    fn a_checker_may_write_to_the_log() {
+        let watch = watch();
+        watch.with_judge(|_: &mut Lenient| {
+            (0..=spin::LINES_MAX).for_each(|_| watch.wrote_line(1, "applied"));
+        });
+        assert_eq!(watch.violation(), None);
     }
 
     #[test]

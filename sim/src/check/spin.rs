@@ -15,14 +15,14 @@
 //! because it waits only for the network. It runs thousands of times per second on a fast network,
 //! and hundreds of times on the slowest one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
 use std::time::Duration;
 
 use xxhash_rust::xxh3::Xxh3;
-use yakt::raft::NodeId;
 use yakt::raft::config::RECONNECT_PAUSE;
 use yakt::raft::observe::Message;
+use yakt::raft::{NodeId, Term};
 
 use crate::record::exchanges::Exchanges;
 
@@ -115,6 +115,14 @@ struct Last {
     sent: Window,
 }
 
+/// The lines about commands that one process has written as the leader of one term.
+#[derive(Debug, Default)]
+struct Reign {
+    term: Term,
+    /// The hashes of the lines, by the index of their command.
+    lines: BTreeMap<u64, BTreeSet<u64>>,
+}
+
 /// Counts the actions of nodes.
 #[derive(Debug, Default)]
 pub struct SpinCheck {
@@ -123,11 +131,33 @@ pub struct SpinCheck {
     /// The audit lines that each node may still write for the requests of Kafka's clients.
     audits: BTreeMap<NodeId, u64>,
     changes: BTreeMap<NodeId, Window>,
+    reigns: BTreeMap<NodeId, Reign>,
     /// The requests of the clients.
     pub(super) clients: Exchanges,
 }
 
 impl SpinCheck {
+    /// A process of `node` was started.
+    pub(super) fn started(&mut self, node: NodeId) {
+        self.reigns.remove(&node);
+    }
+
+    /// `node` leads `term`.
+    pub(super) fn leads(&mut self, node: NodeId, term: Term) {
+        if self.reigns.get(&node).is_none_or(|it| it.term != term) {
+            self.reigns.insert(node, Reign { term, lines: BTreeMap::new() });
+        }
+    }
+
+    /// Whether `line`, which the command at `index` needs, continues the lines of that command. The
+    /// first one does not, so a loop of commands still counts. Nor does a repeated one.
+    pub(super) fn takes_as_sequel(&mut self, node: NodeId, index: u64, line: &str) -> bool {
+        self.reigns.get_mut(&node).is_some_and(|reign| {
+            let lines = reign.lines.entry(index).or_default();
+            lines.insert(hash(&line)) && lines.len() > 1
+        })
+    }
+
     /// `node` gets a request in Kafka's protocol.
     pub(super) fn expect_audit(&mut self, node: NodeId) {
         self.audits.insert(node, AUDITED_MAX);
@@ -237,6 +267,25 @@ mod tests {
         assert!(!takes("cannot accept"));
         assert!((0..CHANGES_MAX).all(|_| takes("change caller=a")));
         assert!(!takes("change caller=a"));
+    }
+
+    #[test]
+    fn each_leader_may_write_the_further_lines_of_a_command_once() {
+        let mut check = SpinCheck::default();
+        let write = |check: &mut SpinCheck, node, index| {
+            ["a", "b", "c"].map(|line| check.takes_as_sequel(node, index, line))
+        };
+        check.leads(1, 7);
+        assert_eq!(write(&mut check, 1, 20), [false, true, true]);
+        assert_eq!(write(&mut check, 1, 21), [false, true, true]);
+        check.leads(1, 7);
+        assert_eq!(write(&mut check, 1, 20), [false; 3], "a loop");
+        assert_eq!(write(&mut check, 2, 20), [false; 3], "a follower");
+        check.leads(1, 8);
+        assert_eq!(write(&mut check, 1, 20), [false, true, true]);
+        check.started(1);
+        check.leads(1, 8);
+        assert_eq!(write(&mut check, 1, 20), [false, true, true]);
     }
 
     #[test]

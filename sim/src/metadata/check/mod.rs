@@ -87,6 +87,10 @@ impl Judge for MetadataJudge {
         changes::check(metadata(state))
     }
 
+    fn command_behind(&self, line: &str) -> Option<u64> {
+        self.oracle.command_behind(line)
+    }
+
     fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
         metrics::check(exchanges, facts, &self.amounts)

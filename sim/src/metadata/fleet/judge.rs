@@ -86,6 +86,10 @@ impl Judge for FleetJudge {
         self.metadata.installed(index, state);
     }
 
+    fn command_behind(&self, line: &str) -> Option<u64> {
+        self.metadata.command_behind(line)
+    }
+
     fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
         let oracle = &self.metadata.oracle;

@@ -85,6 +85,10 @@ impl Judge for Judges {
         self.answers.installed(index, state);
     }
 
+    fn command_behind(&self, line: &str) -> Option<u64> {
+        self.answers.command_behind(line)
+    }
+
     fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         self.verdict()?;
         self.answers.finish(exchanges, facts)

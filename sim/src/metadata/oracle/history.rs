@@ -3,8 +3,9 @@
 //! - Each command's entry must fit the model's records, and the earlier values in the model's log.
 //! - A write that succeeds over HTTP must be named as such. `kafka::judge` compares Kafka's callers.
 //! - A page must have exactly these entries, from any node and after any restart.
+//! - The audit log's line about an unclean election is no sign of a loop, if the model has it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
@@ -12,7 +13,7 @@ use yakt::kraft::kafka::inspect::Proposed;
 use yakt::metadata::{Change, HistoryEntry, HistoryQuery, KafkaChange, State, Timestamp};
 
 use super::{Checked, Claim, Logged, Oracle, items, parameter, same};
-use crate::metadata::model::change_in;
+use crate::metadata::model::{Model, change_in};
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
 
@@ -114,6 +115,16 @@ fn unclean_among<'a>(records: impl Iterator<Item = &'a Value>, log: &'a [Logged]
     unclean
 }
 
+/// The recovering partitions in `records` with their leaders, in the form of the audit log.
+pub(super) fn recovering_in(records: &[Value], model: &Model) -> BTreeSet<String> {
+    let named = |fields: &Value| {
+        let topic = model.topic_name(fields["topicUUID"].as_str()?.parse().ok()?)?;
+        Some(format!("\"{topic}-{}\" leader={}", fields["partitionId"], fields["ISR"][0]))
+    };
+    let all = records.iter().map(|it| &it["fields"]);
+    all.filter(|it| it["recovering"] == true).filter_map(named).collect()
+}
+
 /// Judges the entry of the command `last`.
 pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
     let Some(action) = action_of(&last.command.content) else { return Ok(()) };
@@ -185,6 +196,15 @@ pub(super) fn check_way<'a>(commands: impl Iterator<Item = &'a Logged>) -> Check
 }
 
 impl Oracle {
+    /// The index of the command that has held the unclean election in `line` of the audit log.
+    pub(in crate::metadata) fn command_behind(&self, line: &str) -> Option<u64> {
+        let (election, id) =
+            line.strip_prefix("unclean election partition=")?.rsplit_once(" id=")?;
+        let command = self.log.get(self.state_at(id.parse().ok()?)?.checked_sub(1)?)?;
+        let named: Vec<_> = election.split(' ').take(2).collect();
+        command.recovering.contains(&named.join(" ")).then_some(command.index)
+    }
+
     pub(super) fn claim_of_history<'a>(
         &'a self,
         exchange: &'a Exchange,

@@ -16,7 +16,7 @@
 //! | `history` | the entry of each command, and the pages of the history |
 //! | `beliefs` | the statements of the library's client |
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use hyper::Method;
@@ -94,6 +94,8 @@ pub(super) struct Logged {
     pub(super) fetched: Vec<LogRecord>,
     /// Its entry in the history of the first node that applied it.
     pub(super) entry: Option<HistoryEntry>,
+    /// How the audit log names the partitions that it has left recovering, and their leaders.
+    recovering: BTreeSet<String>,
 }
 
 impl Logged {
@@ -189,6 +191,7 @@ impl Oracle {
             placed,
             answer,
             offset,
+            recovering: history::recovering_in(&records, &self.model),
             records,
             fetched,
             entry: history::entry_in(state, stamp),

@@ -64,6 +64,27 @@ fn a_command_with_another_output_or_other_records_is_caught() {
 }
 
 #[test]
+fn the_model_explains_only_the_unclean_elections_of_the_named_command() {
+    let mut oracle = history().0;
+    let record = |id: u32, recovering: bool| {
+        let topic = Uuid::from_u128(1);
+        json!({ "fields": { "topicUUID": topic, "partitionId": id, "ISR": [3], "recovering": recovering } })
+    };
+    oracle.log[1].index = 9;
+    oracle.log[1].recovering =
+        history::recovering_in(&[record(0, true), record(1, false)], &oracle.model);
+    let behind = |partition: &str, leader: u32, id: u64| {
+        let fields = format!("partition={partition:?} leader={leader} via=\"http\" id={id}");
+        oracle.command_behind(&format!("unclean election {fields}"))
+    };
+    assert_eq!(behind("a-0", 3, 2_000_000), Some(9));
+    for (partition, leader) in [("a-1", 3), ("b-0", 3), ("a-0", 2)] {
+        assert_eq!(behind(partition, leader, 2_000_000), None);
+    }
+    assert_eq!([0, 1_000_000, 2_000_001].map(|id| behind("a-0", 3, id)), [None; 3]);
+}
+
+#[test]
 fn an_outdated_or_incomplete_read_is_caught() {
     let records = history().1;
     let topics = |offset: f64, count: usize| json!({ "offset": offset, "records": { "TopicRecord": records[..count] } });

@@ -176,6 +176,10 @@ impl Judge for RetryJudge {
         self.0.applied(nanos, entry, reply, machine::<State>(state))
     }
 
+    fn command_behind(&self, line: &str) -> Option<u64> {
+        self.0.command_behind(line)
+    }
+
     fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
         self.0.check(exchanges, &[], facts).map_err(|blame| Violation::blaming("model", blame))?;

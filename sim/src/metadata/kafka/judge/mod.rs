@@ -256,6 +256,10 @@ impl Judge for KafkaJudge {
         self.note_step(nanos)
     }
 
+    fn command_behind(&self, line: &str) -> Option<u64> {
+        self.oracle.command_behind(line)
+    }
+
     fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
         self.verdict()?;
         self.oracle
