@@ -54,6 +54,20 @@ fn all_other_brokers_share_the_leaderships_of_a_fenced_one() {
     }
 }
 
+/// Kafka's `TopicCommandTest` has this layout, and fails unless each broker gets nine replicas.
+#[test]
+fn even_successors_cost_a_broker_at_most_one_replica_and_only_rarely() {
+    let is_uneven = |seed: &u64| {
+        let mut cluster = in_racks(6, 3);
+        cluster.run(create(18, 3, *seed)).unwrap();
+        let held = [1, 2, 3, 4, 5, 6].map(|broker| cluster.state.partitions_in_sync_on(id(broker)));
+        assert!(held.iter().all(|it| (8..=10).contains(it)), "{held:?}");
+        held != [9; 6]
+    };
+    let uneven = (0..1_500).filter(is_uneven).count();
+    assert!((70..=130).contains(&uneven), "{uneven} is not one in 15");
+}
+
 #[test]
 fn a_fenced_rack_gets_its_replicas_but_no_leader() {
     let mut cluster = in_racks(6, 3);
