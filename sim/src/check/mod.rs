@@ -641,6 +641,16 @@ mod tests {
         assert!(found(&watch).starts_with("safety: nodes 1 and 3 have different states"));
     }
 
+    #[test]
+    fn a_flood_of_lines_that_no_command_explains_is_caught() {
+        for start in ["a call failed ", "unclean election partition="] {
+            let watch = watch();
+            watch.leads(1, 1);
+            (0..1_000).for_each(|number| watch.wrote_line(1, &format!("{start}{number}")));
+            assert!(found(&watch).starts_with("liveness: spin: node 1"), "{}", found(&watch));
+        }
+    }
+
     /// A judge may run the service's machine, and that may log.
     #[test]
     fn a_checker_may_write_to_the_log() {
