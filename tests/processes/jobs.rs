@@ -196,6 +196,26 @@ fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
 }
 
 #[test]
+fn a_detached_drain_moves_what_it_can_and_then_fails() {
+    let operator = Operator::with_brokers(2);
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1]] }));
+    operator.post("/create_topic", &json!({ "name": "wide", "assignments": [[1, 2]] }));
+    operator.expect(false, "brokers drain 1 --dry-run", "wide/0 stays");
+    operator.expect(true, "brokers drain 1 --detach", "1 partition cannot move yet");
+    operator.copy_until(|| !operator.stores(&json!(1)));
+    operator.expect(false, "jobs wait 1", "wide/0 stays");
+}
+
+#[test]
+fn a_plan_counts_the_first_replicas_of_a_fenced_broker() {
+    let operator = Operator::with_brokers(2);
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[1, 2]; 8] }));
+    operator.post("/update_broker", &json!({ "brokerId": 1, "brokerStatus": "FENCED" }));
+    let plan = operator.json("rebalance --dry-run");
+    assert_eq!((&plan["moves"], &plan["brokers"][0]["leaders"]), (&json!([]), &json!([0, 8])));
+}
+
+#[test]
 fn before_the_upgrade_the_command_makes_the_moves() {
     let mut recording = Recording::unpack("5/0.3.0/http");
     recording.start([yakt(); 3], &[]);
