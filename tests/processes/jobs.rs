@@ -216,6 +216,31 @@ fn a_plan_counts_the_first_replicas_of_a_fenced_broker() {
 }
 
 #[test]
+fn each_topic_finds_its_move_its_cancel_and_its_repair_in_the_history() {
+    let operator = Operator::with_brokers(2);
+    let names: Vec<_> = (0..20).map(|number| format!("t{number}")).collect();
+    for name in &names {
+        operator.post("/create_topic", &json!({ "name": name, "assignments": [[1]] }));
+    }
+    operator.post("/create_topic", &json!({ "name": "other", "assignments": [[2]] }));
+    operator.expect(true, "brokers drain 1 --detach --throttle 1MB --max-moves 20", "job 1 runs");
+    wait_for("the moves begin", || (operator.job()["moving"] == 20).then_some(()));
+    operator.expect(true, "history --action advance-job", "replicas: 1 → ");
+    operator.expect(true, "jobs cancel 1", "cancelled");
+    operator.post("/update_broker", &json!({ "brokerId": 1, "brokerStatus": "FENCED" }));
+    operator.expect(true, "brokers repair 1 --yes", "20");
+    let actions = |name: &str| -> Value {
+        let page = operator.fetch(&format!("/get_history?kind=topic&name={name}&routine=true"));
+        page["entries"].as_array().unwrap().iter().map(|it| it["action"].clone()).collect()
+    };
+    let expected = json!(["repair_partitions", "alter_job", "advance_job", "create_topic"]);
+    for name in &names {
+        assert_eq!(actions(name), expected, "{name}");
+    }
+    assert_eq!(actions("other"), json!(["create_topic"]));
+}
+
+#[test]
 fn before_the_upgrade_the_command_makes_the_moves() {
     let mut recording = Recording::unpack("5/0.3.0/http");
     recording.start([yakt(); 3], &[]);

@@ -1,6 +1,7 @@
 //! The history of changes.
 //!
 //! - Each command's entry must fit the model's records, and the earlier values in the model's log.
+//! - The name of a topic must find each entry about single partitions of it.
 //! - A write that succeeds over HTTP must be named as such. `kafka::judge` compares Kafka's callers.
 //! - A page must have exactly these entries, from any node and after any restart.
 //! - The audit log's line about an unclean election is no sign of a loop, if the model has it.
@@ -29,6 +30,16 @@ const REQUESTED: [&str; 7] = [
     "create_acls",
     "delete_acls",
     "alter_user",
+];
+
+/// The actions that are about single partitions.
+const LISTING: [&str; 6] = [
+    "advance_job",
+    "alter_job",
+    "alter_partition",
+    "elect_leaders",
+    "reassign_partition",
+    "repair_partitions",
 ];
 
 /// The nodes' entry for their last command, which has `stamp`.
@@ -161,6 +172,24 @@ pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
         entry.changes.iter().filter(|it| entry.kind == "user" || it.field.ends_with("password"));
     let shown = secrets.find(|it| it.before.iter().chain(&it.after).any(|it| it != "[hidden]"));
     shown.map_or(Ok(()), |it| Err(format!("the history shows the secret {it:?}")))
+}
+
+/// Searches the nodes' history for the command `last`, by each topic that the model has changed.
+pub(super) fn check_search(last: &Logged, model: &Model, state: &State) -> Checked {
+    let Some(entry) = last.entry.as_ref().filter(|it| LISTING.contains(&&*it.action)) else {
+        return Ok(());
+    };
+    let topics: BTreeSet<_> =
+        last.records.iter().filter_map(|it| it["fields"]["topicUUID"].as_str()).collect();
+    let mut query = HistoryQuery::default();
+    (query.since, query.routine) = (Some(entry.timestamp), true);
+    for name in topics.into_iter().filter_map(|it| model.topic_name(it.parse().ok()?)) {
+        query.name = Some(name.clone());
+        if state.history_page(&query, true)?.entries.is_empty() {
+            return Err(format!("the history of topic {name} lacks this {}", entry.action));
+        }
+    }
+    Ok(())
 }
 
 fn check_config(entry: &HistoryEntry, record: &Value, earlier: &[Logged]) -> Checked {

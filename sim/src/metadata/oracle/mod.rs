@@ -249,6 +249,7 @@ impl Oracle {
         let ends = json!([state.last_stamp().micros(), state.next_offset()]);
         same("the stamp and the next offset", &ends, &json!([model.now, model.records]))?;
         history::check_entry(last, earlier)?;
+        history::check_search(last, model, state)?;
         let interval = model.object_count().max(COMPARISON_INTERVAL_MIN);
         if !is_kept || self.log.len() >= self.compared + interval {
             self.compared = self.log.len();

@@ -64,6 +64,19 @@ fn a_command_with_another_output_or_other_records_is_caught() {
 }
 
 #[test]
+fn an_entry_that_its_topic_does_not_find_is_caught() {
+    let mut oracle = history().0;
+    oracle.log[1].entry.as_mut().unwrap().action = "repair_partitions".to_owned();
+    let search = |name| {
+        let mut state = Metadata::default();
+        state.run(Timestamp::from_micros(2_000_000), &creation(2, name)).unwrap();
+        history::check_search(&oracle.log[1], &oracle.model, &state)
+    };
+    assert_eq!(search("b"), Ok(()));
+    assert!(search("c").unwrap_err().contains("topic b lacks"));
+}
+
+#[test]
 fn the_model_explains_only_the_unclean_elections_of_the_named_command() {
     let mut oracle = history().0;
     let record = |id: u32, recovering: bool| {

@@ -86,6 +86,38 @@ fn an_unclean_election_is_found_by_its_topic_whatever_caused_it() {
     assert_eq!(cluster.state.unclean_elections_after(Timestamp::ZERO).count(), 50);
 }
 
+/// Whether the names of `count` topics that lose messages together find that entry, and whether
+/// that of another topic does.
+fn found_after_a_loss_in(count: u128) -> (bool, bool) {
+    let mut cluster = Cluster::of(2);
+    cluster.topic("safe", &[&[1, 2]]);
+    cluster.set(2, BrokerStatus::Fenced);
+    let name = |number| format!("{number:t>128}");
+    for number in 0..count {
+        let empty = CreateTopic::empty(Uuid::from_u128(9 + number), name(number).parse().unwrap());
+        let layout = Some(Layout::Assignments(vec![refs(&[1, 2])]));
+        cluster.run_quickly(&Change::CreateTopic(CreateTopic { layout, ..empty }));
+        let resource = ConfigResource::Topic(name(number).parse().unwrap());
+        let changes = setting("unclean.leader.election.enable", "true");
+        cluster.run_quickly(&Change::AlterConfigs(AlterConfigs { resource, changes }));
+    }
+    cluster.set(2, BrokerStatus::Alive);
+    cluster.set(1, BrokerStatus::Fenced);
+    let entry = cluster.newest();
+    assert_eq!((entry.unclean_elections as u128, entry.changes.len()), (count, 32));
+    let finds = |name| {
+        let query = HistoryQuery { name: Some(name), ..HistoryQuery::default() };
+        cluster.page(&query).entries[0] == entry
+    };
+    ((0..count).map(name).all(finds), finds("safe".to_owned()))
+}
+
+#[test]
+fn a_topic_finds_its_loss_even_if_the_entry_has_no_room_for_its_values() {
+    assert_eq!(found_after_a_loss_in(128), (true, false));
+    assert_eq!(found_after_a_loss_in(129), (true, true), "beyond the limit of names");
+}
+
 #[test]
 fn a_password_is_hidden_even_if_it_stays_the_same() {
     let mut cluster = Cluster::for_kafka();

@@ -126,7 +126,7 @@ impl<'a> Filter<'a> {
     }
 
     fn admits(&self, event: &Event) -> bool {
-        let Some((head, mut fields)) = event.read() else { return false };
+        let Some((head, _)) = event.read() else { return false };
         let HistoryQuery { name, caller, .. } = self.query;
         let is_caller = |wanted: &str| {
             let author = head.author.filter(|_| self.is_admin);
@@ -138,18 +138,12 @@ impl<'a> Filter<'a> {
             |id: &str| head.kind == Kind::Broker && head.name.split(',').any(|it| it == id);
         let is_object = self.kind.is_none_or(|it| it == head.kind)
             && name.as_deref().is_none_or(|it| shortened(it) == head.name || has_broker(it));
-        let may_list = event.counts.partitions > 0 && self.kind.is_none_or(|it| it == Kind::Topic);
-        let topic = name.as_deref().filter(|_| may_list);
+        let topic = name.as_deref().filter(|_| self.kind.is_none_or(|it| it == Kind::Topic));
         (self.is_admin || !head.kind.is_for_admins())
             && self.action.is_none_or(|it| it == head.action)
             && caller.as_deref().is_none_or(is_caller)
-            && (is_object || (topic.is_some() && fields.any(|it| topic_in(it.0) == topic)))
+            && (is_object || topic.is_some_and(|it| event.lists_topic(it)))
     }
-}
-
-/// The topic in a field such as `orders-3 leader`.
-fn topic_in(field: &str) -> Option<&str> {
-    Some(field.split_once(' ')?.0.rsplit_once('-')?.0)
 }
 
 fn entry(event: &Event, routine: bool, is_admin: bool) -> Option<HistoryEntry> {

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::subject::{Object, Subject};
-use super::{Action, Counts, Event, Head, Lane, fields_in};
+use super::topics::Topics;
+use super::{Action, Counts, Event, Field, Head, Kind, Lane, fields_in};
 use crate::audit::Author;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::jobs::Jobs;
@@ -30,6 +31,7 @@ pub(crate) struct Draft {
     pub(super) counts: Counts,
     /// Whether the command is about single partitions. Others only count theirs.
     pub(super) lists_partitions: bool,
+    topics: Topics,
     /// The next offset before the command. `None` if the command is a change even without a record.
     offset: Option<RecordOffset>,
     /// The cluster's partitions before the command.
@@ -51,6 +53,20 @@ impl Draft {
             .is_ok_and(|it: Head<'_>| it.kind == *kind && it.name == name)
     }
 
+    /// Lets the name of `topic` find the event.
+    pub(super) fn note_topic(&mut self, topic: &str) {
+        if !self.is_about(&(Kind::Topic, topic.into())) {
+            self.topics.note(topic);
+        }
+    }
+
+    fn mention_topics(&mut self) {
+        for name in std::mem::take(&mut self.topics).missing_in(&self.text[self.head_bytes..]) {
+            let mention: Field<'_> = (&name, None, None);
+            self.append(&mention);
+        }
+    }
+
     /// Whether another field fits. If not, it is counted.
     pub(super) fn admits(&mut self) -> bool {
         self.counts.omitted += usize::from(self.fields == FIELDS_MAX);
@@ -64,7 +80,7 @@ impl Draft {
         }
     }
 
-    /// A job's own changes come before its throttles and moves, which may fill the event.
+    /// A job's own changes come before its moves, which may fill the event.
     fn put_jobs_first(&mut self, before: &Jobs, after: &Jobs) {
         let others = self.text.split_off(self.head_bytes);
         self.fields = 0;
@@ -121,7 +137,9 @@ impl State {
                     | Action::AlterPartition
                     | Action::RepairPartitions
                     | Action::AdvanceJob
+                    | Action::AlterJob
             ),
+            topics: Topics::default(),
             offset: (!matches!(op, Op::Switch(..))).then_some(self.next_offset),
             partitions: self.partitions.len(),
             total: if let Op::CreatePartitions(it) = op { Some(it.count) } else { None },
@@ -141,7 +159,8 @@ impl State {
         if let Some(before) = draft.jobs.take() {
             draft.put_jobs_first(&before, &self.jobs);
         }
-        if draft.fields == 0 && draft.offset == Some(self.next_offset) {
+        let is_only_throttle = draft.action == Action::AdvanceJob && draft.counts.partitions == 0;
+        if draft.fields == 0 && (is_only_throttle || draft.offset == Some(self.next_offset)) {
             return;
         }
         // A deleted partition has no entry.
@@ -150,6 +169,7 @@ impl State {
         if let Some(total) = draft.total.map(|it| it as usize) {
             draft.compare("partitions", total.checked_sub(grown), Some(total));
         }
+        draft.mention_topics();
         let is_unclean = draft.counts.unclean > 0 && draft.lane != Lane::Removals;
         let lane = if is_unclean { Lane::Unclean } else { draft.lane };
         let text = Bytes::copy_from_slice(&draft.text);

@@ -56,6 +56,9 @@ impl State {
             self.unclean.note(topic, row);
         }
         let (Some(draft), name) = (&mut self.draft, &topic.fields.name) else { return };
+        if is_unclean || is_listed {
+            draft.note_topic(name.as_str());
+        }
         if is_unclean {
             draft.counts.unclean += 1;
             draft.compare(
@@ -80,7 +83,10 @@ impl Draft {
         match (entry, state.kafka()) {
             // The job's throttle stands for the configs of all its brokers and topics.
             (Entry::Plain(Record::Config(_)), _)
-                if matches!(self.action, Action::AlterJob | Action::EndJob) => {}
+                if matches!(
+                    self.action,
+                    Action::AlterJob | Action::AdvanceJob | Action::EndJob
+                ) => {}
             (Entry::Plain(Record::Config(it)), _) => self.note_config(state, &it.fields),
             // Outside Kafka mode, a topic's configs end without records of their own.
             (Entry::Plain(Record::RemoveTopic(it)), _) => {

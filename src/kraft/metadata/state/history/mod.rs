@@ -11,6 +11,7 @@
 //! | `draft` | the event of the command that is being applied |
 //! | `fields` | the old and new values in each entry, without secrets |
 //! | `unrecorded` | the same for jobs, cordons and guard rails |
+//! | `topics` | the topics whose values do not fit into an event |
 //! | `unclean` | every recent unclean election, for the audit log |
 
 use bytes::Bytes;
@@ -23,6 +24,7 @@ use crate::kraft::metadata::Timestamp;
 mod draft;
 mod fields;
 mod subject;
+mod topics;
 mod unclean;
 mod unrecorded;
 mod words;
@@ -55,7 +57,7 @@ pub(crate) enum Lane {
 pub(crate) struct Event {
     pub(crate) stamp: Timestamp,
     pub(crate) counts: Counts,
-    /// A [`Head`], and then [`Field`]s up to the end.
+    /// A [`Head`], and then [`Field`]s up to the end. The last ones may only mention [`topics`].
     text: Bytes,
 }
 
@@ -83,7 +85,7 @@ impl Event {
     /// `None` only in a damaged snapshot, which [`History::restore`] refuses.
     pub(crate) fn read(&self) -> Option<(Head<'_>, impl Iterator<Item = Field<'_>>)> {
         let (head, rest) = postcard::take_from_bytes(&self.text).ok()?;
-        Some((head, fields_in(rest)))
+        Some((head, fields_in(rest).take_while(|it| !topics::is_mention(it))))
     }
 }
 
