@@ -241,6 +241,16 @@ fn each_topic_finds_its_move_its_cancel_and_its_repair_in_the_history() {
 }
 
 #[test]
+fn a_stuck_command_names_its_paused_job_and_a_cancel_needs_no_factor() {
+    let operator = Operator::with_brokers(2);
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1]] }));
+    operator.post("/update_broker", &json!({ "brokerId": 2, "brokerStatus": "FENCED" }));
+    operator.expect(false, "topics replicate orders", "--replication-factor");
+    operator.expect(false, "topics replicate orders --replication-factor 2", "job 1 stays paused");
+    operator.expect(true, "topics replicate orders --cancel", "orders to 2) is cancelled");
+}
+
+#[test]
 fn before_the_upgrade_the_command_makes_the_moves() {
     let mut recording = Recording::unpack("5/0.3.0/http");
     recording.start([yakt(); 3], &[]);

@@ -61,7 +61,8 @@ pub(crate) enum Command {
         topic: TopicName,
         /// The number of replicas that each partition has afterwards
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
-        replication_factor: u16,
+        #[arg(required_unless_present = "cancel")]
+        replication_factor: Option<u16>,
         #[command(flatten)]
         pace: moves::Pace,
     },
@@ -126,7 +127,9 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             let record = client.create_partitions(&request).await?;
             common.print_change(&record, format_args!("topic {topic} has {partitions} partitions"))
         }
-        Command::Replicate { topic, replication_factor: factor, pace } => {
+        Command::Replicate { topic, replication_factor, pace } => {
+            // Only a cancel may lack the factor, and it ends a job with any factor.
+            let factor = replication_factor.unwrap_or_default();
             let topic = find(&client, &topic).await?.topic.fields;
             moves::run(&common, &client, &moves::Task::Replicate { topic, factor }, &pace).await
         }

@@ -266,8 +266,8 @@ async fn attend(client: &Client<TokioEnv>, task: &Task, pace: &Pace) -> Result<u
         }
     };
     // The operator hears of the trouble here, so the cluster's health need not repeat it.
-    if job.blocked {
-        pause().await?;
+    if job.blocked && pause().await?.state == JobState::Paused {
+        print::notice(format_args!("job {id} stays paused until you resume or cancel it\n"));
     }
     if is_stuck(&job) && job.state != JobState::Paused {
         plan::stuck(&task.plan(client).await?)?;
