@@ -217,7 +217,7 @@ fn a_plan_counts_the_first_replicas_of_a_fenced_broker() {
 
 #[test]
 fn each_topic_finds_its_move_its_cancel_and_its_repair_in_the_history() {
-    let operator = Operator::with_brokers(2);
+    let mut operator = Operator::with_brokers(2);
     let names: Vec<_> = (0..20).map(|number| format!("t{number}")).collect();
     for name in &names {
         operator.post("/create_topic", &json!({ "name": name, "assignments": [[1]] }));
@@ -229,15 +229,25 @@ fn each_topic_finds_its_move_its_cancel_and_its_repair_in_the_history() {
     operator.expect(true, "jobs cancel 1", "cancelled");
     operator.post("/update_broker", &json!({ "brokerId": 1, "brokerStatus": "FENCED" }));
     operator.expect(true, "brokers repair 1 --yes", "20");
-    let actions = |name: &str| -> Value {
+    let actions = |operator: &Operator, name: &str| -> Value {
         let page = operator.fetch(&format!("/get_history?kind=topic&name={name}&routine=true"));
         page["entries"].as_array().unwrap().iter().map(|it| it["action"].clone()).collect()
     };
     let expected = json!(["repair_partitions", "alter_job", "advance_job", "create_topic"]);
-    for name in &names {
-        assert_eq!(actions(name), expected, "{name}");
+    let search = |operator: &Operator, when: &str| {
+        for name in &names {
+            assert_eq!(actions(operator, name), expected, "{name} {when}");
+        }
+        assert_eq!(actions(operator, "other"), json!(["create_topic"]), "{when}");
+    };
+    search(&operator, "before a restart");
+    for when in ["from the log", "from a snapshot"] {
+        operator.0.kill(1);
+        operator.0.restart(1);
+        operator.0.wait_until_ready(1);
+        search(&operator, when);
+        operator.post("/cluster/snapshot", &json!({}));
     }
-    assert_eq!(actions("other"), json!(["create_topic"]));
 }
 
 #[test]
