@@ -1,31 +1,46 @@
 #!/usr/bin/env python3
-"""Records the data of a release for `.ci/pin`: capture.py PROGRAM FOLDER
+"""Records the data of a release for `.ci/pin`: capture.py PROGRAM APP FOLDER
 
-Prints the release's format and machine version. FOLDER receives the frames between its nodes, and two
-clusters: `http`, and `kafka` in Kafka mode. Each has made every kind of command twice, and is killed.
-A third cluster adds only frames: those of the commands that a leader makes about troubled brokers.
+PROGRAM is the release's `yakt`, and APP is its `examples/app`. Prints the release's format and machine
+version. FOLDER receives the frames between the nodes of PROGRAM, and these killed clusters:
+
+| cluster | state |
+|---|---|
+| http, kafka | has made every kind of command twice, and has paused jobs; `kafka` is in Kafka mode |
+| shadow | follows a real controller of Kafka |
+| taken-over | has taken the lead from that controller |
+| app | runs APP |
+
+Another cluster adds only frames: those of the commands that a leader makes about troubled brokers.
+The folder of a cluster contains:
 
 | name | content |
 |---|---|
 | node-1, node-2, node-3 | one state: in the log, half in a snapshot, and all in a snapshot |
 | backup, restored | a backup of that state, and the directory that the release makes of it |
-| fetched-log, fetched-snapshot | the bytes that a broker gets |
+| fetched-log, fetched-snapshot | the bytes that a broker gets, if the cluster leads brokers of Kafka |
 | answers.json | the release's answers to reads, its digests, and the secrets of the tokens |
 """
 
-import gzip
-import json
+import contextlib
 import sys
 import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import kafka_commands
-from nodes import HTTP, KAFKA, Cluster, Tap, address, send, wait_for
+import locks
+import takeover
+from nodes import HTTP, NODES, Cluster, Tap, address, send, wait_for
+from recording import (
+    hand_over_and_fetch,
+    kill_and_save,
+    read_metadata,
+    save,
+    take_snapshot,
+)
 
-NODES = (1, 2, 3)
 VISITOR = 4
-READS = ["/broker_mgmt/0", "/get_topics", "/get_reassignments", "/get_producers", "/get_scram_users", "/cluster/tokens"]
-READS += ["/get_jobs", "/get_history", "/describe_guard_rails"]
 
 
 def write_every_command(n):
@@ -66,7 +81,7 @@ def write_every_command(n):
 
 
 def write_upkeep(n: int) -> None:
-    """Leaves a repaired partition, an ended job, a cordon, and a paused job with a throttled move."""
+    """Leaves a repaired partition, an ended job and a cordon."""
     lost = n + 6
     send("/register_broker", {"brokerId": lost, "brokerHost": "lost", "brokerPort": 1})
     send("/create_topic", {"name": f"lost-{n}", "assignments": [[lost]]})
@@ -76,7 +91,13 @@ def write_upkeep(n: int) -> None:
     send("/start_job", {"kind": "drain", "brokers": [lost]})
     wait_for("the end of a job", lambda: send("/get_jobs")["jobs"][-1]["state"] == "done")
     send("/cordon_brokers", {"brokers": [lost], "cordoned": True})
-    job = send("/start_job", {"kind": "replicate", "topic": f"lost-{n}", "replicationFactor": 2, "throttle": 1 << 20})
+
+
+def write_paused_job(n: int) -> None:
+    """Leaves a paused job with one throttled move in flight, and one that waits."""
+    send("/create_topic", {"name": f"paused-{n}", "assignments": [[n + 1]] * 2})
+    pace = {"throttle": 1 << 20, "maxMoves": len(send("/get_reassignments")["records"]["PartitionRecord"]) + 1}
+    job = send("/start_job", {"kind": "replicate", "topic": f"paused-{n}", "replicationFactor": 2, **pace})
     wait_for("a move", lambda: send("/get_jobs")["jobs"][-1]["moving"] == 1)
     send("/alter_job", {"id": job["id"], "action": "pause"})
 
@@ -92,17 +113,6 @@ def write_tokens(n):
     return {**roles, secret: None}
 
 
-def read(path):
-    """An answer without the fields that time changes."""
-    answer = send(path)
-    return {name: answer[name] for name in answer.keys() - {"offset", "history"}} if "offset" in answer else answer
-
-
-def save(file, content):
-    file.parent.mkdir(parents=True, exist_ok=True)
-    Path(f"{file}.gz").write_bytes(gzip.compress(content, mtime=0))
-
-
 def record(cluster, folder):
     """Returns the active version."""
     cluster.start(*NODES)
@@ -114,47 +124,38 @@ def record(cluster, folder):
         (cluster.folder / f"node-{VISITOR}").rename(cluster.folder / f"removed-{n}")
         cluster.settle()
         (kafka_commands.write_every_command if cluster.serves_kafka else write_every_command)(n)
+        write_paused_job(n)
         tokens |= write_tokens(n)
-        # After a read, the node has applied every command.
-        send("/get_topics", node=node)
-        send("/cluster/snapshot", {}, node=node)
-    # In a new term, a leader also renews its snapshot for brokers.
-    for node in (3, 1):
-        send("/cluster/leader", {"node": node})
+        take_snapshot(node)
     cluster.run("upgrade", address(2, HTTP))
-    answers = {"reads": {path: read(path) for path in READS}, "tokens": tokens, "listeners": {}}
-    cluster.run("backup", "backup", "--addr", address(1, HTTP))
-    if cluster.serves_kafka:
-        answers["listeners"] = {node: address(node, KAFKA) for node in NODES}
-        save(folder / "fetched-log", kafka_commands.fetch_log())
-        save(folder / "fetched-snapshot", kafka_commands.fetch_snapshot())
-    cluster.kill()
-
-    cluster.run("restore", "backup", "--data", "restored")
-    names = ["backup", "restored", *(f"node-{node}" for node in NODES)]
-    for file in [cluster.folder / "backup", *(it for name in names[1:] for it in (cluster.folder / name).iterdir())]:
-        save(folder / file.relative_to(cluster.folder), file.read_bytes())
-    answers["inspected"] = {name: json.loads(cluster.run("inspect", "--json", name)) for name in names}
-    (folder / "answers.json").write_text(json.dumps(answers, sort_keys=True) + "\n")
-    return answers["inspected"]["backup"]["version"]
+    hand_over_and_fetch(cluster, folder)
+    return kill_and_save(cluster, folder, {"reads": read_metadata(), "tokens": tokens})
 
 
-def main():
-    program, folder, tap = Path(sys.argv[1]).resolve(), Path(sys.argv[2]), Tap([*NODES, VISITOR])
-    for name in ("http", "kafka"):
-        with tempfile.TemporaryDirectory() as scratch:
-            cluster = Cluster(program, Path(scratch), serves_kafka=name == "kafka")
-            try:
-                version = record(cluster, folder / name)
-            finally:
-                cluster.kill()
+@contextlib.contextmanager
+def scratch_cluster(program: Path, serves_kafka: bool, *kafka_flags: str) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as scratch:
-        cluster = Cluster(program, Path(scratch), True, "--kafka-release 4.4")
+        cluster = Cluster(program, Path(scratch), serves_kafka, *kafka_flags)
         try:
-            kafka_commands.write_notes(cluster)
+            yield cluster
         finally:
             cluster.kill()
+
+
+def main() -> None:
+    program, app_program, folder = (Path(it).absolute() for it in sys.argv[1:])
+    tap = Tap([*NODES, VISITOR])
+    for name in ("http", "kafka"):
+        with scratch_cluster(program, name == "kafka") as cluster:
+            version = record(cluster, folder / name)
+    with scratch_cluster(program, True, "--kafka-release 4.4") as cluster:
+        kafka_commands.write_notes(cluster)
+    with scratch_cluster(program, True, takeover.FLAGS) as cluster:
+        takeover.record(cluster, folder)
+    # Tests decode these frames as the metadata's, so the app runs afterwards.
     save(folder / "frames.txt", tap.text().encode())
+    with scratch_cluster(app_program, False) as cluster:
+        locks.record(cluster, folder / "app")
     print(version["format"], version["machine"])
 
 

@@ -29,9 +29,9 @@ def encode(value):
     return value if isinstance(value, bytes) else pack("?" if isinstance(value, bool) else "i", value)
 
 
-def call(key, version, body):
+def call(key: int, version: int, body: object, node: int = 1) -> bytes:
     frame = pack("hhih", key, version, 0, -1) + NULL + encode(body)
-    with socket.create_connection((HOST, port(1, KAFKA)), 60) as link, link.makefile("rb") as stream:
+    with socket.create_connection((HOST, port(node, KAFKA)), 60) as link, link.makefile("rb") as stream:
         link.sendall(pack("i", len(frame)) + frame)
         return stream.read(int.from_bytes(stream.read(4), "big"))[5:]
 
@@ -48,8 +48,8 @@ def change(key, version, body):
     return answer
 
 
-def leader_epoch():
-    return struct.unpack_from(">i", call(55, 0, ([("__cluster_metadata", [(0,)])],)), 33)[0]
+def leader_epoch(node: int = 1) -> int:
+    return struct.unpack_from(">i", call(55, 0, ([("__cluster_metadata", [(0,)])],), node), 33)[0]
 
 
 def tagged(body, tag, value):
@@ -63,10 +63,10 @@ def forward(key, version, body):
     return bytes_at(change(58, 0, tuple(pack("b", len(it) + 1) + it for it in parts)), 0)[5:]
 
 
-def fetch(offset, broker=-1):
-    partition = (0, leader_epoch(), pack("qiqi", offset, -1, -1, 1 << 20))
+def fetch(offset: int, broker: int = -1, node: int = 1) -> bytes:
+    partition = (0, leader_epoch(node), pack("qiqi", offset, -1, -1, 1 << 20))
     request = (0, 0, 1 << 20, NULL, 0, -1, [(pack("qq", 0, 1), [partition])], [], "")
-    return call(1, 17, tagged(request, 1, (broker, pack("q", -1))))
+    return call(1, 17, tagged(request, 1, (broker, pack("q", -1))), node)
 
 
 def bytes_at(answer, start):
@@ -84,17 +84,18 @@ def fetch_log():
     return bytes_at(fetch(struct.unpack_from(">q", fetch(0), 50)[0] + 1), 63)
 
 
-def fetch_snapshot():
+def fetch_snapshot(node: int) -> bytes:
     # The partition's second tagged field is the id of the snapshot.
-    asked = ("__cluster_metadata", [(0, leader_epoch(), fetch(0)[78:91], pack("q", 0))])
-    return bytes_at(call(59, 0, (-1, 1 << 20, [asked])), 62)
+    asked = ("__cluster_metadata", [(0, leader_epoch(node), fetch(0, node=node)[78:91], pack("q", 0))])
+    return bytes_at(call(59, 0, (-1, 1 << 20, [asked]), node), 62)
 
 
 def directory(broker, number):
     return pack("qq", broker, number)
 
 
-LISTENERS = [("PLAINTEXT", "inner", pack("Hh", 9092, 0)), ("OUTER", "outer", pack("Hh", 9093, 3))]
+# The plan of a job calls the first listener, at which no process answers.
+LISTENERS = [("PLAINTEXT", HOST, pack("Hh", port(6, KAFKA), 0)), ("OUTER", "outer", pack("Hh", 9093, 3))]
 LEVELS = [(f"{name}.version", pack("hh", 0, 99)) for name in FEATURES]
 
 

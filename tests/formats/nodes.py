@@ -12,6 +12,7 @@ import urllib.request
 # A later node on a recorded directory calls its former addresses. No test listens on this one.
 HOST = "127.0.53.1"
 TAP, HTTP, KAFKA, RAFT = range(4)
+NODES = (1, 2, 3)
 
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -47,7 +48,7 @@ def send(path, body=None, key=None, status=None, method=None, node=2):
         answer = refusal
     text = answer.read()
     assert answer.status == status if status else answer.status < 300, f"{path}: {text!r}"
-    return json.loads(text) if text.startswith((b"{", b"[")) else text
+    return json.loads(text) if text.startswith((b"{", b"[", b"null")) else text
 
 
 class Tap:

@@ -11,8 +11,11 @@ mod busy_disk;
 mod client;
 #[path = "../processes/cluster.rs"]
 mod cluster;
+#[path = "../processes/formats.rs"]
+mod formats;
 mod links;
 mod operations;
+mod recorded;
 #[path = "../processes/scratch.rs"]
 mod scratch;
 mod shell;
@@ -26,6 +29,8 @@ use scratch::{Directory, Ports};
 use serde_json::{Value, json};
 
 const EMBEDDING: &str = include_str!("../../docs/embedding.md");
+
+const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../formats");
 
 const PROGRAMS: &str = env!("CARGO_BIN_EXE_manual");
 

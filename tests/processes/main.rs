@@ -60,6 +60,7 @@ mod directories;
 mod ensemble;
 mod failures;
 mod fleet;
+mod formats;
 mod growth;
 mod health;
 mod histories;
@@ -106,6 +107,8 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use cluster::Cluster;
+
+const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
 /// The binary under test. `YAKT_PROGRAM` selects another one by its absolute path, such as the one
 /// that `cargo install` builds.

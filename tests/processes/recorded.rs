@@ -15,9 +15,9 @@ use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
+use crate::formats::{answers, assert_keeps, folders, unpack_cluster};
 use crate::kafka_client::{call, listener};
 use crate::procedure::{inspect, succeeds};
-use crate::releases::{answers, releases, unpack};
 
 /// An unpacked recording, and a cluster that does not run yet.
 pub(crate) struct Recording {
@@ -25,31 +25,13 @@ pub(crate) struct Recording {
     answers: Map<String, Value>,
 }
 
-/// The recordings of one kind, `http` or `kafka`, of all releases.
+/// The recordings of one kind of cluster, of all releases.
 fn recordings(kind: &str) -> impl Iterator<Item = Recording> {
-    let folders: Vec<_> = releases().filter_map(|release| release.recording()).collect();
-    assert!(!folders.is_empty());
-    folders.into_iter().map(move |folder| Recording::unpack(&format!("{folder}/{kind}")))
+    folders(kind).into_iter().map(|folder| Recording::unpack(&folder))
 }
 
 fn text(value: &Value) -> &str {
     value.as_str().expect("a text")
-}
-
-/// Checks that `new` is `old`, apart from further fields.
-fn assert_keeps(new: &Value, old: &Value, place: &str) {
-    match (new, old) {
-        (Value::Object(new), Value::Object(old)) => {
-            for (name, old) in old {
-                let place = format!("{place}.{name}");
-                assert_keeps(new.get(name).expect(&place), old, &place);
-            }
-        }
-        (Value::Array(new), Value::Array(old)) if new.len() == old.len() => {
-            new.iter().zip(old).for_each(|(new, old)| assert_keeps(new, old, place));
-        }
-        _ => assert_eq!(new, old, "{place}"),
-    }
 }
 
 /// Record batches without the epoch of the leader that served them.
@@ -86,9 +68,7 @@ fn fetch(addr: SocketAddr, offset: i64) -> FetchedPartition {
 impl Recording {
     pub(crate) fn unpack(folder: &str) -> Self {
         let cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 3);
-        for name in ["", "node-1", "node-2", "node-3", "restored"] {
-            unpack(&format!("{folder}/{name}"), &cluster.directory.path().join(name)).expect(name);
-        }
+        unpack_cluster(folder, cluster.directory.path());
         Self { cluster, answers: answers(folder) }
     }
 
@@ -143,7 +123,7 @@ impl Recording {
 
 #[test]
 fn every_directory_and_backup_has_the_digest_that_its_release_computed() {
-    for recording in recordings("http").chain(recordings("kafka")) {
+    for recording in ["http", "kafka", "shadow", "taken-over"].into_iter().flat_map(recordings) {
         for (name, old) in recording.entries("inspected") {
             assert!(old["digest"].is_string());
             assert_keeps(&inspect(&recording.cluster, name), old, name);
@@ -162,8 +142,45 @@ fn the_directories_of_a_cluster_open_whole_and_take_writes() {
 }
 
 #[test]
+fn a_shadow_still_only_reads_and_a_cluster_that_has_taken_over_takes_writes() {
+    for (kind, status, code) in [("shadow", 409, Some("not_in_control")), ("taken-over", 201, None)]
+    {
+        for mut recording in recordings(kind) {
+            recording.start([crate::yakt(); 3], &[]);
+            recording.assert_answers();
+            let create = Request::post("/create_topic", &json!({ "name": "new", "partitions": 1 }));
+            let answer = create.ask(recording.cluster.node(3).http).expect(status);
+            assert_eq!(answer["code"].as_str(), code);
+        }
+    }
+}
+
+#[test]
+fn a_paused_job_stays_paused_and_begins_its_next_move_when_it_resumes() {
+    let all = recordings("http").chain(recordings("kafka"));
+    let with_jobs: Vec<_> =
+        all.filter(|it| it.entries("reads").contains_key("/get_jobs")).collect();
+    assert!(!with_jobs.is_empty());
+    for mut recording in with_jobs {
+        recording.start([crate::yakt(); 3], &[]);
+        let addr = recording.cluster.node(3).http;
+        let last_job = || {
+            let mut answer = Request::get("/get_jobs").ask(addr).expect(200);
+            answer["jobs"].as_array_mut().and_then(Vec::pop).expect("a job")
+        };
+        let job = last_job();
+        assert_keeps(&job, &json!({ "state": "paused", "moving": 1 }), "the job");
+        // The recorded limit holds the second move back.
+        let resume = json!({ "id": job["id"], "action": "resume", "maxMoves": 100 });
+        Request::post("/alter_job", &resume).ask(addr).expect(200);
+        let job = wait_for("the next move", || Some(last_job()).filter(|it| it["moving"] == 2));
+        assert_keeps(&job, &json!({ "state": "running", "throttle": 1 << 20 }), "the job");
+    }
+}
+
+#[test]
 fn a_broker_fetches_the_bytes_that_the_release_served() {
-    for mut recording in recordings("kafka") {
+    for mut recording in recordings("kafka").chain(recordings("taken-over")) {
         recording.start([crate::yakt(); 3], &[]);
         recording.assert_answers();
         let addr = recording.lead(1);
@@ -219,7 +236,9 @@ fn a_backup_and_a_restored_directory_keep_their_topics_and_tokens() {
 
 #[test]
 fn the_nodes_and_backups_of_a_release_can_be_exported() {
-    for Recording { cluster, .. } in recordings("kafka") {
+    for Recording { cluster, .. } in
+        ["kafka", "shadow", "taken-over"].into_iter().flat_map(recordings)
+    {
         let records = |path: &str| {
             let all = succeeds(&cluster, &["inspect", "--records", path]);
             let all = all.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));

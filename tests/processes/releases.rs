@@ -1,61 +1,19 @@
 //! The directories and programs of earlier releases. `recorded` opens the data from format 5 on.
 //! `.ci/release upgrades` builds the programs, and runs the ignored tests.
 
-use std::fs::{self, File};
-use std::io;
+use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use flate2::read::GzDecoder;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, wait_for};
+use crate::formats::{answers, releases, unpack};
 use crate::procedure::{follow, inspect, refuses, succeeds};
 use crate::recorded::Recording;
 use crate::writers::{self, Writers};
-
-const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
-
-/// A line of `tests/formats/releases.txt`.
-pub(crate) struct Release {
-    name: &'static str,
-    format: u8,
-}
-
-impl Release {
-    /// Its folder in `tests/formats`, if `.ci/pin` has recorded it.
-    pub(crate) fn recording(&self) -> Option<String> {
-        (self.format >= 5).then(|| format!("{}/{}", self.format, self.name))
-    }
-}
-
-pub(crate) fn releases() -> impl Iterator<Item = Release> {
-    include_str!("../formats/releases.txt").lines().map(|line| {
-        let words: Vec<_> = line.split(' ').collect();
-        Release { name: words[0], format: words[2].parse().expect("a format") }
-    })
-}
-
-/// Unpacks the directory `folder` of `tests/formats` into `data`.
-pub(crate) fn unpack(folder: &str, data: &Path) -> io::Result<()> {
-    fs::create_dir_all(data)?;
-    for entry in fs::read_dir(format!("{FORMATS}/{folder}"))? {
-        let entry = entry?;
-        if let Some(name) = entry.file_name().to_string_lossy().strip_suffix(".gz") {
-            let mut packed = GzDecoder::new(File::open(entry.path())?);
-            io::copy(&mut packed, &mut File::create(data.join(name))?)?;
-        }
-    }
-    Ok(())
-}
-
-/// The answers of a release, from `folder` of `tests/formats`.
-pub(crate) fn answers(folder: &str) -> Map<String, Value> {
-    let bytes = fs::read(format!("{FORMATS}/{folder}/answers.json")).expect("the answers");
-    serde_json::from_slice(&bytes).expect("JSON")
-}
 
 fn active_format(cluster: &Cluster) -> Value {
     cluster.node(1).cluster().expect("a status")["activeVersion"]["format"].clone()

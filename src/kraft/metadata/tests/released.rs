@@ -8,12 +8,9 @@ use flate2::read::GzDecoder;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{id, registration};
 use crate::codec::Parts;
 use crate::env::TokioEnv;
-use crate::kraft::metadata::{
-    ConfigResource, Incarnation, KafkaChange, KafkaResource, RecordOffset, Signed, State, Uuid,
-};
+use crate::kraft::metadata::{KafkaChange, Signed, State};
 use crate::machine::command::{
     Instruction, Label, encode_command, encode_extension, encode_tokens,
 };
@@ -27,32 +24,7 @@ const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
 /// One example of each variant that the last release lacks.
 fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
-    let json =
-        |text: &str| serde_json::from_str(&text.replace("NIL", &Uuid::nil().to_string())).unwrap();
-    let broker = Incarnation { broker_id: id(1), broker_epoch: RecordOffset::ZERO };
-    let resource = KafkaResource::Cluster(ConfigResource::Broker(None));
-    let kafka = vec![
-        KafkaChange::Found { cluster_id: "c".into(), level: None, only_if_unused: true },
-        KafkaChange::Register { broker: registration(1, 1), previous_epoch: None },
-        KafkaChange::Cordon { broker, directories: vec![] },
-        KafkaChange::ForwardConfigs { resource, changes: vec![], is_whole: false },
-        json(r#"{"RegisterController":[1,"NIL",[],{}]}"#),
-        KafkaChange::UnregisterController(id(1)),
-        json(r#"{"CreateToken":["id","User:a","User:a",[],1,2,3]}"#),
-        json(r#"{"AlterToken":["id","User:a",1,{"Renew":1}]}"#),
-        KafkaChange::SweepTokens { now_ms: 1 },
-        KafkaChange::Idle,
-        KafkaChange::RaiseEpoch,
-        KafkaChange::NoteSnapshot(Uuid::nil()),
-        KafkaChange::Repair(Vec::new()),
-        KafkaChange::NoteSilences(vec![(broker, 1)]),
-        json(r#"{"Switch":[0,"Shadow"]}"#),
-        json(r#"{"NoteSettings":[{},{}]}"#),
-        json(r#"{"Plain":{"FenceBroker":[1,1]}}"#),
-        json(r#"{"AlterGuardRails":[3,0,["a*"],null]}"#),
-        json(r#"{"Job":"Settle"}"#),
-    ];
-    (kafka, vec![])
+    (vec![], vec![])
 }
 
 /// The newest version and the frames of each recorded release, oldest first.
