@@ -3,17 +3,25 @@
 import os
 from pathlib import Path
 
-from harness import LEVELS_4_4, PROGRAM, Traffic, slow, until
+from harness import LEVELS_4_4, PROGRAM, ROOT, Traffic, slow, until
 from manual import ManualCase
 
 # The first release with Kafka mode.
-RELEASE = "0.3.0"
+FIRST = "0.3.0"
+LAST = (ROOT / "tests/formats/releases.txt").read_text().splitlines()[-1].split()[0]
 
 
 class Upgrade(ManualCase):
     @slow
-    def test_no_produce_fails_on_the_way_to_the_levels_of_4_4(self):
-        self.program = Path(os.environ["YAKT_RELEASES"], RELEASE, "yakt")
+    def test_no_produce_fails_on_the_way_to_the_levels_of_4_4(self) -> None:
+        self.upgrade_from(FIRST)
+
+    @slow
+    def test_no_produce_fails_in_an_upgrade_from_the_last_release(self) -> None:
+        self.upgrade_from(LAST)
+
+    def upgrade_from(self, release: str) -> None:
+        self.program = Path(os.environ["YAKT_RELEASES"], release, "yakt")
         self.start_nodes(3, session_ms=9000)
         brokers = [self.broker(number) for number in (1, 2, 3)]
         for broker in brokers:
@@ -35,7 +43,9 @@ class Upgrade(ManualCase):
             self.nodes[node].start()
             until("the node is ready", lambda n=node: self.ask("GET", "/readyz", node=n)[0] == 200)
             go_on()
-        self.assertNotEqual(self.attempt(*self.block("raise", "kafka/features"))[0], 0)
+        if release == FIRST:
+            # Its version of the machine lacks these levels.
+            self.assertNotEqual(self.attempt(*self.block("raise", "kafka/features"))[0], 0)
         self.must(*self.block("upgrade", "operations/upgrade"))
         go_on()
         self.must(*self.block("raise", "kafka/features"))

@@ -158,6 +158,8 @@ impl Node {
 pub(crate) struct Cluster {
     binary: PathBuf,
     nodes: Vec<Node>,
+    /// Further flags of every node.
+    pub(crate) flags: &'static [&'static str],
     pub(crate) ports: Ports,
     pub(crate) directory: Directory,
 }
@@ -197,7 +199,7 @@ impl Cluster {
             process: None,
         };
         let nodes = (1..).zip(places).map(node).collect();
-        Self { binary: binary.to_owned(), nodes, ports, directory }
+        Self { binary: binary.to_owned(), nodes, flags: &[], ports, directory }
     }
 
     /// Starts a cluster of `size` nodes and waits until all are ready voters.
@@ -230,7 +232,7 @@ impl Cluster {
         let node = self.node(id);
         let mut command = Command::new(&self.binary);
         command.args(["node", "-i", &id.to_string(), "-a", &node.raft.to_string()]);
-        command.arg("--data").arg(&node.data);
+        command.arg("--data").arg(&node.data).args(self.flags);
         if id > 1 {
             command.args(["-e", &format!("1/{}", self.node(1).raft)]);
         }

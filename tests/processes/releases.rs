@@ -182,6 +182,19 @@ fn transfer(cluster: &Cluster, to: u64) {
     request.ask(cluster.node(to).http).expect(200);
 }
 
+/// Passes the lead from `from` to `to`, which must win the very next term. A node repeats a failed
+/// handover after an ordinary election, so only the term shows the failure.
+fn hand_over(cluster: &Cluster, from: u64, to: u64) {
+    let term_of = |leader| {
+        transfer(cluster, leader);
+        let status = cluster.node(leader).cluster().expect("a status");
+        assert_eq!(status["leader"], leader);
+        status["term"].as_u64().expect("a term")
+    };
+    let before = term_of(from);
+    assert_eq!(term_of(to), before + 1, "the term after the handover from {from} to {to}");
+}
+
 /// Makes `leader` send its snapshot to a new node `id` with `program`.
 fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: &Path) {
     transfer(cluster, leader);
@@ -205,19 +218,36 @@ fn replace(cluster: &mut Cluster, leader: u64, id: u64, program: &Path) {
 fn a_cluster_of_a_pinned_release_upgrades_node_by_node_under_load() {
     for release in releases().filter(|release| release.recording().is_some()) {
         let (old, new) = (program(release.name), crate::yakt());
-        let mut cluster = Cluster::start(&old, crate::scratch_dir(), 5);
+        let mut cluster = Cluster::plan(&old, crate::scratch_dir(), 5);
+        // With the default timeouts, a stall of 80 ms on a busy machine can cost a term.
+        cluster.flags = &["--heartbeat-interval", "200"];
+        cluster.restart_all();
+        cluster.wait_until_whole();
         let writers = Writers::start("topic", &cluster.addrs());
         writers.wait_for_progress(2_500);
-        change(&mut cluster, 2, new);
-        change(&mut cluster, 3, new);
-        replace(&mut cluster, 1, 4, new);
-        replace(&mut cluster, 2, 5, &old);
-        transfer(&cluster, 3);
-        take_snapshot(cluster.node(3).http);
-        change(&mut cluster, 3, &old);
-        for id in [3, 5, 1] {
+        // The new nodes are first a minority, and then a majority. So each program needs the votes
+        // of the other one.
+        for id in 1..=4 {
             change(&mut cluster, id, new);
+            for (from, to) in [(5, id), (id, 5)] {
+                hand_over(&cluster, from, to);
+                writers.wait_for_progress(50);
+            }
+        }
+        replace(&mut cluster, 5, 4, new);
+        replace(&mut cluster, 2, 5, &old);
+        change(&mut cluster, 5, new);
+
+        // Each node rolls back as the leader, with a log and a snapshot of the new program.
+        for id in 1..=5 {
+            transfer(&cluster, id);
+            take_snapshot(cluster.node(id).http);
             writers.wait_for_progress(50);
+            change(&mut cluster, id, &old);
+        }
+        for id in 1..=5 {
+            writers.wait_for_progress(50);
+            change(&mut cluster, id, new);
         }
         assert_eq!(active_format(&cluster), release.format);
         follow(&mut cluster, "upgrade");
