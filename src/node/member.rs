@@ -6,8 +6,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use openraft::metrics::RaftServerMetrics;
-use openraft::type_config::alias::WatchReceiverOf;
 use tokio::sync::{Mutex, Semaphore, watch};
 use uuid::Uuid;
 
@@ -29,15 +27,13 @@ use crate::raft::network::Network;
 use crate::raft::network::election::Election;
 use crate::raft::network::message::ReadIndex;
 use crate::raft::network::server::LeaderHeard;
+use crate::raft::roles::Roles;
 use crate::raft::state_machine::{AppliedState, AppliedStateWatch, SnapshotDue};
 use crate::raft::storage::{Identity, LogStore};
-use crate::raft::{Ballot, Incompatible, Membership, NodeId, Peer, Raft, Term, TypeConfig};
+use crate::raft::{Ballot, Incompatible, Membership, NodeId, Peer, Raft, Term};
 
 /// The state of a node at one log index. It never changes.
 pub(super) type AppliedStateRef<E, M> = Arc<AppliedState<rt::Instant<E>, M>>;
-
-/// Receives openraft's rarely changing metrics.
-type Roles<E> = WatchReceiverOf<TypeConfig<E>, RaftServerMetrics<TypeConfig<E>>>;
 
 /// A shared pointer to the [`MemberParts`] of a started node. All clones refer to the same node.
 ///
@@ -51,8 +47,6 @@ pub(super) struct MemberParts<E: Env, M: Machine> {
     pub(super) setup: Arc<Setup<E>>,
     pub(super) identity: Identity,
     pub(super) raft: Raft<E>,
-    /// The role, the vote and the membership that Raft reports. Each proposal needs them several
-    /// times, and asking `raft` would clone a receiver each time.
     pub(super) roles: Roles<E>,
     pub(super) log: LogStore<E>,
     pub(super) core_log: CoreLog<E>,

@@ -4,7 +4,6 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use openraft::async_runtime::watch::WatchReceiver;
 use uuid::Uuid;
 
 use super::member::Member;
@@ -47,7 +46,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until the other members differ from `members`.
     async fn members_change(&self, members: &[(NodeId, Peer)]) {
-        let mut changes = self.raft.server_metrics();
+        let mut changes = self.roles.clone();
         while self.other_members() == members {
             // Fails when Raft has stopped, which `run` reports.
             if changes.changed().await.is_err() {
@@ -57,8 +56,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     pub(super) fn other_members(&self) -> Vec<(NodeId, Peer)> {
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
+        let metrics = self.roles.latest();
         let nodes = metrics.membership_config.membership().nodes();
         let others = nodes.filter(|(id, _)| **id != self.id());
         others.map(|(id, peer)| (*id, peer.clone())).collect()

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::ServerState;
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 
 use super::error::ProposeError;
@@ -236,7 +235,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         // After completing its own removal and restarting, a former leader still reports itself as
         // the leader. But its Raft never answers writes. (Found by simulation: swarm, seed
         // 8400001188.)
-        if self.roles.borrow_watched().state != ServerState::Leader {
+        if self.roles.latest().state != ServerState::Leader {
             return AttemptResult::NotTaken;
         }
         let began = rt::now::<E>();

@@ -30,7 +30,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         let mut serving = Box::pin(maybe_done(self.serve_peers(listener)));
         self.raft.run();
         let setup = self.setup.clone();
-        let standing = self.candidacy.clone().keep(async move { setup.halted().await });
+        let standing =
+            self.candidacy.clone().keep(self.roles.clone(), async move { setup.halted().await });
         let standing = Box::pin(until_panic(rt::spawn::<E, _>(standing)));
         let (stopped, failed) = (Box::pin(self.setup.stopped()), Box::pin(self.failed()));
         let accepting = Box::pin(async {
@@ -224,12 +225,9 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until Raft has ended, and returns the reason.
     async fn fatal(&self) -> RunError {
-        // These metrics change rarely, for example with the node's role, and their channel closes
-        // when Raft ends. The other metrics change several times for each write, and would wake
-        // this task each time.
-        let mut roles = self.raft.server_metrics();
+        let mut roles = self.roles.clone();
         loop {
-            let vote = roles.borrow_watched().vote;
+            let vote = roles.latest().vote;
             let now = u64::try_from(self.setup.env.wall_clock().as_micros()).unwrap_or(u64::MAX);
             let (leader, now) = (vote.leader_id, crate::machine::Timestamp::from_micros(now));
             self.setup.elections.note(leader.term, leader.voted_for, vote.committed, now);

@@ -16,6 +16,7 @@ use crate::raft::core_log::CoreLog;
 use crate::raft::network::Network;
 use crate::raft::network::election::Election;
 use crate::raft::network::server::LeaderHeard;
+use crate::raft::roles::Roles;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::storage::{Identity, OpenError, Store};
 use crate::raft::{AnyStateMachine, Peer, Raft};
@@ -126,7 +127,7 @@ impl<E: Env> Setup<E> {
             candidacy,
             core_log,
             election,
-            roles: raft.server_metrics(),
+            roles: Roles::new(raft.server_metrics()),
             identity,
             raft,
             log,

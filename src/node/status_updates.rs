@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use futures_util::{Stream, stream};
-use openraft::async_runtime::watch::WatchReceiver;
 
 use super::Node;
 use super::member::Member;
@@ -37,7 +36,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     async fn status_after(&self, last: &NodeStatus) -> Option<NodeStatus> {
         let due = rt::now::<E>() + UPDATE_INTERVAL;
-        let mut raft = self.member().map(|member| member.raft.server_metrics());
+        let mut raft = self.member().map(|member| member.roles.clone());
         loop {
             // `raft` subscribed before this status is read, so no later change is missed.
             let (status, now) = (self.node_status(), rt::now::<E>());

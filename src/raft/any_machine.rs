@@ -14,14 +14,14 @@ use openraft::storage::{EntryResponder, RaftStateMachine, Snapshot};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 
 use super::database::SnapshotData;
-use super::types::{CommittedLeader, EntryId, Membership, NodeId, Peer, SnapshotMeta, TypeConfig};
+use super::types::{CommittedLeader, EntryId, Members, Membership, SnapshotMeta, TypeConfig};
 use crate::env::Env;
 
 /// The Raft handle of a node that runs in the environment `E`.
 pub type Raft<E> = openraft::Raft<TypeConfig<E>, AnyStateMachine<E>>;
 
 /// A snapshot as openraft passes it around.
-pub type NodeSnapshot<E> = Snapshot<CommittedLeader, NodeId, Peer, SnapshotData<E>>;
+pub type NodeSnapshot<E> = Snapshot<CommittedLeader, Members, SnapshotData<E>>;
 
 type Pinned<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 

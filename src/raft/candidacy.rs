@@ -16,12 +16,12 @@
 //! committed membership decides. This allows a leader to complete its own removal (Raft §6).
 //!
 //! - Raft starts with elections off.
-//! - [`Candidacy::keep`] turns elections on and off when the membership changes. It checks the
+//! - `Candidacy::keep` turns elections on and off when the membership changes. It checks the
 //!   membership inside Raft's task, so the membership cannot change between the check and the
 //!   switch.
 //! - Elections are off while Raft processes a membership that lists this node's id with a different
 //!   directory ([`Candidacy::hand_over`]). Otherwise the node could win an election as the only
-//!   voter before [`Candidacy::keep`] has checked the membership.
+//!   voter before `Candidacy::keep` has checked the membership.
 //! - A node starts *in doubt*: another process may run on a copy of its directory. In doubt, the
 //!   node neither stands for election nor votes, because two processes with one identity could cast
 //!   two votes in one term. The node also acknowledges no entries, because a leader would count
@@ -36,18 +36,16 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::poll;
 use openraft::EntryPayload;
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft_rt::Select2;
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::any_machine::Raft;
 use super::config::DOUBT_LIMIT;
-use super::types::{LogEntry, NodeId, Peer};
+use super::roles::Roles;
+use super::types::{LogEntry, Members, NodeId};
 use crate::env::{Env, rt};
 use crate::sync::Mutex;
-
-type Members = openraft::Membership<NodeId, Peer>;
 
 /// Turns a node's elections on and off.
 #[derive(Clone)]
@@ -120,8 +118,7 @@ impl<E: Env> Candidacy<E> {
 
     /// Turns elections on and off until `stopped` is ready or Raft ends. Waits for Raft's answer to
     /// a pending request even if `stopped` is ready: see `join_raft` in [`crate::node`].
-    pub async fn keep(self, stopped: impl Future<Output = ()> + Send) {
-        let mut roles = self.raft.server_metrics();
+    pub(crate) async fn keep(self, mut roles: Roles<E>, stopped: impl Future<Output = ()> + Send) {
         let mut stopped = Box::pin(stopped);
         loop {
             self.review().await;

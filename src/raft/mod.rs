@@ -26,6 +26,7 @@
 //! | `companion` | files that a service derives from the applied entries |
 //! | [`guard`] | refuses messages that contradict the data of this node |
 //! | [`candidacy`] | decides whether this node may stand for election |
+//! | `roles` | announces changes of this node's role, vote and members |
 //! | [`config`] | settings, timeouts and limits |
 //! | [`observe`] | reports the steps of this node to the checkers of a simulation |
 //!
@@ -69,6 +70,7 @@ pub(crate) mod observe;
 pub(crate) mod offline;
 mod open_error;
 mod open_files;
+pub(crate) mod roles;
 #[cfg(feature = "inspect")]
 pub mod state_machine;
 #[cfg(not(feature = "inspect"))]

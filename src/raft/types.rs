@@ -8,7 +8,7 @@ use openraft::RaftTypeConfig;
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::impls::{BoxedErrorSource, InlineBatch, ProgressResponder, Vote};
 use openraft::vote::RaftLeaderId;
-use openraft::{Entry, EntryPayload, LogId, OptionalSend};
+use openraft::{ChangeMembers, Entry, EntryPayload, LogId, OptionalSend};
 use serde::{Deserialize, Serialize};
 use uuid::{Builder, Uuid, Version};
 
@@ -25,14 +25,16 @@ pub type Leader = LeaderId<Term, NodeId>;
 pub type CommittedLeader = <Leader as RaftLeaderId>::Committed;
 /// The id of an entry: term and index.
 pub type EntryId = LogId<CommittedLeader>;
+/// The voters and the other members of a cluster.
+pub(crate) type Members = openraft::Membership<NodeId, Peer>;
 /// The content of an entry: nothing, a proposal or a membership.
-pub type Payload = EntryPayload<SharedProposal, NodeId, Peer>;
+pub type Payload = EntryPayload<SharedProposal, Members>;
 /// One entry of the replicated log.
 pub type LogEntry = Entry<CommittedLeader, Payload>;
 /// A membership, and the id of the entry that contains it.
-pub type Membership = openraft::StoredMembership<CommittedLeader, NodeId, Peer>;
+pub type Membership = openraft::StoredMembership<CommittedLeader, Members>;
 /// The last entry and the membership in a snapshot.
-pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeader, NodeId, Peer>;
+pub type SnapshotMeta = openraft::SnapshotMeta<CommittedLeader, Members>;
 /// A term and the candidate that a node voted for. If the ballot is `committed`, a majority voted
 /// for this candidate, and it leads the term (Raft §5.2).
 pub type Ballot = Vote<Leader>;
@@ -137,6 +139,8 @@ impl<E: Env> RaftTypeConfig for TypeConfig<E> {
     type Term = Term;
     type LeaderId = Leader;
     type Vote = Ballot;
+    type Membership = Members;
+    type MembershipEdit = ChangeMembers<NodeId, Peer>;
     type Payload = Payload;
     type Entry = LogEntry;
     type AsyncRuntime = E::Runtime;

@@ -14,8 +14,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::types::{
-    Ballot, EntryId, LogEntry, Membership, NodeId, Payload, Peer, SharedProposal, SnapshotMeta,
-    Term, TypeConfig,
+    Ballot, EntryId, LogEntry, Members, Membership, NodeId, Payload, Peer, SharedProposal,
+    SnapshotMeta, Term, TypeConfig,
 };
 use crate::codec;
 use crate::env::Env;
@@ -88,7 +88,7 @@ impl Wire for Ballot {
     }
 }
 
-impl Wire for openraft::Membership<NodeId, Peer> {
+impl Wire for Members {
     type Form = MembersForm;
 
     fn to_form(&self) -> MembersForm {
@@ -97,6 +97,9 @@ impl Wire for openraft::Membership<NodeId, Peer> {
     }
 
     fn of_form((voters, members): MembersForm) -> Result<Self, String> {
+        if voters.iter().any(BTreeSet::is_empty) {
+            return Err("a set of voters is empty".to_owned());
+        }
         Self::new(voters, members).map_err(|error| error.to_string())
     }
 }
@@ -215,12 +218,38 @@ impl<E: Env> Wire for VoteRequest<TypeConfig<E>> {
     type Form = (BallotForm, Option<IdForm>, bool);
 
     fn to_form(&self) -> Self::Form {
-        (self.vote.to_form(), self.last_log_id.to_form(), self.leadership_transfer)
+        (self.vote.to_form(), self.last_log_id.to_form(), self.leadership_transfer_from.is_some())
     }
 
-    fn of_form((vote, last, leadership_transfer): Self::Form) -> Result<Self, String> {
-        Ok(Self { leadership_transfer, ..Self::new(Wire::of_form(vote)?, Wire::of_form(last)?) })
+    fn of_form((vote, last, is_handover): Self::Form) -> Result<Self, String> {
+        Ok(vote_request(Wire::of_form(vote)?, Wire::of_form(last)?, is_handover))
     }
+}
+
+/// A request for a vote, with no more information than its form has.
+///
+/// For a handover, openraft wants the ballot of the leader that hands over. Until the voter has
+/// [supplied](name_former_leader) it, the candidate's ballot stands there. It ends no lease, because
+/// it is not a leader's.
+pub(super) fn vote_request<E: Env>(
+    vote: Ballot,
+    last_log_id: Option<EntryId>,
+    is_handover: bool,
+) -> VoteRequest<TypeConfig<E>> {
+    VoteRequest { vote, last_log_id, leadership_transfer_from: is_handover.then_some(vote) }
+}
+
+/// Completes a received `request` at a voter with the ballot `own`.
+///
+/// A candidate of term 8 got its handover from the leader of term 7, and a term has one leader. So
+/// a voter that follows a leader of term 7 knows who hands over, and votes within that lease.
+pub(super) fn name_former_leader<E: Env>(
+    request: &mut VoteRequest<TypeConfig<E>>,
+    own: Option<Ballot>,
+) {
+    let term = request.vote.leader_id.term.checked_sub(1);
+    let former = own.filter(|own| own.committed && Some(own.leader_id.term) == term);
+    request.leadership_transfer_from = request.leadership_transfer_from.and(former);
 }
 
 impl<E: Env> Wire for VoteResponse<TypeConfig<E>> {
@@ -345,5 +374,32 @@ impl<T: Wire, R: Wire> Wire for Result<T, R> {
             Ok(value) => T::of_form(value).map(Ok),
             Err(refusal) => R::of_form(refusal).map(Err),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::env::TokioEnv;
+
+    #[test]
+    fn only_a_handover_of_the_voters_leader_ends_its_lease() {
+        let named = |is_handover, own| {
+            let mut request = Wire::of_form(((8, Some(2), false), None, is_handover)).unwrap();
+            name_former_leader::<TokioEnv>(&mut request, Some(own));
+            request.leadership_transfer_from
+        };
+        let leader = Ballot::new_committed(7, 1);
+        assert_eq!(named(true, leader), Some(leader));
+        assert_eq!(named(false, leader), None);
+        for other in [Ballot::new(7, 1), Ballot::new_committed(6, 1), Ballot::new_committed(8, 3)] {
+            assert_eq!(named(true, other), None);
+        }
+    }
+
+    #[test]
+    fn an_empty_set_of_voters_is_refused() {
+        assert!(Members::of_form((vec![BTreeSet::new()], BTreeMap::new())).is_err());
+        assert!(Members::of_form((Vec::new(), BTreeMap::new())).is_ok());
     }
 }

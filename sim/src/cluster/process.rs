@@ -289,10 +289,14 @@ async fn watch_leadership(node: Arc<dyn Server>, cluster: Cluster) {
         } else {
             cluster.watch.follows(node.id());
         }
-        let membership = Arc::clone(&metrics.borrow_watched().membership_config);
-        cluster.watch.shows(&node.status(), membership.membership());
-        if metrics.changed().await.is_err() {
-            return;
+        let mut seen = metrics.borrow_watched().clone();
+        cluster.watch.shows(&node.status(), seen.membership_config.membership());
+        while seen == *metrics.borrow_watched() {
+            if metrics.changed().await.is_err() {
+                return;
+            }
+            // This time changes with every append.
+            seen.last_leader_contact = metrics.borrow_watched().last_leader_contact;
         }
     }
 }

@@ -103,7 +103,7 @@ pub trait Service: Sync {
 /// openraft's metrics of a node.
 pub type Metrics = WatchReceiverOf<TypeConfig<SimEnv>, RaftMetrics<TypeConfig<SimEnv>>>;
 
-/// openraft's metrics of a node, without those that change with every entry.
+/// openraft's metrics of a node, without those about its log.
 pub type ServerMetrics = WatchReceiverOf<TypeConfig<SimEnv>, RaftServerMetrics<TypeConfig<SimEnv>>>;
 
 /// The state of a node at one log index.

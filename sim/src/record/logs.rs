@@ -102,7 +102,7 @@ fn describe(members: &Membership<NodeId, Peer>) -> String {
     let hosts = |ids: Vec<NodeId>| ids.into_iter().map(host).collect::<Vec<_>>().join(" ");
     let voters = members.get_joint_config().iter().map(|set| hosts(set.iter().copied().collect()));
     let voters = voters.collect::<Vec<_>>().join(" → ");
-    let learners = hosts(members.learner_ids().collect());
+    let learners = hosts(members.non_write_voter_ids().collect());
     if learners.is_empty() { voters } else { format!("{voters}, learners {learners}") }
 }
 

@@ -37,9 +37,9 @@ impl<E: Env, M: Machine> Member<E, M> {
             return;
         }
         let handed_over = async {
-            let mut metrics = self.raft.server_metrics();
-            while metrics.borrow_watched().current_leader.is_none_or(|known| known == self.id()) {
-                if metrics.changed().await.is_err() {
+            let mut roles = self.roles.clone();
+            while roles.latest().current_leader.is_none_or(|known| known == self.id()) {
+                if roles.changed().await.is_err() {
                     return;
                 }
             }

@@ -32,12 +32,12 @@ mod stall;
 impl<E: Env, M: Machine> Member<E, M> {
     /// The term of this node.
     pub(super) fn term(&self) -> Term {
-        self.roles.borrow_watched().vote.leader_id.term
+        self.roles.latest().vote.leader_id.term
     }
 
     /// The leader, as far as this node knows.
     pub(super) fn leader(&self) -> Option<NodeId> {
-        self.roles.borrow_watched().current_leader
+        self.roles.latest().current_leader
     }
 
     /// Whether this node leads, as far as it knows.
@@ -97,7 +97,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// The last membership in the log. The applied membership would not do, because a new cluster's
     /// first command can arrive before any membership is applied.
     pub(super) fn last_membership(&self) -> Arc<Membership> {
-        Arc::clone(&self.roles.borrow_watched().membership_config)
+        Arc::clone(&self.roles.latest().membership_config)
     }
 
     /// Sends `request` to `leader`. Gives up after `limit`, or when this node learns of another
@@ -148,11 +148,10 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until this node knows a leader other than `leader`.
     async fn leader_is_not(&self, leader: NodeId) {
-        let mut metrics = self.raft.server_metrics();
+        let mut roles = self.roles.clone();
         loop {
-            let other =
-                metrics.borrow_watched().current_leader.is_some_and(|known| known != leader);
-            if other || metrics.changed().await.is_err() {
+            let other = roles.latest().current_leader.is_some_and(|known| known != leader);
+            if other || roles.changed().await.is_err() {
                 return;
             }
         }

@@ -9,12 +9,8 @@
 //! Voters keep their ballots after a crash. Each connection specifies the voter's data directory
 //! id, so another node on a new disk cannot answer in place of the voter.
 //!
-//! openraft has its own proof (`ReadPolicy::ReadIndex`), which can be wrong in 0.10.0-alpha.37.
-//! openraft treats the answer to one append as the answer to all appends that end at the same
-//! entry. Appends that only announce a commit contain no entries, so they all end at the same
-//! entry. A delayed answer to an old append can therefore confirm a later read, even if another
-//! leader was elected in between. (Found by code review, and reproduced by simulation with the
-//! planted bug `read-proved-by-an-older-answer`.)
+//! openraft has its own proof, `ReadPolicy::ReadIndex`. This one also collects the voters' clocks
+//! (see `clock`), and waits for answers that take longer than a heartbeat (see `stall`).
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -220,7 +220,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until this node leads, and has applied an entry of its term. Returns the term.
     async fn begins_to_lead(&self) -> Term {
-        let (mut roles, mut states) = (self.raft.server_metrics(), self.images.clone());
+        let (mut roles, mut states) = (self.roles.clone(), self.images.clone());
         loop {
             if let Some(term) = self.leading_term() {
                 return term;
@@ -242,7 +242,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until this node no longer leads in `term`.
     async fn leadership_ends(&self, term: Term) {
-        let mut roles = self.raft.server_metrics();
+        let mut roles = self.roles.clone();
         while self.leads() && self.term() == term {
             if roles.changed().await.is_err() {
                 // Raft has ended, and the node stops.

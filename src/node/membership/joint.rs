@@ -62,8 +62,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Whether the latest membership is not committed yet. openraft accepts no other change before
     /// that commit.
     pub(super) fn change_is_under_way(&self) -> bool {
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
+        let metrics = self.roles.latest();
         metrics.membership_config.log_id() != metrics.committed_membership_config.log_id()
     }
 }

@@ -160,8 +160,7 @@ pub(crate) fn raft_config(options: &RaftOptions) -> Result<Arc<Config>, ConfigEr
         enable_pre_vote: Some(true),
         // `candidacy` turns elections on.
         enable_elect: false,
-        // A restarted leader does not know which entries are committed. If it relied on its old
-        // vote, it would serve reads from an outdated state. So it must win an election first.
+        // Otherwise a restarted leader would stand immediately, even on a copy of its directory.
         enable_leader_restore: Some(false),
         max_payload_entries: APPEND_ENTRIES_MAX,
         install_snapshot_timeout: millis(SNAPSHOT_INSTALL_DEADLINE),
@@ -170,7 +169,7 @@ pub(crate) fn raft_config(options: &RaftOptions) -> Result<Arc<Config>, ConfigEr
         max_in_snapshot_log_to_keep: options.log_entries_kept,
         replication_lag_threshold: options.log_entries_kept.max(1_000),
         // The longest pause is half a second, so a leader soon calls a node that has returned.
-        backoff: "20ms 50ms 100ms ..500ms".to_owned(),
+        backoff: Some("20ms 50ms 100ms ..500ms".to_owned()),
         ..Config::default()
     };
     config.validate().map(Arc::new)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use futures_util::{StreamExt, stream};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::raft::AppendEntriesRequest;
 use tokio::sync::mpsc;
 
 use super::inbox::Place;
@@ -80,17 +80,11 @@ async fn append<E: Env>(
         rt::detach::<E>(async move { drop(raft.append_entries(request).await) });
         return Return { number, response: Response::Append(Ok(previous)) };
     }
-    let last = request.entries.last().map(|entry| entry.log_id).or(previous);
     let mistakable = candidacy.is_mistakable(memberships(&request.entries));
     let appending = Box::pin(async move { raft.append_entries(request).await });
     let appended = candidacy.hand_over(mistakable, appending).await;
     let response = match appended {
-        // `into_stream_result` would panic: it reports a conflict at the previous entry, and this
-        // request has no previous entry.
-        Some(Ok(AppendEntriesResponse::Conflict)) if previous.is_none() => {
-            Response::Unavailable("a conflict before the first entry".to_owned())
-        }
-        Some(Ok(response)) => Response::Append(response.into_stream_result(previous, last)),
+        Some(Ok(result)) => Response::Append(result.map_err(Into::into)),
         Some(Err(fatal)) => Response::Unavailable(fatal.to_string()),
         None => Response::Unavailable("the append failed".to_owned()),
     };

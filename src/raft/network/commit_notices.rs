@@ -8,17 +8,6 @@
 //!
 //! [`coalesce`] holds a notice back for a short time, and drops it if another request follows. If a
 //! reader at a follower waits for a commit, the notice of this commit is sent immediately.
-//!
-//! Side effect: openraft records when a majority last confirmed the leader, and the recorded time
-//! can be slightly too late:
-//!
-//! 1. The leader sends a request, and then drops a notice.
-//! 2. The follower answers the request. openraft also counts this answer for the notice.
-//! 3. openraft records the time of the notice, not the earlier time of the request.
-//!
-//! The same happens if the leader sends the notice before the answer to the request arrives.
-//! Linearizable reads do not use this time (see `node::leadership::proof`). The checks for a live
-//! leader and for stalls use it as an estimate.
 
 use std::time::Duration;
 
@@ -60,7 +49,7 @@ where
     E: Env,
     S: Stream<Item = AppendEntriesRequest<TypeConfig<E>>> + Send + Unpin,
 {
-    let start = (requests, awaited.0.subscribe(), 0);
+    let start = (requests.fuse(), awaited.0.subscribe(), 0);
     stream::unfold(start, move |(mut requests, mut awaited, mut announced)| async move {
         let mut request = requests.next().await?;
         let mut delay = None;

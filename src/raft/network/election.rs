@@ -18,7 +18,6 @@ use std::time::Duration;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use openraft::async_runtime::watch::WatchReceiver;
-use openraft::raft::VoteRequest;
 use openraft::storage::RaftLogStorage;
 use tokio::sync::watch;
 
@@ -31,6 +30,7 @@ use crate::raft::candidacy::Candidacy;
 use crate::raft::config::{SYNC_PATIENCE, VOTE_DEADLINE};
 use crate::raft::storage::LogStore;
 use crate::raft::types::{Ballot, EntryId, Membership, NodeId};
+use crate::raft::wire;
 
 /// A node's part in elections.
 pub(crate) struct Election<E: Env> {
@@ -92,7 +92,7 @@ impl<E: Env> Election<E> {
             !vote.committed && (term, self.node) == (vote.leader_id.term, vote.leader_id.voted_for)
         };
         let prepared = std::mem::replace(&mut *self.network.canvass.lock(), Canvass::None);
-        let (mut hoped, leadership_transfer) = match prepared {
+        let (mut hoped, is_handover) = match prepared {
             Canvass::PreVote(term, alive) if stands(term) => (alive, false),
             Canvass::Transfer(term) if stands(term) => (members.voter_ids().collect(), true),
             _ => return,
@@ -101,7 +101,7 @@ impl<E: Env> Election<E> {
         for voter in members.voter_ids().filter(|voter| *voter != self.node) {
             let Some(peer) = members.get_node(&voter) else { continue };
             let channel = self.network.control(voter, peer);
-            let request = VoteRequest { vote, last_log_id: last, leadership_transfer };
+            let request = wire::vote_request(vote, last, is_handover);
             let limit = channel.stretch(VOTE_DEADLINE);
             let call = async move {
                 match channel.call(Request::Vote(request), limit).await {

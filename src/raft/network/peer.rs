@@ -2,7 +2,6 @@
 
 use std::future::Future;
 use std::io;
-use std::pin::Pin;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -14,8 +13,8 @@ use openraft::errors::{
 };
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendError, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::client::{CallError, Channel};
@@ -45,7 +44,11 @@ impl<E: Env> RaftNetworkFactory<TypeConfig<E>> for Network<E> {
         let control = self.control(target, peer);
         let peer = self.actual(target, peer);
         let bulk = self.channel(target, &peer);
-        PeerClient { network: self.clone(), target, peer, bulk, control }
+        PeerClient { network: self.clone(), target, peer, bulk, control, sends_heartbeats: false }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: NodeId, peer: &Peer) -> PeerClient<E> {
+        PeerClient { sends_heartbeats: true, ..self.new_client(target, peer).await }
     }
 }
 
@@ -56,6 +59,7 @@ pub struct PeerClient<E: Env> {
     peer: Peer,
     bulk: Channel<E>,
     control: Channel<E>,
+    sends_heartbeats: bool,
 }
 
 impl<E: Env> PeerClient<E> {
@@ -82,13 +86,13 @@ impl<E: Env> PeerClient<E> {
         &self,
         vote: Ballot,
         mut result: StreamAppendResult<TypeConfig<E>>,
-    ) -> StreamAppendResult<TypeConfig<E>> {
+    ) -> AppendResult<TypeConfig<E>> {
         match &mut result {
             Ok(Some(id)) => self.network.note_acknowledged(self.peer.directory, vote, *id),
             Err(StreamAppendError::HigherVote(it)) => Caller::of(vote).disown(it, self.target),
             Ok(None) | Err(StreamAppendError::Conflict(_)) => {}
         }
-        result
+        result.map_err(Into::into)
     }
 
     fn append_deadline(&self) -> Duration {
@@ -114,6 +118,20 @@ impl<E: Env> PeerClient<E> {
                 Timeout { action, id: self.network.id, target: self.target, timeout }.into()
             }
         }
+    }
+
+    /// Sends a heartbeat, and waits for its answer until the next one is due.
+    ///
+    /// openraft sends no heartbeat while this call lasts. If it lasted for [`APPEND_DEADLINE`], one
+    /// late answer would let the follower stand for election.
+    async fn heartbeat(
+        &mut self,
+        request: AppendEntriesRequest<TypeConfig<E>>,
+        option: RPCOption,
+    ) -> Result<AppendResult<TypeConfig<E>>, Rpc<E>> {
+        let interval = option.hard_ttl();
+        let answer = rt::timeout::<E, _>(interval, self.append_entries(request, option)).await;
+        answer.ok_or_else(|| self.error(CallError::Timeout, RPCTypes::AppendEntries, interval))?
     }
 
     async fn vote_call(
@@ -215,7 +233,7 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig<E>>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig<E>>, Rpc<E>> {
+    ) -> Result<AppendResult<TypeConfig<E>>, Rpc<E>> {
         self.check_silence()?;
         self.follow();
         let vote = rpc.vote;
@@ -223,30 +241,26 @@ impl<E: Env> RaftNetworkV2<TypeConfig<E>> for PeerClient<E> {
         match answer
             .map_err(|error| self.error(error, RPCTypes::AppendEntries, self.append_deadline()))?
         {
-            Response::Append(result) => Ok(self.receive(vote, result).into()),
+            Response::Append(result) => Ok(self.receive(vote, result)),
             other => Err(unexpected(&other)),
         }
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
-        input: S,
-        _option: RPCOption,
-    ) -> BoxFuture<
-        's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig<E>>, Rpc<E>>>, Rpc<E>>,
-    >
+        mut input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig<E>>, Rpc<E>>>, Rpc<E>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig<E>>> + OptionalSend + Unpin + 'static,
     {
         Box::pin(async move {
-            // Wait for the first request before connecting, because openraft backs off by delaying
-            // that request. Otherwise failed connection attempts would repeat without a pause.
-            let mut input = input.peekable();
-            if Pin::new(&mut input).peek().await.is_none() {
-                let nothing: BoxStream<'s, _> = Box::pin(stream::empty());
-                return Ok(nothing);
+            // A stream may have no request for a long time, and needs no connection until then.
+            let Some(first) = input.next().await else { return Ok(stream::empty().boxed()) };
+            if self.sends_heartbeats {
+                return Ok(stream::iter([self.heartbeat(first, option).await]).boxed());
             }
+            let input = stream::iter([first]).chain(input);
             self.check_silence()?;
             self.follow();
             let connected = self.bulk.connect(self.append_deadline()).await;

@@ -75,7 +75,7 @@ fn requests() -> Vec<Request<TokioEnv>> {
     let Proposal { command, key, .. } = proposal();
     vec![
         Request::Append { request, acknowledged: Some(id(6)) },
-        Request::Vote(VoteRequest { leadership_transfer: true, ..vote() }),
+        Request::Vote(VoteRequest { leadership_transfer_from: Some(vote().vote), ..vote() }),
         Request::PreVote(vote()),
         Request::TransferLeader(TransferLeaderRequest::new(leader(), 1, Some(id(8)))),
         Request::SnapshotBegin { vote: leader(), meta, bytes: 300 },

@@ -36,6 +36,7 @@ use crate::raft::config::{
 use crate::raft::counter::Counter;
 use crate::raft::observe::{Observer, Step};
 use crate::raft::types::{NodeId, TypeConfig};
+use crate::raft::wire::name_former_leader;
 use crate::transport::Wire;
 
 /// The state that all connections of a node share.
@@ -305,7 +306,8 @@ where
         return Response::Unavailable(format!("node {} has just voted", local.node));
     }
     match request {
-        Request::Vote(request) => {
+        Request::Vote(mut request) => {
+            name_former_leader(&mut request, local.guard.log().vote());
             raft.vote(request).await.map_or_else(|e| stopped(&e), |answer| voted(false, answer))
         }
         Request::PreVote(request) => {
