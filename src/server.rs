@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use axum::Router;
+use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
 use crate::http;
 use crate::machine::Machine;
-use crate::node::{Node, RunError};
+use crate::node::{AnyNode, Node, RunError};
 use crate::transport::{TlsMode, is_exposed};
 
 #[cfg(feature = "metadata")]
@@ -78,6 +79,24 @@ pub async fn run_router<E: Env, M: Machine>(
     listener: E::Listener,
     router: Router,
 ) -> Result<(), RunError> {
+    run_any(node.erased(), listener, router).await
+}
+
+/// Crates share this function for all machines, which they would not do with an `async fn`.
+#[inline(never)]
+fn run_any<E: Env>(
+    node: AnyNode<E>,
+    listener: E::Listener,
+    router: Router,
+) -> BoxFuture<'static, Result<(), RunError>> {
+    Box::pin(run_both(node, listener, router))
+}
+
+async fn run_both<E: Env>(
+    node: AnyNode<E>,
+    listener: E::Listener,
+    router: Router,
+) -> Result<(), RunError> {
     if let Ok(addr) = listener.local_addr() {
         tracing::info!(node = node.id(), %addr, "serving HTTP");
         warn_if_open(&node, &addr);
@@ -108,7 +127,7 @@ pub async fn run_router<E: Env, M: Machine>(
 }
 
 /// Warns if other machines reach the HTTP port at `addr`, and it is not protected.
-fn warn_if_open<E: Env, M: Machine>(node: &Node<E, M>, addr: &str) {
+fn warn_if_open<E: Env>(node: &AnyNode<E>, addr: &str) {
     if is_exposed(addr) && !node.options().authenticates {
         tracing::warn!(%addr, "the HTTP port has no authentication, so every program that reaches it is an admin; see --auth");
         node.exposures().lock().push("the HTTP port as admins; restart with --auth");

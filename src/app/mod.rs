@@ -22,7 +22,7 @@ use self::queries::Queries;
 use crate::access::Need;
 use crate::env::Env;
 use crate::http::access::{declare, declare_posted_read};
-use crate::http::{cluster_routes, console, protect, with_fallbacks};
+use crate::http::{cluster_routes_of, console, protect, with_fallbacks};
 use crate::machine::{Machine, Timestamp};
 use crate::node::Node;
 
@@ -133,7 +133,7 @@ pub fn router<E: Env, A: App>(node: Node<E, A>) -> Router {
         (QUERY, post(queries::query::<E, A>).with_state(Arc::clone(&queries))),
         (FOLLOW, post(follow::follow::<E, A>).with_state(queries)),
     ];
-    let routes = calls.into_iter().chain(cluster_routes()).chain(console::routes(&node));
+    let routes = calls.into_iter().chain(cluster_routes_of(&node)).chain(console::routes(&node));
     let router = routes
         .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
         .merge(A::routes(&node));

@@ -44,6 +44,7 @@
 //!
 //! Limitation: an IPv6 client with many addresses counts as many clients.
 
+use axum::routing::MethodRouter;
 use axum::{Router, middleware};
 
 use crate::env::Env;
@@ -127,9 +128,17 @@ pub const FAREWELLS_MAX: usize = 64;
 /// `yakt remove` and `yakt transfer` work with the service. [`serve`](crate::server::serve) has an
 /// example.
 pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
-    let routes = cluster_routes::<E, M>().into_iter();
+    let routes = cluster_routes_of(&node);
     let router = routes.fold(Router::new(), |router, (path, methods)| router.route(path, methods));
     protect(node, router)
+}
+
+/// [`cluster_routes`] that `node` answers. All machines share their code.
+pub(crate) fn cluster_routes_of<E: Env, M: Machine>(
+    node: &node::Node<E, M>,
+) -> impl Iterator<Item = (&'static str, MethodRouter<node::Node<E, M>>)> {
+    let routes = cluster_routes::<E, node::AnyMachine>().into_iter();
+    routes.map(|(path, methods)| (path, methods.with_state(node.erased())))
 }
 
 /// Makes `node` the state of `router`, and checks each request:
@@ -154,9 +163,13 @@ pub fn protect<E: Env, M: Machine>(
     node: node::Node<E, M>,
     router: Router<node::Node<E, M>>,
 ) -> Router {
+    protect_any(&node.erased(), router.with_state(node))
+}
+
+fn protect_any<E: Env>(node: &node::AnyNode<E>, router: Router) -> Router {
     let host = middleware::from_fn(host::check);
-    let origin = middleware::from_fn_with_state(node.clone(), origin::check::<E, M>);
-    let rebinding = middleware::from_fn_with_state(node.clone(), rebinding::check::<E, M>);
+    let origin = middleware::from_fn_with_state(node.clone(), origin::check::<E>);
+    let rebinding = middleware::from_fn_with_state(node.clone(), rebinding::check::<E>);
     let checks = (
         only(host::is_illegal, host),
         only(rebinding::needs_check, rebinding),
@@ -164,7 +177,7 @@ pub fn protect<E: Env, M: Machine>(
         only(query::is_long, middleware::from_fn(query::answer_aside)),
         tower::layer::layer_fn(warning::Warned),
     );
-    router.layer(access::Gate::new(&node)).layer(checks).with_state(node)
+    router.layer(access::Gate::new(node)).layer(checks)
 }
 
 /// The `OpenAPI` 3.1 description of [`cluster_router`]'s endpoints, as JSON. A service merges it

@@ -34,8 +34,7 @@ use axum::response::{IntoResponse, Response};
 use super::code::Code;
 use super::problem::Problem;
 use crate::env::Env;
-use crate::machine::Machine;
-use crate::node::Node;
+use crate::node::AnyNode;
 use crate::quote::quoted;
 
 /// Whether `request` has an `Origin` header. [`check`] passes all other requests on unchanged.
@@ -44,8 +43,8 @@ pub(super) fn has_origin(request: &Request) -> bool {
 }
 
 /// Refuses changes from pages of other origins. Lets pages of other members read the answers.
-pub(super) async fn check<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+pub(super) async fn check<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -72,10 +71,7 @@ pub(super) async fn check<E: Env, M: Machine>(
 }
 
 /// The answer to a browser that asks whether another member's page may send a token with a read.
-pub(super) fn preflight<E: Env, M: Machine>(
-    node: &Node<E, M>,
-    request: &Request,
-) -> Option<Response> {
+pub(super) fn preflight<E: Env>(node: &AnyNode<E>, request: &Request) -> Option<Response> {
     let headers = request.headers();
     let origin = headers.get(header::ORIGIN).filter(|_| request.method() == Method::OPTIONS)?;
     let is_granted = headers.get(header::ACCESS_CONTROL_REQUEST_METHOD)? == "GET"

@@ -24,8 +24,7 @@ use axum::response::{IntoResponse, Response};
 use super::code::Code;
 use super::problem::Problem;
 use crate::env::Env;
-use crate::machine::Machine;
-use crate::node::Node;
+use crate::node::AnyNode;
 use crate::quote::quoted;
 
 /// Headers that only browsers send. `Sec-Fetch-Mode` is none of them, because Node.js sends it too.
@@ -38,8 +37,8 @@ pub(super) fn needs_check(request: &Request) -> bool {
 }
 
 /// Answers 403 to a browser's request under an unknown name.
-pub(super) async fn check<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
+pub(super) async fn check<E: Env>(
+    State(node): State<AnyNode<E>>,
     request: Request,
     next: Next,
 ) -> Response {
@@ -54,7 +53,7 @@ pub(super) async fn check<E: Env, M: Machine>(
     Problem::new(Code::UNKNOWN_HOST, detail).into_response()
 }
 
-fn is_known<E: Env, M: Machine>(node: &Node<E, M>, name: &str) -> bool {
+fn is_known<E: Env>(node: &AnyNode<E>, name: &str) -> bool {
     let is_named = |authority: &String| host_of(authority).eq_ignore_ascii_case(name);
     let options = node.options();
     options.http_names.iter().chain([&options.http_addr, &options.raft_addr]).any(is_named)

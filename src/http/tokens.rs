@@ -152,7 +152,7 @@ pub(super) async fn add<E: Env, M: Machine>(
     } else {
         let added = node.add_token(&name, role, lifetime).await?;
         // The caller's revocation can overtake a change on its way to the leader.
-        if let Err(problem) = caller.recheck(&node) {
+        if let Err(problem) = caller.recheck(&node.erased()) {
             Box::pin(warrant::waive(node.revoke_token(&name))).await?;
             return Err(problem);
         }

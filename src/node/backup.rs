@@ -10,8 +10,8 @@ use super::member::Member;
 use super::read::Consistency;
 use super::timing::REQUEST_DEADLINE;
 use crate::env::Env;
-use crate::machine::{Machine, Timestamp};
-use crate::raft::backup::{self, Header};
+use crate::machine::Timestamp;
+use crate::raft::backup::Header;
 
 /// The bytes of a backup. They count towards [`BACKUPS_MAX`](super::BACKUPS_MAX) until they are dropped.
 struct Held {
@@ -25,22 +25,22 @@ impl AsRef<[u8]> for Held {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// See [`Node::backup`](super::Node::backup).
     pub(super) async fn backup(&self) -> Result<Bytes, BackupError> {
         let permit = Arc::clone(&self.shared.backups).try_acquire_owned();
         let permit = permit.map_err(|_| BackupError::Busy)?;
         // The time in the backup should be recent, also in an idle cluster.
         let image = self
-            .read_at(Consistency::Linearizable, REQUEST_DEADLINE, Timestamp::ZERO, |_, _| true)
+            .read_at(Consistency::Linearizable, REQUEST_DEADLINE, Timestamp::ZERO, &|_, _| true)
             .await?;
-        let members = image.membership.membership();
+        let members = image.membership().membership();
         let header = Header {
             cluster: self.identity.cluster,
-            last: image.applied.ok_or(ReadError::Starting)?,
+            last: image.applied().ok_or(ReadError::Starting)?,
             members: members.clone(),
         };
-        let encode = move || backup::encode(&header, &image.state);
+        let encode = move || image.state().backup(&header);
         let bytes = self.setup.env.blocking(encode).await;
         let bytes = bytes.map_err(|error| BackupError::Failed(error.to_string()))?;
         Ok(Bytes::from_owner(Held { bytes, _permit: permit }))

@@ -10,7 +10,6 @@ use uuid::Uuid;
 use super::member::Member;
 use super::setup::Setup;
 use crate::env::Env;
-use crate::machine::Machine;
 use crate::raft::companion::Companion;
 use crate::raft::network::message::Response;
 
@@ -38,7 +37,7 @@ impl<E: Env> Setup<E> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// `None` if `request` is not for the companion.
     pub(super) async fn answer_for_companion(&self, request: &Bytes) -> Option<Response<E>> {
         let request = request.slice_ref(request.strip_prefix(MARK)?);
@@ -48,10 +47,11 @@ impl<E: Env, M: Machine> Member<E, M> {
 }
 
 #[cfg(feature = "kafka")]
-impl<E: Env, M: Machine> super::Node<E, M> {
+impl<E: Env, M: crate::machine::Machine> super::Node<E, M> {
     /// Gives this node a companion. Call this before [`run`](Self::run).
     pub(crate) fn accompany(&self, opener: Opener<M>) {
-        assert!(self.parts.companion.set(opener).is_ok(), "a node has one companion");
+        let machine = super::any_state::typed::<super::TypeOf<M>>(&*self.parts.setup.machine);
+        assert!(machine.companion.set(opener).is_ok(), "a node has one companion");
     }
 
     /// One call to the companion of each other member. A call yields `None` if it gets no answer

@@ -8,9 +8,8 @@ use std::time::Duration;
 use super::member::Member;
 use super::timing::{DRAIN_LIMIT, FORMER_LEADER_LIMIT, LEADER_DRAIN_LIMIT};
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Finishes the requests in progress, and hands over the leadership if this node leads.
     pub(super) async fn drain(&self) {
         let began = rt::now::<E>();

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, Semaphore, watch};
 use uuid::Uuid;
 
+use super::any_state::{AnyImage, AnyImages};
 use super::clock::Clocks;
 use super::coalesce::Coalesce;
 use super::gathering::Gathering;
@@ -17,10 +18,10 @@ use super::rivalry::Rivals;
 use super::service::ServiceSlot;
 use super::setup::{BACKUPS_MAX, Setup};
 use crate::env::{Env, rt};
-use crate::machine::{Machine, Timestamp, Versions};
+use crate::machine::{Timestamp, Versions};
 use crate::quiet::Quiet;
 use crate::raft::candidacy::Candidacy;
-use crate::raft::companion::Companion;
+use crate::raft::companion::AnyCompanion;
 use crate::raft::core_log::CoreLog;
 use crate::raft::guard::Breaches;
 use crate::raft::network::Network;
@@ -28,22 +29,25 @@ use crate::raft::network::election::Election;
 use crate::raft::network::message::ReadIndex;
 use crate::raft::network::server::LeaderHeard;
 use crate::raft::roles::Roles;
-use crate::raft::state_machine::{AppliedState, AppliedStateWatch, SnapshotDue};
+use crate::raft::state_machine::{AppliedState, SnapshotDue};
 use crate::raft::storage::{Identity, LogStore};
 use crate::raft::{Ballot, Incompatible, Membership, NodeId, Peer, Raft, Term};
 
 /// The state of a node at one log index. It never changes.
 pub(super) type AppliedStateRef<E, M> = Arc<AppliedState<rt::Instant<E>, M>>;
 
+/// The same, without the type of the machine.
+pub(super) type AnyImageRef<E> = Arc<AnyImage<E>>;
+
 /// A shared pointer to the [`MemberParts`] of a started node. All clones refer to the same node.
 ///
 /// Each file of this folder adds the methods for one subject. A method that starts a task gives the
 /// task a clone.
 #[derive(Clone)]
-pub(super) struct Member<E: Env, M: Machine>(Arc<MemberParts<E, M>>);
+pub(super) struct Member<E: Env>(Arc<MemberParts<E>>);
 
 /// The parts of a started node.
-pub(super) struct MemberParts<E: Env, M: Machine> {
+pub(super) struct MemberParts<E: Env> {
     pub(super) setup: Arc<Setup<E>>,
     pub(super) identity: Identity,
     pub(super) raft: Raft<E>,
@@ -52,7 +56,7 @@ pub(super) struct MemberParts<E: Env, M: Machine> {
     pub(super) core_log: CoreLog<E>,
     pub(super) election: Arc<Election<E>>,
     pub(super) network: Network<E>,
-    pub(super) images: AppliedStateWatch<E, M>,
+    pub(super) images: Box<dyn AnyImages<rt::Instant<E>>>,
     pub(super) snapshot_due: SnapshotDue,
     pub(super) heard: LeaderHeard<E>,
     pub(super) breaches: Breaches,
@@ -61,8 +65,8 @@ pub(super) struct MemberParts<E: Env, M: Machine> {
     pub(super) candidacy: Candidacy<E>,
     pub(super) rivals: Rivals<E>,
     pub(super) shared: TaskState<E>,
-    pub(super) service: ServiceSlot<E, M>,
-    pub(super) companion: Option<Weak<dyn Companion<M>>>,
+    pub(super) service: ServiceSlot<E>,
+    pub(super) companion: Option<Weak<dyn AnyCompanion>>,
 }
 
 /// State that several tasks of a started node share.
@@ -142,21 +146,21 @@ impl<E: Env> Default for TaskState<E> {
     }
 }
 
-impl<E: Env, M: Machine> From<MemberParts<E, M>> for Member<E, M> {
-    fn from(parts: MemberParts<E, M>) -> Self {
+impl<E: Env> From<MemberParts<E>> for Member<E> {
+    fn from(parts: MemberParts<E>) -> Self {
         Self(Arc::new(parts))
     }
 }
 
-impl<E: Env, M: Machine> Deref for Member<E, M> {
-    type Target = MemberParts<E, M>;
+impl<E: Env> Deref for Member<E> {
+    type Target = MemberParts<E>;
 
-    fn deref(&self) -> &MemberParts<E, M> {
+    fn deref(&self) -> &MemberParts<E> {
         &self.0
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     pub(super) fn id(&self) -> NodeId {
         self.setup.id()
     }
@@ -177,7 +181,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// The state that this node has applied.
-    pub(super) fn image(&self) -> AppliedStateRef<E, M> {
-        Arc::clone(&self.images.borrow())
+    pub(super) fn image(&self) -> AnyImageRef<E> {
+        self.images.latest()
     }
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use super::any_state::{AnyState, typed};
 use super::{ClusterStatus, MemberStatus, Node};
 use crate::env::Env;
 use crate::machine::{Machine, Replicated};
@@ -11,7 +12,7 @@ use crate::metrics::Scrape;
 use crate::sync::Mutex;
 
 /// The functions that add a service's own metrics.
-pub(super) type Sources<M> = Mutex<Vec<Arc<dyn Fn(&mut Scrape, &M) + Send + Sync>>>;
+pub(super) type Sources = Mutex<Vec<Arc<dyn Fn(&mut Scrape, &dyn AnyState) + Send + Sync>>>;
 
 /// Prometheus' gauges are signed.
 fn signed(number: u64) -> i64 {
@@ -22,16 +23,27 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// Adds a service's own metrics to every [`scrape`](Self::scrape). `source` gets the state at
     /// the reported index, and must be quick. See [`metrics`](crate::metrics) for an example.
     pub fn add_metrics(&self, source: impl Fn(&mut Scrape, &M) + Send + Sync + 'static) {
-        self.parts.sources.lock().push(Arc::new(source));
+        let mut sources = self.parts.sources.lock();
+        sources.push(Arc::new(move |scrape, state| source(scrape, typed::<Replicated<M>>(state))));
+    }
+
+    /// Like [`add_metrics`](Self::add_metrics), for a `source` that needs no state.
+    #[cfg(feature = "http")]
+    pub(crate) fn add_stateless_metrics(
+        &self,
+        source: impl Fn(&mut Scrape) + Send + Sync + 'static,
+    ) {
+        self.parts.sources.lock().push(Arc::new(move |scrape, _| source(scrape)));
     }
 
     /// The metrics of this node. The check for `yakt_ready` takes at most `limit`.
     pub async fn scrape(&self, limit: Duration) -> Scrape {
         let is_ready = self.serves(limit).await;
         // The state is read before the status. So the committed index is not behind the applied one.
-        let (image, status, empty) = (self.image(), self.status(), Replicated::<M>::default());
-        let state = image.as_ref().map_or(&empty, |image| &image.state);
-        let applied = image.as_ref().and_then(|it| it.last_applied()).map_or(0, |last| last.index);
+        let (image, status) = (self.any_image(), self.status());
+        let empty = self.parts.setup.machine.empty_state();
+        let state = image.as_ref().map_or(&*empty, |image| image.state());
+        let applied = image.as_ref().and_then(|it| it.applied()).map_or(0, |last| last.index);
         let mut to = Scrape::new(status.leader == Some(status.node));
         to.gauge("yakt_ready", "Whether /readyz answers 200", u32::from(is_ready));
         to.gauge("yakt_raft_applied_index", "Index of the last applied log entry", applied);

@@ -23,6 +23,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `start`, `run` | the life of a node |
+//! | `machine_type`, `any_state` | the only code that depends on the type of the machine |
 //! | `drain`, `requests` | a clean stop, and the requests that it waits for |
 //! | `propose`, `gathering`, `read` | requests of clients |
 //! | `quota`, `ledger` | the limit on the size of the state |
@@ -38,9 +39,11 @@
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
 //! | `timing` | durations that depend on each other |
 
+use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use uuid::Uuid;
 
 use crate::env::{Env, rt};
@@ -48,6 +51,7 @@ use crate::machine::command::{encode_command, encode_extension};
 use crate::machine::{Extension, IdempotencyKey, Machine, Timestamp, Version};
 use crate::raft::NodeId;
 
+mod any_state;
 mod backup;
 mod clock;
 mod coalesce;
@@ -59,6 +63,7 @@ mod error;
 mod gathering;
 mod leadership;
 mod ledger;
+mod machine_type;
 mod member;
 mod membership;
 mod metrics;
@@ -85,11 +90,14 @@ pub(crate) mod tokens;
 mod versions;
 pub(crate) mod warrant;
 
+use any_state::{typed, typed_image};
 pub use elections::SeenElection;
 pub use error::{
     BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
 };
-use member::{AppliedStateRef, Member};
+pub(crate) use machine_type::AnyMachine;
+use machine_type::TypeOf;
+use member::{AnyImageRef, AppliedStateRef, Member};
 pub use options::{
     ConnectionLimits, HTTP_CONNECTIONS_MAX, NodeOptions, QUOTA_BYTES, RAFT_CONNECTIONS_MAX,
 };
@@ -100,8 +108,8 @@ pub use service::{LeaderService, ServiceFuture};
 use setup::Setup;
 pub use setup::{BACKUPS_MAX, PROPOSALS_MAX};
 pub use status::{ClusterStatus, LogStatus, MemberStatus, NodeStatus, Role};
+use timing::RETRY_PAUSE;
 pub use timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE, TIME_RESOLUTION};
-use timing::{RETRY_PAUSE, SHUTDOWN_LIMIT};
 #[cfg(feature = "http")]
 pub use tokens::{TOKEN_PREFIX, TokenError, random_token};
 
@@ -129,16 +137,19 @@ pub use tokens::{TOKEN_PREFIX, TokenError, random_token};
 #[derive(Clone)]
 pub struct Node<E: Env, M: Machine = default_machine::DefaultMachine> {
     /// One pointer, because axum clones a router's state five times for each request.
-    parts: Arc<NodeParts<E, M>>,
+    parts: Arc<NodeParts<E>>,
+    machine: PhantomData<fn() -> M>,
 }
 
-struct NodeParts<E: Env, M: Machine> {
+/// The handle of a node with any machine. It cannot propose commands, or return its state.
+pub(crate) type AnyNode<E> = Node<E, AnyMachine>;
+
+struct NodeParts<E: Env> {
     setup: Arc<Setup<E>>,
     /// Set once, when the directory is open and the cluster is known.
-    member: OnceLock<Member<E, M>>,
-    service: ServiceSlot<E, M>,
-    companion: OnceLock<companion::Opener<M>>,
-    sources: metrics::Sources<M>,
+    member: OnceLock<Member<E>>,
+    service: ServiceSlot<E>,
+    sources: metrics::Sources,
     /// The state of the layer above, which serves HTTP.
     #[cfg(feature = "http")]
     routes: OnceLock<Arc<dyn std::any::Any + Send + Sync>>,
@@ -155,17 +166,25 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// A node that does nothing until [`run`](Self::run) is called.
     #[must_use]
     pub fn new(env: E, options: NodeOptions) -> Self {
-        let setup = Arc::new(Setup::new(env, options));
+        let setup = Arc::new(Setup::new(env, options, Box::<TypeOf<M>>::default()));
         let parts = NodeParts {
             setup,
             member: OnceLock::new(),
             service: Arc::default(),
-            companion: OnceLock::new(),
             sources: metrics::Sources::default(),
             #[cfg(feature = "http")]
             routes: OnceLock::new(),
         };
-        Self { parts: Arc::new(parts) }
+        Self { parts: Arc::new(parts), machine: PhantomData }
+    }
+
+    /// This node, for code that is the same for every machine.
+    pub(crate) fn erased(&self) -> AnyNode<E> {
+        self.with_machine()
+    }
+
+    fn with_machine<N: Machine>(&self) -> Node<E, N> {
+        Node { parts: Arc::clone(&self.parts), machine: PhantomData }
     }
 
     /// Runs the node until [`stop`](Self::stop) is called, and stops it cleanly. After this
@@ -181,35 +200,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// Only if two calls open the data directory, which its lock prevents.
     pub async fn run(&self) -> Result<(), RunError> {
-        let of_kafka = self.kafka_transport().get().cloned().unwrap_or_default();
-        let [own, of_kafka] = [self.transport(), &of_kafka].map(|it| it.keep_current(self.env()));
-        let reloading = async { futures_util::future::join(own, of_kafka).await.0 };
-        let result = match rt::race::<E, _, _>(self.start_and_run(), reloading).await {
-            rt::Select2::First(result) => result,
-            rt::Select2::Second(never) => match never {},
-        };
-        // Signal the stop even after a failed start. Otherwise status streams would never end.
-        self.parts.setup.halt();
-        if !matches!(result, Err(RunError::StoppedLate)) {
-            // This wait times out only if the disk hangs.
-            rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.parts.setup.files.closed()).await;
-        }
-        result
-    }
-
-    async fn start_and_run(&self) -> Result<(), RunError> {
-        let NodeParts { setup, service, companion, .. } = &*self.parts;
-        let Some(started) = setup.unless_stopped(setup.start(service, companion.get())).await
-        else {
-            return Ok(());
-        };
-        let (member, listener) = started?;
-        let Some(asked) = setup.unless_stopped(member.ask_before_serving(&listener)).await else {
-            return Ok(());
-        };
-        asked?;
-        assert!(self.parts.member.set(member.clone()).is_ok(), "a node runs once");
-        member.run_unrivalled(listener).await
+        self.erased().run_any().await
     }
 
     /// Asks the node to stop. It refuses new requests, and finishes those in progress, for about
@@ -277,7 +268,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// The started node, or `None` before it has opened its directory.
-    fn member(&self) -> Option<&Member<E, M>> {
+    fn member(&self) -> Option<&Member<E>> {
         self.parts.member.get()
     }
 
@@ -292,7 +283,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 
     /// Waits until the node has opened its directory, or until `deadline`.
-    async fn started(&self, deadline: rt::Instant<E>) -> Option<&Member<E, M>> {
+    async fn started(&self, deadline: rt::Instant<E>) -> Option<&Member<E>> {
         loop {
             if let Some(member) = self.member() {
                 return Some(member);
@@ -367,9 +358,19 @@ impl<E: Env, M: Machine> Node<E, M> {
         consistency: Consistency,
         limit: Duration,
     ) -> Result<AppliedStateRef<E, M>, ReadError> {
-        let member = self.member().ok_or(ReadError::Starting)?;
-        let _request = self.take_read(consistency)?;
-        member.read(consistency, limit).await
+        self.erased().read_any(consistency, limit).await.map(typed_image::<E, M>)
+    }
+
+    fn read_any(
+        &self,
+        consistency: Consistency,
+        limit: Duration,
+    ) -> BoxFuture<'_, Result<AnyImageRef<E>, ReadError>> {
+        Box::pin(async move {
+            let member = self.member().ok_or(ReadError::Starting)?;
+            let _request = self.take_read(consistency)?;
+            member.read(consistency, limit).await
+        })
     }
 
     /// Like [`read`](Self::read), for callers that need the cluster time. A linearizable read
@@ -406,9 +407,24 @@ impl<E: Env, M: Machine> Node<E, M> {
         earlier: Timestamp,
         agree: impl Fn(Timestamp, Timestamp) -> bool + Send + Sync,
     ) -> Result<AppliedStateRef<E, M>, ReadError> {
-        let member = self.member().ok_or(ReadError::Starting)?;
-        let _request = self.take_read(consistency)?;
-        member.read_at(consistency, limit, earlier, agree).await
+        self.erased()
+            .read_any_at(consistency, limit, earlier, &agree)
+            .await
+            .map(typed_image::<E, M>)
+    }
+
+    fn read_any_at<'a>(
+        &'a self,
+        consistency: Consistency,
+        limit: Duration,
+        earlier: Timestamp,
+        agree: &'a (dyn Fn(Timestamp, Timestamp) -> bool + Sync),
+    ) -> BoxFuture<'a, Result<AnyImageRef<E>, ReadError>> {
+        Box::pin(async move {
+            let member = self.member().ok_or(ReadError::Starting)?;
+            let _request = self.take_read(consistency)?;
+            member.read_at(consistency, limit, earlier, agree).await
+        })
     }
 
     /// Waits until this node has applied a state that is `ready`, and returns that state. `None` if
@@ -421,12 +437,16 @@ impl<E: Env, M: Machine> Node<E, M> {
         + Send
         + Sync,
     ) -> Option<AppliedStateRef<E, M>> {
-        self.member()?.wait_for(ready).await
+        self.member()?.wait_for(|image| ready(typed(image))).await.map(typed_image::<E, M>)
     }
 
     /// The state that this node has applied. `None` before it has opened its directory.
     #[must_use]
     pub fn image(&self) -> Option<AppliedStateRef<E, M>> {
+        self.any_image().map(typed_image::<E, M>)
+    }
+
+    fn any_image(&self) -> Option<AnyImageRef<E>> {
         self.member().map(Member::image)
     }
 }
@@ -468,8 +488,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[cfg(feature = "http")]
     pub(crate) async fn current_members(&self) -> Result<Vec<MemberStatus>, ReadError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
-        let image = self.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        let shown = self.member().ok_or(ReadError::Starting)?.until_shown(&image.membership);
+        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+        let shown = self.member().ok_or(ReadError::Starting)?.until_shown(image.membership());
         let left = deadline - rt::now::<E>().min(deadline);
         rt::timeout::<E, _>(left, shown).await.ok_or(ReadError::NoLeader)?;
         Ok(self.status().nodes)
@@ -558,10 +578,11 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// in seconds. Positive if cluster time is ahead, and 0 before the node has applied a command.
     #[must_use]
     pub fn cluster_time_ahead(&self) -> f64 {
-        let Some(image) = self.image().filter(|image| image.state.position().is_some()) else {
+        let Some(image) = self.any_image().filter(|image| image.state().position().is_some())
+        else {
             return 0.0;
         };
-        let cluster = image.clock.reading(rt::now::<E>());
+        let cluster = image.clock().reading(rt::now::<E>());
         cluster.seconds_f64() - clock::wall(self.env()).seconds_f64()
     }
 }

@@ -9,7 +9,6 @@ use uuid::Uuid;
 use super::member::Member;
 use super::timing::PROBE_LIMIT;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::raft::{NodeId, Peer};
 
 /// Pause between two rounds. Each round sends one small request to every peer.
@@ -19,7 +18,7 @@ const ROUND_PAUSE: Duration = Duration::from_secs(5);
 /// remembered address is recent when the name service fails.
 const NAME_AGE_MAX: Duration = Duration::from_secs(30);
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Looks up members' names before they are needed, and probes each member for its versions. The
     /// probes also show which members answer, because followers do not call each other otherwise. A
     /// membership change starts the next round immediately, so that new members' addresses are

@@ -7,9 +7,8 @@ use super::member::Member;
 use super::timing::{ADMIT_LIMIT, IDLE_TICK, PERIODIC_PAUSE, SURVEY_PAUSE};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
-use crate::machine::Machine;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Does the regular work of a leader while this node leads, and watches the other members.
     pub(super) async fn periodic_work(&self) -> Infallible {
         let (leading, peers) = (Box::pin(self.leader_work()), Box::pin(self.watch_peers()));
@@ -33,7 +32,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                     surveyed = Some((term, now));
                 }
             }
-            let last = self.images.borrow().state.last_stamp();
+            let last = self.images.borrow().state().last_stamp();
             if self.cluster_time().saturating_since(last) >= IDLE_TICK {
                 // A tick is an empty command that advances cluster time. If it fails, the next
                 // round retries.

@@ -55,9 +55,9 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     fn full_quota(&self) -> Option<String> {
-        let (size, quota) = (self.image().state.state_bytes(), self.setup.options.quota);
+        let (size, quota) = (self.image().state().state_bytes(), self.setup.options.quota);
         let room = quota.saturating_sub(size);
         // A write that exceeds a mostly empty quota is the fault of its sender.
         let refuses = self.setup.refused_growth.lock().is_some_and(|(growth, at)| {

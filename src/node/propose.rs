@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use openraft::errors::{ClientWriteError, RaftError};
 
 use super::error::ProposeError;
 use super::ledger::Excess;
+use super::machine_type::MachineType;
 use super::member::Member;
 use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE, TICK_LIMIT};
@@ -35,15 +37,19 @@ pub(super) enum AttemptResult {
 pub(super) type Encoder<'a> = &'a (dyn Fn(u32) -> Result<Bytes, u32> + Sync);
 
 /// Encodes a command for the log of a cluster whose machine has the version `active`.
-fn encode<M: Machine>(command: Encoder<'_>, active: u32) -> Result<Bytes, ProposeError> {
+fn encode<E: Env>(
+    machine: &dyn MachineType<E>,
+    command: Encoder<'_>,
+    active: u32,
+) -> Result<Bytes, ProposeError> {
     let command = command(active).map_err(|needed| ProposeError::TooNew { needed, active })?;
-    check::<M>(&command).map_err(ProposeError::Invalid)?;
+    machine.check(&command).map_err(ProposeError::Invalid)?;
     Ok(command)
 }
 
 /// Checks a command before it enters the log. An undecodable command would stop every node that
 /// applies it. A command too large for a message would stop replication.
-fn check<M: Machine>(command: &Bytes) -> Result<(), String> {
+pub(super) fn check<M: Machine>(command: &Bytes) -> Result<(), String> {
     if command.len() > COMMAND_BYTES_MAX {
         return Err(format!(
             "the encoded command has {} bytes; at most {COMMAND_BYTES_MAX} are allowed",
@@ -72,7 +78,7 @@ pub(super) fn output<M: Machine>(applied: &Applied) -> Result<M::Output, Propose
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Encodes `command` in the form of the active version. Before it refuses a command as too new,
     /// it learns the version from the leader, because this node may lag behind.
     pub(super) async fn encode(
@@ -80,22 +86,31 @@ impl<E: Env, M: Machine> Member<E, M> {
         command: Encoder<'_>,
         deadline: rt::Instant<E>,
     ) -> Result<Bytes, ProposeError> {
-        let active = self.images.borrow().state.active_version().machine;
-        match encode::<M>(command, active) {
+        let active = self.images.borrow().state().active().version.machine;
+        match encode(&*self.setup.machine, command, active) {
             Err(ProposeError::TooNew { .. }) => {}
             encoded => return encoded,
         }
         let left = deadline - rt::now::<E>().min(deadline);
         // A state with a recent time contains the first command of a new cluster.
         let read =
-            Box::pin(self.read_at(Consistency::Linearizable, left, Timestamp::ZERO, |_, _| true));
+            Box::pin(self.read_at(Consistency::Linearizable, left, Timestamp::ZERO, &|_, _| true));
         let image = read.await.map_err(|_| ProposeError::NoLeader)?;
-        encode::<M>(command, image.state.active_version().machine)
+        encode(&*self.setup.machine, command, image.state().active().version.machine)
     }
 
     /// Replicates an encoded command, or a tick (an entry that only advances cluster time) if
     /// `command` is `None`. Repeats attempts until `deadline`, as long as that is safe.
-    pub(super) async fn submit(
+    pub(super) fn submit(
+        &self,
+        command: Option<Bytes>,
+        key: Option<IdempotencyKey>,
+        deadline: rt::Instant<E>,
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+        Box::pin(self.attempt_until(command, key, deadline))
+    }
+
+    async fn attempt_until(
         &self,
         command: Option<Bytes>,
         key: Option<IdempotencyKey>,
@@ -146,7 +161,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         limit: Duration,
     ) -> Response<E> {
         let Some(_request) = self.setup.take_request() else { return Response::NotLeader(None) };
-        if let Some(Err(reason)) = command.as_ref().map(check::<M>) {
+        if let Some(Err(reason)) = command.as_ref().map(|it| self.setup.machine.check(it)) {
             return Response::Refused(reason);
         }
         match self.write(command, key, None, limit).await {
@@ -280,7 +295,12 @@ mod tests {
     use crate::machine::command::encode_command;
 
     fn encode<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, ProposeError> {
-        super::encode::<M>(&|active| encode_command::<M>(command, active), active)
+        let machine = crate::node::TypeOf::<M>::default();
+        super::encode::<crate::env::TokioEnv>(
+            &machine,
+            &|active| encode_command::<M>(command, active),
+            active,
+        )
     }
 
     #[derive(Clone, Default, Serialize, Deserialize)]

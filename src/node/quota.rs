@@ -4,15 +4,16 @@
 //! still apply the same log in the same way. Only the leader checks, because only the leader knows
 //! every command that is under way.
 
+use std::any::Any;
+
 use super::ledger::{Excess, Ticket, Verdict};
 use super::member::Member;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
 use crate::env::{Env, rt};
-use crate::machine::command::Instruction;
-use crate::machine::{Machine, Proposal};
+use crate::machine::Proposal;
 use crate::raft::Term;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Reserves room for `proposal`, if this node leads. The caller passes the proposal to Raft
     /// without a wait in between, so that tickets have the order of the log.
     ///
@@ -22,13 +23,13 @@ impl<E: Env, M: Machine> Member<E, M> {
         proposal: &mut Proposal,
         deadline: rt::Instant<E>,
     ) -> Result<Ticket, Option<Excess>> {
-        let Ok(command) = Instruction::<M>::of(proposal) else {
+        let Some(command) = self.setup.machine.decode(proposal) else {
             return Ok(self.shared.ledger.lock().issue());
         };
         let (term, mut is_proved) = (self.term(), false);
         loop {
-            let seen = self.images.borrow().applied;
-            let verdict = self.verdict(proposal, &command, term);
+            let seen = self.images.borrow().applied();
+            let verdict = self.verdict(proposal, &*command, term);
             let left = deadline - rt::now::<E>().min(deadline);
             match verdict {
                 Verdict::Fits(ticket) => return Ok(ticket),
@@ -43,7 +44,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                     is_proved = true;
                 }
                 Verdict::Wait => {
-                    let applied = Box::pin(self.wait_for(|image| image.applied != seen));
+                    let applied = Box::pin(self.wait_for(|image| image.applied() != seen));
                     let waited = rt::timeout::<E, _>(RETRY_PAUSE.min(left), applied).await;
                     // Raft has ended.
                     if matches!(waited, Some(None)) {
@@ -62,21 +63,23 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
     }
 
-    fn verdict(&self, proposal: &Proposal, command: &Instruction<M>, term: Term) -> Verdict {
+    fn verdict(&self, proposal: &Proposal, command: &dyn Any, term: Term) -> Verdict {
         // The state is read under the lock. An older state could lack a settled proposal.
         let mut ledger = self.shared.ledger.lock();
         let image = self.images.borrow();
-        let growth = command.growth_bytes(&image.state);
+        let growth = image.state().growth_bytes(command);
         if growth == 0 {
             return Verdict::Fits(ledger.issue());
         }
         // Until an entry of this term is applied, the log may hold growth that the state lacks.
-        let Some(applied) = image.applied.filter(|id| id.committed_leader_id().term == term) else {
+        let Some(applied) = image.applied().filter(|id| id.committed_leader_id().term == term)
+        else {
             return Verdict::Wait;
         };
-        let (measure, quota) = (|| image.state.state_bytes(), self.setup.options.quota);
-        let is_retry =
-            || proposal.key.as_ref().is_some_and(|key| image.state.remembers(proposal.clock, key));
+        let (measure, quota) = (|| image.state().state_bytes(), self.setup.options.quota);
+        let is_retry = || {
+            proposal.key.as_ref().is_some_and(|key| image.state().remembers(proposal.clock, key))
+        };
         match ledger.reserve((term, applied.index()), measure, growth, quota) {
             Verdict::Wait | Verdict::Exceeds(_) if is_retry() => Verdict::Fits(ledger.issue()),
             verdict => verdict,

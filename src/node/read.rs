@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
+use super::any_state::{AnyApplied, AnyImage};
 use super::error::ReadError;
-use super::member::{AppliedStateRef, Member};
+use super::member::{AnyImageRef, Member};
 use super::timing::{OVERTAKEN_LIMIT, READ_ROUND_LIMIT, RETRY_PAUSE, TIME_RESOLUTION};
 use crate::env::{Env, rt};
-use crate::machine::{Machine, Timestamp};
+use crate::machine::Timestamp;
 use crate::raft::guard::Breach;
 use crate::raft::network::message::{ReadIndex, Reader, Request, Response};
-use crate::raft::state_machine::AppliedState;
 
 /// A stale read does not wait if the caller's stamp is more than this far ahead of this node. Such
 /// a stamp is unlikely to come from another node.
@@ -24,13 +24,13 @@ pub enum Consistency {
     Stale,
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// See [`Node::read`](super::Node::read).
     pub(super) async fn read(
         &self,
         consistency: Consistency,
         limit: Duration,
-    ) -> Result<AppliedStateRef<E, M>, ReadError> {
+    ) -> Result<AnyImageRef<E>, ReadError> {
         if consistency == Consistency::Stale {
             return Ok(self.image());
         }
@@ -51,22 +51,22 @@ impl<E: Env, M: Machine> Member<E, M> {
         consistency: Consistency,
         limit: Duration,
         earlier: Timestamp,
-        agree: impl Fn(Timestamp, Timestamp) -> bool + Send + Sync,
-    ) -> Result<AppliedStateRef<E, M>, ReadError> {
+        agree: &(dyn Fn(Timestamp, Timestamp) -> bool + Sync),
+    ) -> Result<AnyImageRef<E>, ReadError> {
         if consistency == Consistency::Stale {
             let image = self.image();
-            let ahead = earlier.saturating_since(image.state.last_stamp());
+            let ahead = earlier.saturating_since(image.state().last_stamp());
             if ahead.is_zero() || ahead > OVERTAKEN_MAX {
                 return Ok(image);
             }
-            let overtaking = self.wait(|image| image.state.last_stamp() >= earlier);
+            let overtaking = self.wait(|image| image.state().last_stamp() >= earlier);
             let overtaken = rt::timeout::<E, _>(self.stretch(OVERTAKEN_LIMIT), overtaking).await;
             return Ok(overtaken.unwrap_or(image));
         }
         let read = async {
             loop {
                 if let Some((ReadIndex { now, .. }, image)) = self.read_barrier().await {
-                    let last = image.state.last_stamp();
+                    let last = image.state().last_stamp();
                     let lag = now.saturating_since(last);
                     if lag <= TIME_RESOLUTION && agree(last, now.max(last)) {
                         return image;
@@ -74,7 +74,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                     // A tick advances cluster time by committing an entry, which also proves the
                     // leadership. So no second barrier is needed.
                     if let Some(stamp) = self.tick().await {
-                        return self.wait(|image| image.state.last_stamp() >= stamp).await;
+                        return self.wait(|image| image.state().last_stamp() >= stamp).await;
                     }
                 }
                 rt::sleep::<E>(RETRY_PAUSE).await;
@@ -91,7 +91,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// The barrier of a caller's read. A new cluster has the oldest version until its first
     /// command, and no caller should act on that version.
-    async fn read_barrier(&self) -> Option<(ReadIndex, AppliedStateRef<E, M>)> {
+    async fn read_barrier(&self) -> Option<(ReadIndex, AnyImageRef<E>)> {
         if self.has_no_command() && !Box::pin(self.begin_at_newest()).await {
             return None;
         }
@@ -100,12 +100,12 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until this node has applied every entry that was committed at the time of the call,
     /// and returns the resulting state. `None` if no leader proved its leadership.
-    pub(super) async fn barrier(&self) -> Option<AppliedStateRef<E, M>> {
+    pub(super) async fn barrier(&self) -> Option<AnyImageRef<E>> {
         self.barrier_index().await.map(|(_, image)| image)
     }
 
     /// Like [`barrier`](Self::barrier), but also returns the leader's answer.
-    async fn barrier_index(&self) -> Option<(ReadIndex, AppliedStateRef<E, M>)> {
+    async fn barrier_index(&self) -> Option<(ReadIndex, AnyImageRef<E>)> {
         let read_index = self.shared_read_index().await?;
         let image = self.wait(|image| applied(image) >= Some(read_index.index)).await;
         Some((read_index, image))
@@ -135,7 +135,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
         let reader = {
             let image = self.images.borrow();
-            Reader { applied: applied(&image).unwrap_or(0), position: image.state.position() }
+            Reader { applied: applied(&**image).unwrap_or(0), position: image.state().position() }
         };
         let request = Request::ReadIndex(reader);
         match self.ask_leader(leader, request, self.stretch(READ_ROUND_LIMIT)).await {
@@ -167,8 +167,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         else {
             return Response::NotLeader(None);
         };
-        if reader.applied > read_index.index || !image.state.continues(position) {
-            return Response::OtherHistory(image.state.position());
+        if reader.applied > read_index.index || !image.state().continues(position) {
+            return Response::OtherHistory(image.state().position());
         }
         Response::ReadIndex(read_index)
     }
@@ -180,8 +180,8 @@ impl<E: Env, M: Machine> Member<E, M> {
     fn refuse_other_history(&self, reader: Reader) -> Option<Response<E>> {
         let image = self.image();
         let differs =
-            applied(&image) >= Some(reader.applied) && !image.state.continues(reader.position?);
-        (differs && self.leads()).then(|| Response::OtherHistory(image.state.position()))
+            applied(&*image) >= Some(reader.applied) && !image.state().continues(reader.position?);
+        (differs && self.leads()).then(|| Response::OtherHistory(image.state().position()))
     }
 
     /// Proves that this node leads. `None` if it could not.
@@ -191,10 +191,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// Waits until the applied state is `ready`, and returns that state.
-    async fn wait(
-        &self,
-        ready: impl Fn(&AppliedState<rt::Instant<E>, M>) -> bool + Send + Sync,
-    ) -> AppliedStateRef<E, M> {
+    async fn wait(&self, ready: impl Fn(&AnyImage<E>) -> bool + Send + Sync) -> AnyImageRef<E> {
         match self.wait_for(ready).await {
             Some(image) => image,
             // No newer state will come. The caller's deadline ends the wait.
@@ -205,15 +202,13 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// See [`Node::wait_for`](super::Node::wait_for).
     pub(super) async fn wait_for(
         &self,
-        ready: impl Fn(&AppliedState<rt::Instant<E>, M>) -> bool + Send + Sync,
-    ) -> Option<AppliedStateRef<E, M>> {
-        let mut images = self.images.clone();
-        let waited = images.wait_for(|image| ready(image)).await;
-        waited.ok().map(|image| (*image).clone())
+        ready: impl Fn(&AnyImage<E>) -> bool + Send + Sync,
+    ) -> Option<AnyImageRef<E>> {
+        self.images.wait_for(&ready).await
     }
 }
 
 /// The last log index in `image`.
-fn applied<I, M>(image: &AppliedState<I, M>) -> Option<u64> {
-    image.applied.map(|applied| applied.index())
+fn applied<I: 'static>(image: &dyn AnyApplied<I>) -> Option<u64> {
+    image.applied().map(|applied| applied.index())
 }

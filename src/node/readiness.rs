@@ -28,7 +28,8 @@ impl<E: Env, M: Machine> Node<E, M> {
         let voters = status.nodes.iter().filter(|member| member.voter);
         let silent = voters.clone().filter(|member| member.unreachable.is_some());
         let silent: Vec<_> = silent.map(|member| member.id.to_string()).collect();
-        let applied = self.image().and_then(|it| it.last_applied()).map_or(0, |last| last.index);
+        let applied =
+            member.and_then(|it| it.images.borrow().applied()).map_or(0, |last| last.index);
         Err(match (status.leader, commits) {
             _ if setup.is_stopping() => "this node is stopping".to_owned(),
             _ if member.is_none() => {

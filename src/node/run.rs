@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::future::{Future, pending};
 use std::io;
 
-use futures_util::future::maybe_done;
+use futures_util::future::{BoxFuture, maybe_done};
 use openraft::AsyncRuntime;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft_rt::{Select3, Select4};
@@ -14,15 +14,54 @@ use super::member::Member;
 use super::membership::Applicant;
 use super::setup::Setup;
 use super::timing::{REQUEST_DEADLINE, SHUTDOWN_LIMIT};
+use super::{AnyNode, NodeParts};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
-use crate::machine::Machine;
 use crate::raft::guard::{Breach, Guard};
 use crate::raft::network::message::{NonVoterRequest, Request, Response};
 use crate::raft::network::server;
 use crate::raft::storage::condemn;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> AnyNode<E> {
+    /// See [`Node::run`](super::Node::run). A crate reuses a generic function that its dependency has
+    /// compiled, but it would compile the body of an `async fn` again.
+    #[inline(never)]
+    pub(super) fn run_any(&self) -> BoxFuture<'_, Result<(), RunError>> {
+        Box::pin(async {
+            let of_kafka = self.kafka_transport().get().cloned().unwrap_or_default();
+            let [own, of_kafka] =
+                [self.transport(), &of_kafka].map(|it| it.keep_current(self.env()));
+            let reloading = async { futures_util::future::join(own, of_kafka).await.0 };
+            let result = match rt::race::<E, _, _>(self.start_and_run(), reloading).await {
+                Select2::First(result) => result,
+                Select2::Second(never) => match never {},
+            };
+            // Signal the stop even after a failed start. Otherwise status streams would never end.
+            self.parts.setup.halt();
+            if !matches!(result, Err(RunError::StoppedLate)) {
+                // This wait times out only if the disk hangs.
+                rt::timeout::<E, _>(SHUTDOWN_LIMIT, self.parts.setup.files.closed()).await;
+            }
+            result
+        })
+    }
+
+    async fn start_and_run(&self) -> Result<(), RunError> {
+        let NodeParts { setup, service, .. } = &*self.parts;
+        let Some(started) = setup.unless_stopped(setup.start(service)).await else {
+            return Ok(());
+        };
+        let (member, listener) = started?;
+        let Some(asked) = setup.unless_stopped(member.ask_before_serving(&listener)).await else {
+            return Ok(());
+        };
+        asked?;
+        assert!(self.parts.member.set(member.clone()).is_ok(), "a node runs once");
+        member.run_unrivalled(listener).await
+    }
+}
+
+impl<E: Env> Member<E> {
     /// Runs Raft and everything around it until the node is asked to stop, or cannot continue.
     pub(super) async fn run(&self, listener: E::Listener) -> Result<(), RunError> {
         // `maybe_done` allows the server task to be awaited twice. The task and this function wait

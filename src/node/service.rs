@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
-use super::Node;
+use super::{AnyMachine, AnyNode, Node};
 use crate::env::Env;
 use crate::machine::Machine;
 use crate::raft::Term;
@@ -41,17 +41,35 @@ pub trait LeaderService<E: Env, M: Machine>: Send + Sync {
     fn lead<'a>(&'a self, node: &'a Node<E, M>, term: Term) -> ServiceFuture<'a, ()>;
 }
 
-pub(super) type ServiceSlot<E, M> = Arc<Services<E, M>>;
+pub(super) type ServiceSlot<E> = Arc<Services<E>>;
 
 /// The services of a node, once they are set.
-pub(super) struct Services<E: Env, M: Machine> {
+pub(super) struct Services<E: Env> {
     /// The one of the embedding program, which also answers requests.
-    pub(super) own: OnceLock<Arc<dyn LeaderService<E, M>>>,
-    pub(super) timers: OnceLock<Arc<dyn LeaderService<E, M>>>,
+    pub(super) own: OnceLock<Box<dyn LeaderService<E, AnyMachine>>>,
+    pub(super) timers: OnceLock<Box<dyn LeaderService<E, AnyMachine>>>,
 }
 
-impl<E: Env, M: Machine> Default for Services<E, M> {
+impl<E: Env> Default for Services<E> {
     fn default() -> Self {
         Self { own: OnceLock::new(), timers: OnceLock::new() }
+    }
+}
+
+/// Calls a service of `M` for code that does not know the machine.
+pub(super) struct TypedService<E: Env, M: Machine>(pub(super) Arc<dyn LeaderService<E, M>>);
+
+impl<E: Env, M: Machine> LeaderService<E, AnyMachine> for TypedService<E, M> {
+    fn answer<'a>(
+        &'a self,
+        node: &'a AnyNode<E>,
+        term: Term,
+        request: Bytes,
+    ) -> ServiceFuture<'a, Bytes> {
+        Box::pin(async move { self.0.answer(&node.with_machine(), term, request).await })
+    }
+
+    fn lead<'a>(&'a self, node: &'a AnyNode<E>, term: Term) -> ServiceFuture<'a, ()> {
+        Box::pin(async move { self.0.lead(&node.with_machine(), term).await })
     }
 }

@@ -7,11 +7,12 @@ use uuid::Uuid;
 
 use super::elections::Elections;
 use super::error::{ProposeError, RunError};
+use super::machine_type::MachineType;
 use super::options::NodeOptions;
 use super::requests::{InProgress, Requests};
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
-use crate::machine::{Machine, Versions};
+use crate::machine::Versions;
 use crate::raft::network::{Entrance, Names};
 use crate::raft::storage::OpenFiles;
 use crate::raft::{NodeId, Timings};
@@ -29,6 +30,7 @@ pub const BACKUPS_MAX: usize = 2;
 pub(super) struct Setup<E: Env> {
     pub(super) env: E,
     pub(super) options: NodeOptions,
+    pub(super) machine: Box<dyn MachineType<E>>,
     /// Distinguishes this process from a process that runs on a copy of its data directory: see
     /// `membership::original`.
     pub(super) instance: Uuid,
@@ -52,7 +54,7 @@ pub(super) struct Setup<E: Env> {
 }
 
 impl<E: Env> Setup<E> {
-    pub(super) fn new(env: E, options: NodeOptions) -> Self {
+    pub(super) fn new(env: E, options: NodeOptions, machine: Box<dyn MachineType<E>>) -> Self {
         let transport = Transport::of_node(&env, options.tls.clone(), &options.raft_addr);
         Self {
             instance: options.instance.unwrap_or_else(rt::random_uuid::<E>),
@@ -65,6 +67,7 @@ impl<E: Env> Setup<E> {
             elections: Elections::default(),
             env,
             options,
+            machine,
             files: OpenFiles::default(),
             requests: Requests::default(),
             refused_growth: crate::sync::Mutex::default(),
@@ -78,9 +81,9 @@ impl<E: Env> Setup<E> {
         self.options.id
     }
 
-    /// The versions that a node with the machine `M` supports.
-    pub(super) fn supported<M: Machine>(&self) -> Versions {
-        let all = Versions::of::<M>();
+    /// The versions that this node supports.
+    pub(super) fn supported(&self) -> Versions {
+        let all = self.machine.versions();
         self.options.newest_version.map_or(all, |newest| all.up_to(newest))
     }
 

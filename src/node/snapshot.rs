@@ -9,12 +9,11 @@ use super::error::SnapshotError;
 use super::member::Member;
 use super::timing::REQUEST_DEADLINE;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 
 /// Pause between two checks for a finished snapshot.
 const CHECK_PAUSE: Duration = Duration::from_millis(50);
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Takes a snapshot whenever one is due.
     pub(super) async fn take_due_snapshots(&self) -> Infallible {
         let mut due = self.snapshot_due.clone();
@@ -28,7 +27,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// See [`Node::take_snapshot`](super::Node::take_snapshot).
     pub(super) async fn take_snapshot(&self) -> Result<(), SnapshotError> {
-        let goal = self.images.borrow().applied;
+        let goal = self.images.borrow().applied();
         let taken = async {
             while self.raft.metrics().borrow_watched().snapshot < goal {
                 // Raft ignores this trigger while it takes an older snapshot. An error means that

@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
-use super::companion::Opener;
 use super::error::RunError;
+use super::machine_type::StartedMachine;
 use super::member::{Member, MemberParts, TaskState};
 use super::rivalry::Rivals;
 use super::service::ServiceSlot;
 use super::setup::Setup;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::raft::candidacy::Candidacy;
 use crate::raft::config::raft_config;
 use crate::raft::core_log::CoreLog;
@@ -17,19 +16,17 @@ use crate::raft::network::Network;
 use crate::raft::network::election::Election;
 use crate::raft::network::server::LeaderHeard;
 use crate::raft::roles::Roles;
-use crate::raft::state_machine::StateMachine;
 use crate::raft::storage::{Identity, OpenError, Store};
-use crate::raft::{AnyStateMachine, Peer, Raft};
+use crate::raft::{Peer, Raft};
 
 impl<E: Env> Setup<E> {
     /// Builds the parts of the node, and binds its Raft address. Raft does not run yet.
-    pub(super) async fn start<M: Machine>(
+    pub(super) async fn start(
         self: &Arc<Self>,
-        service: &ServiceSlot<E, M>,
-        companion: Option<&Opener<M>>,
-    ) -> Result<(Member<E, M>, E::Listener), RunError> {
+        service: &ServiceSlot<E>,
+    ) -> Result<(Member<E>, E::Listener), RunError> {
         let (env, options) = (self.env.clone(), &self.options);
-        let supported = self.supported::<M>();
+        let supported = self.supported();
         if !supported.contains(supported.newest) {
             let (oldest, newest) = (supported.oldest, supported.newest);
             let reason = format!("newest_version is {newest}, but this program needs {oldest}");
@@ -45,7 +42,7 @@ impl<E: Env> Setup<E> {
             Some(identity) => (self.listen().await?, identity),
             None => self.claim(&mut store).await?,
         };
-        let member = self.build(store, identity, service, companion).await?;
+        let member = self.build(store, identity, service).await?;
         Ok((member, listener))
     }
 
@@ -71,31 +68,20 @@ impl<E: Env> Setup<E> {
         Ok((listener, identity))
     }
 
-    async fn build<M: Machine>(
+    async fn build(
         self: &Arc<Self>,
         store: Store<E>,
         identity: Identity,
-        service: &ServiceSlot<E, M>,
-        companion: Option<&Opener<M>>,
-    ) -> Result<Member<E, M>, RunError> {
+        service: &ServiceSlot<E>,
+    ) -> Result<Member<E>, RunError> {
         let options = &self.options;
         let observer = || options.observer.clone();
         let page_bytes = options.raft.snapshot_page_bytes();
         let rivals = Rivals::new(store.origin());
         let (log, snapshots) = store.into_parts(observer(), page_bytes).await?;
         let breaches = log.breaches().clone();
-        let (state_machine, images, snapshot_due) = StateMachine::new(
-            snapshots,
-            self.supported::<M>(),
-            options.raft.snapshot_entries,
-            log.appended().clone(),
-            observer(),
-            breaches.clone(),
-        );
-        let companion = companion.map(|opener| self.open_companion(opener, identity.cluster));
-        let companion = companion.transpose().map_err(OpenError::from)?;
-        let state_machine = state_machine.accompanied(companion.clone());
-        let incompatible = state_machine.incompatible();
+        let StartedMachine { state_machine, images, snapshot_due, incompatible, companion } =
+            self.machine.start(self, identity.cluster, &log, snapshots)?;
         let network = Network::new(
             self.names.clone(),
             options.id,
@@ -106,18 +92,13 @@ impl<E: Env> Setup<E> {
         let config =
             raft_config(&options.raft).map_err(|error| RunError::Options(error.to_string()))?;
         let core_log = CoreLog::new(options.id, log.clone());
-        let raft = Raft::<E>::build(
-            options.id,
-            config,
-            network.clone(),
-            core_log.clone(),
-            AnyStateMachine::new(state_machine.measured(self.timings.clone())),
-        )
-        .await
-        .map_err(|error| match incompatible.get() {
-            Some(incompatible) => incompatible.clone().into(),
-            None => RunError::Fatal(error.to_string()),
-        })?;
+        let raft =
+            Raft::<E>::build(options.id, config, network.clone(), core_log.clone(), state_machine)
+                .await
+                .map_err(|error| match incompatible.get() {
+                    Some(incompatible) => incompatible.clone().into(),
+                    None => RunError::Fatal(error.to_string()),
+                })?;
         let candidacy = Candidacy::new(raft.clone(), options.id, identity.directory);
         let election = Election::new(options.id, raft.clone(), candidacy.clone(), network.clone());
         let election = Arc::new(election);
@@ -140,7 +121,7 @@ impl<E: Env> Setup<E> {
             rivals,
             shared: TaskState::default(),
             service: Arc::clone(service),
-            companion: companion.as_ref().map(Arc::downgrade),
+            companion,
         };
         Ok(parts.into())
     }

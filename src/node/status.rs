@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::member::Member;
 use super::timing::RETRY_PAUSE;
 use crate::env::{Env, rt};
-use crate::machine::{Machine, Timestamp, Version, Versions};
+use crate::machine::{Timestamp, Version, Versions};
 use crate::raft::network::health::Unreachable;
 use crate::raft::{Counter, NodeId, Peer, Term, TypeConfig};
 
@@ -199,7 +199,7 @@ pub struct LogStatus {
     pub sent: Counter,
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// See [`Node::status`](super::Node::status).
     pub(super) fn status(&self) -> ClusterStatus {
         self.status_by(&self.raft.metrics().borrow_watched())
@@ -212,7 +212,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let cluster = self.status_by(&metrics);
         let (applied, first) = {
             let image = self.images.borrow();
-            (image.applied, image.state.first_stamp_in(metrics.current_term))
+            (image.applied(), image.state().first_stamp_in(metrics.current_term))
         };
         NodeStatus {
             leader_since: first.filter(|_| cluster.leader.is_some()),
@@ -257,7 +257,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         // then wait for the disk. So the applied state can be newer than the metrics.
         let (applied, active) = {
             let image = self.images.borrow();
-            (image.applied, image.state.position().map(|_| image.state.active()))
+            (image.applied(), image.state().position().map(|_| image.state().active()))
         };
         let committed = metrics.local_committed.max(applied);
         ClusterStatus {
@@ -288,7 +288,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let metrics = metrics.borrow_watched();
         let member = metrics.membership_config.membership().get_node(&self.id()).is_some();
         let known = metrics.cluster_committed.max(metrics.local_committed);
-        let applied = self.images.borrow().applied;
+        let applied = self.images.borrow().applied();
         let up_to_date = applied.is_some() && applied >= known;
         !self.setup.is_stopping() && member && self.live_leader(&metrics).is_some() && up_to_date
     }
@@ -302,7 +302,8 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Whether the applied membership has this node's present addresses. Until then, commands and
     /// clients that learn the members cannot reach the node.
     pub(super) fn is_recorded(&self) -> bool {
-        self.images.borrow().membership.membership().get_node(&self.id()) == Some(&self.own_peer())
+        self.images.borrow().membership().membership().get_node(&self.id())
+            == Some(&self.own_peer())
     }
 
     /// See [`Node::log_status`](super::Node::log_status).

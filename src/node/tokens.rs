@@ -116,8 +116,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// See [`ReadError`].
     pub async fn tokens(&self) -> Result<Vec<Token>, ReadError> {
-        let image = self.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        let mut tokens: Vec<_> = image.state.tokens().all().cloned().collect();
+        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+        let mut tokens: Vec<_> = image.state().tokens().all().cloned().collect();
         tokens.sort_by(|a, b| (&a.name, a.created).cmp(&(&b.name, b.created)));
         Ok(tokens)
     }
@@ -142,7 +142,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let change = TokenChange::Add { digest, name: name.clone(), role, lifetime_micros };
         match self.change_token(&change, &digest, deadline).await? {
             Some(token) => Ok((token, secret)),
-            None if self.image().is_some_and(|it| it.state.tokens().is_full()) => {
+            None if self.any_image().is_some_and(|it| it.state().tokens().is_full()) => {
                 Err(TokenError::Full)
             }
             None => Err(TokenError::Taken(name)),
@@ -158,9 +158,11 @@ impl<E: Env, M: Machine> Node<E, M> {
     ) -> Result<Token, TokenError> {
         check_request(name, lifetime)?;
         // A state with a recent time contains the first command of a new cluster.
-        let image = self.read_with_time(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        let (tokens, created) = (image.state.tokens(), image.state.last_stamp());
-        if image.state.active_version().format <= Version::FIRST.format {
+        let image = self
+            .read_any_at(Consistency::Linearizable, REQUEST_DEADLINE, Timestamp::ZERO, &|_, _| true)
+            .await?;
+        let (tokens, created) = (image.state().tokens(), image.state().last_stamp());
+        if image.state().active().version.format <= Version::FIRST.format {
             return Err(TokenError::UpgradeNeeded);
         }
         if tokens.is_taken(name) {
@@ -181,8 +183,8 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// See [`TokenError`].
     pub async fn revoke_token(&self, name: &str) -> Result<Token, TokenError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
-        let image = self.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        let digest = *image.state.tokens().named(name).ok_or(TokenError::Unknown)?.0;
+        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
+        let digest = *image.state().tokens().named(name).ok_or(TokenError::Unknown)?.0;
         drop(image);
         let token = self.change_token(&TokenChange::Revoke(digest), &digest, deadline).await?;
         rt::sleep::<E>(self.options().raft.stretch(REVOCATION_WAIT)).await;
@@ -198,22 +200,22 @@ impl<E: Env, M: Machine> Node<E, M> {
     ) -> Result<Option<Token>, TokenError> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::Stopping)?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
-        if member.images.borrow().state.active_version().format < change.format() {
+        if member.images.borrow().state().active().version.format < change.format() {
             return Err(TokenError::UpgradeNeeded);
         }
         // A key allows retries. The state does not remember it, because the change can be repeated.
         let key = IdempotencyKey::new("token".to_owned(), 0).ok();
         let stamp = member.submit(Some(encode_tokens(change)), key, deadline).await?.stamp;
-        let applied = member.wait_for(|image| image.state.last_stamp() >= stamp);
+        let applied = member.wait_for(|image| image.state().last_stamp() >= stamp);
         let image = rt::timeout::<E, _>(deadline - rt::now::<E>().min(deadline), applied).await;
-        Ok(image.flatten().ok_or(ProposeError::Unknown)?.state.tokens().get(digest).cloned())
+        Ok(image.flatten().ok_or(ProposeError::Unknown)?.state().tokens().get(digest).cloned())
     }
 
     /// The token with `digest`, by this node's own state.
     pub(crate) fn known_token(&self, digest: &Digest) -> Result<Token, TokenRefusal> {
         let image = self.member().ok_or(TokenRefusal::Unknown)?.images.borrow();
-        let token = image.state.tokens().get(digest).ok_or(TokenRefusal::Unknown)?.clone();
-        let is_over = |end: Timestamp| end <= image.clock.reading(rt::now::<E>());
+        let token = image.state().tokens().get(digest).ok_or(TokenRefusal::Unknown)?.clone();
+        let is_over = |end: Timestamp| end <= image.clock().reading(rt::now::<E>());
         match token.revoked {
             Some(_) => Err(TokenRefusal::Revoked(token.name)),
             None if token.expires.is_some_and(is_over) => Err(TokenRefusal::Expired(token.name)),

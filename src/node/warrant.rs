@@ -19,7 +19,6 @@ use std::time::Duration;
 use super::member::Member;
 use super::timing::RETRY_PAUSE;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 
 /// The time for which a linearizable read confirms a node's credentials.
 pub(super) const CONFIRMATION: Duration = Duration::from_millis(500);
@@ -95,7 +94,7 @@ pub(super) fn permits() -> bool {
     })
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Like [`permits`], by a confirmed state. False if there is none within `limit`.
     pub(super) async fn is_warranted(&self, limit: Duration) -> bool {
         let may_be_stale = current().is_some_and(|it| it.is_replicated)

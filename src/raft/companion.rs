@@ -11,14 +11,17 @@ use futures_util::future::BoxFuture;
 
 /// Keeps such files. The state machine owns it, so its files close when Raft ends. An error stops
 /// the node.
-pub(crate) trait Companion<M>: Send + Sync {
+pub(crate) trait Companion<M>: AnyCompanion {
     /// Gets the state after each entry, and after each installed snapshot. Must be quick. Returns
     /// whether the next entry must wait for a [`sync`](Self::sync).
     fn applied(self: Arc<Self>, state: &M) -> io::Result<bool>;
 
     /// Makes everything durable that was applied before the call.
     fn sync(self: Arc<Self>) -> BoxFuture<'static, io::Result<()>>;
+}
 
+/// The part of a [`Companion`] that does not depend on the machine.
+pub(crate) trait AnyCompanion: Send + Sync {
     /// Answers the companion of another node.
     fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>>;
 }

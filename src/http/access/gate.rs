@@ -22,8 +22,7 @@ use crate::audit::{Via, Visit};
 use crate::env::{Env, rt};
 use crate::http::problem::Refusal;
 use crate::http::{events, metrics, origin};
-use crate::machine::Machine;
-use crate::node::Node;
+use crate::node::AnyNode;
 use crate::node::warrant::Warrant;
 use crate::transport::Caller;
 
@@ -33,16 +32,16 @@ const UNMATCHED: &str = "unmatched";
 const METRICS: &str = "/metrics";
 
 /// The layer for a node's routes.
-pub(crate) struct Gate<E: Env, M: Machine>(Arc<(Node<E, M>, Arc<Routes<E>>)>);
+pub(crate) struct Gate<E: Env>(Arc<(AnyNode<E>, Arc<Routes<E>>)>);
 
-impl<E: Env, M: Machine> Clone for Gate<E, M> {
+impl<E: Env> Clone for Gate<E> {
     fn clone(&self) -> Self {
         Self(Arc::clone(&self.0))
     }
 }
 
-impl<E: Env, M: Machine> Gate<E, M> {
-    pub(crate) fn new(node: &Node<E, M>) -> Self {
+impl<E: Env> Gate<E> {
+    pub(crate) fn new(node: &AnyNode<E>) -> Self {
         Self(Arc::new((node.clone(), Routes::of(node))))
     }
 
@@ -171,28 +170,28 @@ impl<E: Env, M: Machine> Gate<E, M> {
     }
 }
 
-impl<E: Env, M: Machine> Layer<Route> for Gate<E, M> {
-    type Service = Gated<E, M>;
+impl<E: Env> Layer<Route> for Gate<E> {
+    type Service = Gated<E>;
 
-    fn layer(&self, inner: Route) -> Gated<E, M> {
+    fn layer(&self, inner: Route) -> Gated<E> {
         Gated { gate: self.clone(), inner: Arc::new(inner) }
     }
 }
 
 /// A route behind a [`Gate`].
-pub(crate) struct Gated<E: Env, M: Machine> {
-    gate: Gate<E, M>,
+pub(crate) struct Gated<E: Env> {
+    gate: Gate<E>,
     /// axum clones a service for each request, and a route's clone allocates.
     inner: Arc<Route>,
 }
 
-impl<E: Env, M: Machine> Clone for Gated<E, M> {
+impl<E: Env> Clone for Gated<E> {
     fn clone(&self) -> Self {
         Self { gate: self.gate.clone(), inner: Arc::clone(&self.inner) }
     }
 }
 
-impl<E: Env, M: Machine> Service<Request> for Gated<E, M> {
+impl<E: Env> Service<Request> for Gated<E> {
     type Response = Response;
     type Error = Infallible;
     type Future = Either<

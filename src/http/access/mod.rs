@@ -47,10 +47,10 @@ use self::routes::Routes;
 /// Lets the roles that meet `need` call a route of `node`. `path` is the route's whole pattern, such
 /// as `/locks/{name}`. GET includes HEAD.
 pub fn declare<E: Env, M: Machine>(node: &Node<E, M>, method: Method, path: &str, need: Need) {
-    Routes::of(node).declare(method, path, need);
+    Routes::of(&node.erased()).declare(method, path, need);
 }
 
 /// Declares a POST that only reads, so that it is checked and audited like a GET.
 pub(crate) fn declare_posted_read<E: Env, M: Machine>(node: &Node<E, M>, path: &str) {
-    Routes::of(node).declare_posted_read(path);
+    Routes::of(&node.erased()).declare_posted_read(path);
 }

@@ -11,9 +11,8 @@ use crate::access::{AccessRole, Need};
 use crate::env::Env;
 use crate::http::code::Code;
 use crate::http::problem::Problem;
-use crate::machine::Machine;
 use crate::machine::tokens::Digest;
-use crate::node::Node;
+use crate::node::AnyNode;
 use crate::node::tokens::{TokenRefusal, digest_of};
 use crate::program_name::PROGRAM;
 use crate::transport::{Caller, Certificate};
@@ -71,8 +70,8 @@ impl Principal {
     }
 
     /// Checks the credentials of a request.
-    pub(super) async fn of<E: Env, M: Machine>(
-        node: &Node<E, M>,
+    pub(super) async fn of<E: Env>(
+        node: &AnyNode<E>,
         admin_token: Option<Digest>,
         digest: Option<Digest>,
         caller: Option<Caller>,
@@ -103,10 +102,7 @@ impl Principal {
     }
 
     /// Checks that the credentials are still valid, by the node's own state.
-    pub(in crate::http) fn recheck<E: Env, M: Machine>(
-        &self,
-        node: &Node<E, M>,
-    ) -> Result<(), Problem> {
+    pub(in crate::http) fn recheck<E: Env>(&self, node: &AnyNode<E>) -> Result<(), Problem> {
         let Some(signed) = &self.0 else { return Ok(()) };
         signed.caller.as_ref().map(Caller::certificate).transpose().map_err(bad_certificate)?;
         signed.token.as_ref().map(|digest| node.known_token(digest)).transpose()?;

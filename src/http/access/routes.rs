@@ -8,10 +8,9 @@ use axum::http::{Method, StatusCode};
 
 use crate::access::Need;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::machine::tokens::Digest;
 use crate::metrics::{Latency, Scrape};
-use crate::node::Node;
+use crate::node::AnyNode;
 use crate::node::tokens::digest_of;
 use crate::quiet::Refusals;
 use crate::sync::Mutex;
@@ -46,7 +45,7 @@ pub(super) struct Routes<E: Env> {
 }
 
 impl<E: Env> Routes<E> {
-    pub(super) fn of<M: Machine>(node: &Node<E, M>) -> Arc<Self> {
+    pub(super) fn of(node: &AnyNode<E>) -> Arc<Self> {
         let any = node.routes().get_or_init(|| {
             let admin_token = node.options().admin_token.as_ref().map(|it| digest_of(it.expose()));
             let (by_path, refusals) = Default::default();
@@ -55,7 +54,7 @@ impl<E: Env> Routes<E> {
                 routes.declare(Method::GET, path, need);
             }
             let measured = Arc::clone(&routes);
-            node.add_metrics(move |scrape, _| measured.add_to(scrape));
+            node.add_stateless_metrics(move |scrape| measured.add_to(scrape));
             routes
         });
         Arc::clone(any).downcast().expect("only this function fills the slot")

@@ -35,7 +35,7 @@ use axum::routing::{MethodRouter, delete, get, post};
 
 use crate::env::Env;
 use crate::http::access::declare;
-use crate::http::{cluster_routes, protect, with_fallbacks};
+use crate::http::{cluster_routes_of, protect, with_fallbacks};
 use crate::kraft::metadata::State;
 use crate::kraft::service::Service;
 
@@ -185,7 +185,7 @@ fn routes<E: Env>(
         ("/console/{file}", get(crate::http::console::file)),
     ];
     let metadata = metadata.map(|(path, methods)| (path, methods.with_state(service.clone())));
-    metadata.into_iter().chain(pages).chain(cluster_routes::<E, State>())
+    metadata.into_iter().chain(pages).chain(cluster_routes_of(service.node()))
 }
 
 /// Compresses the answers of `route` with gzip or zstd, if the `compression` feature is enabled.

@@ -8,12 +8,11 @@ use openraft::Instant;
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::member::Member;
 use crate::node::timing::{HANDOVER_ATTEMPT, HANDOVER_LIMIT};
 use crate::raft::NodeId;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Makes another voter the leader, if this node leads and there is another voter. If no voter
     /// takes over in time, the cluster elects a leader as after a crash.
     pub(crate) async fn hand_over(&self) {

@@ -19,7 +19,7 @@ use super::member::Member;
 use super::timing::{FORMER_LEADER_LIMIT, LEADER_SILENCE_MAX};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
-use crate::machine::{Machine, Timestamp};
+use crate::machine::Timestamp;
 use crate::raft::network::CallError;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{Membership, NodeId, Term, TypeConfig};
@@ -29,7 +29,7 @@ mod proof;
 pub(super) mod service;
 mod stall;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// The term of this node.
     pub(super) fn term(&self) -> Term {
         self.roles.latest().vote.leader_id.term
@@ -71,7 +71,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// The current cluster time. Valid only if this node leads.
     pub(super) fn cluster_time(&self) -> Timestamp {
         let wall = clock::wall(&self.setup.env);
-        let estimate = self.images.borrow().clock.reading(rt::now::<E>());
+        let estimate = self.images.borrow().clock().reading(rt::now::<E>());
         let membership = self.last_membership();
         let voters = membership.membership().get_joint_config();
         self.shared.clocks.reading((self.id(), wall), self.term(), voters, estimate)
@@ -90,7 +90,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         // After this leader's first command, the estimate of cluster time continues from that
         // command's stamp. Until then, the leader needs the clocks of a majority of the current
         // voters. The voters may have changed since it asked for their clocks.
-        let has_begun = self.images.borrow().state.first_stamp_in(term).is_some();
+        let has_begun = self.images.borrow().state().first_stamp_in(term).is_some();
         clocks.have_been_asked(term, wall) && (has_begun || majority().is_some())
     }
 

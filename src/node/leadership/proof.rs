@@ -20,7 +20,6 @@ use futures_util::stream::FuturesUnordered;
 use openraft::ServerState;
 
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::clock;
 use crate::node::member::{Claim, Member};
 use crate::node::timing::RETRY_PAUSE;
@@ -32,7 +31,7 @@ use crate::raft::{Ballot, Membership, NodeId, Peer};
 /// this voter again.
 const UNANSWERED_MAX: usize = 32;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Proves that this node leads. Returns a log index that covers every entry committed before
     /// the call. `None` if this node does not lead, or cannot prove it within `limit`.
     pub(crate) async fn prove_leadership(&self, limit: Duration) -> Option<u64> {

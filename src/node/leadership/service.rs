@@ -1,6 +1,7 @@
 //! Runs a [`LeaderService`] while this node leads, and passes requests on to the leader.
 
 use std::convert::Infallible;
+use std::marker::PhantomData;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -15,9 +16,9 @@ use crate::machine::command::encode_command;
 use crate::node::error::{ProposeError, ReadError};
 use crate::node::member::Member;
 use crate::node::propose::{AttemptResult, Encoder, output};
-use crate::node::service::LeaderService;
+use crate::node::service::{LeaderService, TypedService};
 use crate::node::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
-use crate::node::{Node, NodeParts, REQUEST_DEADLINE};
+use crate::node::{AnyNode, Node, NodeParts, REQUEST_DEADLINE};
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Term};
 
@@ -28,12 +29,14 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// When called twice.
     pub fn serve_as_leader(&self, service: Arc<dyn LeaderService<E, M>>) {
+        let service = Box::new(TypedService(service));
         assert!(self.parts.service.own.set(service).is_ok(), "a node has one leader service");
     }
 
     /// Sets a second service, which answers no requests.
     #[cfg(feature = "http")]
     pub(crate) fn run_timers_as_leader(&self, timers: Arc<dyn LeaderService<E, M>>) {
+        let timers = Box::new(TypedService(timers));
         assert!(self.parts.service.timers.set(timers).is_ok(), "a node has one set of timers");
     }
 
@@ -136,27 +139,26 @@ impl<E: Env, M: Machine> Node<E, M> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// The handle of this node.
-    fn node(&self) -> Node<E, M> {
+    fn node(&self) -> AnyNode<E> {
         let parts = NodeParts {
             setup: Arc::clone(&self.setup),
             member: OnceLock::from(self.clone()),
             service: Arc::clone(&self.service),
-            companion: OnceLock::new(),
             // A service proposes and reads. It serves neither metrics nor routes.
             sources: crate::node::metrics::Sources::default(),
             #[cfg(feature = "http")]
             routes: OnceLock::new(),
         };
-        Node { parts: Arc::new(parts) }
+        Node { parts: Arc::new(parts), machine: PhantomData }
     }
 
     /// The term in which this node leads, if it has applied an entry of this term. Its state then
     /// contains everything that was committed in earlier terms.
     pub(in crate::node) fn leading_term(&self) -> Option<Term> {
         let term = self.term();
-        let applied = self.images.borrow().applied;
+        let applied = self.images.borrow().applied();
         let is_current = applied.is_some_and(|id| id.committed_leader_id().term == term);
         (self.leads() && is_current).then_some(term)
     }
@@ -220,16 +222,19 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     /// Waits until this node leads, and has applied an entry of its term. Returns the term.
     async fn begins_to_lead(&self) -> Term {
-        let (mut roles, mut states) = (self.roles.clone(), self.images.clone());
+        let mut roles = self.roles.clone();
         loop {
+            let seen = self.images.borrow().applied();
             if let Some(term) = self.leading_term() {
                 return term;
             }
             let is_over = if self.leads() {
                 // Another leader may be elected before an entry of this term is committed.
-                let applied =
-                    rt::timeout::<E, _>(self.stretch(READ_ROUND_LIMIT), states.changed()).await;
-                applied.is_some_and(|changed| changed.is_err())
+                let applied = self.wait_for(|image| image.applied() != seen);
+                matches!(
+                    rt::timeout::<E, _>(self.stretch(READ_ROUND_LIMIT), applied).await,
+                    Some(None)
+                )
             } else {
                 roles.changed().await.is_err()
             };

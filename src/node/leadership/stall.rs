@@ -35,7 +35,6 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, LogIdOptionExt, RaftMetrics};
 
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::member::Member;
 use crate::node::timing::{REST_PAUSE, REST_TIMEOUTS, RETRY_PAUSE, STALL_HEARTBEATS, STALL_LIMIT};
 use crate::raft::{Term, TypeConfig};
@@ -58,7 +57,7 @@ impl<I> Stall<I> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Whether this node leads, accepts writes and commits them. False while the leader stalls, or
     /// once its lease has been expired for a while. A brief expiry is tolerated: it is common under
     /// load on slow disks, and writes simply wait for the next lease.

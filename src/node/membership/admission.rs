@@ -34,7 +34,6 @@ use openraft::errors::{ClientWriteError, RaftError};
 
 use super::joint::RETAIN;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::error::already_runs;
 use crate::node::member::Member;
 use crate::node::timing::{ADMIT_LIMIT, PASS_ON_LIMIT};
@@ -63,7 +62,7 @@ impl Applicant {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Answers a request to join. A node that does not lead asks the leader, unless another member
     /// has `passed_on` the request already.
     pub(crate) async fn admit(&self, applicant: Applicant, passed_on: bool) -> Response<E> {
@@ -126,7 +125,7 @@ impl<E: Env, M: Machine> Member<E, M> {
             return Response::NotLeader(self.leader());
         }
         let image = self.image();
-        let membership = image.membership.membership();
+        let membership = image.membership().membership();
         let known = membership.get_node(&node);
         if known.is_some_and(|known| known.directory != peer.directory) {
             // The votes of this id are recorded in the other directory. If the asking node voted

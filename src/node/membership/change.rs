@@ -25,9 +25,8 @@ use uuid::Uuid;
 
 use super::joint::RETAIN;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::error::MemberError;
-use crate::node::member::{AppliedStateRef, Member};
+use crate::node::member::{AnyImageRef, Member};
 use crate::node::timing::{
     CHANGE_ANSWER_LIMIT, CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE, TURN_LIMIT,
 };
@@ -46,7 +45,7 @@ pub(super) enum Round<E: Env> {
     Ask(Request<E>),
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// See [`Node::remove_member`](crate::node::Node::remove_member).
     pub(crate) async fn remove_member(&self, node: NodeId) -> Result<(), MemberError> {
         let mut meant = None;
@@ -94,7 +93,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         while !left().is_zero() {
             let read = rt::timeout::<E, _>(left(), self.shown_barrier()).await;
             if let Some(Some(image)) = read {
-                let request = match next_round(image.membership.membership(), self.leader()) {
+                let request = match next_round(image.membership().membership(), self.leader()) {
                     Ok(Round::Done) => return Ok(()),
                     Ok(Round::Ask(request)) => request,
                     // A refusal says that nothing was changed, but an earlier attempt may have effect.
@@ -131,9 +130,9 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// Like [`barrier`](Self::barrier), and the status shows the members of the result.
-    async fn shown_barrier(&self) -> Option<AppliedStateRef<E, M>> {
+    async fn shown_barrier(&self) -> Option<AnyImageRef<E>> {
         let image = self.barrier().await?;
-        self.until_shown(&image.membership).await;
+        self.until_shown(image.membership()).await;
         Some(image)
     }
 
@@ -189,7 +188,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let is_there = |members: &Members| {
             members.get_node(&node).is_some_and(|peer| peer.directory == directory)
         };
-        if !is_there(self.images.borrow().membership.membership()) {
+        if !is_there(self.images.borrow().membership().membership()) {
             return Response::Done;
         }
         if node == self.id() {
@@ -203,7 +202,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         }
         // `may_change_members` completes any unfinished change, which may have been this removal.
         let image = self.image();
-        let members = image.membership.membership();
+        let members = image.membership().membership();
         if !is_there(members) {
             return Response::Done;
         }

@@ -23,7 +23,6 @@ use super::join::JOIN_PAUSE;
 use super::waiting::Waiting;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
-use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::setup::Setup;
@@ -103,7 +102,7 @@ impl<E: Env> Setup<E> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Returns when this node is alone in the cluster that it created, and a node of the ensemble
     /// belongs to another cluster.
     pub(crate) async fn other_cluster(&self) -> RunError {

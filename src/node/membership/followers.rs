@@ -15,7 +15,7 @@ impl<E: Env, M: Machine> crate::node::Node<E, M> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// The send time of this leader's latest request that `node` has answered.
     pub(super) fn answered(&self, node: NodeId) -> Option<rt::Instant<E>> {
         let metrics = self.raft.metrics();

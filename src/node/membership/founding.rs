@@ -22,7 +22,6 @@ use uuid::Uuid;
 use super::callers::hear_callers;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
-use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::setup::Setup;
@@ -56,7 +55,7 @@ impl<E: Env> Setup<E> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Returns when a member of another cluster calls this node while this node is the only voter
     /// of the cluster that it created. A restored or recovered node is no founder: the members of
     /// its former cluster may still call it.

@@ -15,7 +15,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use super::admission::{Applicant, is_voter};
 use super::answers::{Answers, describe};
 use crate::env::{Env, rt};
-use crate::machine::{Machine, UnsupportedVersion};
+use crate::machine::UnsupportedVersion;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::status::is_non_voter;
@@ -31,7 +31,7 @@ pub(super) const JOIN_PAUSE: Duration = Duration::from_millis(100);
 /// Followers call the committed address, so they cannot forward requests to a leader that moved.
 const MOVE_ATTEMPTS_MAX: u32 = 3;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Asks to join until this node is a voter or a lasting non-voter under its present addresses.
     ///
     /// The log of a node does not prove that it is still a member: it may have been removed since
@@ -108,7 +108,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// next leader may undo a membership that is not committed.
     fn is_member_as(&self, peer: &Peer) -> bool {
         let image = self.images.borrow();
-        let membership = image.membership.membership();
+        let membership = image.membership().membership();
         (is_voter(membership, self.id()) || is_non_voter(membership, self.id()))
             && membership.get_node(&self.id()) == Some(peer)
     }
@@ -119,14 +119,14 @@ impl<E: Env, M: Machine> Member<E, M> {
             return self.setup.options.non_voter;
         }
         let image = self.images.borrow();
-        let members = image.membership.membership();
+        let members = image.membership().membership();
         !is_voter(members, self.id())
             || members.get_node(&self.id()).is_none_or(|known| known.directory != own.directory)
     }
 
     /// Whether this node has ever applied a membership.
     fn knows_members(&self) -> bool {
-        self.images.borrow().membership.membership().voter_ids().next().is_some()
+        self.images.borrow().membership().membership().voter_ids().next().is_some()
     }
 
     /// The possible addresses of members. The address of the leader comes first, if it is known.

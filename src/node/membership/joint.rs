@@ -7,14 +7,13 @@
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::env::Env;
-use crate::machine::Machine;
 use crate::node::member::Member;
 
 /// Whether a removed voter stays in the cluster as a learner. In this crate, such a node always
 /// leaves the cluster.
 pub(super) const RETAIN: bool = false;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Completes an unfinished change. Returns whether this leader may now change members.
     ///
     /// The caller holds `changing_members`, and has waited for a [`barrier`](Self::barrier). So

@@ -11,7 +11,6 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use super::ping::{Ping, ping};
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::error::already_runs;
 use crate::node::member::Member;
 use crate::node::timing::{ALIVE_LIMIT, PING_ANSWER_LIMIT, PING_LIMIT};
@@ -19,7 +18,7 @@ use crate::raft::network::client::Channel;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Peer};
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Checks whether this leader may commit `peer` as the addresses of `node`. Returns a refusal,
     /// or `None` if it may. `known` contains the node's addresses in the membership, if it is a
     /// member.
@@ -95,7 +94,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     async fn ping_from_other_voters(&self, peer: &Peer) -> Ping {
         let mut answers: FuturesUnordered<_> = {
             let image = self.images.borrow();
-            let members = image.membership.membership();
+            let members = image.membership().membership();
             let others = members.voter_ids().filter(|voter| *voter != self.id());
             let channels = others.filter_map(|voter| {
                 Some((voter, self.network.control(voter, members.get_node(&voter)?)))

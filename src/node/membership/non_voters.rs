@@ -17,14 +17,13 @@ use uuid::Uuid;
 use super::admission::is_voter;
 use super::change::{Members, Round, another_change, not_caught_up};
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::error::MemberError;
 use crate::node::member::Member;
 use crate::node::timing::FITNESS_LIMIT;
 use crate::raft::NodeId;
 use crate::raft::network::message::{NonVoterRequest, Response};
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// See [`Node::promote_member`](crate::node::Node::promote_member).
     pub(crate) async fn promote_member(&self, node: NodeId) -> Result<(), MemberError> {
         let mut meant = None;
@@ -52,7 +51,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         if self.change_is_under_way() {
             return another_change();
         }
-        let members = self.image().membership.membership().clone();
+        let members = self.image().membership().membership().clone();
         if members.get_node(&node).is_none_or(|peer| peer.directory != directory) {
             return Response::Unavailable(format!("node {node} has just been removed"));
         }

@@ -44,7 +44,6 @@
 use super::ping::{Ping, ping};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
-use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::timing::{GONE_LIMIT, PING_LIMIT};
@@ -54,7 +53,7 @@ use crate::raft::network::message::Request;
 /// Pause between two pings of an address that does not answer.
 const PING_PAUSE: std::time::Duration = std::time::Duration::from_millis(250);
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Joins, as [`join`](Self::join) does, unless another process already runs as this node. This
     /// node does not vote until that check has passed.
     ///

@@ -5,7 +5,6 @@ use std::io::ErrorKind;
 use uuid::Uuid;
 
 use crate::env::Env;
-use crate::machine::Machine;
 use crate::node::member::Member;
 use crate::node::timing::PING_LIMIT;
 use crate::raft::network::CallError;
@@ -38,7 +37,7 @@ pub(super) async fn ping<E: Env>(channel: &Channel<E>) -> Ping {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// A new channel to member `node` at `peer`.
     pub(crate) fn channel_to(&self, node: NodeId, peer: &Peer) -> Channel<E> {
         self.channel(peer.raft.clone(), Some((node, peer.directory)))

@@ -23,18 +23,17 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use crate::env::{Env, rt};
-use crate::machine::Machine;
+use crate::node::any_state::AnyApplied;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::timing::{MEMBER_ANSWER_LIMIT, MEMBER_LIMIT};
 use crate::raft::network::message::{Request, Response};
-use crate::raft::state_machine::AppliedState;
 use crate::raft::{NodeId, Peer};
 
 /// Pause between two checks whether this node may have been removed.
 const CHECK_PAUSE: Duration = Duration::from_millis(500);
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Keeps this node a voter after it has joined. Returns when the node is no longer a member.
     ///
     /// The node may find that it is a learner (found by simulation: swarm, seed 778):
@@ -65,15 +64,15 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Whether this node is a learner that is to become a voter.
     fn is_learner(&self) -> bool {
         let image = self.images.borrow();
-        let membership = image.membership.membership();
-        member(&image, self.id(), self.identity.directory)
+        let membership = image.membership().membership();
+        member(&**image, self.id(), self.identity.directory)
             .is_some_and(|peer| !peer.began_as_non_voter())
             && membership.voter_ids().all(|voter| voter != self.id())
     }
 
     fn may_be_removed(&self) -> bool {
         !self.knows_live_leader()
-            || member(&self.images.borrow(), self.id(), self.identity.directory).is_none()
+            || member(&**self.images.borrow(), self.id(), self.identity.directory).is_none()
     }
 
     /// Asks the known members, one after the other, until one of them answers whether this node is
@@ -99,14 +98,14 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Answers a node that asks whether it is still a member.
     pub(crate) async fn answer_membership(&self, node: NodeId, directory: Uuid) -> Response<E> {
         match rt::timeout::<E, _>(self.stretch(MEMBER_LIMIT), self.barrier()).await {
-            Some(Some(image)) => Response::Member(member(&image, node, directory).cloned()),
+            Some(Some(image)) => Response::Member(member(&*image, node, directory).cloned()),
             _ => Response::NotLeader(self.leader()),
         }
     }
 }
 
 /// The addresses of `node` in `image`, if it is a member with this data directory.
-fn member<I, M>(image: &AppliedState<I, M>, node: NodeId, directory: Uuid) -> Option<&Peer> {
-    let member = image.membership.membership().get_node(&node);
+fn member<I: 'static>(image: &dyn AnyApplied<I>, node: NodeId, directory: Uuid) -> Option<&Peer> {
+    let member = image.membership().membership().get_node(&node);
     member.filter(|peer| peer.directory == directory)
 }

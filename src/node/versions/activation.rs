@@ -6,9 +6,9 @@ use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::env::{Env, rt};
 use crate::machine::command::Label;
-use crate::machine::{Machine, Version, Versions};
+use crate::machine::{Version, Versions};
 use crate::node::error::UpgradeError;
-use crate::node::member::{AppliedStateRef, Member};
+use crate::node::member::{AnyImageRef, Member};
 use crate::node::propose::AttemptResult;
 use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE};
 use crate::raft::network::message::{Request, Response};
@@ -47,7 +47,7 @@ impl Survey {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// See [`Node::upgrade`](crate::node::Node::upgrade). Like other changes of the cluster, it
     /// reports only a success that it has observed.
     pub(crate) async fn upgrade(&self) -> Result<Version, UpgradeError> {
@@ -66,7 +66,7 @@ impl<E: Env, M: Machine> Member<E, M> {
                 rt::sleep::<E>(RETRY_PAUSE).await;
                 continue;
             };
-            let active = image.state.active_version();
+            let active = image.state().active().version;
             let version = match wanted {
                 Some(version) => version,
                 // This also shows that the leader understands the request.
@@ -99,8 +99,8 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     /// Asks every member in `image` for its versions.
-    async fn survey(&self, image: &AppliedStateRef<E, M>) -> Survey {
-        let members = image.membership.membership().nodes();
+    async fn survey(&self, image: &AnyImageRef<E>) -> Survey {
+        let members = image.membership().membership().nodes();
         let answers = members.map(async |(&node, peer)| {
             if peer.directory == self.identity.directory {
                 return (node, Ok(self.supported()));
@@ -120,13 +120,13 @@ impl<E: Env, M: Machine> Member<E, M> {
         if self.barrier().await.is_none() || !self.leads() {
             return Response::NotLeader(self.leader());
         }
-        if self.images.borrow().state.active_version().includes(version) {
+        if self.images.borrow().state().active().version.includes(version) {
             return Response::Done;
         }
         // The survey must include every member that the log contains.
         let may_begin = self.may_change_members().await;
         let image = self.image();
-        if !may_begin || image.membership.log_id() != self.last_membership().log_id() {
+        if !may_begin || image.membership().log_id() != self.last_membership().log_id() {
             return Response::Unavailable("a change of members is under way".to_owned());
         }
         match self.survey(&image).await.check(version) {
@@ -156,7 +156,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     }
 
     pub(crate) fn has_no_command(&self) -> bool {
-        self.images.borrow().state.position().is_none()
+        self.images.borrow().state().position().is_none()
     }
 
     /// Makes the newest version the first command of a new cluster. Returns false if other entries
@@ -169,8 +169,8 @@ impl<E: Env, M: Machine> Member<E, M> {
         let term = self.term();
         let Some(image) = self.barrier().await else { return false };
         // An older program may have founded the cluster.
-        let is_alone = image.membership.membership().nodes().count() == 1;
-        if !is_alone || image.state.position().is_some() {
+        let is_alone = image.membership().membership().nodes().count() == 1;
+        if !is_alone || image.state().position().is_some() {
             return true;
         }
         let _founding = self.shared.founding.lock().await;
@@ -181,7 +181,7 @@ impl<E: Env, M: Machine> Member<E, M> {
     /// Takes the next step to remove the entries up to the last upgrade of the machine from the
     /// log: first a snapshot, and then a purge.
     pub(crate) async fn forget_earlier_versions(&self) {
-        let since = self.images.borrow().state.active().since;
+        let since = self.images.borrow().state().active().since;
         let (snapshot, purged) = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();

@@ -10,17 +10,17 @@ use bytes::Bytes;
 
 use crate::env::Env;
 use crate::machine::command::Label;
-use crate::machine::{Machine, Version, Versions};
+use crate::machine::{Version, Versions};
 use crate::node::member::Member;
 use crate::node::timing::PING_LIMIT;
 use crate::raft::network::Channel;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Peer};
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// The versions that this node supports.
     pub(crate) fn supported(&self) -> Versions {
-        self.setup.supported::<M>()
+        self.setup.supported()
     }
 
     /// The versions that the member at `peer` reported last.
@@ -88,7 +88,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         if !supported.contains(self.supported().newest) && self.tick().await.is_none() {
             return Some(Response::NotLeader(self.leader()));
         }
-        let active = self.images.borrow().state.active_version();
+        let active = self.images.borrow().state().active().version;
         let refusal = supported.check(active).err()?;
         // The answer may pass through a member, and release 0.2.0 cannot read the new one.
         Some(if supported == Versions::FIRST || active == Version::FIRST {

@@ -29,7 +29,7 @@ use crate::env::{Env, rt};
 use crate::kraft::metadata::{RecordOffset, State};
 use crate::kraft::service::Node;
 use crate::probe::{buggify, sometimes};
-use crate::raft::companion::Companion;
+use crate::raft::companion::{AnyCompanion, Companion};
 use crate::raft::config::FRAME_BYTES_MAX;
 use crate::sync::Mutex;
 
@@ -133,7 +133,9 @@ impl<E: Env> Companion<State> for Store<E> {
     fn sync(self: Arc<Self>) -> BoxFuture<'static, io::Result<()>> {
         Box::pin(self.with_files(Ring::sync))
     }
+}
 
+impl<E: Env> AnyCompanion for Store<E> {
     fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
         Box::pin(async move {
             if request == PROFILE_REQUEST {

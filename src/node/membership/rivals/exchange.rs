@@ -11,7 +11,6 @@ use super::card::{Card, Ruling, Stage};
 use super::{ASK_PAUSE, SETTLED_AFTER, SETTLED_PAUSE};
 use crate::codec;
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::error::RunError;
 use crate::node::member::Member;
 use crate::node::membership::callers::hear_callers;
@@ -23,7 +22,7 @@ use crate::raft::network::{HELLO_BYTES_MAX, ask, frame};
 use crate::raft::storage::Origin;
 use crate::transport::Wire;
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Asks and answers while Raft does not run.
     pub(super) async fn exchange_cards(&self, listener: &E::Listener) -> Infallible {
         let member = self.clone();
@@ -90,7 +89,7 @@ impl<E: Env, M: Machine> Member<E, M> {
         let former = known.origin.iter().flat_map(|origin| &origin.former_addrs);
         let mut addrs: BTreeSet<_> =
             former.chain(&options.ensemble).chain(&known.referred).cloned().collect();
-        for (id, peer) in image.membership.membership().nodes() {
+        for (id, peer) in image.membership().membership().nodes() {
             // A rival may have taken the address of a member that does not answer.
             let answers = self.network.health().unreachable(*id).is_none();
             if answers && known.end.is_none() && known.informed.contains(&peer.directory) {
@@ -190,7 +189,7 @@ impl<E: Env, M: Machine> Member<E, M> {
 
     fn card_by(&self, known: &mut Knowledge<E>) -> Card {
         let (image, identity) = (self.image(), self.identity);
-        let members = image.membership.membership();
+        let members = image.membership().membership();
         let is_voter = members.voter_ids().any(|voter| voter == identity.node)
             && members
                 .get_node(&identity.node)
@@ -209,13 +208,13 @@ impl<E: Env, M: Machine> Member<E, M> {
         };
         Card {
             cluster: identity.cluster,
-            permanent_id: image.state.active().permanent_id().unwrap_or(identity.cluster),
+            permanent_id: image.state().active().permanent_id().unwrap_or(identity.cluster),
             node: identity.node,
             directory: identity.directory,
             instance: self.setup.instance,
             addr: self.setup.options.raft_addr.clone(),
             stage,
-            stamp: image.state.last_stamp(),
+            stamp: image.state().last_stamp(),
             names_receiver: false,
             origin: known.origin.clone(),
         }

@@ -22,7 +22,6 @@ use futures_util::future::join;
 use self::card::Stage;
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
-use crate::machine::Machine;
 use crate::node::clock::wall;
 use crate::node::error::RunError;
 use crate::node::member::Member;
@@ -68,7 +67,7 @@ impl<E: Env> Rivals<E> {
     }
 }
 
-impl<E: Env, M: Machine> Member<E, M> {
+impl<E: Env> Member<E> {
     /// Looks for rivals, if this node is the only voter of a restored or recovered cluster.
     ///
     /// # Errors

@@ -1,0 +1,170 @@
+//! The applied state, for code that does not know the type of the machine.
+
+use std::any::Any;
+use std::ops::Deref;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+
+use crate::env::{Env, rt};
+use crate::machine::command::Instruction;
+use crate::machine::tokens::Tokens;
+use crate::machine::{Active, IdempotencyKey, Machine, Position, Replicated, Timestamp};
+use crate::raft::backup::{self, Header};
+use crate::raft::{AppliedState, ClusterClock, EntryId, Membership};
+
+/// An [`AppliedState`] of any machine.
+pub(super) type AnyImage<E> = dyn AnyApplied<rt::Instant<E>>;
+
+/// Says whether a wait for an applied state is over.
+pub(super) type Condition<'a, I> = &'a (dyn Fn(&dyn AnyApplied<I>) -> bool + Sync);
+
+/// A [`Replicated`] of any machine. Each method calls the one with its name.
+pub(super) trait AnyState: Any + Send + Sync {
+    fn last_stamp(&self) -> Timestamp;
+    fn first_stamp_in(&self, term: u64) -> Option<Timestamp>;
+    fn position(&self) -> Option<Position>;
+    fn continues(&self, earlier: Position) -> bool;
+    fn active(&self) -> Active;
+    #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only HTTP has tokens"))]
+    fn tokens(&self) -> &Tokens;
+    fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool;
+    fn state_bytes(&self) -> u64;
+    fn object_count(&self) -> usize;
+    /// `instruction` is an [`Instruction`] of this machine.
+    fn growth_bytes(&self, instruction: &dyn Any) -> u64;
+    /// The bytes of a backup.
+    fn backup(&self, header: &Header) -> Vec<u8>;
+}
+
+/// The fields of an [`AppliedState`].
+pub(super) trait AnyApplied<I>: Any + Send + Sync {
+    fn applied(&self) -> Option<EntryId>;
+    fn membership(&self) -> &Membership;
+    fn clock(&self) -> &ClusterClock<I>;
+    fn state(&self) -> &dyn AnyState;
+}
+
+/// The channel on which a state machine publishes its states.
+pub(super) trait AnyImages<I>: Send + Sync {
+    /// The latest state. The state machine waits while it is borrowed, and need not clone it.
+    fn borrow(&self) -> Box<dyn Deref<Target = dyn AnyApplied<I>> + '_>;
+
+    /// The latest state, to keep.
+    fn latest(&self) -> Arc<dyn AnyApplied<I>>;
+
+    /// The first state that is `ready`. `None` if Raft ends first.
+    fn wait_for<'a>(
+        &self,
+        ready: Condition<'a, I>,
+    ) -> BoxFuture<'a, Option<Arc<dyn AnyApplied<I>>>>;
+}
+
+/// The type of a value that came from a node's own machine.
+pub(super) fn typed<T: Any>(value: &dyn Any) -> &T {
+    value.downcast_ref().expect("a node has one machine")
+}
+
+/// Like [`typed`], for a state that the caller keeps.
+pub(super) fn typed_image<E: Env, M: Machine>(
+    image: Arc<AnyImage<E>>,
+) -> Arc<AppliedState<rt::Instant<E>, M>> {
+    const { assert!(M::VERSION > 0, "an `AnyNode` cannot return its state") };
+    (image as Arc<dyn Any + Send + Sync>).downcast().expect("a node has one machine")
+}
+
+impl<M: Machine> AnyState for Replicated<M> {
+    fn last_stamp(&self) -> Timestamp {
+        self.last_stamp()
+    }
+
+    fn first_stamp_in(&self, term: u64) -> Option<Timestamp> {
+        self.first_stamp_in(term)
+    }
+
+    fn position(&self) -> Option<Position> {
+        self.position()
+    }
+
+    fn continues(&self, earlier: Position) -> bool {
+        self.continues(earlier)
+    }
+
+    fn active(&self) -> Active {
+        self.active()
+    }
+
+    fn tokens(&self) -> &Tokens {
+        self.tokens()
+    }
+
+    fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool {
+        self.remembers(now, key)
+    }
+
+    fn state_bytes(&self) -> u64 {
+        M::state_bytes(self)
+    }
+
+    fn object_count(&self) -> usize {
+        M::object_count(self)
+    }
+
+    fn growth_bytes(&self, instruction: &dyn Any) -> u64 {
+        typed::<Instruction<M>>(instruction).growth_bytes(self)
+    }
+
+    fn backup(&self, header: &Header) -> Vec<u8> {
+        backup::encode(header, self)
+    }
+}
+
+impl<I: Any + Send + Sync, M: Machine> AnyApplied<I> for AppliedState<I, M> {
+    fn applied(&self) -> Option<EntryId> {
+        self.applied
+    }
+
+    fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    fn clock(&self) -> &ClusterClock<I> {
+        &self.clock
+    }
+
+    fn state(&self) -> &dyn AnyState {
+        &self.state
+    }
+}
+
+struct Borrowed<'a, I, M>(watch::Ref<'a, Arc<AppliedState<I, M>>>);
+
+impl<I: Any + Send + Sync, M: Machine> Deref for Borrowed<'_, I, M> {
+    type Target = dyn AnyApplied<I>;
+
+    fn deref(&self) -> &Self::Target {
+        &**self.0
+    }
+}
+
+impl<I: Any + Send + Sync, M: Machine> AnyImages<I> for watch::Receiver<Arc<AppliedState<I, M>>> {
+    fn borrow(&self) -> Box<dyn Deref<Target = dyn AnyApplied<I>> + '_> {
+        Box::new(Borrowed(self.borrow()))
+    }
+
+    fn latest(&self) -> Arc<dyn AnyApplied<I>> {
+        self.borrow().clone()
+    }
+
+    fn wait_for<'a>(
+        &self,
+        ready: Condition<'a, I>,
+    ) -> BoxFuture<'a, Option<Arc<dyn AnyApplied<I>>>> {
+        let mut images = self.clone();
+        Box::pin(async move {
+            let image = Self::wait_for(&mut images, |image| ready(&**image)).await.ok()?;
+            Some(image.clone() as _)
+        })
+    }
+}
