@@ -5,7 +5,6 @@
 #[deprecated(note = "use `node::HTTP_CONNECTIONS_MAX`")]
 pub const CONNECTIONS_MAX: usize = crate::node::HTTP_CONNECTIONS_MAX;
 
-/// A constant cannot be computed from the code, so it is a file. A test keeps the file current.
 #[cfg(feature = "metadata")]
 #[deprecated(note = "use the function `openapi`")]
 pub const OPENAPI: &str = include_str!("../kraft/http/openapi.json");

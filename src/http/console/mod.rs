@@ -37,7 +37,7 @@ use crate::machine::Machine;
 use crate::node::{ClusterStatus, Node};
 use crate::quote::quoted;
 
-#[cfg(feature = "metadata")]
+#[cfg(all(test, feature = "metadata"))]
 super::description::refusals! {
     FileRefusals: [Code::INVALID_PATH, Code::UNKNOWN_ENDPOINT];
 }
@@ -139,7 +139,7 @@ pub(crate) fn page(views: &str, status: &ClusterStatus, headers: &HeaderMap) -> 
 /// Read a file of the console
 ///
 /// The name of a file contains a hash of its content. The content is always in gzip.
-#[cfg_attr(feature = "metadata", utoipa::path(
+#[cfg_attr(all(test, feature = "metadata"), utoipa::path(
     get,
     path = "/console/{file}",
     operation_id = "consoleFile",

@@ -56,14 +56,14 @@ pub(super) struct Work {
 ///
 /// This shows how many partitions each broker leads, and when its last heartbeat arrived. With
 /// `consistency=stale`, `silentMs` is `null` if no leader can be reached.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/describe_brokers",
     operation_id = "describeBrokers",
     tag = "brokers",
     params(Consistency),
     responses((status = 200, description = "The brokers.", body = BrokerWork), DescribeRefusals)
-)]
+))]
 pub(super) async fn describe<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,

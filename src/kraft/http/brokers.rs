@@ -68,7 +68,7 @@ type RegistrationBody = Body<RegisterBrokerRequest>;
 /// The broker is ALIVE immediately. With `sessionTimeoutMs`, it is FENCED until its first
 /// heartbeat. If the same broker id still has a session, the registration is refused until the
 /// session is over.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/register_broker",
     operation_id = "registerBroker",
@@ -79,7 +79,7 @@ type RegistrationBody = Body<RegisterBrokerRequest>;
         (status = 201, description = "The record. A majority has it on disk.", body = BrokerEnvelope),
         RegisterRefusals,
     )
-)]
+))]
 pub(super) async fn register<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
@@ -109,7 +109,7 @@ type UpdateBody = Body<UpdateBrokerRequest>;
 /// Change a broker
 ///
 /// Appends a `RegistrationChangeBrokerRecord`, and raises the broker's epoch by one.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     method(post, put),
     path = "/update_broker",
     operation_id = "updateBroker",
@@ -124,7 +124,7 @@ type UpdateBody = Body<UpdateBrokerRequest>;
         ),
         UpdateRefusals,
     )
-)]
+))]
 pub(super) async fn update<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
@@ -140,7 +140,7 @@ pub(super) async fn update<E: Env>(
 ///
 /// The broker becomes CLOSED permanently. It leaves the current snapshot and the ISRs, and stays in
 /// the complete snapshot. Its id may be registered again.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     method(delete, post),
     path = "/unregister_broker/{broker_id}",
     operation_id = "unregisterBroker",
@@ -154,7 +154,7 @@ pub(super) async fn update<E: Env>(
         ),
         UnregisterRefusals,
     )
-)]
+))]
 pub(super) async fn unregister<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
@@ -166,7 +166,7 @@ pub(super) async fn unregister<E: Env>(
 }
 
 /// List the brokers whose status is ALIVE
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_active_brokers",
     operation_id = "getActiveBrokers",
@@ -176,7 +176,7 @@ pub(super) async fn unregister<E: Env>(
         (status = 200, description = "The brokers, by id.", body = ActiveBrokers),
         ActiveRefusals,
     )
-)]
+))]
 pub(super) async fn active<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
@@ -191,7 +191,7 @@ pub(super) async fn active<E: Env>(
 }
 
 /// List all brokers except unregistered ones
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_brokers",
     operation_id = "getBrokers",
@@ -201,7 +201,7 @@ pub(super) async fn active<E: Env>(
         (status = 200, description = "The brokers, by id.", body = BrokerList),
         ActiveRefusals,
     )
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
@@ -216,14 +216,14 @@ pub(super) async fn list<E: Env>(
 }
 
 /// Read a broker, even an unregistered one
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_broker_by_id/{broker_id}",
     operation_id = "getBrokerById",
     tag = "brokers",
     params(("broker_id" = BrokerRef, Path, description = "The broker to read."), Consistency),
     responses((status = 200, description = "The broker.", body = BrokerEnvelope), ByIdRefusals)
-)]
+))]
 pub(super) async fn by_id<E: Env>(
     State(service): State<Service<E>>,
     BrokerPath(broker): BrokerPath,

@@ -35,7 +35,7 @@ refusals! {
 ///
 /// Either all changes take effect, or none. The answer contains one record: the result for the
 /// first config in the request.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/alter_configs",
     operation_id = "alterConfigs",
@@ -50,7 +50,7 @@ refusals! {
         ),
         AlterRefusals,
     )
-)]
+))]
 pub(super) async fn alter<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
@@ -109,14 +109,14 @@ struct Described<'a> {
 ///
 /// The answer lists every config that applies to the resource, with its effective value and the
 /// source of that value. With `fileMayOverride`, the value is only a default.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/describe_configs",
     operation_id = "describeConfigs",
     tag = "configs",
     params(DescribeQuery, Consistency),
     responses((status = 200, description = "The configs.", body = Configs), DescribeRefusals)
-)]
+))]
 pub(super) async fn describe<E: Env>(
     State(service): State<Service<E>>,
     Query(DescribeQuery { resource_type, resource_name }, query, _): Query<

@@ -16,7 +16,7 @@ refusals! {
 /// Show the console
 ///
 /// The console is a page about the cluster and its metadata. It needs no network besides the nodes.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/",
     operation_id = "console",
@@ -26,7 +26,7 @@ refusals! {
         (status = 304, description = "The page still has the `ETag` in `If-None-Match`."),
         AnyPath,
     )
-)]
+))]
 pub(super) async fn page<E: Env>(State(node): State<Node<E>>, headers: HeaderMap) -> Response {
     console::page("metadata", &node.status(), &headers)
 }

@@ -25,7 +25,7 @@ refusals! {
 /// Set the level at which the cluster uses a feature
 ///
 /// Every broker with a session must support the level.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/update_feature",
     operation_id = "updateFeature",
@@ -40,7 +40,7 @@ refusals! {
         ),
         UpdateRefusals,
     )
-)]
+))]
 pub(super) async fn update<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<UpdateFeatureRequest>,
@@ -62,14 +62,14 @@ pub(super) struct Features {
 }
 
 /// List the features and their levels
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_features",
     operation_id = "getFeatures",
     tag = "features",
     params(Consistency),
     responses((status = 200, description = "The features.", body = Features), ListRefusals)
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,

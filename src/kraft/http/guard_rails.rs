@@ -19,7 +19,7 @@ refusals! {
 }
 
 /// Show the limits for changes of topics
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/describe_guard_rails",
     operation_id = "describeGuardRails",
@@ -29,7 +29,7 @@ refusals! {
         (status = 200, description = "The guard rails. `null` is off.", body = GuardRails),
         DescribeRefusals,
     )
-)]
+))]
 pub(super) async fn describe<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
@@ -41,7 +41,7 @@ pub(super) async fn describe<E: Env>(
 ///
 /// The limits hold for every caller, over HTTP and through Kafka's brokers. Existing topics stay as
 /// they are.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/alter_guard_rails",
     operation_id = "alterGuardRails",
@@ -49,7 +49,7 @@ pub(super) async fn describe<E: Env>(
     params(WriteParams),
     request_body = inline(GuardRailsChange),
     responses((status = 204, description = "A majority has the change on disk."), AlterRefusals)
-)]
+))]
 pub(super) async fn alter<E: Env>(
     State(service): State<Service<E>>,
     Write(change, options): Write<GuardRailsChange>,

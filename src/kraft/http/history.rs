@@ -72,14 +72,14 @@ fn actions() -> Schema {
 /// List the latest changes, with their callers and the former values
 ///
 /// Only an admin sees callers, and the entries about ACLs, users, quotas and tokens.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_history",
     operation_id = "getHistory",
     tag = "history",
     params(Filters, Consistency),
     responses((status = 200, description = "The entries, newest first.", body = HistoryPage), HistoryRefusals)
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     reader: Principal,

@@ -41,14 +41,14 @@ pub(super) struct JobQuery {
 }
 
 /// List the jobs and the cordoned brokers
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_jobs",
     operation_id = "getJobs",
     tag = "jobs",
     params(JobQuery, Consistency),
     responses((status = 200, description = "The jobs.", body = JobList), ListRefusals)
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(JobQuery { id }, query, ..): Query<JobQuery, Consistency>,
@@ -60,7 +60,7 @@ pub(super) async fn list<E: Env>(
 ///
 /// The cluster's leader plans the moves, and makes them a few at a time. If an unfinished job has the
 /// same goal, it is resumed, and keeps the options that the request omits.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/start_job",
     operation_id = "startJob",
@@ -68,7 +68,7 @@ pub(super) async fn list<E: Env>(
     params(WriteParams),
     request_body = inline(StartJobRequest),
     responses((status = 200, description = "The job as it is now.", body = Job), StartRefusals)
-)]
+))]
 pub(super) async fn start<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<StartJobRequest>,
@@ -80,7 +80,7 @@ pub(super) async fn start<E: Env>(
 ///
 /// No move begins after a pause or a cancel. A cancel undoes the moves in flight, except those whose
 /// partitions need the new replicas. For a job that has ended, both only clear `blocked`.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/alter_job",
     operation_id = "alterJob",
@@ -88,7 +88,7 @@ pub(super) async fn start<E: Env>(
     params(WriteParams),
     request_body = inline(AlterJobRequest),
     responses((status = 200, description = "The job as it is now.", body = Job), AlterRefusals)
-)]
+))]
 pub(super) async fn alter<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<AlterJobRequest>,
@@ -99,7 +99,7 @@ pub(super) async fn alter<E: Env>(
 /// Keep new replicas away from brokers, or allow them again
 ///
 /// A cordon belongs to the broker's id, and lasts until it is lifted.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/cordon_brokers",
     operation_id = "cordonBrokers",
@@ -107,7 +107,7 @@ pub(super) async fn alter<E: Env>(
     params(WriteParams),
     request_body = inline(CordonBrokersRequest),
     responses((status = 204, description = "A majority has the change on disk."), CordonRefusals)
-)]
+))]
 pub(super) async fn cordon<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<CordonBrokersRequest>,

@@ -23,14 +23,14 @@ refusals! {
 }
 
 /// Show whether and how the cluster serves Kafka's brokers
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/describe_kafka",
     operation_id = "describeKafka",
     tag = "kafka",
     params(Consistency),
     responses((status = 200, description = "Kafka mode.", body = KafkaStatus), DescribeRefusals)
-)]
+))]
 pub(super) async fn describe<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
@@ -41,7 +41,7 @@ pub(super) async fn describe<E: Env>(
 /// Turn Kafka mode on for good
 ///
 /// The asked node must run with `--kafka`. `/describe_kafka` lists the obstacles in the metadata.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/enable_kafka",
     operation_id = "enableKafka",
@@ -55,7 +55,7 @@ pub(super) async fn describe<E: Env>(
         ),
         EnableRefusals,
     )
-)]
+))]
 pub(super) async fn enable<E: Env>(
     State(service): State<Service<E>>,
     Bare(options): Bare,
@@ -67,7 +67,7 @@ pub(super) async fn enable<E: Env>(
 ///
 /// The answer has no passwords. An expired token stays until the next removal, by default for up to
 /// an hour.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_delegation_tokens",
     operation_id = "getDelegationTokens",
@@ -77,7 +77,7 @@ pub(super) async fn enable<E: Env>(
         (status = 200, description = "The tokens, by id.", body = Vec<DelegationToken>),
         DescribeRefusals,
     )
-)]
+))]
 pub(super) async fn tokens<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,

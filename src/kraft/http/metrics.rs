@@ -15,13 +15,13 @@ refusals! {
 /// Read the node's metrics
 ///
 /// In the text format of Prometheus, version 0.0.4.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/metrics",
     operation_id = "metrics",
     tag = "node",
     responses((status = 200, description = "The metrics.", body = String), AnyPath)
-)]
+))]
 pub(super) async fn metrics<E: Env>(node: State<Node<E>>) -> Response {
     crate::http::metrics(node).await
 }

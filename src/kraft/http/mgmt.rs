@@ -90,7 +90,7 @@ type Asked = (Principal, OffsetPath, Query<Consistency, PollQuery>);
 ///
 /// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
 /// the complete snapshot if the offset is older.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/broker_mgmt/{previous_offset}",
     operation_id = "brokerMgmt",
@@ -107,7 +107,7 @@ type Asked = (Principal, OffsetPath, Query<Consistency, PollQuery>);
         (status = 200, description = "A snapshot, or a diff.", body = BrokerAnswer),
         PollRefusals,
     )
-)]
+))]
 pub(super) async fn brokers<E: Env>(
     State(service): State<Service<E>>,
     request: Asked,
@@ -119,7 +119,7 @@ pub(super) async fn brokers<E: Env>(
 ///
 /// Returns the current snapshot if the offset is at most 10 minutes old in cluster time. Returns
 /// the complete snapshot if the offset is older.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/client_mgmt/{previous_offset}",
     operation_id = "clientMgmt",
@@ -136,7 +136,7 @@ pub(super) async fn brokers<E: Env>(
         (status = 200, description = "A snapshot, or a diff.", body = ClientAnswer),
         PollRefusals,
     )
-)]
+))]
 pub(super) async fn clients<E: Env>(
     State(service): State<Service<E>>,
     request: Asked,

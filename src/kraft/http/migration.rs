@@ -55,7 +55,7 @@ pub(super) struct RetireRequest {
 /// The leader checks first. The `detail` of `harms_kafka` has one obstacle per line, with its repair.
 /// `/describe_kafka` shows the outcome: the phase `leading`, or `shadow` with a `setback`. In a
 /// restored cluster, this confirms that YAKt still leads.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/take_over_kafka",
     operation_id = "takeOverKafka",
@@ -65,7 +65,7 @@ pub(super) struct RetireRequest {
         (status = 200, description = "The present state of the move.", body = KafkaMigration),
         BareRefusals,
     )
-)]
+))]
 pub(super) async fn take_over<E: Env>(
     State(service): State<Service<E>>,
     Bare(options): Bare,
@@ -76,7 +76,7 @@ pub(super) async fn take_over<E: Env>(
 /// Begin to return the lead to Kafka's controllers
 ///
 /// The new voters must be observing this cluster. It becomes their shadow.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/hand_back_kafka",
     operation_id = "handBackKafka",
@@ -87,7 +87,7 @@ pub(super) async fn take_over<E: Env>(
         (status = 200, description = "The present state of the move.", body = KafkaMigration),
         BodyRefusals,
     )
-)]
+))]
 pub(super) async fn hand_back<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<HandBackRequest>,
@@ -98,7 +98,7 @@ pub(super) async fn hand_back<E: Env>(
 /// Stop all changes, for an export
 ///
 /// `yakt kafka export` calls this. The cluster becomes a shadow once the export runs.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/freeze_kafka",
     operation_id = "freezeKafka",
@@ -109,7 +109,7 @@ pub(super) async fn hand_back<E: Env>(
         (status = 200, description = "The present state of the move.", body = KafkaMigration),
         BodyRefusals,
     )
-)]
+))]
 pub(super) async fn freeze<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<FreezeRequest>,
@@ -120,7 +120,7 @@ pub(super) async fn freeze<E: Env>(
 /// Lift the freeze of an unused export
 ///
 /// This is refused if a controller is seen running on the export. None may ever run on it.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/thaw_kafka",
     operation_id = "thawKafka",
@@ -130,7 +130,7 @@ pub(super) async fn freeze<E: Env>(
         (status = 200, description = "The present state of the move.", body = KafkaMigration),
         BareRefusals,
     )
-)]
+))]
 pub(super) async fn thaw<E: Env>(
     State(service): State<Service<E>>,
     Bare(options): Bare,
@@ -141,7 +141,7 @@ pub(super) async fn thaw<E: Env>(
 /// Retire old controllers as signposts
 ///
 /// This is refused for a running one that a broker is known to need.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/retire_signposts",
     operation_id = "retireSignposts",
@@ -152,7 +152,7 @@ pub(super) async fn thaw<E: Env>(
         (status = 200, description = "The present state of the move.", body = KafkaMigration),
         BodyRefusals,
     )
-)]
+))]
 pub(super) async fn retire<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<RetireRequest>,

@@ -30,6 +30,11 @@
 //! | `openapi` | `/openapi.json` `/docs` |
 //! | `console` | `/` `/console/{file}` |
 
+#![cfg_attr(
+    not(test),
+    allow(dead_code, unused_imports, reason = "only `generator` uses the descriptions")
+)]
+
 use axum::Router;
 use axum::routing::{MethodRouter, delete, get, post};
 
@@ -48,6 +53,8 @@ mod configs;
 mod console;
 mod extract;
 mod features;
+#[cfg(test)]
+mod generator;
 mod guard_rails;
 mod history;
 mod jobs;

@@ -57,14 +57,14 @@ pub(super) fn broker_ids<'de, D: Deserializer<'de>>(
 /// Count the brokers and partitions that need attention
 ///
 /// This is cheap in a cluster of any size. `/get_partitions` lists the partitions.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/describe_health",
     operation_id = "describeHealth",
     tag = "partitions",
     params(Consistency),
     responses((status = 200, description = "The counts.", body = Health), HealthRefusals)
-)]
+))]
 pub(super) async fn health<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
@@ -77,14 +77,14 @@ pub(super) async fn health<E: Env>(
 /// This changes nothing. Give each move to `/reassign_partition`, a few at a time. A plan spreads
 /// each partition over the racks, and then evens out the numbers of replicas and of first replicas.
 /// If the brokers report their sizes, it also counts bytes, and leaves 10% of each disk free.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/plan_moves",
     operation_id = "planMoves",
     tag = "partitions",
     params(PlanQuery, Consistency),
     responses((status = 200, description = "The plan.", body = MovePlan), PlanRefusals)
-)]
+))]
 pub(super) async fn plan<E: Env>(
     State(service): State<Service<E>>,
     Query(goal, query, ..): Query<PlanQuery, Consistency>,

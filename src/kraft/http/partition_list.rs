@@ -67,7 +67,7 @@ fn after<'de, D: Deserializer<'de>>(
 /// With `health`, this finds the partitions that need attention. An answer has at most `limit`
 /// partitions. It has fewer, or even none, if the node had to examine very many partitions. If the
 /// answer contains `next`, there may be more partitions. Pass that value as `after` to continue.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_partitions",
     operation_id = "getPartitions",
@@ -77,7 +77,7 @@ fn after<'de, D: Deserializer<'de>>(
         (status = 200, description = "The partitions and their topics.", body = PartitionPage),
         ListRefusals,
     )
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(asked, PageLimit { limit }, consistency): Query<ListQuery, PageLimit, Consistency>,

@@ -78,7 +78,7 @@ impl RecordRequest for CreatePartitionRequest {
 type PartitionBody = Body<CreatePartitionRequest>;
 
 /// Create a partition of a topic
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/create_partition",
     operation_id = "createPartition",
@@ -93,7 +93,7 @@ type PartitionBody = Body<CreatePartitionRequest>;
         ),
         CreateRefusals,
     )
-)]
+))]
 pub(super) async fn create<E: Env>(
     State(service): State<Service<E>>,
     Body(request, options): PartitionBody,
@@ -106,7 +106,7 @@ pub(super) async fn create<E: Env>(
 ///
 /// The leader of a partition sends this when a replica has caught up or fallen behind. The answer
 /// is the partition. If the change completes a reassignment, the partition may have another leader.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/alter_partition",
     operation_id = "alterPartition",
@@ -121,7 +121,7 @@ pub(super) async fn create<E: Env>(
         ),
         AlterRefusals,
     )
-)]
+))]
 pub(super) async fn alter<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
@@ -136,7 +136,7 @@ pub(super) async fn alter<E: Env>(
 /// Partitions that need no election, or have no candidate, stay as they are. The answer is the
 /// first partition that changed. If none changed, the answer is the error for the first partition
 /// in the request.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/elect_leaders",
     operation_id = "electLeaders",
@@ -151,7 +151,7 @@ pub(super) async fn alter<E: Env>(
         ),
         ElectRefusals,
     )
-)]
+))]
 pub(super) async fn elect<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<ElectLeadersRequest>,
@@ -162,7 +162,7 @@ pub(super) async fn elect<E: Env>(
 /// Move a partition to other brokers
 ///
 /// The new replicas are added first. When all of them are in sync, the old ones are removed.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/reassign_partition",
     operation_id = "reassignPartition",
@@ -177,7 +177,7 @@ pub(super) async fn elect<E: Env>(
         ),
         ReassignRefusals,
     )
-)]
+))]
 pub(super) async fn reassign<E: Env>(
     State(service): State<Service<E>>,
     request: Request,
@@ -202,7 +202,7 @@ pub(super) async fn reassign<E: Env>(
 }
 
 /// List the partitions that are being moved
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_reassignments",
     operation_id = "getReassignments",
@@ -212,7 +212,7 @@ pub(super) async fn reassign<E: Env>(
         (status = 200, description = "The partitions.", body = PartitionList),
         ReassignmentsRefusals,
     )
-)]
+))]
 pub(super) async fn reassignments<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,

@@ -48,7 +48,7 @@ impl RecordRequest for RegisterProducerRequest {
 type RegistrationBody = Body<RegisterProducerRequest>;
 
 /// Give a broker a producer id
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/register_producer",
     operation_id = "registerProducer",
@@ -63,7 +63,7 @@ type RegistrationBody = Body<RegisterProducerRequest>;
         ),
         RegisterRefusals,
     )
-)]
+))]
 pub(super) async fn register<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
@@ -77,7 +77,7 @@ pub(super) async fn register<E: Env>(
 /// Give a broker a block of 1000 producer ids
 ///
 /// The broker issues these ids itself, without a request for each producer.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/allocate_producer_ids",
     operation_id = "allocateProducerIds",
@@ -92,7 +92,7 @@ pub(super) async fn register<E: Env>(
         ),
         AllocateRefusals,
     )
-)]
+))]
 pub(super) async fn allocate<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,
@@ -116,14 +116,14 @@ pub(super) struct ListQuery {
 ///
 /// An answer has at most `limit` producers. If there are more, the answer contains `next`. Pass
 /// that value as `after` to continue.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_producers",
     operation_id = "getProducers",
     tag = "producers",
     params(ListQuery, PageLimit, Consistency),
     responses((status = 200, description = "The producers.", body = ProducerPage), ListRefusals)
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(ListQuery { after }, PageLimit { limit }, query): Query<

@@ -45,14 +45,14 @@ pub(super) struct LostQuery {
 /// Show what a repair of the offline partitions of lost brokers would lose
 ///
 /// This changes nothing. It refuses a broker that runs.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/plan_repair",
     operation_id = "planRepair",
     tag = "partitions",
     params(LostQuery),
     responses((status = 200, description = "The plan.", body = RepairPlan), PlanRefusals)
-)]
+))]
 pub(super) async fn plan<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<LostQuery>,
@@ -65,7 +65,7 @@ pub(super) async fn plan<E: Env>(
 /// This gives up the records that `/plan_repair` has shown. One request repairs at most 250
 /// partitions. Repeat it while the answer has `more`. It needs no idempotency key, because it
 /// skips every partition that has changed since the plan.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/repair_partitions",
     operation_id = "repairPartitions",
@@ -73,7 +73,7 @@ pub(super) async fn plan<E: Env>(
     params(Validation),
     request_body = inline(RepairRequest),
     responses((status = 200, description = "The counts.", body = RepairAnswer), RepairRefusals)
-)]
+))]
 pub(super) async fn repair<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<RepairRequest>,

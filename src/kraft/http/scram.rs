@@ -21,14 +21,14 @@ refusals! {
 }
 
 /// List Kafka's SCRAM users
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_scram_users",
     operation_id = "getScramUsers",
     tag = "kafka",
     params(Consistency),
     responses((status = 200, description = "The users, by name.", body = Vec<ScramUser>), ListRefusals)
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(query, ..): Query<Consistency>,
@@ -42,7 +42,7 @@ pub(super) async fn list<E: Env>(
 ///
 /// The cluster stores salted keys, and not the password. Brokers check their clients with these keys,
 /// and nodes check SASL PLAIN with them.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/alter_scram_user",
     operation_id = "alterScramUser",
@@ -50,7 +50,7 @@ pub(super) async fn list<E: Env>(
     params(WriteParams),
     request_body = inline(AlterScramUserRequest),
     responses((status = 204, description = "A majority has the change on disk."), AlterRefusals)
-)]
+))]
 pub(super) async fn alter<E: Env>(
     State(service): State<Service<E>>,
     request: axum::extract::Request,

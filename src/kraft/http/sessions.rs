@@ -26,7 +26,7 @@ refusals! {
 /// A broker sends this several times in each session timeout. A newly registered broker becomes
 /// ALIVE with its first heartbeat after it has caught up. If the heartbeats stop, the broker is
 /// fenced. For a controlled shutdown, a broker sends `wantShutDown` until `shouldShutDown` is true.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/broker_heartbeat",
     operation_id = "brokerHeartbeat",
@@ -37,7 +37,7 @@ refusals! {
         (status = 200, description = "The state of the broker.", body = HeartbeatAnswer),
         HeartbeatRefusals,
     )
-)]
+))]
 pub(super) async fn heartbeat<E: Env>(
     State(service): State<Service<E>>,
     caller: Principal,

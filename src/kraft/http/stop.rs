@@ -37,14 +37,14 @@ pub(super) struct StopQuery {
 /// The answer names the partitions that would go offline, or refuse writes with `acks=all`. A yes
 /// waits for a new heartbeat of every other active broker, for at most 10 s. The read is always
 /// linearizable, and reserves nothing.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/can_stop_brokers",
     operation_id = "canStopBrokers",
     tag = "brokers",
     params(StopQuery),
     responses((status = 200, description = "Yes or no: see `canStop`.", body = StopAnswer), StopRefusals)
-)]
+))]
 pub(super) async fn can_stop<E: Env>(
     State(service): State<Service<E>>,
     Query(StopQuery { brokers, accept_unavoidable }, ..): Query<StopQuery>,

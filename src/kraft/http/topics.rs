@@ -68,7 +68,7 @@ type TopicBody = Body<CreateTopicRequest>;
 ///
 /// Without `partitions`, `replicationFactor` and `assignments`, the topic has no partitions. Then
 /// add them one by one with `/create_partition`.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/create_topic",
     operation_id = "createTopic",
@@ -79,7 +79,7 @@ type TopicBody = Body<CreateTopicRequest>;
         (status = 201, description = "The record. A majority has it on disk.", body = TopicEnvelope),
         CreateRefusals,
     )
-)]
+))]
 pub(super) async fn create<E: Env>(
     State(service): State<Service<E>>,
     Body(request, mut options): TopicBody,
@@ -90,14 +90,14 @@ pub(super) async fn create<E: Env>(
 }
 
 /// Read a topic
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_topic_by_name/{topic_name}",
     operation_id = "getTopicByName",
     tag = "topics",
     params(("topic_name" = String, Path, description = "The topic's name."), Consistency),
     responses((status = 200, description = "The topic.", body = TopicEnvelope), ByNameRefusals)
-)]
+))]
 pub(super) async fn by_name<E: Env>(
     State(service): State<Service<E>>,
     PathText(name): PathText,
@@ -125,14 +125,14 @@ pub(super) struct TopicsQuery {
 ///
 /// An answer has at most `limit` topics. If there are more, the answer contains `next`. Pass that
 /// value as `after` to continue.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/get_topics",
     operation_id = "getTopics",
     tag = "topics",
     params(TopicsQuery, PageLimit, Consistency),
     responses((status = 200, description = "The topics.", body = TopicList), ListRefusals)
-)]
+))]
 pub(super) async fn list<E: Env>(
     State(service): State<Service<E>>,
     Query(TopicsQuery { prefix, after }, PageLimit { limit }, query): Query<
@@ -165,7 +165,7 @@ pub(super) struct PartitionsQuery {
 ///
 /// An answer has at most `limit` partitions. If there are more, the answer contains `next`. Pass
 /// that value as `first` to continue.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/describe_topic/{topic}",
     operation_id = "describeTopic",
@@ -184,7 +184,7 @@ pub(super) struct PartitionsQuery {
         ),
         ByNameRefusals,
     )
-)]
+))]
 pub(super) async fn describe<E: Env>(
     State(service): State<Service<E>>,
     PathText(topic): PathText,
@@ -212,7 +212,7 @@ pub(super) async fn describe<E: Env>(
 }
 
 /// Add partitions to a topic
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     post,
     path = "/create_partitions",
     operation_id = "createPartitions",
@@ -227,7 +227,7 @@ pub(super) async fn describe<E: Env>(
         ),
         CreatePartitionsRefusals,
     )
-)]
+))]
 pub(super) async fn add_partitions<E: Env>(
     State(service): State<Service<E>>,
     Write(request, options): Write<CreatePartitionsRequest>,
@@ -239,7 +239,7 @@ pub(super) async fn add_partitions<E: Env>(
 /// Delete a topic with its partitions and configs
 ///
 /// A new topic may have the same name.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     method(delete, post),
     path = "/delete_topic/{topic}",
     operation_id = "deleteTopic",
@@ -253,7 +253,7 @@ pub(super) async fn add_partitions<E: Env>(
         ),
         DeleteRefusals,
     )
-)]
+))]
 pub(super) async fn delete<E: Env>(
     State(service): State<Service<E>>,
     PathText(topic): PathText,

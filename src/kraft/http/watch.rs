@@ -105,7 +105,7 @@ struct ServerSentEvent {
 /// from. Send it in the path or in the `Last-Event-ID` header. A node that loses contact with the
 /// cluster ends the stream within five seconds. With `Accept: text/event-stream`, a stream with only
 /// an `end` event takes the place of each 503, so that a browser connects again.
-#[utoipa::path(
+#[cfg_attr(test, utoipa::path(
     get,
     path = "/watch/{offset}",
     operation_id = "watch",
@@ -130,7 +130,7 @@ struct ServerSentEvent {
         ),
         WatchRefusals,
     )
-)]
+))]
 pub(super) async fn watch<E: Env>(
     State(service): State<Service<E>>,
     PathText(offset): PathText,
