@@ -152,17 +152,22 @@ impl Recorder {
         text: impl FnOnce() -> String,
         more: impl FnOnce(&mut RecordedEvent),
     ) {
-        self.with(|recorded| {
-            let mut event = RecordedEvent {
-                at: now(),
-                node,
-                kind: kind.to_owned(),
-                text: text(),
-                ..RecordedEvent::default()
-            };
-            more(&mut event);
-            recorded.events.push(event);
-        });
+        if self.recorded.is_some() {
+            self.push_event(node, kind, text(), Box::new(more));
+        }
+    }
+
+    fn push_event(
+        &self,
+        node: Option<String>,
+        kind: &str,
+        text: String,
+        more: Box<dyn FnOnce(&mut RecordedEvent) + '_>,
+    ) {
+        let kind = kind.to_owned();
+        let mut event = RecordedEvent { at: now(), node, kind, text, ..RecordedEvent::default() };
+        more(&mut event);
+        self.with(|recorded| recorded.events.push(event));
     }
 
     /// Records an event of `node`, or of the whole cluster.

@@ -50,6 +50,20 @@ impl SimEnv {
     pub fn host(&self) -> &str {
         self.interface.host()
     }
+
+    /// The part of [`Env::blocking`] that is compiled only once.
+    fn work_on_disk(&self, work: Box<dyn FnOnce() + Send>) -> madsim::task::JoinHandle<()> {
+        let latency = self.disk.draw_latency();
+        let before = draw_duration(&mut *self.rng.lock(), &(Duration::ZERO..latency));
+        let job = self.disk.begin(self.incarnation, work);
+        SimRuntime::spawn(async move {
+            let time = TimeHandle::current();
+            let start = time.now_instant();
+            SimSleep::until_exactly(&time, start + before).await;
+            job.run();
+            SimSleep::until_exactly(&time, start + latency).await;
+        })
+    }
 }
 
 impl Env for SimEnv {
@@ -92,30 +106,15 @@ impl Env for SimEnv {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = io::Result<T>> + Send {
-        let latency = self.disk.draw_latency();
-        let before = {
-            let mut rng = self.rng.lock();
-            draw_duration(&mut *rng, &(Duration::ZERO..latency))
-        };
         let output = Arc::new(Mutex::new(None));
-        let job = self.disk.begin(self.incarnation, {
-            let output = Arc::clone(&output);
-            move || {
-                let done = work();
-                *output.lock() = Some(done);
-            }
-        });
-        let task = SimRuntime::spawn(async move {
-            let time = TimeHandle::current();
-            let start = time.now_instant();
-            SimSleep::until_exactly(&time, start + before).await;
-            job.run();
-            SimSleep::until_exactly(&time, start + latency).await;
-            output.lock().take()
-        });
+        let slot = Arc::clone(&output);
+        let task = self.work_on_disk(Box::new(move || {
+            let done = work();
+            *slot.lock() = Some(done);
+        }));
         async move {
-            let output = task.await.map_err(io::Error::other)?;
-            output.ok_or_else(|| io::Error::other("the power failed during the work"))
+            task.await.map_err(io::Error::other)?;
+            output.lock().take().ok_or_else(|| io::Error::other("the power failed during the work"))
         }
     }
 

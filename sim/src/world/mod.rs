@@ -211,17 +211,7 @@ impl World {
         F::Output: Send + 'static,
     {
         let name: HostName = host.into();
-        let (env, node, start) = self.with_host(host, |host, rng| {
-            assert!(host.process.is_none(), "a process already runs on {name}");
-            host.starts += 1;
-            let interface = self.net.boot(&name);
-            let env =
-                SimEnv::new(interface, host.disk.clone(), host.clock.clone(), SeededRng::fork(rng));
-            let node = self.handle.create_node().name(format!("{name}#{}", host.starts)).build();
-            host.process = Some(Process { node: node.id(), paused: false });
-            (env, node, host.starts)
-        });
-        self.trace.record(format_args!("start {name}#{start}"));
+        let (env, node, start) = self.boot(&name);
         let world = self.clone();
         node.spawn(futures_util::FutureExt::boxed(async move {
             let output = main(env).await;
@@ -229,6 +219,22 @@ impl World {
             world.end_process(&name);
             output
         }))
+    }
+
+    /// Prepares a process on the host `name`. Also returns the number of starts of that host.
+    fn boot(&self, name: &HostName) -> (SimEnv, madsim::runtime::NodeHandle, u64) {
+        let (env, node, start) = self.with_host(name, |host, rng| {
+            assert!(host.process.is_none(), "a process already runs on {name}");
+            host.starts += 1;
+            let interface = self.net.boot(name);
+            let env =
+                SimEnv::new(interface, host.disk.clone(), host.clock.clone(), SeededRng::fork(rng));
+            let node = self.handle.create_node().name(format!("{name}#{}", host.starts)).build();
+            host.process = Some(Process { node: node.id(), paused: false });
+            (env, node, host.starts)
+        });
+        self.trace.record(format_args!("start {name}#{start}"));
+        (env, node, start)
     }
 
     /// Kills the process on `host` as `kill -9` does. The host's kernel keeps running and closes
