@@ -94,6 +94,7 @@ pub use network::health::{PeerHealth, Unreachable};
 pub use state_machine::AppliedState;
 pub use storage::{CLAIMED_NAME, OpenError};
 pub(crate) use timings::Timings;
+pub(crate) use types::JointEdit;
 pub use types::{NodeId, Peer, Term, TermIndex};
 
 #[doc(hidden)]

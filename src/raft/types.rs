@@ -1,12 +1,15 @@
 //! The concrete types that openraft is instantiated with.
 
+use std::convert::Infallible;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
 use openraft::RaftTypeConfig;
+use openraft::errors::MembershipError;
 use openraft::impls::leader_id_std::LeaderId;
 use openraft::impls::{BoxedErrorSource, InlineBatch, ProgressResponder, Vote};
+use openraft::membership::{RaftMembership, RaftMembershipEdit};
 use openraft::vote::RaftLeaderId;
 use openraft::{ChangeMembers, Entry, EntryPayload, LogId, OptionalSend};
 use serde::{Deserialize, Serialize};
@@ -128,6 +131,37 @@ impl fmt::Display for Reply {
     }
 }
 
+/// One step of a change of the members.
+///
+/// Adding the voter 3 to `{1, 2}` yields `[{1, 2}, {1, 2, 3}]`. The same edit then yields
+/// `{1, 2, 3}`. A change that keeps the voters takes one step.
+///
+/// openraft would add or remove one voter without a joint membership (Raft §6). That is safe only if
+/// every leader commits an entry of its term before its first change. The openraft of release 0.4.0
+/// does not enforce this, and a cluster may mix releases.
+#[derive(Clone, Debug)]
+pub struct JointEdit(pub(crate) ChangeMembers<NodeId, Peer>);
+
+impl RaftMembershipEdit<Members> for JointEdit {
+    type Error = Infallible;
+
+    fn apply(
+        self,
+        old: &Members,
+        retain: bool,
+    ) -> Result<Members, MembershipError<NodeId, Infallible>> {
+        let new = self.0.apply(old, retain)?;
+        let is_last_step = new.get_joint_config().last() == old.get_joint_config().last();
+        Ok(if is_last_step { new } else { old.joint_with(&new) })
+    }
+}
+
+impl fmt::Display for JointEdit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
 /// openraft's type configuration for a node in the environment `E`.
 pub struct TypeConfig<E>(PhantomData<fn() -> E>);
 
@@ -140,7 +174,7 @@ impl<E: Env> RaftTypeConfig for TypeConfig<E> {
     type LeaderId = Leader;
     type Vote = Ballot;
     type Membership = Members;
-    type MembershipEdit = ChangeMembers<NodeId, Peer>;
+    type MembershipEdit = JointEdit;
     type Payload = Payload;
     type Entry = LogEntry;
     type AsyncRuntime = E::Runtime;

@@ -30,17 +30,14 @@ use std::collections::BTreeMap;
 
 use futures_util::future;
 use openraft::ChangeMembers;
-use openraft::errors::{ClientWriteError, RaftError};
 
-use super::joint::RETAIN;
+use super::joint::ChangeError;
 use crate::env::{Env, rt};
 use crate::node::error::already_runs;
 use crate::node::member::Member;
 use crate::node::timing::{ADMIT_LIMIT, PASS_ON_LIMIT};
 use crate::raft::network::message::{NonVoterRequest, Request, Response};
-use crate::raft::{NodeId, Peer, TypeConfig};
-
-type ChangeError<E> = RaftError<TypeConfig<E>, ClientWriteError<TypeConfig<E>>>;
+use crate::raft::{NodeId, Peer};
 
 /// A node that asks to join.
 #[derive(Clone)]
@@ -174,11 +171,10 @@ impl<E: Env> Member<E> {
         gets_vote: bool,
     ) -> Result<(), ChangeError<E>> {
         match known {
-            // `false`: the leader does not wait for the node, which may have died.
-            None => drop(self.raft.add_learner(node, peer, false).await?),
+            None => self.change_members(ChangeMembers::AddNodes([(node, peer)].into())).await?,
             Some(known) if *known != peer => {
                 let moved = ChangeMembers::SetNodes(BTreeMap::from([(node, peer.clone())]));
-                drop(self.raft.change_membership(moved, RETAIN).await?);
+                self.change_members(moved).await?;
                 // `control` redirects the existing connections to the new address.
                 drop(self.network.control(node, &peer));
             }
@@ -192,7 +188,7 @@ impl<E: Env> Member<E> {
             self.answered_since(node, rt::now::<E>()).await;
             self.caught_up(node).await;
             let promoted = ChangeMembers::AddVoterIds([node].into());
-            drop(self.raft.change_membership(promoted, RETAIN).await?);
+            self.change_members(promoted).await?;
         }
         Ok(())
     }

@@ -23,7 +23,6 @@ use openraft::ChangeMembers;
 use openraft::errors::{ClientWriteError, RaftError};
 use uuid::Uuid;
 
-use super::joint::RETAIN;
 use crate::env::{Env, rt};
 use crate::node::error::MemberError;
 use crate::node::member::{AnyImageRef, Member};
@@ -236,8 +235,8 @@ impl<E: Env> Member<E> {
         if !warrant::permits() {
             return Response::NotLeader(None);
         }
-        match self.raft.change_membership(change, RETAIN).await {
-            Ok(_) => {
+        match self.change_members(change).await {
+            Ok(()) => {
                 tracing::info!(member = node, "{event}");
                 Response::Done
             }

@@ -1,19 +1,43 @@
-//! Completes unfinished membership changes.
+//! Changes the members, and completes unfinished changes.
 //!
 //! Raft changes members in two steps. Between them the membership is joint: every decision needs a
 //! majority of the old and a majority of the new voters (Raft §6). If the leader dies between the
 //! steps, the next leader completes the change.
 
+use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ClientWriteError, RaftError};
+use openraft::raft::Precondition;
 
 use crate::env::Env;
 use crate::node::member::Member;
+use crate::raft::{JointEdit, NodeId, Peer, TypeConfig};
 
 /// Whether a removed voter stays in the cluster as a learner. In this crate, such a node always
 /// leaves the cluster.
-pub(super) const RETAIN: bool = false;
+const RETAIN: bool = false;
+
+pub(super) type ChangeError<E> = RaftError<TypeConfig<E>, ClientWriteError<TypeConfig<E>>>;
 
 impl<E: Env> Member<E> {
+    /// Commits `change`, in two steps if it changes the voters.
+    pub(super) async fn change_members(
+        &self,
+        change: ChangeMembers<NodeId, Peer>,
+    ) -> Result<(), ChangeError<E>> {
+        let edit = JointEdit(change);
+        let first = self.raft.change_membership(edit.clone(), RETAIN).await?;
+        if first.membership.is_some_and(|members| members.get_joint_config().len() > 1) {
+            // Another leader may have changed the members meanwhile.
+            let unchanged = [
+                Precondition::CommittedLeaderId { committed_leader_id: first.log_id.leader_id },
+                Precondition::LastMembershipLogId { last_membership_log_id: Some(first.log_id) },
+            ];
+            self.raft.change_membership_if(edit, RETAIN, unchanged).await?;
+        }
+        Ok(())
+    }
+
     /// Completes an unfinished change. Returns whether this leader may now change members.
     ///
     /// The caller holds `changing_members`, and has waited for a [`barrier`](Self::barrier). So
@@ -51,7 +75,7 @@ impl<E: Env> Member<E> {
             configs.last().filter(|_| configs.len() > 1).cloned()
         };
         let Some(voters) = half_way else { return true };
-        let completed = self.raft.change_membership(voters, RETAIN).await.is_ok();
+        let completed = self.change_members(voters.into()).await.is_ok();
         if !completed {
             tracing::debug!("the membership stays joint for now");
         }
