@@ -272,3 +272,15 @@ fn a_founder_that_waits_for_entries_learns_of_its_removal() {
         assert!(ended.expect("the founder still runs").unwrap().contains("Removed"));
     });
 }
+
+#[test]
+fn a_follower_whose_answers_are_late_still_gets_heartbeats() {
+    with_three(|cluster| async move {
+        let late = Duration::from_millis(1_300)..Duration::from_millis(1_400);
+        cluster.world().net().set_latency(&host(3), &host(1), late);
+        for _ in 0..100 {
+            rt::sleep::<SimEnv>(Duration::from_millis(50)).await;
+            assert_eq!(cluster.node(3).expect("it runs").status().leader, Some(1));
+        }
+    });
+}

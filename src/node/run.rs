@@ -284,11 +284,6 @@ impl<E: Env> Member<E> {
 
     /// Stops Raft if it still runs, and waits for its end in a separate task. That task continues
     /// even if the caller of this function is dropped.
-    ///
-    /// openraft lets only the first caller of `shutdown` wait for the end of Raft's task. If that
-    /// caller is dropped while it waits, the next caller panics ("`RaftCore` should have already
-    /// quit"). Before this function used a separate task, a node panicked when it was stopped while
-    /// its disk hung. (Found by simulation: swarm, seed 2000076.)
     async fn join_raft(&self) {
         let raft = self.raft.clone();
         drop(rt::spawn::<E, _>(async move { raft.shutdown().await }).await);

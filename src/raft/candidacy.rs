@@ -117,7 +117,7 @@ impl<E: Env> Candidacy<E> {
     }
 
     /// Turns elections on and off until `stopped` is ready or Raft ends. Waits for Raft's answer to
-    /// a pending request even if `stopped` is ready: see `join_raft` in [`crate::node`].
+    /// a pending request even if `stopped` is ready.
     pub(crate) async fn keep(self, mut roles: Roles<E>, stopped: impl Future<Output = ()> + Send) {
         let mut stopped = Box::pin(stopped);
         loop {

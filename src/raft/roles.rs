@@ -74,7 +74,7 @@ mod tests {
             membership_config: std::sync::Arc::default(),
             committed_membership_config: std::sync::Arc::default(),
         };
-        let (mut raft, reports) = TypeConfig::<TokioEnv>::watch_channel(report.clone());
+        let (raft, reports) = TypeConfig::<TokioEnv>::watch_channel(report.clone());
         let mut roles = Roles::<TokioEnv>::new(reports);
 
         report.last_leader_contact = Some(rt::now::<TokioEnv>().into());

@@ -75,8 +75,8 @@ async fn append<E: Env>(
         && previous <= acknowledged
         && is_syncing_for(&local, request.vote)
     {
-        // Raft would answer this heartbeat after the sync, and a slow disk would cost the leader its
-        // lease. The answer only repeats an acknowledgement. If Raft has failed, the node stops.
+        // Raft answers nothing while it purges or truncates, and a slow disk would cost the leader
+        // its lease. The answer only repeats an acknowledgement. If Raft has failed, the node stops.
         rt::detach::<E>(async move { drop(raft.append_entries(request).await) });
         return Return { number, response: Response::Append(Ok(previous)) };
     }

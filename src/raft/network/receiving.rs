@@ -149,10 +149,9 @@ impl Drop for Receiving {
 
 /// Installs a snapshot, and waits until everything up to the snapshot's last entry is durable.
 ///
-/// If this node already knows that this entry is committed, openraft ignores the snapshot and
-/// reports success immediately. But the node may have this entry only in memory. The leader would
-/// count it as stored. If the node then lost power, the leader would never resend the entry. (Found
-/// by simulation: swarm, seed 70000000367.)
+/// If this node already knows that this entry is committed, openraft ignores the snapshot. But the
+/// node may have this entry only in memory, and the leader counts it as stored after the answer. If
+/// the node then lost power, the leader would never resend the entry.
 async fn install<E: Env>(
     (vote, snapshot): (Ballot, NodeSnapshot<E>),
     local: &Local<E>,
