@@ -40,6 +40,9 @@
 //! - The log does not contain the ids of purged entries. The guard therefore accepts a different
 //!   entry at a purged index, if its term is not later than that of the last committed entry. A
 //!   later linearizable read or `/readyz` detects the difference if the states differ.
+//! - After a majority is restored, one node may lead the same term twice. A follower can then hold
+//!   entries of both leaderships. If its first and last command of that term equal the leader's,
+//!   nothing detects the difference between them: see `tests/schedules/open`.
 //! - The commit point reaches the disk with the next log record, or when the node shuts down. After
 //!   a crash, a node may therefore not know that its last entries were committed. It restarts
 //!   without applying them, and a majority that was restored from a backup may replace them. The
