@@ -112,6 +112,10 @@ impl<K: Ord + Clone> RecentChanges<K> {
     /// The entries after `offset`. The caller must skip stale entries.
     pub(in crate::kraft::metadata) fn since(&self, offset: Timestamp) -> Vector<RecentChange<K>> {
         let after = |changes: &Vector<RecentChange<K>>| {
+            // A split copies nodes of the tree, even if it yields nothing.
+            if changes.back().is_none_or(|(last, _)| *last <= offset) {
+                return Vector::new();
+            }
             let first = changes
                 .binary_search_by(|(stamp, _)| stamp.cmp(&offset).then(std::cmp::Ordering::Less));
             changes.clone().split_off(first.unwrap_or_else(|first| first))
