@@ -26,6 +26,12 @@ const _: () = assert!(
     "the HTTP server must have time to stop by itself"
 );
 
+/// Makes this library compile the node on tokio, so that a service's crate only calls it. Tests and
+/// the program `yakt` build sooner with their own copy, which is not optimised.
+#[cfg(all(feature = "app", not(feature = "cli"), not(feature = "inspect")))]
+static _COMPILED: fn(AnyNode<crate::env::TokioEnv>, tokio::net::TcpListener) =
+    |node, listener| drop(run_any(node.clone(), listener, http::cluster_router(node)));
+
 /// Runs `node`, with any machine, and serves `router` on `http_addr` until the node stops.
 /// [`Node::stop`] stops both.
 ///

@@ -17,8 +17,8 @@
 //! has a trait `Extension`. Two programs implement them: `program` for any `App`, and `kraft` for
 //! the metadata.
 //!
-//! Every function on the way to a node is generic, `async` or `#[inline]`. So the program compiles
-//! the node, and the library does not.
+//! Every function on the way to a node is generic, `async` or `#[inline]`. So the program `yakt`
+//! compiles its node itself, without optimisation.
 
 #![expect(clippy::disallowed_methods, reason = "the command line is never simulated")]
 

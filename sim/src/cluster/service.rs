@@ -157,6 +157,12 @@ pub struct Hosted<M: Machine> {
     pub routes: Routes<M>,
 }
 
+/// Makes this library compile the simulated node, so that a service's tests only call it. The
+/// metadata's nodes have the same effect.
+#[cfg(not(feature = "metadata"))]
+static _COMPILED: fn(Node<SimEnv>) -> Box<dyn Server> =
+    |node| Box::new(Hosted { node, routes: Arc::new(yakt::http::cluster_router) });
+
 impl<M: Machine> Server for Hosted<M> {
     fn id(&self) -> NodeId {
         self.node.id()
