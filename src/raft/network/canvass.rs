@@ -1,6 +1,6 @@
 //! A candidate's requests for votes, sent before openraft asks for them.
 //!
-//! openraft gives up a request for a vote after the shortest election timeout, but a voter answers
+//! openraft gives up an election after at most the longest election timeout, but a voter answers
 //! only after its sync. So the candidate sends the requests itself, and waits for the result (see
 //! `election`). openraft's own calls then find their answers here.
 //!

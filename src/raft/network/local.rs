@@ -44,8 +44,8 @@ pub struct Local<E: Env> {
     pub stop: watch::Receiver<bool>,
 }
 
-/// When a node last received an append, and the term of the leader that sent it. openraft remembers
-/// a leader until there is a new one, so openraft does not show whether the leader still runs.
+/// When a node last received an append, and the term of the leader that sent it. openraft's own time
+/// of the last contact stands still while its core waits for the disk.
 #[derive(Clone)]
 pub struct LeaderHeard<E: Env>(Arc<Mutex<Option<(Term, rt::Instant<E>)>>>);
 
