@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::{Duration, Instant};
 
+use tracing::subscriber::NoSubscriber;
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt;
@@ -115,13 +116,17 @@ impl Log {
         };
         let lines =
             tracing_subscriber::fmt().with_max_level(LevelFilter::TRACE).with_writer(log.clone());
+        let was_free = tracing::dispatcher::get_default(tracing::Dispatch::is::<NoSubscriber>);
         let started = match format {
             LogFormat::Text => {
                 lines.with_ansi(has_colors(&io::stderr())).finish().with(filter).try_init()
             }
             LogFormat::Json => lines.json().flatten_event(true).finish().with(filter).try_init(),
         };
-        started.map_err(io::Error::other)?;
+        // The only other error is that the program has its own logger for the crate `log`.
+        if !was_free {
+            started.map_err(io::Error::other)?;
+        }
         let panic_log = log.clone();
         std::panic::set_hook(Box::new(move |panic| {
             if !crate::env::panics_are_caught() {
