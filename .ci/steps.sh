@@ -2,9 +2,10 @@
 # The frame of `.ci/run` and `.ci/release`. A step is a shell function.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+source .ci/tools.sh
 exec </dev/null
 # The code does not change between the steps, so incremental builds would only cost time.
-export CARGO_INCREMENTAL=0
+export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
 
 # The first of the fresh seeds. It is new in every run, and printed. YAKT_SEED_BASE=N repeats a run.
@@ -80,10 +81,29 @@ readme() {
     bash -euo pipefail -c "$command \"\$@\"" readme "${@:2}"
 }
 
-# Lints the library with each set of features in the arguments (see `src/lib.rs`).
-lint_features() {
-    local features
-    for features in "$@"; do
-        cargo clippy --package yakt --no-default-features --features "$features" -- -D warnings
-    done
+chromium_path() {
+    command -v chromium || command -v chromium-chromium_path || command -v google-chrome
+}
+
+tools() {
+    local missing=()
+    chromium_path >/dev/null || missing+=(chromium)
+    command -v javac >/dev/null || missing+=(default-jdk-headless)
+    command -v mvn >/dev/null || missing+=(maven)
+    command -v ip >/dev/null || missing+=(iproute2)
+    command -v nft >/dev/null || missing+=(nftables)
+    command -v faketime >/dev/null || missing+=(faketime)
+    if ((${#missing[@]})); then
+        apt-get update -qq
+        DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends "${missing[@]}" >/dev/null
+    fi
+}
+
+# The test that waits five minutes.
+timer_test=one_search_returns_more_than_a_round_of_preferred_leaders
+
+# Runs the tests of real processes that need neither root, nor minutes, nor the program of a release.
+test_processes() {
+    cargo test --test processes -- "$@" --skip machines:: --skip "$timer_test" \
+        --skip _of_a_pinned_release_ --skip a_cluster_of_release_
 }

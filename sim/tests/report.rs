@@ -3,7 +3,7 @@
 //! page's own tests check everything else against a synthetic recording.
 //!
 //! The test needs Chromium. If the program has an unusual name, set `YAKT_CHROMIUM` to its path.
-//! `cargo test --test simulator report -- --ignored` runs it, as `.ci/run console` does.
+//! `cargo test --test simulator report -- --ignored` runs it, as `.ci/run browser` does.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests are tests")]
 #![expect(clippy::disallowed_methods, reason = "the browser is a real process")]

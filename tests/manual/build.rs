@@ -73,7 +73,7 @@ fn main() -> io::Result<()> {
     let switch = format!(
         "match std::env::var_os(\"BUG\") {{ Some(_) => {{ {bug} }} None => {{ {ADDITION} }} }}"
     );
-    // `.ci/run` checks the generated tests with the bug, too.
+    // `.ci/release` checks the generated tests with the bug, too.
     let switched = counter.replace(ADDITION, &switch) + "yakt_sim::tests!(Counting);";
     files.insert("counter/src/switched.rs".to_owned(), switched);
 

@@ -18,6 +18,7 @@ fn wait_for_line(node: &Node, line: &str) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_node_names_each_change_once_even_after_a_restart() {
     let mut cluster = Cluster::start(yakt(), scratch_dir(), 3);
     let node = cluster.follower();
@@ -53,6 +54,7 @@ fn every_node_names_each_change_once_even_after_a_restart() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_forwarded_change_names_the_client_and_no_secret() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
     let (mut command, kafka) = (cluster.command(1), listener(cluster.node(1)));
@@ -102,6 +104,7 @@ fn a_forwarded_change_names_the_client_and_no_secret() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn jobs_cordons_guard_rails_and_repairs_are_in_the_history_and_the_log() {
     let cluster = Cluster::start(yakt(), scratch_dir(), 1);
     let node = cluster.node(1);

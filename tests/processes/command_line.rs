@@ -49,6 +49,7 @@ fn assert_gone(pids: &[u32]) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_cluster_that_yakt_up_starts_again_is_the_same_cluster() {
     let (ports, directory) = (Ports::new(), Directory::new(crate::scratch_dir()));
     let cluster = |id| Request::get("/cluster").ask(ports.http(id)).expect(200);
@@ -93,6 +94,7 @@ fn a_cluster_that_yakt_up_starts_again_is_the_same_cluster() {
 /// The bug was: node 1 created a second cluster, alone, while the other four nodes kept running the
 /// original cluster.
 #[test]
+#[ignore = "tier 2"]
 fn a_first_node_without_its_directory_founds_no_second_cluster() {
     let (ports, directory) = (Ports::new(), Directory::new(crate::scratch_dir()));
     let cluster = |id| Request::get("/cluster").ask(ports.http(id)).expect(200);
@@ -129,6 +131,7 @@ fn is_running(pid: u32) -> bool {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_cluster_whose_port_is_taken_does_not_come_up() {
     let (ports, directory) = (Ports::new(), Directory::new(crate::scratch_dir()));
     let taken = std::net::TcpListener::bind(ports.raft(2)).expect("a port");
@@ -142,6 +145,7 @@ fn a_cluster_whose_port_is_taken_does_not_come_up() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn bad_flags_are_refused_with_help() {
     let cases: &[&[&str]] = &[
         &[],
@@ -193,6 +197,7 @@ fn bad_flags_are_refused_with_help() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn flags_that_contradict_each_other_are_refused() {
     let directory = Directory::new(crate::scratch_dir());
     let data = directory.path().join("data").display().to_string();
@@ -223,6 +228,7 @@ fn flags_that_contradict_each_other_are_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_command_explains_itself() {
     for args in [
         &["--help"][..],
@@ -242,6 +248,7 @@ fn every_command_explains_itself() {
 /// Runs `yakt bench` with every kind of request. It must report no errors, and find every topic
 /// that it created.
 #[test]
+#[ignore = "tier 2"]
 fn a_bench_measures_and_finds_all_acknowledged_topics() {
     let shared = Shared::new();
     let addr = shared.follower().to_string();
@@ -275,6 +282,7 @@ fn a_bench_measures_and_finds_all_acknowledged_topics() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_bench_counts_its_fenced_brokers_and_unregisters_all_of_them() {
     let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
     let addr = cluster.node(1).http;
@@ -297,6 +305,7 @@ fn a_bench_counts_its_fenced_brokers_and_unregisters_all_of_them() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_bench_without_a_server_fails_and_says_so() {
     // The ports stay reserved until the end. Otherwise another test could start a node there.
     let ports = Ports::new();

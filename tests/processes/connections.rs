@@ -59,6 +59,7 @@ fn idle(addr: SocketAddr, count: usize) -> Vec<TcpStream> {
 /// 1. Idle connections took all descriptors of three nodes out of five.
 /// 2. Each of these nodes failed to open its next log file, and stopped as if its disk were broken.
 #[test]
+#[ignore = "tier 2"]
 fn a_node_with_too_many_idle_connections_opens_its_next_log_file() {
     let cluster = limited();
     let node = cluster.node(1);
@@ -96,6 +97,7 @@ fn a_node_with_too_many_idle_connections_opens_its_next_log_file() {
 
 /// The bug was: 4,096 idle connections kept all other clients waiting for 30 s, probes included.
 #[test]
+#[ignore = "tier 2"]
 fn idle_connections_lock_no_client_out() {
     let cluster = limited();
     let node = cluster.node(1);
@@ -126,6 +128,7 @@ fn idle_connections_lock_no_client_out() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_connection_that_announces_a_large_hello_is_closed() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 1);
     cluster.restart(1);
@@ -139,6 +142,7 @@ fn a_connection_that_announces_a_large_hello_is_closed() {
 
 /// The bug was: 300 callers each sent 7 MiB of an 8 MiB frame, and the node held 2.3 GiB.
 #[test]
+#[ignore = "tier 2"]
 fn callers_that_send_half_a_frame_take_bounded_memory() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 1);
     cluster.restart(1);

@@ -27,6 +27,7 @@ fn wait_for_answer(cluster: &Cluster, id: u64, answer: &str) {
 
 /// The bug was: in all of these cases, the node waited without a log line.
 #[test]
+#[ignore = "tier 2"]
 fn a_waiting_node_logs_each_address_and_its_answer() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 3);
     cluster.restart(1);
@@ -49,6 +50,7 @@ fn a_waiting_node_logs_each_address_and_its_answer() {
 /// The bug was: if all nodes named each other, they waited forever, and their logs reported that
 /// the others were down.
 #[test]
+#[ignore = "tier 2"]
 fn nodes_that_wait_for_each_other_say_so() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 2);
     let [first, second] = [1, 2].map(|id| cluster.node(id).raft);
@@ -66,6 +68,7 @@ fn nodes_that_wait_for_each_other_say_so() {
 /// The bug was: a node was started without `-e` by mistake, and created a cluster. When it was
 /// started with `-e` later, it stayed alone, and accepted writes that no other node ever received.
 #[test]
+#[ignore = "tier 2"]
 fn a_lone_founder_stops_when_a_named_node_belongs_to_another_cluster() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 2);
     for id in [1, 2] {
@@ -92,6 +95,7 @@ fn a_lone_founder_stops_when_a_named_node_belongs_to_another_cluster() {
 /// A node that founded a cluster keeps serving while the nodes in its `-e` are down, because they
 /// may join soon. It stops if one of them belongs to another cluster.
 #[test]
+#[ignore = "tier 2"]
 fn a_lone_founder_serves_while_named_nodes_are_down_and_says_so() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 2);
     cluster.restart(1);
@@ -111,6 +115,7 @@ fn a_lone_founder_serves_while_named_nodes_are_down_and_says_so() {
 /// The bug was: the second `yakt up` mistook the nodes of the first cluster for its own, and
 /// reported "3 nodes are ready".
 #[test]
+#[ignore = "tier 2"]
 fn a_second_up_on_used_ports_fails_and_names_the_address() {
     let (ports, directory) = (Ports::new(), Directory::new(scratch_dir()));
     let up = |name: &str| {

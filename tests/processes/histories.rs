@@ -44,6 +44,7 @@ fn write(cluster: &Cluster, id: u64, prefix: &str) {
 ///    that were used before.
 /// 4. Nodes 4 and 5 start. Their logs may contain another entry with the same term and index.
 #[test]
+#[ignore = "tier 2"]
 fn a_node_whose_applied_entries_were_replaced_stops_and_says_how_to_recover() {
     let mut cluster = crate::five();
     let backup = |id: u64, cluster: &Cluster| {
@@ -155,6 +156,7 @@ fn assert_damaged_follower_stops(damage: impl Fn(&Path, &Path)) {
 
 /// The bug was: the leader sent the same append 9,000 times a second, and logged nothing.
 #[test]
+#[ignore = "tier 2"]
 fn a_follower_on_an_old_copy_of_its_directory_stops() {
     assert_damaged_follower_stops(|data, old| copy(old, data));
 }
@@ -162,6 +164,7 @@ fn a_follower_on_an_old_copy_of_its_directory_stops() {
 /// If the last record of a log is corrupted, the node mistakes the damage for a torn write at its
 /// next start, and drops the record.
 #[test]
+#[ignore = "tier 2"]
 fn a_follower_whose_last_log_record_rotted_stops() {
     assert_damaged_follower_stops(|data, _| {
         let file = data.join("yakt.log.0");
@@ -181,6 +184,7 @@ fn poll(offset: f64, query: &str) -> Value {
 /// A diff from an offset of another history would be empty, and the poller would keep deleted
 /// objects.
 #[test]
+#[ignore = "tier 2"]
 fn an_offset_that_this_history_never_issued_gets_no_diff() {
     let _held = Shared::new();
     let first = poll(0.0, "");
@@ -202,6 +206,7 @@ fn an_offset_that_this_history_never_issued_gets_no_diff() {
 
 /// The bug was: every poll of an idle cluster appended an entry to the log.
 #[test]
+#[ignore = "tier 2"]
 fn polls_of_an_idle_cluster_append_an_entry_a_second_at_most() {
     const POLLS: u64 = 300;
     let mut cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);

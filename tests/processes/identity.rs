@@ -47,6 +47,7 @@ fn copy(from: &Path, to: &Path) {
 /// on, the leader called only the copy, although the original was still running. No log mentioned
 /// this.
 #[test]
+#[ignore = "tier 2"]
 fn a_copied_directory_is_refused_while_its_original_runs() {
     let mut cluster = three();
     for id in [cluster.leader(), cluster.follower().id] {
@@ -78,6 +79,7 @@ fn a_copied_directory_is_refused_while_its_original_runs() {
 /// The node moves from `127.0.0.1` to `localhost`, so it still answers at its former address. It
 /// must not be mistaken for a second process.
 #[test]
+#[ignore = "tier 2"]
 fn a_node_is_not_taken_for_a_copy_of_itself() {
     let mut cluster = three();
     let moved = cluster.follower().id;
@@ -99,6 +101,7 @@ fn a_node_is_not_taken_for_a_copy_of_itself() {
 /// The bug was: the leader refused both nodes, because the membership listed each address under the
 /// other node.
 #[test]
+#[ignore = "tier 2"]
 fn nodes_that_return_with_exchanged_addresses_are_found() {
     let mut cluster = three();
     let (a, b) = (2, 3);
@@ -127,6 +130,7 @@ fn nodes_that_return_with_exchanged_addresses_are_found() {
 /// The bug was: all three nodes returned at other ports. None found a voter at its recorded
 /// address, so no leader was elected.
 #[test]
+#[ignore = "tier 2"]
 fn a_majority_that_moves_at_the_same_time_finds_itself() {
     let mut cluster = three();
     for id in 1..=3 {
@@ -148,6 +152,7 @@ fn a_majority_that_moves_at_the_same_time_finds_itself() {
 /// The bug was: a node joined with a mistyped address, or with one that other machines cannot
 /// reach. No message reaches such a member, and the node waited without a log line.
 #[test]
+#[ignore = "tier 2"]
 fn an_address_at_which_the_asking_node_does_not_answer_is_not_committed() {
     let cluster = three();
     let closed = cluster.ports.raft(6).to_string();
@@ -193,6 +198,7 @@ fn assert_expected(cluster: &mut Cluster, cluster_id: &Value) {
 /// The bug was: node 1 created a second cluster and accepted writes, while the others continued
 /// without it.
 #[test]
+#[ignore = "tier 2"]
 fn an_emptied_founder_stops_when_its_cluster_runs() {
     let mut cluster = three();
     let cluster_id = cluster.node(2).cluster().expect("an answer")["clusterId"].clone();
@@ -208,6 +214,7 @@ fn an_emptied_founder_stops_when_its_cluster_runs() {
 
 /// The other members are down when node 1 creates its second cluster, and return later.
 #[test]
+#[ignore = "tier 2"]
 fn an_emptied_founder_that_is_alone_stops_when_its_cluster_returns() {
     let mut cluster = three();
     let cluster_id = cluster.node(2).cluster().expect("an answer")["clusterId"].clone();

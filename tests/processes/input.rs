@@ -39,6 +39,7 @@ fn detail(answer: &Response) -> String {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn other_spellings_have_the_result_of_the_right_one() {
     let (_cluster, addr, _) = start();
     for (name, body) in [
@@ -60,6 +61,7 @@ fn other_spellings_have_the_result_of_the_right_one() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_doubtful_name_is_refused_and_changes_nothing() {
     let (_cluster, addr, uuid) = start();
     let reassign = |name: &str| {
@@ -121,6 +123,7 @@ fn a_doubtful_name_is_refused_and_changes_nothing() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn another_name_is_ignored_with_a_warning() {
     let (_cluster, addr, _) = start();
     let answer =
@@ -135,6 +138,7 @@ fn another_name_is_ignored_with_a_warning() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_byte_order_mark_and_typed_config_values_are_accepted() {
     let (_cluster, addr, _) = start();
     let configs =
@@ -158,6 +162,7 @@ fn a_byte_order_mark_and_typed_config_values_are_accepted() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_write_honours_validate_only() {
     let (_cluster, addr, uuid) = start();
     let session =
@@ -216,6 +221,7 @@ fn every_write_honours_validate_only() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn an_operator_can_check_a_request() {
     let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 3);
     let (addr, follower) = (cluster.node(1).http, cluster.follower().id);

@@ -79,6 +79,7 @@ impl Operator {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_throttled_drain_outlives_its_command_its_leader_and_a_target() {
     let mut operator = Operator(Cluster::start(yakt(), scratch_dir(), 3));
     operator.add_brokers(1..=4);
@@ -108,6 +109,7 @@ fn a_throttled_drain_outlives_its_command_its_leader_and_a_target() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_jobs_of_the_manual_do_what_it_says() {
     let operator = Operator::with_brokers(4);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[3, 2]; 12] }));
@@ -143,6 +145,7 @@ fn the_jobs_of_the_manual_do_what_it_says() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_list_of_brokers_names_the_cordon_of_a_removed_one() {
     let operator = Operator::with_brokers(2);
     operator.expect(true, "brokers cordon 2", "is cordoned");
@@ -153,6 +156,7 @@ fn the_list_of_brokers_names_the_cordon_of_a_removed_one() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_rebalance_names_the_brokers_that_it_leaves_out() {
     let operator = Operator::with_brokers(3);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[1]; 6] }));
@@ -168,6 +172,7 @@ fn a_rebalance_names_the_brokers_that_it_leaves_out() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_cancel_of_a_drain_names_another_job_that_it_ends() {
     let operator = Operator::with_brokers(3);
     let assignments = [vec![[1]; 3], vec![[2]; 3]].concat();
@@ -180,6 +185,7 @@ fn the_cancel_of_a_drain_names_another_job_that_it_ends() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
     let operator = Operator::with_brokers(2);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1, 2]] }));
@@ -196,6 +202,7 @@ fn a_job_that_cannot_go_on_is_a_problem_until_an_operator_acts() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_detached_drain_moves_what_it_can_and_then_fails() {
     let operator = Operator::with_brokers(2);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1]] }));
@@ -207,6 +214,7 @@ fn a_detached_drain_moves_what_it_can_and_then_fails() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_plan_counts_the_first_replicas_of_a_fenced_broker() {
     let operator = Operator::with_brokers(2);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[1, 2]; 8] }));
@@ -216,6 +224,7 @@ fn a_plan_counts_the_first_replicas_of_a_fenced_broker() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn each_topic_finds_its_move_its_cancel_and_its_repair_in_the_history() {
     let mut operator = Operator::with_brokers(2);
     let names: Vec<_> = (0..20).map(|number| format!("t{number}")).collect();
@@ -251,6 +260,7 @@ fn each_topic_finds_its_move_its_cancel_and_its_repair_in_the_history() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_stuck_command_names_its_paused_job_and_a_cancel_needs_no_factor() {
     let operator = Operator::with_brokers(2);
     operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1]] }));
@@ -261,6 +271,7 @@ fn a_stuck_command_names_its_paused_job_and_a_cancel_needs_no_factor() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn before_the_upgrade_the_command_makes_the_moves() {
     let mut recording = Recording::unpack("5/0.3.0/http");
     recording.start([yakt(); 3], &[]);
@@ -290,6 +301,7 @@ fn before_the_upgrade_the_command_makes_the_moves() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_job_whose_many_moves_are_refused_says_why() {
     let operator = Operator::with_brokers(3);
     let set = |status| {

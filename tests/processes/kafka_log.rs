@@ -159,6 +159,7 @@ fn create(http: SocketAddr, name: &str, partitions: u32) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_leader_serves_the_same_records_and_epochs_after_snapshots_and_kills() {
     let mut quorum = Quorum::new(3, LONG_SESSION);
     let from = quorum.register(1, 1).broker_epoch + 1;
@@ -211,6 +212,7 @@ fn every_leader_serves_the_same_records_and_epochs_after_snapshots_and_kills() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_latest_100_mib_survive_a_restart_outside_of_backups() {
     // Each round writes a little more than 1 MiB.
     const ROUNDS: usize = 130;
@@ -244,6 +246,7 @@ fn the_latest_100_mib_survive_a_restart_outside_of_backups() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn health_names_a_running_broker_that_got_a_snapshot_until_it_registers_again() {
     let mut quorum = Quorum::new(1, LONG_SESSION);
     let beat = quorum.register(1, 1);
@@ -269,6 +272,7 @@ fn health_names_a_running_broker_that_got_a_snapshot_until_it_registers_again() 
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn heartbeats_without_fetches_raise_the_epoch_for_good() {
     let quorum = Quorum::new(3, LONG_SESSION);
     let beat = quorum.register(1, 1);
@@ -285,6 +289,7 @@ fn heartbeats_without_fetches_raise_the_epoch_for_good() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_dead_broker_is_fenced_although_no_leader_lasts_a_session() {
     let mut quorum = Quorum::new(3, 9_000);
     let living = quorum.register(1, 1);
@@ -304,6 +309,7 @@ fn a_dead_broker_is_fenced_although_no_leader_lasts_a_session() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn voters_keep_the_time_at_which_they_were_current() {
     let mut quorum = Quorum::new(3, LONG_SESSION);
     quorum.register(1, 1);

@@ -171,6 +171,7 @@ pub(crate) fn setting(
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_restored_cluster_is_not_healthy_until_its_brokers_return() {
     let mut site = Site::new(&[]);
     let beats = [1, 2].map(|id| site.join(id, 1));
@@ -197,6 +198,7 @@ fn a_restored_cluster_is_not_healthy_until_its_brokers_return() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn harmful_values_of_the_last_release_stay_and_are_named() {
     let mut recording = Recording::unpack("5/0.3.0/kafka");
     recording.start([yakt(); 3], &[]);
@@ -215,6 +217,7 @@ fn harmful_values_of_the_last_release_stay_and_are_named() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn only_a_broker_passes_on_a_number_of_threads() {
     let site = Site::new(&[]);
     site.succeeds("configs set brokers log.retention.ms=-1");
@@ -226,6 +229,7 @@ fn only_a_broker_passes_on_a_number_of_threads() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn commands_name_the_config_that_was_meant_and_the_one_that_a_feature_sets() {
     let site = Site::new(&[]);
     site.refuses("configs set brokers min.insync.replica=2", "did you mean min.insync.replicas?");
@@ -238,6 +242,7 @@ fn commands_name_the_config_that_was_meant_and_the_one_that_a_feature_sets() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_controller_obeys_the_connection_limit_of_its_id() {
     let site = Site::new(&[]);
     site.join(1, 1);
@@ -257,6 +262,7 @@ fn a_controller_obeys_the_connection_limit_of_its_id() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn each_user_has_its_own_budget_of_partitions() {
     const THROTTLED: i16 = code::THROTTLING_QUOTA_EXCEEDED;
     let site = Site::new(&[]);
@@ -308,6 +314,7 @@ fn each_user_has_its_own_budget_of_partitions() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_cordoned_broker_gets_no_partition_over_http() {
     let site = Site::new(&["--kafka-release=4.4"]);
     let (mut beat, topic) = (site.join(1, 1), site.create("t", &[1]));
@@ -319,6 +326,7 @@ fn a_cordoned_broker_gets_no_partition_over_http() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn leaderships_return_only_as_the_settings_say() {
     let site = Site::new(&[]);
     (1..=2).for_each(|id| drop(site.join(id, 1)));

@@ -10,6 +10,7 @@ use crate::kafka_settings::{Site, forward};
 const NEWEST: &str = "--kafka-release=4.4";
 
 #[test]
+#[ignore = "tier 2"]
 fn a_partition_with_an_empty_isr_shows_its_eligible_leaders() {
     let site = Site::new(&[NEWEST]);
     let beats = [1, 2, 3].map(|id| site.join(id, 1));
@@ -40,6 +41,7 @@ fn a_partition_with_an_empty_isr_shows_its_eligible_leaders() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn no_plan_names_a_cordoned_broker() {
     let site = Site::new(&[NEWEST]);
     let mut beats = [1, 2, 3, 4].map(|id| site.join(id, 1));
@@ -64,6 +66,7 @@ fn no_plan_names_a_cordoned_broker() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn registered_controllers_and_tokens_are_listed() {
     let folder = crate::scratch::Directory::new(crate::scratch_dir());
     let secret = folder.path().join("secret");

@@ -49,6 +49,7 @@ fn ask(addr: SocketAddr, path: &str, encoding: &str) -> Response {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_long_answer_is_sent_in_pieces_and_a_slow_reader_delays_no_other() {
     let cluster = Cluster::start(yakt(), scratch_dir(), 1);
     let addr = cluster.addrs()[0];

@@ -39,6 +39,7 @@ fn gauge(addr: SocketAddr, name: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_full_quota_refuses_growth_on_every_node_and_allows_deletion() {
     let cluster = with_flags(3, &["--quota", "1M"]);
     let (addrs, follower) = (cluster.addrs(), cluster.follower().http);
@@ -77,6 +78,7 @@ fn a_full_quota_refuses_growth_on_every_node_and_allows_deletion() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 #[cfg(target_os = "linux")]
 fn a_node_with_little_memory_refuses_growth_and_starts_again() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
@@ -144,6 +146,7 @@ fn stop_under_load(cluster: &mut Cluster, id: u64, prefix: &str) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_clean_stop_leaves_no_write_with_an_unknown_outcome() {
     let mut cluster = with_flags(3, &["--heartbeat-interval", "150"]);
     let follower = cluster.follower().id;
@@ -157,6 +160,7 @@ fn a_clean_stop_leaves_no_write_with_an_unknown_outcome() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_browser_is_served_only_under_a_known_name() {
     let cluster = with_flags(2, &["--http-name", "Console.example", "--http-name", "b.example"]);
     let addr = cluster.node(1).http;

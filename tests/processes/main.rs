@@ -39,6 +39,9 @@
 //! | `readme` | the commands of the README |
 //! | `command_line` | `yakt up`, `yakt status`, `yakt bench`, bad flags |
 //!
+//! `cargo test` runs the main paths. The other tests are ignored as "tier 2", and `.ci/run processes`
+//! runs them.
+//!
 //! Tests run at the same time, and so may several runs of this binary: see [`scratch`]. No process
 //! outlives the test that started it.
 

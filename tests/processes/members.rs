@@ -65,6 +65,7 @@ fn assert_stops(cluster: &mut Cluster, id: u64) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_dead_voter_is_replaced_under_its_id() {
     let mut cluster = crate::five();
     let writers = Writers::start("replaced", &cluster.addrs());
@@ -87,6 +88,7 @@ fn a_dead_voter_is_replaced_under_its_id() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn leadership_is_transferred_to_the_requested_node() {
     let cluster = crate::five();
     let writers = Writers::start("transfer", &cluster.addrs());
@@ -102,6 +104,7 @@ fn leadership_is_transferred_to_the_requested_node() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_leader_that_is_removed_hands_over_and_stops() {
     let mut cluster = crate::five();
     let writers = Writers::start("leader", &cluster.addrs());
@@ -122,6 +125,7 @@ fn a_leader_that_is_removed_hands_over_and_stops() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_follower_that_is_removed_stops_and_joins_again_when_it_is_started() {
     let mut cluster = crate::five();
     let follower = cluster.follower().id;
@@ -141,6 +145,7 @@ fn a_follower_that_is_removed_stops_and_joins_again_when_it_is_started() {
 /// Node 1 founded the cluster and is started without `-e`. It can find the other nodes only through
 /// the membership in its own log.
 #[test]
+#[ignore = "tier 2"]
 fn a_founder_that_was_removed_while_it_was_down_joins_again() {
     let mut cluster = crate::five();
     let cluster_id = cluster.node(2).cluster().expect("an answer")["clusterId"].clone();
@@ -153,6 +158,7 @@ fn a_founder_that_was_removed_while_it_was_down_joins_again() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_old_directory_of_a_replaced_node_is_refused() {
     let mut cluster = crate::five();
     let (leader, replaced) = (cluster.leader(), cluster.follower().id);
@@ -176,6 +182,7 @@ fn the_old_directory_of_a_replaced_node_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn impossible_changes_are_refused() {
     let mut cluster = crate::five();
     let addr = cluster.node(3).http;
@@ -212,6 +219,7 @@ fn impossible_changes_are_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_last_voter_stays() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
     cluster.restart_all();
@@ -226,6 +234,7 @@ fn the_last_voter_stays() {
 /// The bug was: a leader continued to call the old address of a member that had moved, because
 /// openraft keeps its connections.
 #[test]
+#[ignore = "tier 2"]
 fn a_member_that_moved_is_found() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 3);
     cluster.restart_all();
@@ -248,6 +257,7 @@ fn a_member_that_moved_is_found() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_snapshot_is_taken_on_request() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 1);
     cluster.restart_all();
@@ -269,6 +279,7 @@ fn a_snapshot_is_taken_on_request() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_command_line_removes_and_transfers() {
     let run = |args: &[&str]| Command::new(crate::yakt()).args(args).output().expect("the binary");
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 3);
@@ -307,6 +318,7 @@ fn shown(cluster: &Cluster, asked: u64, id: u64) -> Value {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_non_voter_serves_and_votes_only_after_its_promotion() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
     let promote = |cluster: &Cluster, asked, query: &str| {
@@ -355,6 +367,7 @@ fn a_non_voter_serves_and_votes_only_after_its_promotion() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_non_voter_needs_a_cluster_and_a_new_directory() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
     let assert_refused = |cluster: &mut Cluster, id, reason: &str| {

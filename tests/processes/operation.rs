@@ -10,6 +10,7 @@ use crate::{scratch_dir, yakt};
 /// The bug was: SIGHUP killed a node without a handover. So when a terminal was closed, the cluster
 /// had to wait for an election timeout.
 #[test]
+#[ignore = "tier 2"]
 fn a_hangup_stops_a_node_cleanly() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 3);
     for id in 1..=3 {
@@ -30,6 +31,7 @@ fn a_hangup_stops_a_node_cleanly() {
 
 /// `nohup` makes a process ignore SIGHUP, and a node continues to ignore it.
 #[test]
+#[ignore = "tier 2"]
 fn a_hangup_that_is_ignored_stops_no_node() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
     let node = cluster.command(1);
@@ -49,6 +51,7 @@ fn a_hangup_that_is_ignored_stops_no_node() {
 /// The bug was: `yakt up --restart` started a removed node again, and the node joined again within
 /// seconds.
 #[test]
+#[ignore = "tier 2"]
 fn a_removed_node_is_not_started_again() {
     let (ports, directory) = (Ports::new(), Directory::new(scratch_dir()));
     let mut command = Command::new(yakt());
@@ -85,6 +88,7 @@ fn a_removed_node_is_not_started_again() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_node_that_serves_http_everywhere_advertises_its_own_host() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
     let http = cluster.node(1).http;
@@ -100,6 +104,7 @@ fn a_node_that_serves_http_everywhere_advertises_its_own_host() {
 /// node died at its first line. If the pipe was closed, the node ignored SIGTERM, and never called
 /// a restarted follower.
 #[test]
+#[ignore = "tier 2"]
 fn a_node_whose_log_cannot_be_written_works_and_stops_normally() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 3);
     for id in 1..=3 {

@@ -36,6 +36,7 @@ fn status(node: &Node) -> String {
 /// The bug was: one dead follower caused 27 log lines a second, 625 MiB a day. No line contained
 /// the peer, the start of the outage and the reason.
 #[test]
+#[ignore = "tier 2"]
 fn a_dead_follower_costs_one_line_and_is_shown_until_it_is_back() {
     let mut cluster = crate::five();
     let (leader, dead) = (cluster.leader(), cluster.follower().id);
@@ -89,6 +90,7 @@ fn a_dead_follower_costs_one_line_and_is_shown_until_it_is_back() {
 /// The bug was: a follower reported a peer as unreachable long after the peer had returned, because
 /// a follower calls others only in elections.
 #[test]
+#[ignore = "tier 2"]
 fn a_follower_learns_that_a_peer_is_back() {
     let mut cluster = crate::five();
     let leader = cluster.leader();
@@ -133,6 +135,7 @@ pub(crate) fn named(cluster: &Cluster, id: u64, host: impl Fn(u64) -> String) ->
 
 /// The bug was: name lookups blocked threads in the pool for disk I/O.
 #[test]
+#[ignore = "tier 2"]
 fn nodes_that_know_each_other_by_name_elect_and_keep_few_threads() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 5);
     let localhost = |_| "localhost".to_owned();

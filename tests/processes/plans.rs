@@ -123,6 +123,7 @@ fn lists(site: &Site, topic: &str) -> Value {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_plan_counts_bytes_and_fills_no_disk() {
     let (site, mock) = (Site::new(&[]), Mock::default());
     let dead = mock.join(&site, 1);
@@ -151,6 +152,7 @@ fn a_plan_counts_bytes_and_fills_no_disk() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_node_asks_only_a_listener_that_its_operator_allows() {
     let folder = crate::scratch::Directory::new(crate::scratch_dir());
     let file = folder.path().join("own.properties");
@@ -178,6 +180,7 @@ fn a_node_asks_only_a_listener_that_its_operator_allows() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_plan_shows_its_true_total_and_a_lower_factor_keeps_the_isr() {
     let site = Site::new(&[]);
     let beats = [1, 2, 3].map(|id| site.join(id, 1));
@@ -206,6 +209,7 @@ fn a_plan_shows_its_true_total_and_a_lower_factor_keeps_the_isr() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn one_command_repairs_the_partitions_of_a_lost_broker() {
     let site = Site::new(&[]);
     let beats = [1, 2, 3, 4].map(|id| Mock { end: id.into(), ..Mock::default() }.join(&site, id));
@@ -242,6 +246,7 @@ fn one_command_repairs_the_partitions_of_a_lost_broker() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_repair_does_only_what_its_plan_has_shown() {
     let site = Site::new(&[]);
     let beats = [1, 2, 3].map(|id| site.join(id, 1));
@@ -260,6 +265,7 @@ fn a_repair_does_only_what_its_plan_has_shown() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_repair_awaits_an_eligible_replica_and_keeps_the_factor() {
     let site = Site::new(&["--kafka-release=4.4"]);
     let beats = [1, 2, 3].map(|id| site.join(id, 1));

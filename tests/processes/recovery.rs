@@ -44,6 +44,7 @@ fn files(dir: &Path) -> Vec<Vec<u8>> {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_restore_has_every_write_before_the_backup_and_is_another_cluster() {
     let mut cluster = three();
     let before = Writers::start("before", &cluster.addrs());
@@ -84,6 +85,7 @@ fn a_restore_has_every_write_before_the_backup_and_is_another_cluster() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_damaged_backup_is_refused_and_nothing_is_overwritten() {
     let mut cluster = three();
     create(&cluster, 1, "orders");
@@ -122,6 +124,7 @@ fn a_damaged_backup_is_refused_and_nothing_is_overwritten() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_newest_survivor_continues_after_the_loss_of_a_majority() {
     let mut cluster = three();
     let old = status(&cluster, 1);
@@ -154,6 +157,7 @@ fn the_newest_survivor_continues_after_the_loss_of_a_majority() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_backup_passes_through_pipes() {
     let cluster = Cluster::start(crate::yakt(), crate::scratch_dir(), 1);
     create(&cluster, 1, "orders");
@@ -183,6 +187,7 @@ fn a_backup_passes_through_pipes() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn one_backup_on_three_nodes_gives_one_cluster() {
     let mut cluster = three();
     create(&cluster, 1, "orders");

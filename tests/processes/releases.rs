@@ -46,6 +46,7 @@ fn assert_same_records(cluster: &Cluster, records: &Value) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn three_directories_of_format_1_open_whole_and_reach_the_same_state() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 4);
     let answers = answers("1");
@@ -90,6 +91,7 @@ fn three_directories_of_format_1_open_whole_and_reach_the_same_state() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_directory_of_format_1_keeps_its_idempotency_keys() {
     use yakt::machine::{IdempotencyKey, Proposal};
     use yakt::metadata::{Change, CreateTopic, State};
@@ -120,6 +122,7 @@ fn a_directory_of_format_1_keeps_its_idempotency_keys() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_directory_of_format_4_opens_whole_and_passes_its_data_to_a_new_member() {
     let mut cluster = Cluster::plan(crate::yakt(), crate::scratch_dir(), 2);
     unpack("4/directory", &cluster.node(1).data).expect("the directory");

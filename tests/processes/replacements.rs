@@ -29,6 +29,7 @@ fn fits(recording: &Recording, path: &str, body: &Value) -> bool {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_full_quota_allows_replacements_over_http() {
     let full = full("http");
     let get = |path| Request::get(path).ask(full.cluster.node(1).http).expect(200)["fields"].take();
@@ -59,6 +60,7 @@ fn a_full_quota_allows_replacements_over_http() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_full_quota_allows_replacements_in_kafka_mode() {
     let full = full("kafka");
     // carol has one mechanism, and a short salt.

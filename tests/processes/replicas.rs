@@ -123,6 +123,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn all_other_brokers_share_the_leaderships_of_a_fenced_one() {
     let site = Site::start(6, None);
     site.create(180, 3);
@@ -132,6 +133,7 @@ fn all_other_brokers_share_the_leaderships_of_a_fenced_one() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_rack_gets_a_replica_while_one_is_fenced() {
     let site = Site::start(6, Some(3));
     site.set(3, "FENCED");
@@ -146,6 +148,7 @@ fn every_rack_gets_a_replica_while_one_is_fenced() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn growth_considers_the_existing_partitions() {
     let site = Site::start(6, None);
     let topic = site.create(1, 2);
@@ -156,6 +159,7 @@ fn growth_considers_the_existing_partitions() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_request_is_placed_although_its_assignments_exceed_a_command() {
     let site = Site::start(8, None);
     site.create(10_000, 8);
@@ -163,6 +167,7 @@ fn a_request_is_placed_although_its_assignments_exceed_a_command() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_cancel_restores_the_replicas_after_two_moves_and_a_restart() {
     let mut site = Site::start(9, None);
     let topic = site.assign(&json!([[2, 3, 1]]));
@@ -180,6 +185,7 @@ fn a_cancel_restores_the_replicas_after_two_moves_and_a_restart() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_late_isr_change_does_not_admit_a_new_incarnation() {
     let site = Site::start(2, None);
     site.assign(&json!([[1, 2]]));
@@ -192,6 +198,7 @@ fn a_late_isr_change_does_not_admit_a_new_incarnation() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_preferred_election_is_counted() {
     let site = Site::start(2, None);
     let partitions = json!([{"topicUUID": site.unbalance(2), "partitionId": 0}]);
@@ -213,6 +220,7 @@ fn one_search_returns_more_than_a_round_of_preferred_leaders() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn leaderless_partitions_get_unclean_leaders_once_the_config_allows_it() {
     let site = Site::start(2, None);
     site.set(2, "FENCED");
@@ -234,6 +242,7 @@ fn leaderless_partitions_get_unclean_leaders_once_the_config_allows_it() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_repeated_registration_updates_the_address() {
     let site = Site::start(0, None);
     let uuid = "3f2b1c9e-9d1f-4a53-8a0b-5c1d7b9f2e10";
@@ -247,6 +256,7 @@ fn a_repeated_registration_updates_the_address() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn fencing_does_not_end_a_controlled_shutdown() {
     let site = Site::start(0, None);
     for id in [1, 2] {
@@ -269,6 +279,7 @@ fn fencing_does_not_end_a_controlled_shutdown() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_new_cluster_chooses_its_feature_levels() {
     let site = Site::start(0, None);
     let level = |level: u32| json!({"name": "metadata.version", "featureLevel": level, "allowDowngrade": true});

@@ -34,6 +34,7 @@ fn three() -> (Site, [Beat; 3]) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_stop_is_judged_by_the_minimum_and_names_its_assumption() {
     let (site, beats) = three();
     site.fence(&beats[2]);
@@ -61,6 +62,7 @@ fn a_stop_is_judged_by_the_minimum_and_names_its_assumption() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_stop_does_not_count_on_a_dead_broker_that_is_not_fenced_yet() {
     let (site, beats) = three();
     site.succeeds("configs set brokers min.insync.replicas=2");
@@ -72,6 +74,7 @@ fn a_stop_does_not_count_on_a_dead_broker_that_is_not_fenced_yet() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn partitions_below_the_minimum_stand_out_and_follow_the_configs() {
     let (site, beats) = three();
     site.create("pair", &[1, 3]);
@@ -106,6 +109,7 @@ fn partitions_below_the_minimum_stand_out_and_follow_the_configs() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_guard_rails_of_the_manual_hold_over_http_and_through_brokers() {
     let (site, _) = three();
     site.create("pay-old", &[1]);
@@ -149,6 +153,7 @@ fn the_guard_rails_of_the_manual_hold_over_http_and_through_brokers() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_default_that_a_file_may_override_is_not_shown_as_the_value() {
     let (site, _) = three();
     let row = |name: &str| {

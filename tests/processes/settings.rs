@@ -21,6 +21,7 @@ fn config(file: &[u8], variables: &[(&str, &str)], flags: &[&str]) -> Result<Val
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_flag_beats_a_variable_and_a_variable_beats_the_file() {
     let file = b"id = 1\naddr = 'a:10'\nquota = '1G'\nhttp-name = ['x', 'y']\nauth = true\n";
     let variables =
@@ -38,6 +39,7 @@ fn a_flag_beats_a_variable_and_a_variable_beats_the_file() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn files_from_windows_are_read() {
     let text = "\u{feff}# Zürich\r\nid = 4\r\naddr = \"a:10\"\r\n";
     let little: Vec<_> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -48,6 +50,7 @@ fn files_from_windows_are_read() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_mistake_is_named_with_its_place() {
     for (file, variables, cause) in [
         ("tls-cret = 'x'", &[][..], "did you mean \"tls-cert\""),
@@ -67,6 +70,7 @@ fn a_mistake_is_named_with_its_place() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn one_list_founds_one_cluster_and_an_emptied_node_joins_it() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 3);
     let list: Vec<_> =

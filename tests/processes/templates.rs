@@ -18,6 +18,7 @@ fn is_uuid(value: &Value) -> bool {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_server_chooses_each_of_its_fields_that_holds_a_placeholder() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -71,6 +72,7 @@ fn the_server_chooses_each_of_its_fields_that_holds_a_placeholder() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn zero_is_a_value_in_a_record_that_was_read_from_the_server() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -86,6 +88,7 @@ fn zero_is_a_value_in_a_record_that_was_read_from_the_server() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_change_that_names_its_broker_only_by_a_placeholder_is_refused() {
     let shared = Shared::new();
     let change = json!({"internalUUID": "7f5161cb", "brokerPort": 1});

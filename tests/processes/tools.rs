@@ -68,6 +68,7 @@ impl Operator {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_outage_of_the_manual_is_found_and_repaired() {
     let operator = Operator(Cluster::plan(yakt(), scratch_dir(), 1));
     let start = format!("up --demo --nodes 1 --port {}", operator.0.ports.first());
@@ -105,6 +106,7 @@ fn the_outage_of_the_manual_is_found_and_repaired() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_drain_keeps_its_limit_and_can_be_resumed_and_cancelled() {
     let operator = Operator::with_brokers(3);
     operator
@@ -136,6 +138,7 @@ fn a_drain_keeps_its_limit_and_can_be_resumed_and_cancelled() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_resumed_job_ends_when_an_earlier_move_is_cancelled() {
     for job in ["brokers drain 1", "rebalance"] {
         let operator = Operator::with_brokers(3);
@@ -159,6 +162,7 @@ fn a_resumed_job_ends_when_an_earlier_move_is_cancelled() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn changes_follow_their_options_and_text_stays_text() {
     let operator = Operator::with_brokers(1);
     operator.expect(true, "configs set brokers num.partitions=4", "1 config");
@@ -188,6 +192,7 @@ fn changes_follow_their_options_and_text_stays_text() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_follower_and_a_watch_report_dead_nodes() {
     let mut operator = Operator(Cluster::start(yakt(), scratch_dir(), 3));
     operator.expect(true, "transfer --node 2", "node 2 leads");
@@ -210,6 +215,7 @@ fn a_follower_and_a_watch_report_dead_nodes() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn brokers_that_leave_together_get_no_replicas_and_a_lost_target_gets_no_more() {
     let operator = Operator::with_brokers(4);
     let topics = [("a", json!([[1], [2]])), ("b", json!([[1, 2]])), ("c", json!([[1, 2, 3]]))];
@@ -249,6 +255,7 @@ fn brokers_that_leave_together_get_no_replicas_and_a_lost_target_gets_no_more() 
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_name_that_is_the_uuid_of_another_topic_means_the_named_one() {
     let operator = Operator::with_brokers(1);
     let first = operator.json("topics create precious");

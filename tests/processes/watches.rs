@@ -63,6 +63,7 @@ fn poll(cluster: &Cluster) -> Value {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_node_that_is_cut_off_tells_its_watchers_and_pollers() {
     let mut cluster = start(3);
     let addr = cluster.node(1).http;
@@ -88,6 +89,7 @@ fn a_node_that_is_cut_off_tells_its_watchers_and_pollers() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_change_that_a_restart_has_forgotten_is_not_skipped() {
     let mut cluster = start(1);
     let addr = cluster.node(1).http;
@@ -110,6 +112,7 @@ fn a_change_that_a_restart_has_forgotten_is_not_skipped() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_place_from_another_cluster_gives_a_snapshot() {
     let (former, present) = (start(1), start(1));
     create(&present, "x");
@@ -135,6 +138,7 @@ fn every_place_from_another_cluster_gives_a_snapshot() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_history_counts_wherever_the_request_names_it() {
     let [(_, foreign), (present, own)] = [(); 2].map(|()| {
         let cluster = start(1);
@@ -184,6 +188,7 @@ fn printed<const N: usize>(cluster: &Cluster, flags: &str) -> [Value; N] {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_command_prints_its_place_and_continues_only_in_that_history() {
     let (former, present) = (start(1), start(1));
     for name in ["a", "b"] {
@@ -207,6 +212,7 @@ fn the_command_prints_its_place_and_continues_only_in_that_history() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_replay_of_a_deleted_topic_has_the_records_of_a_live_watch() {
     let mut cluster = start(1);
     let addr = cluster.node(1).http;
@@ -243,6 +249,7 @@ fn a_replay_of_a_deleted_topic_has_the_records_of_a_live_watch() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn streams_tell_proxies_not_to_buffer() {
     let cluster = start(1);
     for path in ["/watch/0", "/cluster/watch"] {

@@ -14,6 +14,7 @@ use crate::shared::{Shared, fresh_name};
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 #[test]
+#[ignore = "tier 2"]
 fn a_body_that_is_no_json_object_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -48,6 +49,7 @@ fn a_body_that_is_no_json_object_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_field_that_is_missing_or_of_a_wrong_type_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -85,6 +87,7 @@ fn a_field_that_is_missing_or_of_a_wrong_type_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_body_that_is_too_large_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -127,6 +130,7 @@ fn a_body_that_is_too_large_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_body_of_another_content_type_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -158,6 +162,7 @@ fn a_body_of_another_content_type_is_refused() {
 
 /// The bug was: a compressed body was parsed as JSON, and refused as malformed.
 #[test]
+#[ignore = "tier 2"]
 fn a_compressed_body_is_refused_as_an_unsupported_encoding() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -186,6 +191,7 @@ fn a_compressed_body_is_refused_as_an_unsupported_encoding() {
 /// The bug was: if an object had a key twice, the node used the last value. A proxy may have
 /// checked the first one.
 #[test]
+#[ignore = "tier 2"]
 fn an_object_with_a_key_twice_is_refused_and_the_key_named() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -220,6 +226,7 @@ fn an_object_with_a_key_twice_is_refused_and_the_key_named() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_body_that_breaks_off_is_no_write() {
     let shared = Shared::new();
     let addr = shared.follower();

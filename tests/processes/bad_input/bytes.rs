@@ -9,6 +9,7 @@ use crate::client::{Connection, PATIENCE, Request};
 use crate::shared::{Shared, topic};
 
 #[test]
+#[ignore = "tier 2"]
 fn a_head_that_is_no_http_is_refused_or_cut_off() {
     let shared = Shared::new();
     let long = "x".repeat(40_000);
@@ -42,6 +43,7 @@ fn a_head_that_is_no_http_is_refused_or_cut_off() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_head_that_cannot_be_read_is_refused_with_a_problem() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -78,6 +80,7 @@ fn noise(seed: u64, length: usize) -> Vec<u8> {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn garbage_on_either_port_does_no_harm() {
     let shared = Shared::new();
     let frame = |length: u32, body: &[u8]| [&length.to_le_bytes()[..], body].concat();
@@ -123,6 +126,7 @@ fn garbage_on_either_port_does_no_harm() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_frame_that_is_too_long_is_cut_off() {
     let shared = Shared::new();
     for node in shared.cluster().nodes() {

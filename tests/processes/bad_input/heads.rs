@@ -10,6 +10,7 @@ use crate::shared::{Shared, fresh_name};
 /// The bug was: requests without a `Host` header, or with two, were served. RFC 9112 §3.2 requires
 /// an error.
 #[test]
+#[ignore = "tier 2"]
 fn a_request_has_one_host() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -81,6 +82,7 @@ const GETS: &[&str] = &[
 ];
 
 #[test]
+#[ignore = "tier 2"]
 fn a_wrong_method_or_path_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -146,6 +148,7 @@ fn a_wrong_method_or_path_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_bad_path_or_query_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -221,6 +224,7 @@ fn a_bad_path_or_query_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_watch_from_a_bad_offset_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -233,6 +237,7 @@ fn a_watch_from_a_bad_offset_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_change_from_another_origin_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -248,6 +253,7 @@ fn a_change_from_another_origin_is_refused() {
 /// The bug was: `/watch` accepted unknown names in `kinds`, and answered with a stream without
 /// events.
 #[test]
+#[ignore = "tier 2"]
 fn an_illegal_value_in_a_query_is_refused_with_the_legal_ones() {
     let shared = Shared::new();
     let addr = shared.follower();

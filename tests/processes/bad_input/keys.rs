@@ -8,6 +8,7 @@ use crate::client::Request;
 use crate::shared::{Shared, broker, fresh_id, fresh_name, registration};
 
 #[test]
+#[ignore = "tier 2"]
 fn a_bad_idempotency_key_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -39,6 +40,7 @@ fn a_bad_idempotency_key_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_key_belongs_to_one_request() {
     let shared = Shared::new();
     let addr = shared.follower();

@@ -8,6 +8,7 @@ use crate::client::Request;
 use crate::shared::{Shared, broker, fresh_id, fresh_name, topic};
 
 #[test]
+#[ignore = "tier 2"]
 fn an_unknown_thing_is_not_found() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -49,6 +50,7 @@ fn an_unknown_thing_is_not_found() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_conflict_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -105,6 +107,7 @@ fn a_conflict_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_change_that_does_not_fit_a_partition_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();
@@ -136,6 +139,7 @@ fn a_change_that_does_not_fit_a_partition_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn an_unknown_session_config_or_feature_is_refused() {
     let shared = Shared::new();
     let addr = shared.follower();

@@ -84,6 +84,7 @@ fn append_changed(folder: &Folder, place: usize, byte: u8) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_bad_folder_is_refused_with_its_file_and_the_cause_and_nothing_is_written() {
     let site = Site::new();
     site.folder("good");
@@ -107,6 +108,7 @@ fn a_bad_folder_is_refused_with_its_file_and_the_cause_and_nothing_is_written() 
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_cut_is_a_torn_batch_and_no_flipped_bit_hides_a_batch() {
     let end = |log: &[u8]| {
         let read = |name: &str| {
@@ -140,6 +142,7 @@ fn every_cut_is_a_torn_batch_and_no_flipped_bit_hides_a_batch() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn only_the_newest_checkpoint_and_the_batches_after_it_count() {
     let site = Site::new();
     let mut folder = site.folder("kafka");
@@ -171,6 +174,7 @@ fn only_the_newest_checkpoint_and_the_batches_after_it_count() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn an_open_transaction_has_no_effect_but_keeps_its_offsets() {
     let site = Site::new();
     let mut folder = site.folder("kafka");
@@ -183,6 +187,7 @@ fn an_open_transaction_has_no_effect_but_keeps_its_offsets() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn foreign_sources_and_occupied_targets_are_refused() {
     let site = Site::new();
     site.folder("good");
@@ -220,6 +225,7 @@ fn foreign_sources_and_occupied_targets_are_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_ids_may_lie_beside_the_log() {
     let site = Site::new();
     let folder = site.folder("kafka");

@@ -34,6 +34,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn an_export_has_the_last_change_and_ends_one_offset_after_it() {
     let site = Site::running();
     for id in [100, 101] {
@@ -79,6 +80,7 @@ fn an_export_has_the_last_change_and_ends_one_offset_after_it() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_freeze_survives_a_kill_and_its_export_can_be_repeated() {
     let mut site = Site::running();
     site.run(&site.export("out"));
@@ -105,6 +107,7 @@ fn a_freeze_survives_a_kill_and_its_export_can_be_repeated() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_refused_export_freezes_nothing() {
     let site = Site::running();
     site.folder("used/100");
@@ -125,6 +128,7 @@ fn a_refused_export_freezes_nothing() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn an_export_without_nodes_is_beyond_every_epoch_and_offset_of_its_sources() {
     let mut site = Site::running();
     site.run("topics create late");

@@ -12,6 +12,7 @@ use crate::cluster::wait_for;
 use crate::kafka_client::{call, listener};
 
 #[test]
+#[ignore = "tier 2"]
 fn the_highest_position_continues_with_skipped_ids_and_running_brokers() {
     let mut site = Site::new();
     site.folder("all/stale").write("quorum-state", r#"{"leaderEpoch":9000000}"#);
@@ -66,6 +67,7 @@ fn the_highest_position_continues_with_skipped_ids_and_running_brokers() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_broker_beyond_the_source_learns_no_epoch_and_a_second_import_takes_it() {
     let mut site = Site::new();
     site.folder("stale");
@@ -94,6 +96,7 @@ fn a_broker_beyond_the_source_learns_no_epoch_and_a_second_import_takes_it() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn beside_a_newer_folder_a_backup_adds_only_tokens_and_the_permanent_id() {
     let mut site = Site::new();
     site.start(1);
@@ -125,6 +128,7 @@ fn beside_a_newer_folder_a_backup_adds_only_tokens_and_the_permanent_id() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_restored_state_is_no_source_until_its_brokers_have_returned() {
     let mut site = Site::new();
     site.folder("kafka");
@@ -139,6 +143,7 @@ fn a_restored_state_is_no_source_until_its_brokers_have_returned() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_backup_of_a_shadow_restores_as_a_shadow() {
     let mut site = Site::new();
     let mut command = site.0.command(1);
@@ -158,6 +163,7 @@ fn the_backup_of_a_shadow_restores_as_a_shadow() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_folders_of_real_controllers_are_read_without_showing_a_secret() {
     for release in ["3.9.2", "4.3.1"] {
         let site = Site::new();

@@ -120,6 +120,7 @@ fn ends(mut command: Process, code: i32, expected: &str) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_shadow_is_healthy_while_it_follows_and_only_reads() {
     let pair = Pair::new(1, "");
     pair.run(CHECK, 0, "all checks passed");
@@ -148,6 +149,7 @@ fn a_shadow_is_healthy_while_it_follows_and_only_reads() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn each_setting_that_the_nodes_would_not_obey_is_an_obstacle() {
     let pair = Pair::new(1, "");
     let secured = |protocol: &str, line: &str| {
@@ -186,6 +188,7 @@ fn each_setting_that_the_nodes_would_not_obey_is_an_obstacle() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn hidden_values_must_come_from_a_file() {
     let lines = format!("{AUTHORIZER}super.users=User:a");
     let mut pair = Pair::new(1, &lines);
@@ -231,6 +234,7 @@ fn hidden_values_must_come_from_a_file() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_node_must_fit() {
     let mut pair = Pair::new(3, "");
     let id = pair.cluster.follower().id;
@@ -247,6 +251,7 @@ fn every_node_must_fit() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
     let mut pair =
         Pair::new(3, "num.partitions=4\ndelete.topic.enable=false\nlog.retention.hours=2");
@@ -290,6 +295,7 @@ fn a_takeover_outlives_the_asked_leader_and_keeps_the_controllers_settings() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_takeover_that_waits_is_reported_and_one_that_falls_back_fails() {
     let pair = Pair::new(1, "");
     pair.kafka.script().is_idle = true;
@@ -302,6 +308,7 @@ fn a_takeover_that_waits_is_reported_and_one_that_falls_back_fails() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_signpost_is_needed_until_the_brokers_name_the_nodes() {
     let pair = Pair::new(1, "");
     pair.run("kafka takeover", 0, "Keep the old controllers running");
@@ -329,6 +336,7 @@ fn a_signpost_is_needed_until_the_brokers_name_the_nodes() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_freeze_is_lifted_only_if_confirmed_and_the_export_is_unused() {
     let mut pair = Pair::new(1, "");
     pair.run("kafka takeover", 0, "leading");
@@ -348,6 +356,7 @@ fn a_freeze_is_lifted_only_if_confirmed_and_the_export_is_unused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_restored_cluster_is_confirmed_unless_kafka_leads() {
     let mut pair = Pair::new(1, "");
     pair.run("kafka takeover", 0, "leading");
@@ -370,6 +379,7 @@ fn a_restored_cluster_is_confirmed_unless_kafka_leads() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_new_cluster_obeys_its_file_and_has_nothing_to_take_over() {
     let directory = Directory::new(scratch_dir());
     let file = directory.path().join("file");
@@ -394,6 +404,7 @@ fn a_new_cluster_obeys_its_file_and_has_nothing_to_take_over() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_cluster_of_the_last_release_needs_its_upgrade_first() {
     let mut recording = Recording::unpack("5/0.3.0/kafka");
     recording.start([yakt(); 3], &[]);

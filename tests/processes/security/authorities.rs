@@ -93,6 +93,7 @@ fn wait_for_log(cluster: &Cluster, parts: [&str; 2]) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn an_authority_admits_only_while_it_and_its_issuers_are_valid() {
     let cluster = single(&[]);
     let authority = |name, by| issue(name, None, by, [-YEAR, YEAR]);
@@ -127,6 +128,7 @@ fn an_authority_admits_only_while_it_and_its_issuers_are_valid() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_own_intermediate_counts_for_the_warning_and_the_metric() {
     let cluster = single(&[]);
     let root = issue("root", None, None, [-YEAR, YEAR]);
@@ -152,6 +154,7 @@ fn the_own_intermediate_counts_for_the_warning_and_the_metric() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn no_other_file_holds_a_revocation_back_and_health_names_the_fault() {
     let cluster = single(&[]);
     let run = |line: &str| succeeds(&cluster, &words(line));

@@ -28,6 +28,7 @@ fn check_node(cluster: &Cluster, flags: &str) -> Result<String, String> {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_keys_of_openssl_and_keytool_work_in_any_order_and_encoding() {
     let cluster = single(&[]);
     link_pki(&cluster);
@@ -62,6 +63,7 @@ fn the_keys_of_openssl_and_keytool_work_in_any_order_and_encoding() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn an_unusable_file_is_refused_with_its_cause_and_its_remedy() {
     let cluster = planned(1);
     link_pki(&cluster);
@@ -93,6 +95,7 @@ fn an_unusable_file_is_refused_with_its_cause_and_its_remedy() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_host_that_the_certificate_lacks_gives_a_warning() {
     let mut cluster = planned(1);
     let kafka = format!("--kafka={}", super::kafka::listener(&cluster));
@@ -108,6 +111,7 @@ fn a_host_that_the_certificate_lacks_gives_a_warning() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn blank_lines_around_a_secret_are_harmless_and_spaces_give_a_warning() {
     let cluster = single(&[]);
     let token = fs::read_to_string(file(&cluster, "admin.token")).unwrap();

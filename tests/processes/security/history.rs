@@ -4,6 +4,7 @@ use super::{ADMIN, admin, attempt, file, single};
 use crate::cluster::wait_for;
 
 #[test]
+#[ignore = "tier 2"]
 fn every_role_is_named_and_only_an_admin_reads_the_names() {
     let cluster = single(&[]);
     let token = format!("--token={}", admin(&cluster, "tokens create deploy --role write"));

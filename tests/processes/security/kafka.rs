@@ -204,6 +204,7 @@ fn calls_of_controllers_and_tokens() -> [(Call, i8); 7] {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_request_needs_its_acl() {
     let cluster = single(&words(
         "--kafka-authorizer --kafka-super-users=User:root --kafka-ssl-principal-mapping-rules=RULE:^CN=([^,]+),.*$/$1/",
@@ -263,6 +264,7 @@ fn every_request_needs_its_acl() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_long_request_ends_with_its_acl() {
     let cluster = single(&words("--kafka-authorizer --kafka-super-users=User:CN=root,OU=kafka"));
     let [root, bob] = ["root", "bob"].map(|name| {
@@ -306,6 +308,7 @@ fn a_long_request_ends_with_its_acl() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_limit_counts_distinct_acls_and_a_credential_needs_a_password() {
     let cluster = single(&words("--kafka-authorizer --kafka-allow-everyone-if-no-acl-found"));
     succeeds(&cluster, &words("cert client root"));

@@ -84,6 +84,7 @@ fn follow(server: &Cluster, protocol: &str, settings: &[&str], trouble: Option<&
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_port_with_sasl_admits_only_callers_who_have_signed_in() {
     let further = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-512
         listener.name.quorum.ssl.client.auth=requested";
@@ -115,6 +116,7 @@ fn a_port_with_sasl_admits_only_callers_who_have_signed_in() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn client_auth_decides_about_the_user_of_a_port_with_ssl() {
     let (known, anonymous) = (Some(code::NONE), Some(code::CLUSTER_AUTHORIZATION_FAILED));
     for (line, expected) in [
@@ -132,6 +134,7 @@ fn client_auth_decides_about_the_user_of_a_port_with_ssl() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_changed_store_is_loaded_and_a_bad_one_is_reported() {
     let mut cluster = planned("SSL", &[STORES, ANY_HOST, "ssl.client.auth=required"].concat());
     let [own, other] =
@@ -153,6 +156,7 @@ fn a_changed_store_is_loaded_and_a_bad_one_is_reported() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_shadow_signs_in_with_each_mechanism() {
     let scram = |bits: u32, password: &str| {
         format!(
@@ -177,6 +181,7 @@ fn a_shadow_signs_in_with_each_mechanism() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_shadow_checks_the_certificate_of_its_controller() {
     let old = "ssl.keystore.location=stores/v1.pem\nssl.client.auth=required";
     let cluster = server("SSL", &[STORES, old]);
@@ -187,6 +192,7 @@ fn a_shadow_checks_the_certificate_of_its_controller() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_protocol_does_not_depend_on_the_tls_of_the_node() {
     let plain = super::single(&["--kafka-security-protocol=plaintext"]);
     assert_eq!(ask(&plain, &Transport::default(), &[]), Some(code::NONE));
@@ -204,6 +210,7 @@ fn the_protocol_does_not_depend_on_the_tls_of_the_node() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_jaas_file_gives_the_passwords_that_the_properties_lack() {
     let mut cluster = planned("SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN");
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";

@@ -95,6 +95,7 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn bad_credentials_are_refused_with_their_cause_and_no_log_has_a_secret() {
     let cluster = single(&[]);
     let read = |name: &str| std::fs::read_to_string(file(&cluster, name)).unwrap();
@@ -151,6 +152,7 @@ fn bad_credentials_are_refused_with_their_cause_and_no_log_has_a_secret() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn no_handling_of_the_list_undoes_a_revocation() {
     let cluster = single(&[]);
     let read = |name: &str| std::fs::read_to_string(file(&cluster, name)).unwrap();
@@ -178,6 +180,7 @@ fn no_handling_of_the_list_undoes_a_revocation() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn wrong_files_are_named_and_secrets_stay_private() {
     let cluster = single(&[]);
     let node = "config -i 1 --tls-ca=ca.pem --tls-cert=node-1.pem -a";
@@ -199,6 +202,7 @@ fn wrong_files_are_named_and_secrets_stay_private() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_running_cluster_turns_on_tls_and_replaces_its_authority() {
     let mut cluster = planned(3);
     cluster.restart_all();
@@ -263,6 +267,7 @@ fn a_running_cluster_turns_on_tls_and_replaces_its_authority() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_node_beyond_loopback_warns_without_tls() {
     let mut cluster = Cluster::plan(yakt(), scratch_dir(), 1);
     let mut command = cluster.command(1);

@@ -58,6 +58,7 @@ fn assert_refused(cluster: &Cluster, flags: &str, cause: &str) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_file_gives_the_settings_that_no_flag_gives() {
     let settings = r"
         broker.session.timeout.ms : 18000
@@ -89,6 +90,7 @@ fn the_file_gives_the_settings_that_no_flag_gives() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn settings_that_cannot_be_honoured_are_named() {
     let said =
         |line: &str| check(&planned("SASL_SSL", &[STORES, PLAIN, line].concat()), "").unwrap();
@@ -115,6 +117,7 @@ fn settings_that_cannot_be_honoured_are_named() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_file_with_unclear_security_is_refused() {
     for (line, cause) in [
         ("controller.listener.names=", "it is missing"),
@@ -137,6 +140,7 @@ fn a_file_with_unclear_security_is_refused() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn the_stores_of_openssl_and_keytool_open() {
     let cluster = planned("SSL", STORES);
     fs::write(file(&cluster, "password"), "secret\r\n").unwrap();
@@ -175,6 +179,7 @@ fn the_stores_of_openssl_and_keytool_open() {
 
 /// A node checks its own certificate as it checks those of its peers.
 #[test]
+#[ignore = "tier 2"]
 fn certificates_count_as_in_java() {
     let untrusted = Some("not signed by a trusted authority");
     let cluster = planned("SSL", &[STORES, "ssl.client.auth=required"].concat());

@@ -84,6 +84,7 @@ fn assert_refused(line: Line) {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_slow_body_changes_nothing_and_a_stream_ends() {
     let cluster = single(&[]);
     succeeds(&cluster, &words("cert client bob --role admin"));
@@ -120,6 +121,7 @@ fn a_slow_body_changes_nothing_and_a_stream_ends() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_change_that_waits_for_a_leader_ends_with_its_certificate() {
     let mut cluster = planned(2);
     succeeds(&cluster, &words("cert client bob --role admin"));
@@ -137,6 +139,7 @@ fn a_change_that_waits_for_a_leader_ends_with_its_certificate() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn a_kafka_connection_ends_with_its_password_or_certificate() {
     let cluster = single(&[]);
     succeeds(&cluster, &words("cert client bob --role read"));

@@ -77,6 +77,7 @@ fn ask(
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn every_route_admits_exactly_its_roles() {
     let cluster = single(&[]);
     let credentials = |token: Option<String>, identity| {
@@ -145,6 +146,7 @@ fn every_route_admits_exactly_its_roles() {
 }
 
 #[test]
+#[ignore = "tier 2"]
 fn only_an_admin_sees_the_configs_of_plug_ins() {
     let cluster = single(&["--kafka-tls-mode=allow"]);
     let kafka = listener(cluster.node(1));
