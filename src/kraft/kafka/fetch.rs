@@ -310,7 +310,7 @@ impl<E: Env> Front<E> {
 fn lost_history(state: &State) -> &'static str {
     if state.kafka().is_some_and(|kafka| kafka.succession.rescued.is_some()) {
         "has newer metadata than the rescue had; stop the nodes, and repeat `yakt kafka import` \
-         with its folder, as docs/kafka/migration.md describes"
+         with its folder. That can delete new messages, so read docs/kafka/migration.md first"
     } else {
         "has metadata from before a restore or a recovery, or from another cluster; keep its \
          folder __cluster_metadata-0, and follow docs/kafka/restore.md"
