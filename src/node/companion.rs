@@ -1,41 +1,16 @@
-//! Opens the [`Companion`] of a node, and connects it with those of the other members.
+//! Connects the [companion](crate::raft::companion) of a node with those of the other members.
 
-use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::Weak;
 
 use bytes::Bytes;
-use redb::StorageBackend;
-use uuid::Uuid;
 
 use super::member::Member;
-use super::setup::Setup;
 use crate::env::Env;
-use crate::raft::companion::Companion;
 use crate::raft::network::message::Response;
 
 /// The start of a service request for the companion. A node without one treats the request as one
 /// for the leader's service, which cannot decode it.
 const MARK: &[u8] = b"\0companion";
-
-/// Opens a file of the data directory by its name.
-pub(crate) type OpenNamed<'a> = &'a dyn Fn(&str) -> io::Result<Box<dyn StorageBackend>>;
-
-/// Makes the companion for the cluster with this id. It must open all its files now, because a
-/// running node may have no free file descriptor.
-pub(super) type Opener<M> =
-    Box<dyn Fn(Uuid, OpenNamed<'_>) -> io::Result<Arc<dyn Companion<M>>> + Send + Sync>;
-
-impl<E: Env> Setup<E> {
-    pub(super) fn open_companion<M>(
-        &self,
-        opener: &Opener<M>,
-        cluster: Uuid,
-    ) -> io::Result<Arc<dyn Companion<M>>> {
-        let (env, dir) = (self.env.clone(), self.options.data.clone());
-        let open = self.files.adding(move |name| env.open_disk(&dir, name));
-        opener(cluster, &|name| Ok(Box::new(open(name)?)))
-    }
-}
 
 impl<E: Env> Member<E> {
     /// `None` if `request` is not for the companion.
@@ -49,7 +24,7 @@ impl<E: Env> Member<E> {
 #[cfg(feature = "kafka")]
 impl<E: Env, M: crate::machine::Machine> super::Node<E, M> {
     /// Gives this node a companion. Call this before [`run`](Self::run).
-    pub(crate) fn accompany(&self, opener: Opener<M>) {
+    pub(crate) fn accompany(&self, opener: super::machine_type::Opener<M>) {
         let machine = super::any_state::typed::<super::TypeOf<M>>(&*self.parts.setup.machine);
         assert!(machine.companion.set(opener).is_ok(), "a node has one companion");
     }

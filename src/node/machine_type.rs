@@ -4,28 +4,37 @@
 //! many machines a program has.
 
 use std::any::Any;
+use std::io;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
+use redb::StorageBackend;
 use uuid::Uuid;
 
 use super::any_state::{AnyImages, AnyState};
-use super::companion::Opener;
-use super::propose;
-use super::setup::Setup;
+use super::options::NodeOptions;
 use crate::env::{Env, rt};
 use crate::machine::command::Instruction;
-use crate::machine::{Machine, Proposal, Replicated, Timestamp, Versions};
-use crate::raft::companion::AnyCompanion;
+use crate::machine::{COMMAND_BYTES_MAX, Machine, Proposal, Replicated, Timestamp, Versions};
+use crate::raft::companion::{AnyCompanion, Companion};
 use crate::raft::state_machine::{SnapshotDue, StateMachine};
 use crate::raft::storage::{LogStore, OpenError, SnapshotStore};
-use crate::raft::{AnyStateMachine, Incompatible};
+use crate::raft::{AnyStateMachine, Incompatible, Timings};
+
+/// Opens a file of the data directory by its name.
+pub(crate) type OpenNamed<'a> = &'a dyn Fn(&str) -> io::Result<Box<dyn StorageBackend>>;
+
+/// Makes the companion for the cluster with this id. It must open all its files now, because a
+/// running node may have no free file descriptor.
+pub(super) type Opener<M> =
+    Box<dyn Fn(Uuid, OpenNamed<'_>) -> io::Result<Arc<dyn Companion<M>>> + Send + Sync>;
 
 /// The type of a node's machine, as a value.
 pub(super) trait MachineType<E: Env>: Any + Send + Sync {
     fn versions(&self) -> Versions;
 
-    /// See [`propose::check`].
+    /// Checks a command before it enters the log. An undecodable command would stop every node that
+    /// applies it. A command too large for a message would stop replication.
     fn check(&self, command: &Bytes) -> Result<(), String>;
 
     /// The [`Instruction`] of `proposal`, if it can be decoded.
@@ -33,14 +42,19 @@ pub(super) trait MachineType<E: Env>: Any + Send + Sync {
 
     fn empty_state(&self) -> Box<dyn AnyState>;
 
-    /// Builds the state machine of a member of `cluster`, and opens its companion.
-    fn start(
-        &self,
-        setup: &Setup<E>,
-        cluster: Uuid,
-        log: &LogStore<E>,
-        snapshots: SnapshotStore<E>,
-    ) -> Result<StartedMachine<E>, OpenError>;
+    /// Builds the state machine, and opens its companion.
+    fn start(&self, parts: MachineParts<'_, E>) -> Result<StartedMachine<E>, OpenError>;
+}
+
+/// The parts of a node that its state machine needs.
+pub(super) struct MachineParts<'a, E: Env> {
+    pub(super) options: &'a NodeOptions,
+    pub(super) supported: Versions,
+    pub(super) timings: Timings,
+    pub(super) cluster: Uuid,
+    pub(super) log: &'a LogStore<E>,
+    pub(super) snapshots: SnapshotStore<E>,
+    pub(super) open: OpenNamed<'a>,
 }
 
 /// A state machine for Raft, and the node's connections to it.
@@ -64,7 +78,19 @@ impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
     }
 
     fn check(&self, command: &Bytes) -> Result<(), String> {
-        propose::check::<M>(command)
+        if command.len() > COMMAND_BYTES_MAX {
+            return Err(format!(
+                "the encoded command has {} bytes; at most {COMMAND_BYTES_MAX} are allowed",
+                command.len()
+            ));
+        }
+        match Instruction::<M>::decode(command) {
+            Ok(Instruction::Command(_) | Instruction::Extension(_) | Instruction::Tokens(_)) => {
+                Ok(())
+            }
+            Ok(Instruction::Tick | Instruction::Library(_)) => Err("it is no command".to_owned()),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     fn decode(&self, proposal: &Proposal) -> Option<Box<dyn Any + Send + Sync>> {
@@ -75,24 +101,18 @@ impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
         Box::<Replicated<M>>::default()
     }
 
-    fn start(
-        &self,
-        setup: &Setup<E>,
-        cluster: Uuid,
-        log: &LogStore<E>,
-        snapshots: SnapshotStore<E>,
-    ) -> Result<StartedMachine<E>, OpenError> {
+    fn start(&self, parts: MachineParts<'_, E>) -> Result<StartedMachine<E>, OpenError> {
+        let MachineParts { options, supported, timings, cluster, log, snapshots, open } = parts;
         let (machine, images, snapshot_due) = StateMachine::<E, M>::new(
             snapshots,
-            setup.supported(),
-            setup.options.raft.snapshot_entries,
+            supported,
+            options.raft.snapshot_entries,
             log.appended().clone(),
-            setup.options.observer.clone(),
+            options.observer.clone(),
             log.breaches().clone(),
         );
-        let companion = self.companion.get().map(|opener| setup.open_companion(opener, cluster));
-        let companion = companion.transpose()?;
-        let machine = machine.accompanied(companion.clone()).measured(setup.timings.clone());
+        let companion = self.companion.get().map(|opener| opener(cluster, open)).transpose()?;
+        let machine = machine.accompanied(companion.clone()).measured(timings);
         Ok(StartedMachine {
             incompatible: machine.incompatible(),
             state_machine: AnyStateMachine::new(machine),

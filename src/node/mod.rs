@@ -23,7 +23,7 @@
 //! | file | subject |
 //! |---|---|
 //! | `start`, `run` | the life of a node |
-//! | `machine_type`, `any_state` | the only code that depends on the type of the machine |
+//! | `machine_type`, `any_state` | the machine, for code that does not know its type |
 //! | `drain`, `requests` | a clean stop, and the requests that it waits for |
 //! | `propose`, `gathering`, `read` | requests of clients |
 //! | `quota`, `ledger` | the limit on the size of the state |

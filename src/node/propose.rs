@@ -15,10 +15,7 @@ use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE, TICK_LIMIT};
 use super::warrant;
 use crate::env::{Env, rt};
-use crate::machine::command::Instruction;
-use crate::machine::{
-    Applied, COMMAND_BYTES_MAX, IdempotencyKey, Machine, Outcome, Proposal, Timestamp,
-};
+use crate::machine::{Applied, IdempotencyKey, Machine, Outcome, Proposal, Timestamp};
 use crate::raft::network::CallError;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{SharedProposal, Term};
@@ -45,22 +42,6 @@ fn encode<E: Env>(
     let command = command(active).map_err(|needed| ProposeError::TooNew { needed, active })?;
     machine.check(&command).map_err(ProposeError::Invalid)?;
     Ok(command)
-}
-
-/// Checks a command before it enters the log. An undecodable command would stop every node that
-/// applies it. A command too large for a message would stop replication.
-pub(super) fn check<M: Machine>(command: &Bytes) -> Result<(), String> {
-    if command.len() > COMMAND_BYTES_MAX {
-        return Err(format!(
-            "the encoded command has {} bytes; at most {COMMAND_BYTES_MAX} are allowed",
-            command.len()
-        ));
-    }
-    match Instruction::<M>::decode(command) {
-        Ok(Instruction::Command(_) | Instruction::Extension(_) | Instruction::Tokens(_)) => Ok(()),
-        Ok(Instruction::Tick | Instruction::Library(_)) => Err("it is no command".to_owned()),
-        Err(error) => Err(error.to_string()),
-    }
 }
 
 /// The machine's output for a command that it has `applied`.
@@ -292,6 +273,7 @@ mod tests {
     use serde::{Deserialize, Serialize};
 
     use super::*;
+    use crate::machine::COMMAND_BYTES_MAX;
     use crate::machine::command::encode_command;
 
     fn encode<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, ProposeError> {

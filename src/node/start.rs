@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use uuid::Uuid;
+
 use super::error::RunError;
-use super::machine_type::StartedMachine;
+use super::machine_type::{MachineParts, StartedMachine};
 use super::member::{Member, MemberParts, TaskState};
 use super::rivalry::Rivals;
 use super::service::ServiceSlot;
@@ -16,7 +18,7 @@ use crate::raft::network::Network;
 use crate::raft::network::election::Election;
 use crate::raft::network::server::LeaderHeard;
 use crate::raft::roles::Roles;
-use crate::raft::storage::{Identity, OpenError, Store};
+use crate::raft::storage::{Identity, LogStore, OpenError, SnapshotStore, Store};
 use crate::raft::{Peer, Raft};
 
 impl<E: Env> Setup<E> {
@@ -68,6 +70,25 @@ impl<E: Env> Setup<E> {
         Ok((listener, identity))
     }
 
+    fn start_machine(
+        &self,
+        cluster: Uuid,
+        log: &LogStore<E>,
+        snapshots: SnapshotStore<E>,
+    ) -> Result<StartedMachine<E>, OpenError> {
+        let (env, dir) = (self.env.clone(), self.options.data.clone());
+        let open = self.files.adding(move |name| env.open_disk(&dir, name));
+        self.machine.start(MachineParts {
+            options: &self.options,
+            supported: self.supported(),
+            timings: self.timings.clone(),
+            cluster,
+            log,
+            snapshots,
+            open: &|name| Ok(Box::new(open(name)?)),
+        })
+    }
+
     async fn build(
         self: &Arc<Self>,
         store: Store<E>,
@@ -81,7 +102,7 @@ impl<E: Env> Setup<E> {
         let (log, snapshots) = store.into_parts(observer(), page_bytes).await?;
         let breaches = log.breaches().clone();
         let StartedMachine { state_machine, images, snapshot_due, incompatible, companion } =
-            self.machine.start(self, identity.cluster, &log, snapshots)?;
+            self.start_machine(identity.cluster, &log, snapshots)?;
         let network = Network::new(
             self.names.clone(),
             options.id,

@@ -45,11 +45,9 @@ impl<E: Env> Member<E> {
     ///
     /// A leader must not change the membership once it is no longer a member. A node whose removal
     /// is unfinished is still a voter of the joint membership, and can be elected. It then
-    /// completes its own removal, and openraft lets it lead for another 150 ms to hand over. If it
-    /// changes members in that time, an assertion of openraft fails. (Found by simulation: swarm,
-    /// seed 1000138.) openraft could also complete the unfinished removal as a part of the next
-    /// change. That would fail: the first step of that change would remove the leader, which must
-    /// still perform the second step.
+    /// completes its own removal, and openraft lets it lead for another 150 ms to hand over.
+    /// The unfinished removal cannot be a part of the next change either. The first step of that
+    /// change would remove the leader, which must still perform the second step.
     pub(crate) async fn may_change_members(&self) -> bool {
         let completed = self.complete_change().await;
         let metrics = self.raft.metrics();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Interval of heartbeats to an idle follower. openraft also uses this value as the deadline for
+/// Interval of heartbeats to an idle follower. This value is also the deadline for
 /// the answers. A leader accepts no writes if a majority does not answer in time, so the interval
 /// must be longer than a round trip. See
 /// [`RaftOptions::with_heartbeat_interval`](super::RaftOptions::with_heartbeat_interval).

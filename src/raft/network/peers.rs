@@ -22,8 +22,8 @@ use crate::sync::Mutex;
 /// Creates a [`PeerClient`](super::PeerClient) for each peer and purpose. All clients of a peer,
 /// and the node itself, share one control channel to that peer.
 ///
-/// openraft keeps a client when the peer moves to another address. Each client therefore checks the
-/// peer's current address before it sends.
+/// openraft keeps the client of a moved peer until the log has the new address. Each client therefore
+/// checks the peer's current address before it sends.
 #[derive(Clone)]
 pub struct Network<E: Env> {
     names: Names<E>,
