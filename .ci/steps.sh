@@ -4,9 +4,9 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 source .ci/tools.sh
 exec </dev/null
-# The code does not change between the steps, so incremental builds would only cost time.
-export CARGO_INCREMENTAL=${CARGO_INCREMENTAL:-0}
 target=$(realpath --canonicalize-missing "${CARGO_TARGET_DIR:-target}")
+# In a fresh checkout, incremental builds would only cost time. A developer's build is reused.
+compgen -G "$target/debug/incremental/*" >/dev/null || export CARGO_INCREMENTAL=0
 
 # The first of the fresh seeds. It is new in every run, and printed. YAKT_SEED_BASE=N repeats a run.
 seed_base=${YAKT_SEED_BASE:-$(date +%s)}
@@ -65,7 +65,7 @@ main() {
     if [[ -e $scratch/skipped ]]; then
         printf '\n%s\nthe other steps passed in %d s\n' "$(<"$scratch/skipped")" "$SECONDS"
     else
-        printf '\nall passed in %d s\n' "$SECONDS"
+        printf '\n%s passed in %d s\n' "${*:-all}" "$SECONDS"
     fi
 }
 
@@ -82,7 +82,7 @@ readme() {
 }
 
 chromium_path() {
-    command -v chromium || command -v chromium-chromium_path || command -v google-chrome
+    command -v chromium || command -v chromium-browser || command -v google-chrome
 }
 
 tools() {

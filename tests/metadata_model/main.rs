@@ -20,7 +20,7 @@ use crate::draw::{job_steps, kafka_steps, steps};
 use crate::pair::plan::Step;
 use crate::pair::{Metadata, Pair};
 
-/// The number of cases in the README's `cargo test`. CI runs more.
+/// The number of cases in the README's `cargo test`. `.ci/release` runs more.
 const CASES: u32 = 300;
 
 fn config(cases: u32) -> ProptestConfig {
