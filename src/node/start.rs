@@ -105,6 +105,7 @@ impl<E: Env> Setup<E> {
             self.start_machine(identity.cluster, &log, snapshots)?;
         let network = Network::new(
             self.names.clone(),
+            log.clone(),
             options.id,
             identity.cluster,
             options.raft.snapshot_chunk_bytes,

@@ -75,7 +75,15 @@ impl<E: Env> PeerClient<E> {
     }
 
     /// The call that carries `request`, with the last entry that the peer has acknowledged.
-    fn append(&self, request: AppendEntriesRequest<TypeConfig<E>>) -> Request<E> {
+    ///
+    /// A new leader repeats the last commit point that it has heard. After a majority has returned
+    /// to older copies, that may be 2.17 of another history, where this log has an uncommitted 4.17.
+    /// The peer would commit 4.17, so it gets no commit point that this log lacks.
+    fn append(&self, mut request: AppendEntriesRequest<TypeConfig<E>>) -> Request<E> {
+        request.leader_commit = request.leader_commit.filter(|id| {
+            id.leader_id.term == request.vote.leader_id.term
+                || matches!(self.network.log.holds(*id), Ok(true))
+        });
         let acknowledged = self.network.acknowledged(self.peer.directory, &request.vote);
         Request::Append { request, acknowledged }
     }

@@ -16,6 +16,7 @@ use super::names::Names;
 use crate::env::Env;
 use crate::raft::counter::Counter;
 use crate::raft::observe::Observer;
+use crate::raft::storage::LogStore;
 use crate::raft::types::{Ballot, EntryId, NodeId, Peer};
 use crate::sync::Mutex;
 
@@ -27,6 +28,7 @@ use crate::sync::Mutex;
 #[derive(Clone)]
 pub struct Network<E: Env> {
     names: Names<E>,
+    pub(super) log: LogStore<E>,
     health: Health<E>,
     pub(super) id: NodeId,
     cluster: Uuid,
@@ -58,6 +60,7 @@ impl<E: Env> Network<E> {
     #[must_use]
     pub fn new(
         names: Names<E>,
+        log: LogStore<E>,
         id: NodeId,
         cluster: Uuid,
         snapshot_chunk_bytes: usize,
@@ -67,6 +70,7 @@ impl<E: Env> Network<E> {
         let health = Health::new(names.env().clone(), moves.clone());
         Self {
             names,
+            log,
             health,
             id,
             cluster,
