@@ -3,12 +3,11 @@
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::env::{Env, rt};
-use crate::machine::Machine;
 use crate::node::member::Member;
 use crate::raft::NodeId;
 
 #[cfg(feature = "kafka")]
-impl<E: Env, M: Machine> crate::node::Node<E, M> {
+impl<E: Env, M: crate::machine::Machine> crate::node::Node<E, M> {
     /// See [`Member::answered`].
     pub(crate) fn answered(&self, node: NodeId) -> Option<rt::Instant<E>> {
         self.member()?.answered(node)
