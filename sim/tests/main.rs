@@ -8,6 +8,7 @@ mod bugs;
 mod check;
 mod cluster;
 mod command_line;
+mod elections;
 mod env_contract;
 mod founding;
 mod full_quota;

@@ -7,9 +7,12 @@
 //! 1. A candidate waits for its votes, up to `VOTE_DEADLINE`: see `canvass`.
 //! 2. A node that stores a vote neither stands nor grants a pre-vote. This continues for the time of
 //!    two to three further syncs, or until the node knows the winner.
+//! 3. If a sync takes longer than a heartbeat interval, the node pauses once more when it knows the
+//!    winner. Heartbeats wait for the sync of the winner's first entry, and can fill their queue.
+//!    Raft then gets no further ones, and would take the winner for dead.
 //!
 //! Each node measures only its own disk. That suffices: if the winner needs a slow voter, then so
-//! does every rival. On good disks, both rules end long before an election timeout.
+//! does every rival. On good disks, these rules end long before an election timeout.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -72,7 +75,9 @@ impl<E: Env> Election<E> {
         let sync = log.writer().pace().slowest().min(SYNC_PATIENCE);
         // The election timeouts of all voters have passed by the end, so chance must order them.
         let percent = 200 + u32::try_from(rt::random::<E>() % 100).unwrap_or(0);
-        let pause = if vote.committed { Duration::ZERO } else { sync * percent / 100 };
+        let heartbeat = Duration::from_millis(self.raft.config().heartbeat_interval);
+        let pauses = !vote.committed || sync > heartbeat;
+        let pause = if pauses { sync * percent / 100 } else { Duration::ZERO };
         self.phase.send_replace(Phase::Voted(rt::now::<E>() + pause));
         let mut phase = self.phase.subscribe();
         self.candidacy.release_after(async move {
