@@ -84,6 +84,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of its file descriptors."
 
+      - alert: YaktMachineFault
+        expr: yakt_machine_fault == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The state machine of {{ $labels.instance }} has the fault {{ $labels.kind }}. Run the command health."
+
       - alert: YaktCertificateExpires
         expr: yakt_tls_expiry_timestamp_seconds - time() < 14 * 86400
         labels: {severity: warning}

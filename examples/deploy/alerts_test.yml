@@ -197,6 +197,20 @@ tests:
             exp_annotations:
               summary: "A certificate of a (ca) expires within 14 days."
 
+  - name: a node that differs is named
+    interval: 1m
+    input_series:
+      - series: 'yakt_machine_fault{job="yakt", instance="a", kind="differs"}'
+        values: 0x9 1x50
+    alert_rule_test:
+      - {alertname: YaktMachineFault, eval_time: 9m}
+      - alertname: YaktMachineFault
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: yakt, instance: a, kind: differs}
+            exp_annotations:
+              summary: "The state machine of a has the fault differs. Run the command health."
+
   - name: unusable certificates are reported
     interval: 1m
     input_series:

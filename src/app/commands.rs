@@ -8,9 +8,9 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::App;
 use super::protocol::{DOUBT_HEADER, VERSION_HEADER, oldest_form};
-use crate::env::{Env, rt};
+use super::{App, exact};
+use crate::env::{Env, catch_bug, rt};
 use crate::http::access::Principal;
 use crate::http::body::{json_answer, read_json};
 use crate::http::fields::Reading;
@@ -27,13 +27,12 @@ pub(super) async fn propose<E: Env, A: App>(
     let (head, body) = request.into_parts();
     let body = read_json::<E>(&head.headers, body).await?;
     let mut reading = reading_of(&head, A::VERSION)?;
-    let command = reading.read(&body)?;
-    caller.require(A::command_needs(&command))?;
+    let command = unless_panic(|| reading.read(&body))??;
+    caller.require(unless_panic(|| A::command_needs(&command))?)?;
     refuse_checks(&head, &reading)?;
     warn_of_ignored(&head.extensions, reading.ignored());
-    // Clients of two versions write different JSON for one command.
     let is_keyed = head.headers.contains_key(IDEMPOTENCY_KEY);
-    let key = key_of(&head, &is_keyed.then(|| xxh3_64(&oldest_form::<A>(&command).1)).into())?;
+    let key = key_of(&head, &is_keyed.then(|| hash::<A>(&command)).transpose()?.into())?;
     let earlier = match (&key, number(&head, DOUBT_HEADER)?) {
         (Some(key), Some(age)) => {
             earlier_output(&node, key, Duration::from_secs(age.into())).await?
@@ -45,9 +44,30 @@ pub(super) async fn propose<E: Env, A: App>(
         None => node.propose(&command, key, REQUEST_DEADLINE).await.map_err(problem_of)?,
     };
     // Any other error would tell the caller that nothing was changed.
-    serde_json::to_string(&output).map(json_answer).map_err(|error| {
+    let is_exact = head.headers.contains_key(exact::HEADER);
+    catch_bug(|| exact::write(&output, is_exact)).flatten().map(json_answer).map_err(|error| {
         let detail = format!("the command was applied, but JSON cannot hold its output: {error}");
         Problem::new(Code::OUTCOME_UNKNOWN, detail)
+    })
+}
+
+/// Runs `work`, in which the service's code reads a request.
+pub(super) fn unless_panic<T>(work: impl FnOnce() -> T) -> Result<T, Problem> {
+    catch_bug(work).map_err(|panic| {
+        tracing::error!(panic, "the service has panicked while it read a request");
+        Problem::internal()
+    })
+}
+
+/// Identifies `command` for a retry. Clients of two versions write different JSON for one command,
+/// and a hash map has other bytes in each attempt.
+fn hash<A: App>(command: &A::Command) -> Result<u64, Problem> {
+    let (_, stored) =
+        oldest_form::<A>(command).map_err(|it| problem_of(ProposeError::Invalid(it)))?;
+    Ok(if stored.walk.has_hash_order {
+        stored.walk.fingerprint.order
+    } else {
+        xxh3_64(&stored.bytes)
     })
 }
 

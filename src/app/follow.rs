@@ -14,9 +14,9 @@ use axum::response::Response;
 use futures_util::{StreamExt, stream};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::App;
 use super::protocol::{ANSWER_EVENT, PROOF_PAUSE};
 use super::queries::{Queries, parse};
+use super::{App, exact};
 use crate::env::{Env, rt};
 use crate::http::access::Principal;
 use crate::http::fields::Reading;
@@ -35,6 +35,7 @@ const PROOF: &str = ":\n\n";
 struct Feed<E: Env, A: App> {
     queries: Arc<Queries<E, A>>,
     query: A::Query,
+    is_exact: bool,
     /// The time of the last state that was asked.
     stamp: Timestamp,
     /// The hash of the last answer.
@@ -50,8 +51,14 @@ pub(super) async fn follow<E: Env, A: App>(
     let (head, query) = parse::<E, A>(&caller, request).await?;
     Parameters::of(&head, &[], &Reading::default())?;
     let state = queries.node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-    let mut feed =
-        Feed { queries, query, stamp: Timestamp::ZERO, sent: None, proved: rt::now::<E>() };
+    let mut feed = Feed {
+        queries,
+        query,
+        is_exact: head.headers.contains_key(exact::HEADER),
+        stamp: Timestamp::ZERO,
+        sent: None,
+        proved: rt::now::<E>(),
+    };
     let first = feed.change_in(&state).await?;
     let later = stream::unfold(feed, |mut feed| async { Some((feed.next().await?, feed)) });
     Ok(events::stream(Body::from_stream(stream::iter(first).chain(later).map(Ok::<_, Infallible>))))
@@ -80,7 +87,7 @@ impl<E: Env, A: App> Feed<E, A> {
 
     /// The event with the answer of `state`, unless the client has that answer.
     async fn change_in(&mut self, state: &Replicated<A>) -> Result<Option<String>, Problem> {
-        let answer = self.queries.answer(state, &self.query).await?;
+        let answer = self.queries.answer(state, &self.query, self.is_exact).await?;
         let hash = xxh3_128(answer.as_bytes());
         self.stamp = state.last_stamp();
         let is_new = self.sent.replace(hash) != Some(hash);

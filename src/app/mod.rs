@@ -27,6 +27,7 @@ use crate::machine::{Machine, Timestamp};
 use crate::node::Node;
 
 mod commands;
+pub(crate) mod exact;
 mod follow;
 pub(crate) mod protocol;
 mod queries;

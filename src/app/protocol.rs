@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-
+use crate::codec::round_trip::Verified;
 use crate::machine::Machine;
-use crate::machine::command::encode_command;
+use crate::machine::command::{Unfit, verify_command};
 
 pub(crate) const PROPOSE: &str = "/propose";
 pub(crate) const QUERY: &str = "/query";
@@ -25,12 +24,13 @@ pub(crate) const ANSWER_EVENT: &str = "answer";
 pub(crate) const PROOF_PAUSE: Duration = Duration::from_secs(3);
 
 /// The version that `command` needs, and its encoding there. Later programs get the same result.
-pub(crate) fn oldest_form<M: Machine>(command: &M::Command) -> (u32, Bytes) {
+pub(crate) fn oldest_form<M: Machine>(command: &M::Command) -> Result<(u32, Verified), String> {
     let mut version = 1;
     loop {
-        match encode_command::<M>(command, version) {
-            Ok(bytes) => return (version, bytes),
-            Err(needed) => version = needed,
+        match verify_command::<M>(command, version) {
+            Ok(verified) => return Ok((version, verified)),
+            Err(Unfit::TooNew(needed)) => version = needed,
+            Err(Unfit::Unreadable(reason)) => return Err(reason),
         }
     }
 }

@@ -9,8 +9,9 @@ use axum::http::request::Parts;
 use axum::response::Response;
 use serde::Deserialize;
 
-use super::App;
-use crate::env::{Env, catch_panic, rt};
+use super::commands::unless_panic;
+use super::{App, exact};
+use crate::env::{Env, catch_bug, rt};
 use crate::http::access::Principal;
 use crate::http::body::{json_answer, read_json};
 use crate::http::fields::{Reading, names_of};
@@ -55,14 +56,19 @@ impl<E: Env, A: App> Queries<E, A> {
     }
 
     /// The answer as JSON. A panic fails only this query, because the state is unchanged.
-    pub(super) async fn answer(&self, state: &A, query: &A::Query) -> Result<String, Problem> {
+    pub(super) async fn answer(
+        &self,
+        state: &A,
+        query: &A::Query,
+        is_exact: bool,
+    ) -> Result<String, Problem> {
         let variant = discriminant(query);
         let is_trusted = self.streaks.lock().contains(&(variant, BRIEF_STREAK));
         step_aside(!is_trusted).await;
         let begun = rt::now::<E>();
-        let answer = catch_panic(|| serde_json::to_string(&state.query(query)));
+        let answer = catch_bug(|| exact::write(&state.query(query), is_exact));
         self.note(variant, rt::now::<E>() - begun);
-        answer.and_then(|json| json.map_err(|error| error.to_string())).map_err(|reason| {
+        answer.flatten().map_err(|reason| {
             tracing::error!(reason, "a query panicked, or JSON cannot hold its answer");
             Problem::internal()
         })
@@ -76,8 +82,9 @@ pub(super) async fn parse<E: Env, A: App>(
 ) -> Result<(Parts, A::Query), Problem> {
     let (head, body) = request.into_parts();
     let mut reading = Reading::default();
-    let query = reading.read(&read_json::<E>(&head.headers, body).await?)?;
-    caller.require(A::query_needs(&query))?;
+    let body = read_json::<E>(&head.headers, body).await?;
+    let query = unless_panic(|| reading.read(&body))??;
+    caller.require(unless_panic(|| A::query_needs(&query))?)?;
     warn_of_ignored(&head.extensions, reading.ignored());
     Ok((head, query))
 }
@@ -91,5 +98,5 @@ pub(super) async fn query<E: Env, A: App>(
     let options: Options =
         Parameters::of(&head, names_of::<Options>(), &Reading::default())?.take()?;
     let state = queries.node.read(options.consistency.into(), REQUEST_DEADLINE).await?;
-    queries.answer(&state, &query).await.map(json_answer)
+    queries.answer(&state, &query, head.headers.contains_key(exact::HEADER)).await.map(json_answer)
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::App;
-use crate::env::{Env, catch_panic, rt};
+use crate::env::{Env, catch_bug, rt};
 use crate::machine::Timestamp;
 use crate::machine::command::encode_command;
 use crate::node::{
@@ -32,8 +32,7 @@ pub(super) struct Timers;
 impl<E: Env, A: App> LeaderService<E, A> for Timers {
     fn lead<'a>(&'a self, node: &'a Node<E, A>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
-            if node.image().is_some_and(|state| matches!(catch_panic(|| state.due()), Ok(Some(_))))
-            {
+            if node.image().is_some_and(|state| matches!(catch_bug(|| state.due()), Ok(Some(_)))) {
                 // After an outage, the state's clock is behind. If this read fails to advance it,
                 // the leader's next regular tick does.
                 drop(node.read_with_time(Consistency::Linearizable, REQUEST_DEADLINE).await);
@@ -49,6 +48,9 @@ async fn propose_all<E: Env, A: App>(node: &Node<E, A>, term: Term) {
     while let Some((at, command)) = next_due(node).await {
         let due = Some((at, encode_command::<A>(&command, A::VERSION)));
         let error = node.propose_in(term, &command, REQUEST_DEADLINE).await.err();
+        if let Some(ProposeError::Invalid(reason)) = &error {
+            node.note_incident("the command of `App::due` is refused", reason);
+        }
         repeats = if due == last { REPEATS_MAX.min(repeats + 1) } else { 0 };
         last = due;
         if error.is_none() && repeats < REPEATS_MAX {
@@ -70,16 +72,13 @@ async fn propose_all<E: Env, A: App>(node: &Node<E, A>, term: Term) {
 
 /// Waits until a command is due. `None` if the node stops.
 async fn next_due<E: Env, A: App>(node: &Node<E, A>) -> Option<(Timestamp, A::Command)> {
-    let mut lines = Quiet::default();
     loop {
         let (state, begun) = (node.image()?, rt::now::<E>());
         // No later command of this node gets a stamp before `now`.
         let (now, stamp) = (state.clock.reading(begun), state.last_stamp());
         // The next leader would panic, too. Commands of clients may still repair the state.
-        let due = catch_panic(|| state.due()).unwrap_or_else(|reason| {
-            if let Some(omitted_lines) = lines.note(begun) {
-                tracing::error!(reason, omitted_lines, "`App::due` panicked, so nothing is due");
-            }
+        let due = catch_bug(|| state.due()).unwrap_or_else(|reason| {
+            node.note_incident("`App::due` panicked, so nothing is due", &reason);
             None
         });
         let left = match due {

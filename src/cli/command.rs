@@ -12,6 +12,7 @@ use super::{
     status, tokens, up,
 };
 use crate::config::{Layers, Setting};
+use crate::env::{note_place, panics_are_caught};
 use crate::machine::Versions;
 use crate::program_name::PROGRAM;
 
@@ -46,10 +47,13 @@ enum Command<S: Commands> {
     Promote(members::PromoteArgs),
     Transfer(members::TransferArgs),
     Upgrade(members::UpgradeArgs),
+    Skip(members::SkipArgs),
     Backup(recovery::backup::Args),
     Restore(recovery::restore::Args),
     Recover(recovery::recover::Args),
     Inspect(recovery::inspect::Args<S::InspectFlags>),
+    Try(recovery::trial::TryArgs),
+    Accept(recovery::trial::AcceptArgs),
     #[command(flatten)]
     Further(S::Further),
     /// Print a script that completes commands in a shell
@@ -119,6 +123,10 @@ impl Parsed {
             Command::Backup(args) => recovery::backup::run::<S>(args).await,
             Command::Restore(args) => recovery::restore::run::<S>(args).await,
             Command::Recover(args) => recovery::recover::run::<S>(args).await,
+            Command::Skip(args) => members::skip(args).await,
+            Command::Try(args) => recovery::trial::run::<S>(args).await,
+            Command::Accept(args) => recovery::trial::accept::<S>(args).await,
+            Command::Inspect(args) if args.dump.is_given() => args.dump.run::<S>(&args.path).await,
             Command::Inspect(args) => S::inspect(args).await,
             Command::Further(command) => Box::pin(S::run_further(command)).await,
             Command::Completions { shell } => completions(shell, self.all),
@@ -150,6 +158,15 @@ pub(super) fn finish(
     mut runtime: Builder,
     work: impl Future<Output = Result<(), Box<dyn Error>>>,
 ) -> ExitCode {
+    // A command reports a caught panic of the machine in its own words.
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        if panics_are_caught() {
+            note_place(panic);
+        } else {
+            print(panic);
+        }
+    }));
     let runtime = match runtime.enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => return exit::failed(&error),

@@ -1,5 +1,6 @@
-//! `remove`, `promote`, `transfer` and `upgrade`: changes of a running cluster.
+//! `remove`, `promote`, `transfer`, `upgrade` and `skip`: changes of a running cluster.
 
+use super::recovery::recover::is_confirmed;
 use super::remote::{Endpoints, Positional, dry, needs_newer_node};
 use super::{Failure, print, status};
 use crate::raft::NodeId;
@@ -45,6 +46,25 @@ pub(crate) struct TransferArgs {
 /// old program. Afterwards, none can. Every member must answer. `yakt status` shows their versions.
 #[derive(clap::Args)]
 pub(crate) struct UpgradeArgs {
+    #[command(flatten)]
+    change: Change,
+}
+
+/// Skip a log entry at which the machine panics, on all nodes and for good.
+///
+/// Prefer a corrected program, which loses nothing. Every member must answer or be removed, and must
+/// have panicked at this entry. The command refuses if a stored result shows that a program has
+/// applied the entry. `yakt health` shows the index, and `yakt inspect --log` shows the entry.
+#[derive(clap::Args)]
+pub(crate) struct SkipArgs {
+    /// The index of the entry
+    #[arg(long, value_name = "INDEX")]
+    index: u64,
+
+    /// Confirm without a question
+    #[arg(short = 'y', long, conflicts_with = "dry_run")]
+    yes: bool,
+
     #[command(flatten)]
     change: Change,
 }
@@ -109,4 +129,23 @@ pub(crate) async fn upgrade(UpgradeArgs { change }: UpgradeArgs) -> Result<(), F
     let how = if before == Some(active) { "already has" } else { "now has" };
     print::result(format_args!("the cluster {how} {active}"))?;
     status::print(&remote, &cluster).await
+}
+
+pub(crate) async fn skip(SkipArgs { index, yes, change }: SkipArgs) -> Result<(), Failure> {
+    let (_, node, addr) = change.node().await?;
+    let checked = node.clone().validating_only().skip_entry(index).await;
+    checked.map_err(|error| needs_newer_node(error, &addr))?;
+    print::result(format_args!(
+        "No node has stored a result of entry {index}. It may still have been acknowledged: by another \
+         program before a crash or before format 6, or by a removed node."
+    ))?;
+    if change.dry_run {
+        return print::result(format_args!("entry {index} could be skipped"));
+    }
+    let question = format!("skip entry {index} for good");
+    if !yes && !is_confirmed(&question)? {
+        return Err(format!("nothing was changed; give --yes to {question}").into());
+    }
+    node.skip_entry(index).await?;
+    print::result(format_args!("entry {index} is skipped"))
 }

@@ -31,7 +31,8 @@ const READINESS_PAUSE: Duration = Duration::from_millis(100);
 /// SIGTERM, SIGINT (Ctrl-C) and SIGHUP stop the node cleanly. It finishes the requests in progress,
 /// and a leader hands over its leadership. The exit code is 0 after a clean stop, 2 after wrong
 /// flags, 3 after removal from the cluster, 4 if the directory lacks data that the cluster relies
-/// on, 5 if this program does not support the version of the data, and 1 after any other failure.
+/// on, 5 if this program cannot read the data or replays it to other results, and 1 after any other
+/// failure.
 #[derive(clap::Args)]
 #[expect(clippy::doc_markdown, reason = "this is the text of --help")]
 pub(crate) struct Args<F: clap::Args> {

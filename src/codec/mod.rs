@@ -25,6 +25,10 @@ use postcard::ser_flavors::Size;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+pub(crate) mod described;
+pub(crate) mod fingerprint;
+mod plain;
+pub(crate) mod round_trip;
 mod version;
 
 pub use version::{UnsupportedVersion, Version, Versions};
@@ -94,7 +98,7 @@ pub fn encode_versioned_to<T: Serialize + ?Sized>(bytes: Vec<u8>, value: &T) -> 
     append(bytes, FORMAT_VERSION, value)
 }
 
-fn append<T: Serialize + ?Sized>(bytes: Vec<u8>, format: u8, value: &T) -> Vec<u8> {
+pub(crate) fn append<T: Serialize + ?Sized>(bytes: Vec<u8>, format: u8, value: &T) -> Vec<u8> {
     match postcard::to_extend(&(format, value), bytes) {
         Ok(bytes) => bytes,
         Err(error) => panic!("cannot encode a {}: {error}", type_name::<T>()),
@@ -204,12 +208,7 @@ impl postcard::ser_flavors::Flavor for Pieces<'_> {
 ///
 /// As [`encode_versioned`].
 pub fn encodes_to<T: Serialize + ?Sized>(value: &T, expected: &[u8]) -> bool {
-    encodes_as(FORMAT_VERSION, value, expected)
-}
-
-/// Like [`encodes_to`], with the first byte `format`.
-pub(crate) fn encodes_as<T: Serialize + ?Sized>(format: u8, value: &T, expected: &[u8]) -> bool {
-    match postcard::to_extend(&(format, value), Comparison { left: expected, same: true }) {
+    match postcard::to_extend(&(FORMAT_VERSION, value), Comparison { left: expected, same: true }) {
         Ok(Comparison { left, same }) => same && left.is_empty(),
         Err(error) => panic!("cannot encode a {}: {error}", type_name::<T>()),
     }
@@ -248,9 +247,17 @@ pub fn decode_versioned<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeEr
 #[derive(Debug)]
 pub struct Parts<'a> {
     left: &'a [u8],
+    /// Whether a value so far had the self-describing form.
+    pub(crate) has_json: bool,
+    /// The number of unread bytes at a value that only a self-describing format could decode.
+    left_at_unnamed: Option<usize>,
 }
 
 impl<'a> Parts<'a> {
+    const fn new(left: &'a [u8]) -> Self {
+        Self { left, has_json: false, left_at_unnamed: None }
+    }
+
     /// Checks the format version, and returns the parts that follow it.
     ///
     /// # Errors
@@ -261,7 +268,7 @@ impl<'a> Parts<'a> {
             bytes.split_first().ok_or_else(|| DecodeError::corrupt("the data is empty"))?;
         match version {
             0 => Err(DecodeError::corrupt("format version 0 does not exist")),
-            FORMAT_VERSION => Ok(Self { left }),
+            FORMAT_VERSION => Ok(Self::new(left)),
             older @ 1..FORMAT_VERSION => Err(DecodeError::corrupt(format!(
                 "format version {older} belongs to an earlier release"
             ))),
@@ -271,7 +278,7 @@ impl<'a> Parts<'a> {
 
     /// The parts after the first byte, if that byte is `format`.
     pub(crate) fn of_format(format: u8, bytes: &'a [u8]) -> Option<Self> {
-        bytes.strip_prefix(&[format]).map(|left| Self { left })
+        bytes.strip_prefix(&[format]).map(Self::new)
     }
 
     /// The bytes that were not decoded yet.
@@ -287,9 +294,19 @@ impl<'a> Parts<'a> {
     /// [`DecodeError::Corrupt`].
     #[inline]
     pub fn take<T: DeserializeOwned>(&mut self) -> Result<T, DecodeError> {
-        let (value, left) = postcard::take_from_bytes(self.left).map_err(DecodeError::corrupt)?;
+        let mut input = postcard::Deserializer::from_flavor(described::Input::new(self.left));
+        let value = T::deserialize(&mut input);
+        let (left, has_json) = input.finalize().map_err(DecodeError::corrupt)?;
+        let value = value.map_err(|error| self.failed(&error, left.len()))?;
         self.left = left;
+        self.has_json |= has_json;
         Ok(value)
+    }
+
+    #[cold]
+    fn failed(&mut self, error: &postcard::Error, left: usize) -> DecodeError {
+        self.left_at_unnamed = (*error == postcard::Error::WontImplement).then_some(left);
+        DecodeError::corrupt(error)
     }
 
     /// Whether every byte was decoded.
@@ -317,9 +334,7 @@ impl<'a> Parts<'a> {
 /// See [`DecodeError`].
 pub fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
     match bytes.split_first() {
-        Some((&FORMAT_VERSION, rest)) => {
-            postcard::take_from_bytes(rest).map(|(value, _)| value).map_err(DecodeError::corrupt)
-        }
+        Some((&FORMAT_VERSION, rest)) => Parts::new(rest).take(),
         Some((&found, _)) if found > FORMAT_VERSION => Err(DecodeError::NewerVersion { found }),
         _ => Err(DecodeError::corrupt("the data does not begin with a supported format version")),
     }
@@ -373,7 +388,7 @@ mod tests {
         assert_eq!(parts.take(), Ok((300_u64, 2_u64)));
         assert_eq!(parts.take(), Ok(7_u32));
         assert_eq!(parts.take(), Ok(800_u32));
-        assert!(Parts { left: parts.left }.end().is_err());
+        assert!(Parts::new(parts.left).end().is_err());
         assert_eq!(parts.take(), Ok(String::from("seven")));
         assert_eq!(parts.end(), Ok(()));
     }

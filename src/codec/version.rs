@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 /// |---|---|---|
 /// | 4 | 0.2.0 | |
 /// | 5 | 0.3.0 | versions of the machine, the permanent id, and tokens |
+/// | 6 | 0.5.0 | fingerprints of results, and skipped entries |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "http", schema(
@@ -29,7 +30,10 @@ impl Version {
     pub const FIRST: Self = Self::new(super::FORMAT_VERSION, 1);
 
     /// The newest format of this release.
-    pub const FORMAT_NEWEST: u8 = 5;
+    pub const FORMAT_NEWEST: u8 = 6;
+
+    /// The first format with fingerprints and skipped entries.
+    pub(crate) const FORMAT_GUARDED: u8 = 6;
 
     /// The version with these two numbers.
     pub const fn new(format: u8, machine: u32) -> Self {

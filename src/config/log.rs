@@ -129,7 +129,9 @@ impl Log {
         }
         let panic_log = log.clone();
         std::panic::set_hook(Box::new(move |panic| {
-            if !crate::env::panics_are_caught() {
+            if crate::env::panics_are_caught() {
+                crate::env::note_place(panic);
+            } else {
                 let text = format!("{PROGRAM}: {panic}\n{}", std::backtrace::Backtrace::capture());
                 panic_log.queue(format.error_line(&text).as_bytes());
                 panic_log.flush();

@@ -7,9 +7,17 @@
 
 use std::any::Any;
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
+use std::task::Poll;
+
+/// Largest number of characters of a panic's message in a report.
+const MESSAGE_CHARS_MAX: usize = 300;
 
 thread_local! {
+    /// The place of the last caught panic, if the panic hook reports it.
+    static PLACE: Cell<String> = const { Cell::new(String::new()) };
     /// Number of calls of [`catch_panic`] that are running on this thread.
     static DEPTH: Cell<u32> = const { Cell::new(0) };
 }
@@ -51,6 +59,33 @@ pub fn catch_panic<T>(work: impl FnOnce() -> T) -> Result<T, String> {
         work()
     }));
     caught.map_err(|panic| panic_message(&*panic).to_owned())
+}
+
+/// Like [`catch_panic`], for a service's code. The error is one short line, with the place of the
+/// panic if that is known.
+pub(crate) fn catch_bug<T>(work: impl FnOnce() -> T) -> Result<T, String> {
+    catch_panic(work).map_err(|message| report(&message))
+}
+
+/// Like [`catch_bug`], for each step of `work`.
+pub(crate) async fn catch_bugs<T>(work: impl Future<Output = T>) -> Result<T, String> {
+    let mut work = pin!(work);
+    poll_fn(|context| match catch_bug(|| work.as_mut().poll(context)) {
+        Ok(step) => step.map(Ok),
+        Err(panic) => Poll::Ready(Err(panic)),
+    })
+    .await
+}
+
+fn report(message: &str) -> String {
+    let start: String = message.chars().take(MESSAGE_CHARS_MAX).collect();
+    format!("{start:?}{}", PLACE.take())
+}
+
+/// Tells [`catch_bug`] the place of the present panic.
+#[cfg(feature = "config")]
+pub(crate) fn note_place(panic: &std::panic::PanicHookInfo<'_>) {
+    PLACE.set(panic.location().map(|place| format!(" at {place}")).unwrap_or_default());
 }
 
 /// Whether a panic of the current thread would be caught by [`catch_panic`].

@@ -60,6 +60,9 @@ pub(crate) mod text_file;
 mod tokio_env;
 mod usage;
 
+#[cfg(feature = "config")]
+pub(crate) use caught::note_place;
+pub(crate) use caught::{catch_bug, catch_bugs};
 pub use caught::{catch_panic, panic_message, panics_are_caught};
 pub use named_file::NamedFile;
 pub(crate) use pauses::Pauses;

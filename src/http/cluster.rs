@@ -10,6 +10,7 @@ use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, delete, get, post};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use utoipa::{OpenApi, ToSchema};
 
 use super::body::{parse_and_warn, read_json};
@@ -31,7 +32,7 @@ use crate::node::{ClusterStatus, Node, SeenElection};
 /// The description of these endpoints.
 #[derive(OpenApi)]
 #[openapi(
-    paths(status, cluster_watch::watch, remove, promote, transfer, snapshot, upgrade, backup, healthy, ready,
+    paths(status, cluster_watch::watch, remove, promote, transfer, snapshot, upgrade, skip, backup, healthy, ready,
         elections, tokens::caller, tokens::list, tokens::add, tokens::revoke),
     components(schemas(Problem)),
     tags(
@@ -53,9 +54,10 @@ refusals! {
     RemoveRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER, Code::LAST_VOTER], WITHOUT_BODY, CHANGE;
     PromoteRefusals: [Code::INVALID_PATH, Code::UNKNOWN_MEMBER], WITHOUT_BODY, CHANGE;
     TransferRefusals: BODY, [Code::INVALID_QUERY, Code::UNKNOWN_MEMBER, Code::NOT_A_VOTER], CHANGE;
-    SnapshotRefusals: WITHOUT_BODY, [Code::STARTING, Code::OUTCOME_UNKNOWN];
+    SnapshotRefusals: WITHOUT_BODY, [Code::STARTING, Code::MACHINE_FAULT, Code::OUTCOME_UNKNOWN];
     UpgradeRefusals: WITHOUT_BODY, [Code::OUTDATED_MEMBER], CHANGE;
-    BackupRefusals: [Code::NO_LEADER, Code::OVERLOADED, Code::STARTING];
+    SkipRefusals: BODY, [Code::INVALID_QUERY, Code::NOT_SKIPPABLE, Code::NO_LEADER, Code::OUTCOME_UNKNOWN];
+    BackupRefusals: [Code::MACHINE_FAULT, Code::NO_LEADER, Code::OVERLOADED, Code::STARTING];
     ReadyRefusals: [Code::NOT_READY];
 }
 
@@ -74,6 +76,7 @@ pub fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<N
         ("/cluster/leader", post(transfer::<E, M>)),
         ("/cluster/snapshot", post(snapshot::<E, M>)),
         ("/cluster/upgrade", post(upgrade::<E, M>)),
+        ("/cluster/skip", post(skip::<E, M>)),
         ("/cluster/backup", get(backup::<E, M>)),
         ("/cluster/caller", get(tokens::caller::<E, M>)),
         ("/cluster/tokens", get(tokens::list::<E, M>).post(tokens::add::<E, M>)),
@@ -224,16 +227,58 @@ async fn transfer<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
     request: Request,
 ) -> Result<Json<ClusterStatus>, Problem> {
-    let (head, body) = request.into_parts();
-    let mut body = read_json::<E>(&head.headers, body).await?;
-    let in_body = body.as_object_mut().map(|body| validation::take_from(body, &[])).transpose()?;
-    let next: NextLeader = parse_and_warn(&body, &head.extensions)?;
-    if validation::in_query(&head, &["node"], &Reading::default())? || in_body == Some(true) {
+    let (next, only_checks) = with_body::<E, NextLeader>(request, &["node"]).await?;
+    if only_checks {
         dry_run::transfer(&node, next.node.0).await?;
     } else {
         node.transfer_leader(next.node.0).await?;
     }
     Ok(Json(node.status()))
+}
+
+/// The body of `request`, which has `fields`, and whether the change must only be checked.
+async fn with_body<E: Env, T: DeserializeOwned>(
+    request: Request,
+    fields: &'static [&'static str],
+) -> Result<(T, bool), Problem> {
+    let (head, body) = request.into_parts();
+    let mut body = read_json::<E>(&head.headers, body).await?;
+    let in_body = body.as_object_mut().map(|body| validation::take_from(body, &[])).transpose()?;
+    let value = parse_and_warn(&body, &head.extensions)?;
+    Ok((value, validation::in_query(&head, fields, &Reading::default())? || in_body == Some(true)))
+}
+
+/// A request to skip a log entry.
+#[derive(Deserialize, ToSchema)]
+#[schema(examples(json!({ "index": 812 })))]
+struct SkippedEntry {
+    /// The index of the entry.
+    #[schema(maximum = 9_007_199_254_740_991_i64)]
+    index: u64,
+}
+
+/// Skip an entry at which the machine panics
+///
+/// The entry is skipped on all nodes for good. Every member must answer, and must have panicked at
+/// this entry. An earlier program may have acknowledged it, so prefer a corrected program.
+#[utoipa::path(
+    post,
+    path = "/cluster/skip",
+    operation_id = "skipEntry",
+    tag = "node",
+    params(Validation),
+    request_body = SkippedEntry,
+    responses((status = 204, description = "The entry is skipped."), SkipRefusals)
+)]
+async fn skip<E: Env, M: Machine>(
+    State(node): State<Node<E, M>>,
+    request: Request,
+) -> Result<StatusCode, Problem> {
+    match with_body::<E, SkippedEntry>(request, &["index"]).await? {
+        (entry, true) => node.check_skip(entry.index).await?,
+        (entry, false) => node.skip_entry(entry.index).await?,
+    }
+    Ok(StatusCode::NO_CONTENT)
 }
 
 /// Take a snapshot on this node

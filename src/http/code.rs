@@ -117,6 +117,8 @@ codes! {
     /// The change could make the state larger than its quota. Nothing was changed. Every endpoint
     /// that adds to the state may return this code.
     QUOTA_EXCEEDED = "quota_exceeded", CONFLICT;
+    /// The entry cannot be skipped; the detail has the reason. Nothing was changed.
+    NOT_SKIPPABLE = "not_skippable", CONFLICT;
     /// The body has more than 65536 bytes.
     BODY_TOO_LARGE = "body_too_large", PAYLOAD_TOO_LARGE;
     /// The Content-Type is not application/json, or the Content-Encoding is not identity.
@@ -136,6 +138,9 @@ codes! {
     STARTING = "starting", SERVICE_UNAVAILABLE;
     /// The node knows no leader, or lags behind it.
     NOT_READY = "not_ready", SERVICE_UNAVAILABLE;
+    /// A bug in the state machine prevents the request on this node. Nothing was changed. Every
+    /// endpoint that uses the state may return this code.
+    MACHINE_FAULT = "machine_fault", SERVICE_UNAVAILABLE;
     /// The change may have been made, or may still be made.
     OUTCOME_UNKNOWN = "outcome_unknown", GATEWAY_TIMEOUT;
 }

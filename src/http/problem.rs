@@ -6,7 +6,9 @@ use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::code::Code;
-use crate::node::{BackupError, MemberError, ProposeError, ReadError, SnapshotError, UpgradeError};
+use crate::node::{
+    BackupError, MemberError, ProposeError, ReadError, SkipError, SnapshotError, UpgradeError,
+};
 
 /// Seconds after which a client should try again. An election has usually ended by then.
 pub(super) const RETRY_AFTER_SECONDS: &str = "1";
@@ -132,7 +134,12 @@ impl From<ProposeError> for Problem {
                 tracing::error!(reason, "a command was not proposed");
                 Self::internal()
             }
-            ProposeError::TooNew { .. } => Self::new(Code::UPGRADE_NEEDED, error.to_string()),
+            ProposeError::TooNew { .. } | ProposeError::UnknownToLeader(_) => {
+                Self::new(Code::UPGRADE_NEEDED, error.to_string())
+            }
+            ProposeError::MachineFault(reason) => Self::new(Code::MACHINE_FAULT, reason),
+            // Any other code would tell the caller that nothing was changed.
+            ProposeError::OutputLost(_) => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),
             ProposeError::QuotaExceeded { .. } => Self::new(
                 Code::QUOTA_EXCEEDED,
                 format!(
@@ -157,6 +164,7 @@ impl From<ReadError> for Problem {
             }
             ReadError::Starting => Self::starting(),
             ReadError::Stopping => Self::stopping(),
+            ReadError::MachineFault => Self::new(Code::MACHINE_FAULT, error.to_string()),
         }
     }
 }
@@ -197,6 +205,17 @@ impl From<SnapshotError> for Problem {
         match error {
             SnapshotError::Unknown => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),
             SnapshotError::Starting => Self::starting(),
+            SnapshotError::MachineFault => Self::new(Code::MACHINE_FAULT, error.to_string()),
+        }
+    }
+}
+
+impl From<SkipError> for Problem {
+    fn from(error: SkipError) -> Self {
+        match error {
+            SkipError::Refused(reason) => Self::new(Code::NOT_SKIPPABLE, reason),
+            SkipError::NoLeader => Self::no_leader(),
+            SkipError::Unknown => MemberError::Unknown.into(),
         }
     }
 }
@@ -206,6 +225,7 @@ impl From<UpgradeError> for Problem {
         match error {
             UpgradeError::Outdated(reason) => Self::new(Code::OUTDATED_MEMBER, reason),
             UpgradeError::NotNow(reason) => MemberError::NotNow(reason).into(),
+            UpgradeError::Panicked(_) => Self::new(Code::OUTCOME_UNKNOWN, error.to_string()),
             UpgradeError::NoLeader => Self::no_leader(),
             UpgradeError::Unknown => MemberError::Unknown.into(),
             UpgradeError::Starting => Self::starting(),
@@ -218,10 +238,7 @@ impl From<BackupError> for Problem {
         match error {
             BackupError::Read(error) => error.into(),
             BackupError::Busy => Self::new(Code::OVERLOADED, error.to_string()),
-            BackupError::Failed(reason) => {
-                tracing::error!(reason, "a backup cannot be encoded");
-                Self::internal()
-            }
+            BackupError::Failed(reason) => Self::new(Code::MACHINE_FAULT, reason),
         }
     }
 }

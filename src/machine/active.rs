@@ -9,7 +9,7 @@
 //! | first byte | then |
 //! |---|---|
 //! | 4 | the state, at [`Version::FIRST`] |
-//! | 5 | the version of the machine, the permanent id, the index of the last upgrade, the state |
+//! | 5, 6 | the version of the machine, the permanent id, the index of the last upgrade or skip, the state |
 //!
 //! Later formats also continue with the version of the machine, so that a refusal can name it.
 
@@ -26,8 +26,8 @@ pub(crate) struct Active {
     pub(crate) version: Version,
     /// Nil in format 4.
     pub(crate) permanent_id: Uuid,
-    /// The index of the entry that last raised the version of the machine. 0 if the log needs no
-    /// earlier version than the active one.
+    /// The index of the entry that last raised the version of the machine, or that skipped
+    /// another one. Nodes purge their logs up to it. 0 if there is none.
     pub(crate) since: u64,
 }
 
@@ -184,6 +184,9 @@ impl<M: Machine> Replicated<M> {
         for version in (before..=active.version.machine).skip(1) {
             self.machine.upgrade_to(now, version);
             active.since = if is_first { 0 } else { self.index };
+        }
+        if matches!(label, Label::Skip { .. }) {
+            active.since = self.index;
         }
         self.active = Some(active);
         if matches!(label, Label::Resume { .. }) {

@@ -2,6 +2,7 @@
 //!
 //! | first byte | content |
 //! |---|---|
+//! | 0 | a [`NoOutput`] |
 //! | 4 | a command or an output of the machine, in the form of its version 1 |
 //! | 5 | a [`Label`], then the command, output or extension that it announces |
 //!
@@ -16,7 +17,10 @@ use uuid::Uuid;
 use super::since::in_form;
 use super::tokens::TokenChange;
 use super::{Extension, Machine, Proposal, Version, Versions, predecessor};
+use crate::codec::described::{Described, Describing};
+use crate::codec::round_trip::{self, Verified, name_of};
 use crate::codec::{self, DecodeError, Parts};
+use crate::env::catch_bug;
 
 /// The first byte of a labelled value.
 const LABELLED: u8 = 5;
@@ -36,6 +40,36 @@ pub(crate) enum Label {
     Extension(u32),
     /// A [`TokenChange`] follows.
     Tokens,
+    /// The entry at `index` counts as never applied. Format 6.
+    Skip { index: u64 },
+}
+
+/// Stands in the place of an output. Earlier releases read it as an unknown outcome.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum NoOutput {
+    /// The command was applied, but its output cannot be read back, for this reason.
+    Unreadable(String),
+    /// An operator has skipped the command.
+    Skipped,
+}
+
+impl NoOutput {
+    pub(super) fn encode(&self) -> Bytes {
+        codec::encode_as(0, self).into()
+    }
+
+    pub(crate) fn of(output: &[u8]) -> Option<Self> {
+        Parts::of_format(0, output)?.take().ok()
+    }
+}
+
+/// The reason why a command must not enter the log.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Unfit {
+    /// It needs this later version.
+    TooNew(u32),
+    /// It cannot be read back, for this reason.
+    Unreadable(String),
 }
 
 impl Label {
@@ -57,12 +91,26 @@ impl Label {
         Ok(parts)
     }
 
+    /// The change in `bytes`, which have this label.
+    pub(super) fn token_change(self, bytes: &[u8]) -> Result<Option<TokenChange>, DecodeError> {
+        if self != Self::Tokens {
+            return Ok(None);
+        }
+        let mut parts = self.rest_of(bytes)?;
+        let change = parts.take()?;
+        parts.end().map(|()| Some(change))
+    }
+
     /// The active version after this command, if it was `active` before.
     pub(crate) fn raise(self, active: Version) -> Version {
         match self {
             Self::Activate { version, .. } => active.raised_to(version),
             Self::Resume { .. } => active.raised_to(Version::new(LABELLED, active.machine)),
-            Self::Machine(_) | Self::Probe { .. } | Self::Extension(_) | Self::Tokens => active,
+            Self::Machine(_)
+            | Self::Probe { .. }
+            | Self::Extension(_)
+            | Self::Tokens
+            | Self::Skip { .. } => active,
         }
     }
 }
@@ -72,7 +120,7 @@ pub(crate) enum Instruction<M: Machine> {
     Tick,
     Command(M::Command),
     Extension(Box<dyn Extension<M>>),
-    /// [`Label::Activate`] or [`Label::Resume`].
+    /// [`Label::Activate`], [`Label::Resume`] or [`Label::Skip`].
     Library(Label),
     Tokens(TokenChange),
 }
@@ -84,7 +132,7 @@ impl<M: Machine> Instruction<M> {
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         match Label::of(bytes) {
-            Some(label @ (Label::Activate { .. } | Label::Resume { .. })) => {
+            Some(label @ (Label::Activate { .. } | Label::Resume { .. } | Label::Skip { .. })) => {
                 Ok(Self::Library(label))
             }
             Some(Label::Extension(version)) => {
@@ -92,9 +140,7 @@ impl<M: Machine> Instruction<M> {
                 decode_extension(version, bytes, M::read_extension).map(Self::Extension)
             }
             Some(label @ Label::Tokens) => {
-                let mut parts = label.rest_of(bytes)?;
-                let change = parts.take()?;
-                parts.end().map(|()| Self::Tokens(change))
+                Ok(label.token_change(bytes)?.map_or(Self::Tick, Self::Tokens))
             }
             _ => decode::<M, _>(bytes).map(Self::Command),
         }
@@ -121,27 +167,41 @@ impl<M: Machine> Instruction<M> {
 }
 
 /// Encodes `command` for a cluster whose machine has the version `active`.
-///
-/// # Errors
-///
-/// The later version that the command needs.
-pub(crate) fn encode_command<M: Machine>(command: &M::Command, active: u32) -> Result<Bytes, u32> {
-    let introduced = M::version_of(command);
-    let (bytes, lost) = encode(command, active, introduced);
-    let needed = lost.unwrap_or(1).max(introduced);
-    if needed > active { Err(needed) } else { Ok(bytes) }
+pub(crate) fn encode_command<M: Machine>(
+    command: &M::Command,
+    active: u32,
+) -> Result<Bytes, Unfit> {
+    verify_command::<M>(command, active).map(|verified| verified.bytes.into())
 }
 
-/// Like [`encode_command`], for an extension.
+/// Like [`encode_command`], with the fingerprint.
+pub(crate) fn verify_command<M: Machine>(
+    command: &M::Command,
+    active: u32,
+) -> Result<Verified, Unfit> {
+    let introduced = catch_bug(|| M::version_of(command))
+        .map_err(|panic| Unfit::Unreadable(format!("`version_of` panics: {panic}")))?;
+    let (verified, lost) = verify::<M, _>(command, active, introduced);
+    match lost.unwrap_or(1).max(introduced) {
+        needed if needed > active => Err(Unfit::TooNew(needed)),
+        _ => verified.map_err(Unfit::Unreadable),
+    }
+}
+
+/// Like [`encode_command`], for an extension. A decoded extension cannot be compared with the
+/// original. So this checks only that no field is left out.
 pub(crate) fn encode_extension<M: Machine>(
     extension: &(impl Extension<M> + Serialize),
     active: u32,
-) -> Result<Bytes, u32> {
-    let (plain, form) = in_form(active, || codec::encode_versioned(extension));
+) -> Result<Bytes, Unfit> {
+    let (plain, form) = in_form(active, || round_trip::write_whole(extension));
+    let plain = plain.map_err(|cause| {
+        Unfit::Unreadable(format!("the extension cannot be read back: {cause}"))
+    })?;
     // Version 1 may be stored in format 4, which has no labels.
     let introduced = extension.version().max(2);
     match form.lost.unwrap_or(1).max(introduced) {
-        needed if needed > active => Err(needed),
+        needed if needed > active => Err(Unfit::TooNew(needed)),
         _ => {
             let label = Label::Extension(form.written.max(introduced));
             Ok([&label.encode(), &plain[1..]].concat().into())
@@ -168,17 +228,51 @@ pub(crate) fn encode_tokens(change: &TokenChange) -> Bytes {
 
 /// Encodes `value` without the fields of versions after `active`. Its label is `oldest` or later.
 /// Also returns the latest version of a field whose value was lost.
-pub(super) fn encode(value: &impl Serialize, active: u32, oldest: u32) -> (Bytes, Option<u32>) {
-    let (plain, form) = in_form(active, || codec::encode_versioned(value));
-    let bytes = match form.written.max(oldest) {
-        ..=1 => plain,
-        version => [&Label::Machine(version).encode(), &plain[1..]].concat(),
+pub(super) fn verify<M: Machine, T: Serialize + DeserializeOwned>(
+    value: &T,
+    active: u32,
+    oldest: u32,
+) -> (Result<Verified, String>, Option<u32>) {
+    let (verified, form) = in_form(active, || {
+        if M::SELF_DESCRIBING {
+            round_trip::verify(&Describing(value), &round_trip::read::<Described<T>>)
+        } else {
+            round_trip::verify(value, &round_trip::read::<T>)
+        }
+    });
+    let cure = if M::SELF_DESCRIBING {
+        "Use a type that JSON can hold"
+    } else {
+        "Remove the cause, or set `Machine::SELF_DESCRIBING`"
     };
-    (bytes.into(), form.lost)
+    let verified = match verified {
+        Ok(it) => Ok(Verified { bytes: labelled(it.bytes, form.written.max(oldest)), ..it }),
+        Err(cause) => Err(format!("`{}` cannot be read back: {cause}. {cure}", name_of::<T>())),
+    };
+    (verified, form.lost)
+}
+
+/// Encodes `command` at the newest version, without reading it back.
+pub(super) fn encode_unverified<M: Machine>(command: &M::Command) -> Bytes {
+    let (plain, form) = in_form(M::VERSION, || {
+        if M::SELF_DESCRIBING {
+            codec::encode_versioned(&Describing(command))
+        } else {
+            codec::encode_versioned(command)
+        }
+    });
+    labelled(plain, form.written.max(M::version_of(command))).into()
+}
+
+fn labelled(plain: Vec<u8>, version: u32) -> Vec<u8> {
+    if version <= 1 { plain } else { [&Label::Machine(version).encode(), &plain[1..]].concat() }
 }
 
 /// Decodes a command or an output of the machine `M`.
 pub(crate) fn decode<M: Machine, T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    if let Some(NoOutput::Unreadable(reason)) = NoOutput::of(bytes) {
+        return Err(DecodeError::corrupt(reason));
+    }
     let (version, mut parts) = match Parts::of_format(LABELLED, bytes) {
         None if predecessor::owns(bytes) => return Err(predecessor::unsupported::<M>().into()),
         None => (1, Parts::of(bytes)?),
@@ -191,7 +285,9 @@ pub(crate) fn decode<M: Machine, T: DeserializeOwned>(bytes: &[u8]) -> Result<T,
     if version > M::VERSION {
         Versions::of::<M>().check(Version::new(LABELLED, version))?;
     }
-    let value = in_form(version, || parts.take()).0?;
+    let take =
+        || if M::SELF_DESCRIBING { parts.take().map(|Described(it)| it) } else { parts.take() };
+    let value = in_form(version, take).0?;
     parts.end()?;
     Ok(value)
 }

@@ -45,7 +45,7 @@ pub(super) const EPOCHS_MAX: usize = 1_024;
 /// # Ok::<(), yakt::machine::InvalidHistoryId>(())
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct HistoryId(u64);
+pub struct HistoryId(pub(super) u64);
 
 /// A text that is not a [`HistoryId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

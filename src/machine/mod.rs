@@ -58,9 +58,11 @@ use crate::codec::{DecodeError, Parts};
 
 mod active;
 pub(crate) mod command;
+pub(crate) mod examination;
 mod extension;
 mod history;
 mod idempotency;
+mod passing;
 #[doc(hidden)]
 pub mod predecessor;
 mod proposal;
@@ -74,6 +76,7 @@ mod tests;
 mod time;
 pub(crate) mod tokens;
 
+pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{UnsupportedVersion, Version, Versions};
 pub(crate) use active::Active;
 pub use extension::Extension;
@@ -83,6 +86,7 @@ pub use idempotency::{
     InvalidIdempotencyKey,
 };
 pub use proposal::{Applied, COMMAND_BYTES_MAX, Outcome, Proposal};
+pub(crate) use replicated::Effect;
 #[cfg(feature = "inspect")]
 pub use replicated::Inspect;
 #[cfg(not(feature = "inspect"))]
@@ -99,10 +103,10 @@ pub use tokens::{TOKENS_MAX, Token};
 ///
 /// # Encoding
 ///
-/// Commands, outputs and states are encoded with [postcard](https://docs.rs/postcard). So their
-/// types cannot use the serde attributes `flatten`, `untagged`, `tag` and `skip_serializing_if`. A
-/// state must not contain a `HashMap` or `HashSet`. Their order is random, so a node would reject
-/// its own snapshot.
+/// Commands, outputs and states are encoded with [postcard](https://docs.rs/postcard). The serde
+/// attributes `flatten`, `untagged`, `tag` and `skip_serializing_if` therefore need
+/// [`SelfDescribing`]. A node stores no value that it cannot read back. A state may contain a
+/// `HashMap` or a `HashSet`, but `apply` must not depend on their order.
 ///
 /// # Versions
 ///
@@ -156,6 +160,14 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// The oldest version whose rules this machine still has. Raise it only when no cluster and no
     /// backup needs the earlier ones.
     const OLDEST_VERSION: u32 = 1;
+
+    /// Treats each command and each output as a whole like a field with [`SelfDescribing`].
+    const SELF_DESCRIBING: bool = false;
+
+    /// Whether fuzzing covers the reader of snapshots. A large snapshot is then not read back, and
+    /// each state has only one valid encoding.
+    #[doc(hidden)]
+    const HAS_TESTED_SNAPSHOTS: bool = false;
 
     /// A change. The proposer chooses all values that could differ between nodes, such as new ids
     /// and random numbers, and stores them in the command.

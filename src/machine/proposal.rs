@@ -45,8 +45,7 @@ impl Proposal {
         key: Option<IdempotencyKey>,
         command: &M::Command,
     ) -> Self {
-        let (command, _) = command::encode(command, M::VERSION, M::version_of(command));
-        Self { clock, key, command: Some(command) }
+        Self { clock, key, command: Some(command::encode_unverified::<M>(command)) }
     }
 
     /// The command for the machine `M`. `None` for a tick, an extension, and an entry of the
@@ -60,6 +59,14 @@ impl Proposal {
             command::Instruction::Command(command) => Some(command),
             _ => None,
         })
+    }
+
+    /// The index of the entry that this one skips.
+    pub(crate) fn skips(&self) -> Option<u64> {
+        match command::Label::of(self.command.as_deref()?)? {
+            command::Label::Skip { index } => Some(index),
+            _ => None,
+        }
     }
 
     /// Proposes to move cluster time forward.

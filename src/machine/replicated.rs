@@ -6,7 +6,7 @@ use std::ops::Deref;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::command::{self, Instruction};
+use super::command::{self, Instruction, NoOutput};
 use super::history::History;
 use super::idempotency::{IdempotencyTable, Recall, Remembered};
 use super::predecessor::{Converted, Predecessor};
@@ -41,6 +41,20 @@ pub struct Replicated<M> {
     pub(super) active: Option<Active>,
     /// The index of the entry that is being applied. Not part of snapshots.
     pub(super) index: u64,
+    /// The result of that entry. Not part of snapshots.
+    pub(crate) effect: Effect,
+}
+
+/// The machine's part in one entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Effect {
+    /// The machine was not called, for example for a tick or a retry.
+    #[default]
+    None,
+    /// It has returned an output whose values have this hash.
+    Output(u32),
+    /// It was called, but has no output that a corrected program must repeat.
+    Incomparable,
 }
 
 /// The start of a snapshot. The machine follows.
@@ -114,6 +128,7 @@ impl<M> Replicated<M> {
         self.enter_term(term);
         self.terms.note(term, index);
         self.index = index;
+        self.effect = Effect::None;
     }
 
     /// The remembered outcome that a command with `key` would get at the time `now`.
@@ -183,6 +198,7 @@ impl<M: Machine> Replicated<M> {
             (Instruction::Tick, _) => return done(Outcome::Ticked),
             (Instruction::Library(label), _) => {
                 self.obey(label, stamp, is_first);
+                self.effect = Effect::Output(0);
                 return done(Outcome::Ticked);
             }
             (Instruction::Tokens(change), _) => {
@@ -222,7 +238,14 @@ impl<M: Machine> Replicated<M> {
         key: Option<&IdempotencyKey>,
         output: &M::Output,
     ) -> Applied {
-        let (output, _) = command::encode(output, self.active_version().machine, 1);
+        let (effect, output) =
+            match command::verify::<M, _>(output, self.active_version().machine, 1).0 {
+                Ok(it) => {
+                    (Effect::Output((it.walk.fingerprint.values >> 32) as u32), it.bytes.into())
+                }
+                Err(reason) => (Effect::Incomparable, NoOutput::Unreadable(reason).encode()),
+            };
+        self.effect = effect;
         if let Some(key) = key {
             self.answered.remember(stamp, key, &output, IDEMPOTENCY_ENTRIES_MAX);
         }
@@ -251,7 +274,7 @@ impl<M: Machine> Replicated<M> {
     ///
     /// Refused commands and ticks get a stamp, too. So a stamp that a poller has received is
     /// smaller than the stamp of every later entry.
-    fn advance(&mut self, clock: Timestamp) -> Timestamp {
+    pub(super) fn advance(&mut self, clock: Timestamp) -> Timestamp {
         let is_valid = clock.micros() <= CLOCK_MAX_MICROS;
         let clock = if is_valid { clock } else { Timestamp::ZERO };
         let stamp = clock.max(self.last_stamp.next());
@@ -262,6 +285,22 @@ impl<M: Machine> Replicated<M> {
     }
 
     fn written(&self) -> impl Serialize + '_ {
+        let (head, tail) = self.envelope();
+        (head, self.machine.written(), tail)
+    }
+
+    /// Like [`encode`](Self::encode). `bytes` is the machine's written form, as a versioned value.
+    pub(super) fn encode_around(&self, mut bytes: Vec<u8>) -> Vec<u8> {
+        let (head, tail) = self.envelope();
+        let head = codec::encode_as(self.active_version().format, &head);
+        let tail = codec::encode_versioned(&tail);
+        bytes.reserve_exact(head.len() + tail.len());
+        bytes.splice(..1, head);
+        bytes.extend_from_slice(&tail[1..]);
+        bytes
+    }
+
+    fn envelope(&self) -> (Head<'_>, Tail<'_, &Terms>) {
         let head = Head {
             active: self.active().written(),
             last_stamp: self.last_stamp,
@@ -269,7 +308,7 @@ impl<M: Machine> Replicated<M> {
             answered: self.answered.iter().collect(),
         };
         let terms = Some(&self.terms).filter(|terms| !terms.is_empty() || !self.tokens.is_empty());
-        (head, self.machine.written(), Tail { terms, tokens: &self.tokens })
+        (head, Tail { terms, tokens: &self.tokens })
     }
 
     /// The whole state as bytes. Equal states have equal bytes on every node.
@@ -299,27 +338,53 @@ impl<M: Machine> Replicated<M> {
     ///
     /// [`DecodeError::Unsupported`] when the state has a version outside the range of `M`.
     /// [`DecodeError::Corrupt`] when the bytes do not encode a state, or differ from the state's own
-    /// encoding.
+    /// encoding by more than their order.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let (active, mut parts) = Self::read_active(bytes)?;
-        let Version { format, machine: version, .. } = active.version;
+        let version = active.version.machine;
         let ReadHead { last_stamp, history, answered } = parts.take()?;
         let machine = in_form(version, || M::read(&mut parts, last_stamp)).0?;
         let terms = if parts.is_empty() { Terms::default() } else { parts.take()? };
         let tokens = if parts.is_empty() { Tokens::default() } else { parts.take()? };
+        let has_json = parts.has_json;
         parts.end()?;
         let answered = IdempotencyTable::from_entries(answered);
         let active = Some(active);
-        let state =
-            Self { last_stamp, history, answered, machine, terms, tokens, active, index: 0 };
+        let state = Self {
+            last_stamp,
+            history,
+            answered,
+            machine,
+            terms,
+            tokens,
+            active,
+            index: 0,
+            effect: Effect::None,
+        };
         state.check_envelope().map_err(DecodeError::corrupt)?;
-        // Decoding accepts entries in the wrong order, repeated entries and padded integers. A
-        // comparison with the state's own encoding rejects them, so that each state has one valid
-        // encoding.
-        if !in_form(version, || codec::encodes_as(format, &state.written(), bytes)).0 {
+        // Decoding accepts repeated entries, padded integers and some bytes of other types. JSON
+        // has its own checks, and a later program may write more fields into it.
+        if !has_json && !state.encodes_like(bytes) {
             return Err(DecodeError::corrupt("the bytes differ from the state's own encoding"));
         }
         Ok(state)
+    }
+
+    /// Whether this state has the bytes `found`. A hash map has the same bytes in another order.
+    fn encodes_like(&self, mut found: &[u8]) -> bool {
+        let mut surplus = [0_i64; 256];
+        let compared = self.encode_in_pieces(DIGEST_PIECE_BYTES, |own| {
+            let other = found.split_off(..own.len()).ok_or(())?;
+            if own == other {
+                return Ok(());
+            }
+            for (own, other) in own.iter().zip(other) {
+                surplus[usize::from(*own)] += 1;
+                surplus[usize::from(*other)] -= 1;
+            }
+            if M::HAS_TESTED_SNAPSHOTS { Err(()) } else { Ok(()) }
+        });
+        compared.is_ok() && found.is_empty() && surplus == [0; 256]
     }
 
     /// The state of `predecessor`, at version 1 of this machine.

@@ -9,9 +9,11 @@ use tokio::sync::watch;
 
 use crate::env::{Env, rt};
 use crate::machine::command::Instruction;
+use crate::machine::examination::StateFlaw;
 use crate::machine::tokens::Tokens;
 use crate::machine::{Active, IdempotencyKey, Machine, Position, Replicated, Timestamp};
 use crate::raft::backup::{self, Header};
+use crate::raft::machine_health::Examination;
 use crate::raft::{AppliedState, ClusterClock, EntryId, Membership};
 
 /// An [`AppliedState`] of any machine.
@@ -19,6 +21,8 @@ pub(super) type AnyImage<E> = dyn AnyApplied<rt::Instant<E>>;
 
 /// Says whether a wait for an applied state is over.
 pub(super) type Condition<'a, I> = &'a (dyn Fn(&dyn AnyApplied<I>) -> bool + Sync);
+
+type BackupWork = Box<dyn FnOnce() -> Result<Vec<u8>, StateFlaw> + Send>;
 
 /// A [`Replicated`] of any machine. Each method calls the one with its name.
 pub(super) trait AnyState: Any + Send + Sync {
@@ -34,8 +38,8 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn object_count(&self) -> usize;
     /// `instruction` is an [`Instruction`] of this machine.
     fn growth_bytes(&self, instruction: &dyn Any) -> u64;
-    /// The bytes of a backup.
-    fn backup(&self, header: &Header) -> Vec<u8>;
+    /// Copies the state, and returns the work that encodes its backup.
+    fn backup(&self, header: Header) -> BackupWork;
 }
 
 /// The fields of an [`AppliedState`].
@@ -44,6 +48,9 @@ pub(super) trait AnyApplied<I>: Any + Send + Sync {
     fn membership(&self) -> &Membership;
     fn clock(&self) -> &ClusterClock<I>;
     fn state(&self) -> &dyn AnyState;
+    fn is_halted(&self) -> bool;
+    /// `None` before the first entry, and after a panic.
+    fn examination(&self) -> Option<Examination>;
 }
 
 /// The channel on which a state machine publishes its states.
@@ -115,8 +122,9 @@ impl<M: Machine> AnyState for Replicated<M> {
         typed::<Instruction<M>>(instruction).growth_bytes(self)
     }
 
-    fn backup(&self, header: &Header) -> Vec<u8> {
-        backup::encode(header, self)
+    fn backup(&self, header: Header) -> BackupWork {
+        let copy = self.copy();
+        Box::new(move || backup::encode(&header, copy?))
     }
 }
 
@@ -135,6 +143,14 @@ impl<I: Any + Send + Sync, M: Machine> AnyApplied<I> for AppliedState<I, M> {
 
     fn state(&self) -> &dyn AnyState {
         &self.state
+    }
+
+    fn is_halted(&self) -> bool {
+        self.is_halted
+    }
+
+    fn examination(&self) -> Option<Examination> {
+        self.applied.filter(|_| !self.is_halted).map(|it| Examination::of(it.index, &self.state))
     }
 }
 

@@ -16,6 +16,9 @@ impl<E: Env> Member<E> {
     /// `None` if `request` is not for the companion.
     pub(super) async fn answer_for_companion(&self, request: &Bytes) -> Option<Response<E>> {
         let request = request.slice_ref(request.strip_prefix(MARK)?);
+        if self.withholds() {
+            return Some(Response::Unavailable(super::ReadError::MachineFault.to_string()));
+        }
         let answer = self.companion.as_ref().and_then(Weak::upgrade)?.answer(request).await;
         Some(answer.map_or_else(|it| Response::Unavailable(it.to_string()), Response::Service))
     }

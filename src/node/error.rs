@@ -138,7 +138,7 @@ pub enum ProposeError {
     #[error("this idempotency key was sent with a different request")]
     KeyReused,
     /// The encoded command is longer than
-    /// [`COMMAND_BYTES_MAX`](crate::machine::COMMAND_BYTES_MAX), or cannot be decoded: see
+    /// [`COMMAND_BYTES_MAX`](crate::machine::COMMAND_BYTES_MAX), or cannot be read back: see
     /// [`Machine`](crate::machine::Machine). It was not applied.
     #[error("invalid command: {0}")]
     Invalid(String),
@@ -169,6 +169,18 @@ pub enum ProposeError {
         /// The quota, in bytes.
         quota: u64,
     },
+    /// The leader's program cannot read the command. It was not applied.
+    #[error(
+        "the leader's program cannot read the command ({0}); a new command needs a new \
+         Machine::VERSION, `version_of` and `{PROGRAM} upgrade`"
+    )]
+    UnknownToLeader(String),
+    /// A bug in the machine prevents the command: see [`Node::problems`](super::Node::problems). It was not applied.
+    #[error("{0}")]
+    MachineFault(String),
+    /// The command **was applied**, but its output cannot be read back.
+    #[error("the command was applied, but its output is lost: {0}")]
+    OutputLost(String),
     /// The command may have been applied, or may be applied later. A caller with an idempotency key
     /// can safely repeat it.
     #[error("the outcome is unknown")]
@@ -188,6 +200,27 @@ pub enum ReadError {
     /// This node is stopping, or has stopped. It still serves stale reads.
     #[error("this node is stopping")]
     Stopping,
+    /// This node's machine has panicked, or differs from a majority: see
+    /// [`Node::problems`](super::Node::problems). Another node may serve.
+    #[error(
+        "this node's state machine has panicked, or differs from a majority; see `{PROGRAM} health`"
+    )]
+    MachineFault,
+}
+
+/// The reason why an entry was not skipped.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SkipError {
+    /// The text names the condition that does not hold. Nothing was changed.
+    #[error("{0}")]
+    Refused(String),
+    /// No leader was reached before the deadline. Nothing was changed.
+    #[error("no leader could be reached")]
+    NoLeader,
+    /// The entry may have been skipped, or may be skipped later.
+    #[error("the outcome is unknown")]
+    Unknown,
 }
 
 /// The reason why the members or the leader were not changed.
@@ -227,6 +260,10 @@ pub enum SnapshotError {
     /// This node has not opened its directory yet.
     #[error("this node is starting")]
     Starting,
+    /// The machine has panicked, or its state cannot be read back: see
+    /// [`Node::problems`](super::Node::problems). The node keeps its log.
+    #[error("a bug in the state machine prevents snapshots; see `{PROGRAM} health`")]
+    MachineFault,
 }
 
 /// The reason why the cluster was not upgraded.
@@ -242,6 +279,9 @@ pub enum UpgradeError {
     /// No leader was reached before the deadline. Nothing was changed.
     #[error("no leader could be reached")]
     NoLeader,
+    /// The version was activated, but this node's machine has panicked meanwhile.
+    #[error("the upgrade is in the log, but {0}")]
+    Panicked(String),
     /// The version may have been activated, or may be activated later.
     #[error("the outcome is unknown")]
     Unknown,
@@ -260,7 +300,7 @@ pub enum BackupError {
     /// This node already holds [`BACKUPS_MAX`](super::BACKUPS_MAX) backups in memory.
     #[error("this node is already making backups; try again later, or ask another node")]
     Busy,
-    /// Encoding the state panicked, which is a bug in the machine.
+    /// The state cannot be encoded and read back, which is a bug in the machine.
     #[error("the state cannot be encoded: {0}")]
     Failed(String),
 }

@@ -24,9 +24,9 @@ const EXCESS_PREFIX: &str = "quota exceeded: ";
 /// A command does not fit: `size + growth > quota`, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Excess {
-    size: u64,
+    pub(super) size: u64,
     pub(super) growth: u64,
-    quota: u64,
+    pub(super) quota: u64,
 }
 
 impl Excess {

@@ -13,7 +13,8 @@ use uuid::Uuid;
 
 use super::any_state::{AnyImages, AnyState};
 use super::options::NodeOptions;
-use crate::env::{Env, rt};
+use crate::codec::DecodeError;
+use crate::env::{Env, catch_bug, rt};
 use crate::machine::command::Instruction;
 use crate::machine::{COMMAND_BYTES_MAX, Machine, Proposal, Replicated, Timestamp, Versions};
 use crate::raft::companion::{AnyCompanion, Companion};
@@ -84,7 +85,9 @@ impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
                 command.len()
             ));
         }
-        match Instruction::<M>::decode(command) {
+        match catch_bug(|| Instruction::<M>::decode(command))
+            .map_err(|it| DecodeError::corrupt(it).to_string())?
+        {
             Ok(Instruction::Command(_) | Instruction::Extension(_) | Instruction::Tokens(_)) => {
                 Ok(())
             }
@@ -107,9 +110,8 @@ impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
             snapshots,
             supported,
             options.raft.snapshot_entries,
-            log.appended().clone(),
+            log.clone(),
             options.observer.clone(),
-            log.breaches().clone(),
         );
         let companion = self.companion.get().map(|opener| opener(cluster, open)).transpose()?;
         let machine = machine.accompanied(companion.clone()).measured(timings);

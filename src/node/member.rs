@@ -13,6 +13,7 @@ use super::any_state::{AnyImage, AnyImages};
 use super::clock::Clocks;
 use super::coalesce::Coalesce;
 use super::gathering::Gathering;
+use super::guards::Findings;
 use super::ledger::Ledger;
 use super::rivalry::Rivals;
 use super::service::ServiceSlot;
@@ -99,6 +100,7 @@ pub(super) struct TaskState<E: Env> {
     /// The size of the state, and the growth that this leader has accepted.
     pub(super) ledger: crate::sync::Mutex<Ledger>,
     pub(super) gathering: Gathering,
+    pub(super) findings: crate::sync::Mutex<Findings<rt::Instant<E>>>,
     /// The start of the last linearizable read that confirmed the credentials: see `warrant`.
     pub(super) confirmed: crate::sync::Mutex<Option<rt::Instant<E>>>,
     /// The number of leaderships that this process has seen after its first one.
@@ -137,6 +139,7 @@ impl<E: Env> Default for TaskState<E> {
             first_move: crate::sync::Mutex::default(),
             reports: crate::sync::Mutex::default(),
             gathering: Gathering::default(),
+            findings: crate::sync::Mutex::default(),
             ledger: crate::sync::Mutex::default(),
             confirmed: crate::sync::Mutex::default(),
             leaders_seen: AtomicU64::default(),

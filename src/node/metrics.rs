@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::any_state::{AnyState, typed};
+use super::member::Member;
 use super::{ClusterStatus, MemberStatus, Node};
 use crate::env::Env;
 use crate::machine::{Machine, Replicated};
@@ -44,6 +45,8 @@ impl<E: Env, M: Machine> Node<E, M> {
         let empty = self.parts.setup.machine.empty_state();
         let state = image.as_ref().map_or(&*empty, |image| image.state());
         let applied = image.as_ref().and_then(|it| it.applied()).map_or(0, |last| last.index);
+        let applied = applied.min(self.member().map_or(0, Member::machine_applied));
+        let (bytes, objects) = self.member().map(|it| it.sizes(state)).unwrap_or_default();
         let mut to = Scrape::new(status.leader == Some(status.node));
         to.gauge("yakt_ready", "Whether /readyz answers 200", u32::from(is_ready));
         to.gauge("yakt_raft_applied_index", "Index of the last applied log entry", applied);
@@ -54,14 +57,19 @@ impl<E: Env, M: Machine> Node<E, M> {
         let help = "How far cluster time is ahead of this node's clock; negative if behind";
         to.gauge("yakt_cluster_time_ahead_seconds", help, self.cluster_time_ahead());
         let help = "Estimated size of the state in memory";
-        to.gauge("yakt_state_bytes", help, signed(state.state_bytes()));
-        to.gauge("yakt_state_objects", "Objects in the state", state.object_count());
+        to.gauge("yakt_state_bytes", help, signed(bytes));
+        to.gauge("yakt_state_objects", "Objects in the state", objects);
         let help = "Limit on the size of the state while this node leads";
         to.gauge("yakt_quota_bytes", help, signed(self.quota()));
         self.add_process(&mut to);
+        Member::add_machine_metrics(self.member(), &mut to);
         let sources = self.parts.sources.lock().clone();
+        let state = if self.withholds() { &*empty } else { state };
         for source in sources {
-            source(&mut to, state);
+            match self.member() {
+                Some(member) => member.measured(|| source(&mut to, state)),
+                None => source(&mut to, state),
+            }
         }
         to
     }

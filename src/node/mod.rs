@@ -34,6 +34,7 @@
 //! | `peers` | reachability and names of the other members |
 //! | `versions/` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
+//! | `guards/` | bugs in the machine: unreadable states, differences between nodes, panics |
 //! | `companion` | files that a service keeps beside the state |
 //! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
@@ -61,6 +62,7 @@ mod drain;
 mod elections;
 mod error;
 mod gathering;
+mod guards;
 mod leadership;
 mod ledger;
 mod machine_type;
@@ -93,7 +95,8 @@ pub(crate) mod warrant;
 use any_state::{typed, typed_image};
 pub use elections::SeenElection;
 pub use error::{
-    BackupError, MemberError, ProposeError, ReadError, RunError, SnapshotError, UpgradeError,
+    BackupError, MemberError, ProposeError, ReadError, RunError, SkipError, SnapshotError,
+    UpgradeError,
 };
 pub(crate) use machine_type::AnyMachine;
 use machine_type::TypeOf;
@@ -345,7 +348,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let member = self.started(deadline).await.ok_or(ProposeError::NoLeader)?;
         let command = member.encode(command, deadline).await?;
         let applied = member.submit(Some(command), key, deadline).await?;
-        propose::output::<M>(&applied)
+        member.output::<M>(&applied)
     }
 
     /// The replicated state, as recent as `consistency` requires.
@@ -369,7 +372,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         Box::pin(async move {
             let member = self.member().ok_or(ReadError::Starting)?;
             let _request = self.take_read(consistency)?;
-            member.read(consistency, limit).await
+            member.shown(member.read(consistency, limit)).await
         })
     }
 
@@ -423,7 +426,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         Box::pin(async move {
             let member = self.member().ok_or(ReadError::Starting)?;
             let _request = self.take_read(consistency)?;
-            member.read_at(consistency, limit, earlier, agree).await
+            member.shown(member.read_at(consistency, limit, earlier, agree)).await
         })
     }
 
@@ -437,13 +440,23 @@ impl<E: Env, M: Machine> Node<E, M> {
         + Send
         + Sync,
     ) -> Option<AppliedStateRef<E, M>> {
-        self.member()?.wait_for(|image| ready(typed(image))).await.map(typed_image::<E, M>)
+        let member = self.member()?;
+        member
+            .wait_for(|image| member.may_show(image) && ready(typed(image)))
+            .await
+            .map(typed_image::<E, M>)
     }
 
-    /// The state that this node has applied. `None` before it has opened its directory.
+    /// The state that this node has applied. `None` before it has opened its directory, and during a
+    /// [fault of its machine](ReadError::MachineFault).
     #[must_use]
     pub fn image(&self) -> Option<AppliedStateRef<E, M>> {
-        self.any_image().map(typed_image::<E, M>)
+        self.shown_image().map(typed_image::<E, M>)
+    }
+
+    fn shown_image(&self) -> Option<AnyImageRef<E>> {
+        let member = self.member()?;
+        Some(member.image()).filter(|image| member.may_show(&**image))
     }
 
     fn any_image(&self) -> Option<AnyImageRef<E>> {
@@ -488,8 +501,10 @@ impl<E: Env, M: Machine> Node<E, M> {
     #[cfg(feature = "http")]
     pub(crate) async fn current_members(&self) -> Result<Vec<MemberStatus>, ReadError> {
         let deadline = rt::now::<E>() + REQUEST_DEADLINE;
-        let image = self.read_any(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-        let shown = self.member().ok_or(ReadError::Starting)?.until_shown(image.membership());
+        let member = self.member().ok_or(ReadError::Starting)?;
+        let _request = self.take_read(Consistency::Linearizable)?;
+        let image = Box::pin(member.read(Consistency::Linearizable, REQUEST_DEADLINE)).await?;
+        let shown = member.until_shown(image.membership());
         let left = deadline - rt::now::<E>().min(deadline);
         rt::timeout::<E, _>(left, shown).await.ok_or(ReadError::NoLeader)?;
         Ok(self.status().nodes)

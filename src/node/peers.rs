@@ -1,4 +1,4 @@
-//! Watches the other members: resolves their host names, and asks for their versions.
+//! Watches the other members: resolves their host names, and asks for their versions and results.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use uuid::Uuid;
 use super::member::Member;
 use super::timing::PROBE_LIMIT;
 use crate::env::{Env, rt};
+use crate::machine::Version;
 use crate::raft::{NodeId, Peer};
 
 /// Pause between two rounds. Each round sends one small request to every peer.
@@ -36,9 +37,14 @@ impl<E: Env> Member<E> {
             let probes = members.iter().map(|(id, peer)| {
                 let channel = network.control(*id, peer);
                 // The channel notes whether the peer answered.
-                async move { drop(self.probe(peer, &channel, self.stretch(PROBE_LIMIT)).await) }
+                async move {
+                    let versions =
+                        self.probe(peer, &channel, self.stretch(PROBE_LIMIT)).await.ok()?;
+                    (versions.newest.format >= Version::FORMAT_GUARDED).then(|| (*id, peer.clone()))
+                }
             });
-            join_all(probes).await;
+            let answering: Vec<_> = join_all(probes).await.into_iter().flatten().collect();
+            Box::pin(self.compare_results(&answering)).await;
             rt::timeout::<E, _>(ROUND_PAUSE, self.members_change(&members)).await;
         }
     }

@@ -35,6 +35,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let mut problems = Vec::new();
         if let Some(member) = self.member() {
             problems.extend(member.full_quota());
+            problems.extend(member.machine_problems());
             problems.extend(member.slow_disk());
             problems.extend(member.wrong_clocks());
             problems.extend(member.rivals.problem());
@@ -57,7 +58,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
 impl<E: Env> Member<E> {
     fn full_quota(&self) -> Option<String> {
-        let (size, quota) = (self.image().state().state_bytes(), self.setup.options.quota);
+        let (size, quota) = (self.sizes(self.image().state()).0, self.setup.options.quota);
         let room = quota.saturating_sub(size);
         // A write that exceeds a mostly empty quota is the fault of its sender.
         let refuses = self.setup.refused_growth.lock().is_some_and(|(growth, at)| {

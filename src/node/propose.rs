@@ -7,18 +7,26 @@ use futures_util::future::BoxFuture;
 use openraft::ServerState;
 use openraft::errors::{ClientWriteError, RaftError};
 
-use super::error::ProposeError;
+use super::error::{ProposeError, ReadError};
 use super::ledger::Excess;
 use super::machine_type::MachineType;
 use super::member::Member;
 use super::read::Consistency;
 use super::timing::{READ_ROUND_LIMIT, RETRY_PAUSE, TICK_LIMIT};
 use super::warrant;
-use crate::env::{Env, rt};
+use crate::codec::DecodeError;
+use crate::env::{Env, catch_bug, rt};
+use crate::machine::command::{self, NoOutput, Unfit};
 use crate::machine::{Applied, IdempotencyKey, Machine, Outcome, Proposal, Timestamp};
 use crate::raft::network::CallError;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{SharedProposal, Term};
+
+/// The start of the refusal of a leader whose machine has a fault.
+const FAULT_PREFIX: &str = "machine fault: ";
+
+/// The start of the refusal of a leader that cannot decode a command, in every release.
+const UNREADABLE_PREFIX: &str = "corrupt data: ";
 
 /// The result of one attempt to propose a command.
 pub(super) enum AttemptResult {
@@ -26,12 +34,12 @@ pub(super) enum AttemptResult {
     /// The command was not applied, and will not be: another attempt is safe.
     NotTaken,
     /// The leader refused the command before it entered the log.
-    OverQuota(Excess),
+    Refused(ProposeError),
     Unknown,
 }
 
-/// Encodes a command for a version of the machine, or returns the later version that it needs.
-pub(super) type Encoder<'a> = &'a (dyn Fn(u32) -> Result<Bytes, u32> + Sync);
+/// Encodes a command for a version of the machine.
+pub(super) type Encoder<'a> = &'a (dyn Fn(u32) -> Result<Bytes, Unfit> + Sync);
 
 /// Encodes a command for the log of a cluster whose machine has the version `active`.
 fn encode<E: Env>(
@@ -39,27 +47,53 @@ fn encode<E: Env>(
     command: Encoder<'_>,
     active: u32,
 ) -> Result<Bytes, ProposeError> {
-    let command = command(active).map_err(|needed| ProposeError::TooNew { needed, active })?;
+    let command = command(active).map_err(|unfit| match unfit {
+        Unfit::TooNew(needed) => ProposeError::TooNew { needed, active },
+        Unfit::Unreadable(reason) => ProposeError::Invalid(reason),
+    })?;
     machine.check(&command).map_err(ProposeError::Invalid)?;
     Ok(command)
 }
 
-/// The machine's output for a command that it has `applied`.
-pub(super) fn output<M: Machine>(applied: &Applied) -> Result<M::Output, ProposeError> {
-    if applied.outcome == Outcome::KeyReused {
-        return Err(ProposeError::KeyReused);
-    }
-    match applied.output::<M>() {
-        Ok(Some(output)) => Ok(output),
-        // The leader runs a newer release, and this release cannot read its output.
-        unreadable => {
-            tracing::error!(error = ?unreadable.err(), "the output of a command cannot be decoded");
-            Err(ProposeError::Unknown)
-        }
-    }
+/// The error for a leader's refusal. `None` if another attempt may succeed.
+fn refusal(reason: &str) -> Option<ProposeError> {
+    let fault =
+        reason.strip_prefix(FAULT_PREFIX).map(|it| ProposeError::MachineFault(it.to_owned()));
+    let unknown = reason
+        .strip_prefix(UNREADABLE_PREFIX)
+        .map(|it| ProposeError::UnknownToLeader(it.to_owned()));
+    Excess::from_reason(reason).map(Into::into).or(fault).or(unknown)
 }
 
 impl<E: Env> Member<E> {
+    /// The machine's output for a command that it has `applied`.
+    pub(super) fn output<M: Machine>(&self, applied: &Applied) -> Result<M::Output, ProposeError> {
+        let bytes = match &applied.outcome {
+            Outcome::Output(bytes) => bytes,
+            Outcome::KeyReused => return Err(ProposeError::KeyReused),
+            Outcome::Ticked => return Err(ProposeError::Unknown),
+        };
+        let reason = match NoOutput::of(bytes) {
+            Some(NoOutput::Skipped) => {
+                return Err(ProposeError::Invalid("an operator has skipped it".to_owned()));
+            }
+            Some(NoOutput::Unreadable(reason)) => reason,
+            None => match catch_bug(|| command::decode::<M, _>(bytes)) {
+                Ok(Ok(output)) => return Ok(output),
+                Ok(Err(DecodeError::Corrupt { reason })) | Err(reason) => {
+                    format!("another program has written it ({reason})")
+                }
+                // The leader runs a newer release, and this release cannot read its output.
+                Ok(Err(error)) => {
+                    tracing::error!(%error, "the output of a command cannot be decoded");
+                    return Err(ProposeError::Unknown);
+                }
+            },
+        };
+        self.note_incident("the output of an applied command was lost", &reason);
+        Err(ProposeError::OutputLost(reason))
+    }
+
     /// Encodes `command` in the form of the active version. Before it refuses a command as too new,
     /// it learns the version from the leader, because this node may lag behind.
     pub(super) async fn encode(
@@ -109,8 +143,8 @@ impl<E: Env> Member<E> {
             match self.attempt(command.as_ref(), key.as_ref(), left).await {
                 AttemptResult::Applied(applied) => return Ok(applied),
                 // An earlier attempt may still reach the leader, when there is room again.
-                AttemptResult::OverQuota(_) if error == ProposeError::Unknown => return Err(error),
-                AttemptResult::OverQuota(excess) => return Err(excess.into()),
+                AttemptResult::Refused(_) if error == ProposeError::Unknown => return Err(error),
+                AttemptResult::Refused(error) => return Err(error),
                 AttemptResult::NotTaken => {}
                 AttemptResult::Unknown if key.is_some() => error = ProposeError::Unknown,
                 AttemptResult::Unknown => return Err(ProposeError::Unknown),
@@ -148,7 +182,10 @@ impl<E: Env> Member<E> {
         match self.write(command, key, None, limit).await {
             AttemptResult::Applied(applied) => Response::Applied(applied.into()),
             AttemptResult::NotTaken => Response::NotLeader(self.leader()),
-            AttemptResult::OverQuota(excess) => Response::Refused(excess.to_reason()),
+            AttemptResult::Refused(ProposeError::QuotaExceeded { size, growth, quota }) => {
+                Response::Refused(Excess { size, growth, quota }.to_reason())
+            }
+            AttemptResult::Refused(error) => Response::Refused(format!("{FAULT_PREFIX}{error}")),
             AttemptResult::Unknown => Response::Unknown,
         }
     }
@@ -159,6 +196,11 @@ impl<E: Env> Member<E> {
         key: Option<&IdempotencyKey>,
         limit: Duration,
     ) -> AttemptResult {
+        if command.is_some() && self.withholds() {
+            return AttemptResult::Refused(ProposeError::MachineFault(
+                ReadError::MachineFault.to_string(),
+            ));
+        }
         match self.leader() {
             None => AttemptResult::NotTaken,
             Some(leader) if leader == self.id() => {
@@ -171,8 +213,9 @@ impl<E: Env> Member<E> {
                 let request = Request::Propose { command: command.cloned(), key: key.cloned() };
                 match self.ask_leader(leader, request, limit).await {
                     Ok(Response::Applied(applied)) => AttemptResult::Applied((*applied).clone()),
-                    Ok(Response::Refused(reason)) => Excess::from_reason(&reason)
-                        .map_or(AttemptResult::NotTaken, AttemptResult::OverQuota),
+                    Ok(Response::Refused(reason)) => {
+                        refusal(&reason).map_or(AttemptResult::NotTaken, AttemptResult::Refused)
+                    }
                     Ok(Response::NotLeader(_) | Response::Unavailable(_))
                     | Err(CallError::NotSent(_)) => AttemptResult::NotTaken,
                     Ok(_) | Err(CallError::Lost(_) | CallError::Timeout) => AttemptResult::Unknown,
@@ -217,7 +260,21 @@ impl<E: Env> Member<E> {
                 return AttemptResult::NotTaken;
             }
         }
-        self.append(command, key, term, limit.saturating_sub(rt::now::<E>() - began)).await
+        let is_command = command.is_some();
+        if is_command && self.withholds() {
+            return AttemptResult::NotTaken;
+        }
+        if is_command && let Err(error) = self.check_log_room() {
+            return AttemptResult::Refused(error);
+        }
+        match self.append(command, key, term, limit.saturating_sub(rt::now::<E>() - began)).await {
+            AttemptResult::Applied(_)
+                if is_command && self.log.health().faults().differs.is_some() =>
+            {
+                AttemptResult::Unknown
+            }
+            result => result,
+        }
     }
 
     /// Like [`write`](Self::write), but also as the first command of a new cluster.
@@ -244,7 +301,10 @@ impl<E: Env> Member<E> {
         let mut proposal = Proposal { clock: self.cluster_time(), key, command };
         let ticket = match self.reserve(&mut proposal, began + limit).await {
             Ok(ticket) => ticket,
-            Err(excess) => return excess.map_or(AttemptResult::NotTaken, AttemptResult::OverQuota),
+            Err(excess) => {
+                return excess
+                    .map_or(AttemptResult::NotTaken, |it| AttemptResult::Refused(it.into()));
+            }
         };
         if !warrant::permits() {
             self.shared.ledger.lock().cancel(ticket);

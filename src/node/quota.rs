@@ -67,7 +67,7 @@ impl<E: Env> Member<E> {
         // The state is read under the lock. An older state could lack a settled proposal.
         let mut ledger = self.shared.ledger.lock();
         let image = self.images.borrow();
-        let growth = image.state().growth_bytes(command);
+        let growth = self.measured(|| image.state().growth_bytes(command));
         if growth == 0 {
             return Verdict::Fits(ledger.issue());
         }
@@ -76,7 +76,8 @@ impl<E: Env> Member<E> {
         else {
             return Verdict::Wait;
         };
-        let (measure, quota) = (|| image.state().state_bytes(), self.setup.options.quota);
+        let (measure, quota) =
+            (|| self.measured(|| image.state().state_bytes()), self.setup.options.quota);
         let is_retry = || {
             proposal.key.as_ref().is_some_and(|key| image.state().remembers(proposal.clock, key))
         };

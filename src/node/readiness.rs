@@ -19,6 +19,9 @@ impl<E: Env, M: Machine> Node<E, M> {
             Some(member) if !setup.is_stopping() => member.leader_commits(limit).await,
             _ => None,
         };
+        if self.withholds() {
+            return Err(super::ReadError::MachineFault.to_string());
+        }
         let is_member = member.is_some_and(super::member::Member::is_member);
         let is_recorded = member.is_some_and(super::member::Member::is_recorded);
         if commits == Some(true) && is_member && is_recorded {

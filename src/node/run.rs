@@ -101,6 +101,9 @@ impl<E: Env> Member<E> {
         let result = self.incompatible.get().map_or(result, |reason| Err(reason.clone().into()));
         let result = breach.map_or(result, |breach| Err(RunError::Breach(breach)));
         serving.await;
+        if result.is_ok() {
+            Box::pin(self.examine_last_state()).await;
+        }
         let closing = self.log.writer().close();
         if result.is_ok() {
             shutdown.ok_or(RunError::StoppedLate)?;
@@ -181,15 +184,17 @@ impl<E: Env> Member<E> {
             }
             Request::Member { node, directory } => self.answer_membership(node, directory).await,
             Request::Service(request) => self.answer_for_service(request).await,
+            Request::MachineReport => self.answer_report(),
             Request::Instance => Response::Instance(self.setup.instance),
             Request::Copied { addr } => {
                 self.note_copy(&addr);
                 Response::Done
             }
             Request::Reach { node, peer } => self.reach(node, &peer).await,
-            change @ (Request::Remove { .. } | Request::HandOver { .. } | Request::Upgrade(_)) => {
-                self.answer_operator(change).await
-            }
+            change @ (Request::Remove { .. }
+            | Request::HandOver { .. }
+            | Request::Upgrade(_)
+            | Request::Skip { .. }) => self.answer_operator(change).await,
             _ => Response::Refused("unexpected request".to_owned()),
         }
     }
@@ -235,10 +240,17 @@ impl<E: Env> Member<E> {
                 Select3::First(never) | Select3::Second(never) | Select3::Third(never) => never,
             }
         });
-        let snapshots = Box::pin(self.take_due_snapshots());
-        match E::Runtime::select4(other_cluster, entering, periodic, snapshots).await {
-            Select4::First(error) | Select4::Second(error) => error,
-            Select4::Third(never) | Select4::Fourth(never) => match never {},
+        let machine = Box::pin(async {
+            let (snapshots, states) =
+                (Box::pin(self.take_due_snapshots()), Box::pin(self.examine_states()));
+            match E::Runtime::select3(snapshots, states, Box::pin(self.contain_faults())).await {
+                Select3::First(never) | Select3::Second(never) => match never {},
+                Select3::Third(error) => error,
+            }
+        });
+        match E::Runtime::select4(other_cluster, entering, periodic, machine).await {
+            Select4::First(error) | Select4::Second(error) | Select4::Fourth(error) => error,
+            Select4::Third(never) => match never {},
         }
     }
 

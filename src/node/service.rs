@@ -38,7 +38,14 @@ pub trait LeaderService<E: Env, M: Machine>: Send + Sync {
     }
 
     /// Runs while `node` leads in `term`. The future is dropped when the node no longer leads.
+    /// After a panic, the node reports a problem, waits, and calls this method again.
     fn lead<'a>(&'a self, node: &'a Node<E, M>, term: Term) -> ServiceFuture<'a, ()>;
+
+    /// Whether a panic must end the node, because the service could act on half-changed memory.
+    #[doc(hidden)]
+    fn is_panic_fatal(&self) -> bool {
+        false
+    }
 }
 
 pub(super) type ServiceSlot<E> = Arc<Services<E>>;
@@ -71,5 +78,9 @@ impl<E: Env, M: Machine> LeaderService<E, AnyMachine> for TypedService<E, M> {
 
     fn lead<'a>(&'a self, node: &'a AnyNode<E>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move { self.0.lead(&node.with_machine(), term).await })
+    }
+
+    fn is_panic_fatal(&self) -> bool {
+        self.0.is_panic_fatal()
     }
 }

@@ -30,12 +30,17 @@ impl<E: Env> Member<E> {
         let goal = self.images.borrow().applied();
         let taken = async {
             while self.raft.metrics().borrow_watched().snapshot < goal {
+                let faults = self.log.health().faults().clone();
+                if faults.halt.is_some() || faults.flaw.is_some() {
+                    return Err(SnapshotError::MachineFault);
+                }
                 // Raft ignores this trigger while it takes an older snapshot. An error means that
                 // Raft has ended, and then the node stops.
                 drop(self.raft.trigger().snapshot().await);
                 rt::sleep::<E>(CHECK_PAUSE).await;
             }
+            Ok(())
         };
-        rt::timeout::<E, _>(REQUEST_DEADLINE, taken).await.ok_or(SnapshotError::Unknown)
+        rt::timeout::<E, _>(REQUEST_DEADLINE, taken).await.ok_or(SnapshotError::Unknown)?
     }
 }

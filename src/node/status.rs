@@ -217,7 +217,7 @@ impl<E: Env> Member<E> {
         NodeStatus {
             leader_since: first.filter(|_| cluster.leader.is_some()),
             voted_for: Some(metrics.vote.leader_id.voted_for).filter(|_| metrics.current_term > 0),
-            applied: applied.index().unwrap_or(0),
+            applied: applied.index().unwrap_or(0).min(self.machine_applied()),
             snapshot: metrics.snapshot.index().unwrap_or(0),
             version: VERSION.to_owned(),
             cluster,
@@ -289,7 +289,7 @@ impl<E: Env> Member<E> {
         let member = metrics.membership_config.membership().get_node(&self.id()).is_some();
         let known = metrics.cluster_committed.max(metrics.local_committed);
         let applied = self.images.borrow().applied();
-        let up_to_date = applied.is_some() && applied >= known;
+        let up_to_date = applied.is_some() && applied >= known && !self.withholds();
         !self.setup.is_stopping() && member && self.live_leader(&metrics).is_some() && up_to_date
     }
 

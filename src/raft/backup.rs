@@ -15,7 +15,8 @@ use uuid::Uuid;
 use super::types::{EntryId, NodeId, Peer};
 use super::{checksum, wire};
 use crate::codec::{self, DecodeError, Parts};
-use crate::machine::{Machine, Replicated};
+use crate::machine::Machine;
+use crate::machine::examination::{StateCopy, StateFlaw};
 use crate::probe::buggify;
 
 const MAGIC: &[u8; 8] = b"YAKtBack";
@@ -69,16 +70,24 @@ impl From<DecodeError> for InvalidBackup {
     }
 }
 
-pub(crate) fn encode<M: Machine>(header: &Header, state: &Replicated<M>) -> Vec<u8> {
+pub(crate) fn encode<M: Machine>(
+    header: &Header,
+    mut copy: StateCopy<M>,
+) -> Result<Vec<u8>, StateFlaw> {
     let mut bytes = codec::encode_versioned_to([*MAGIC, [0; 8]].concat(), header);
     let piece_bytes = if buggify!("a backup has tiny pieces") { 64 } else { PIECE_BYTES };
-    let Ok(()) = state.encode_in_pieces(piece_bytes, |piece| {
-        bytes.extend_from_slice(piece);
-        Ok::<_, std::convert::Infallible>(())
-    });
+    if let Some(verified) = copy.snapshot()? {
+        bytes.reserve_exact(verified.len() + checksum::CHECKSUM_BYTES);
+        bytes.extend(verified);
+    } else {
+        let Ok(()) = copy.state.encode_in_pieces(piece_bytes, |piece| {
+            bytes.extend_from_slice(piece);
+            Ok::<_, std::convert::Infallible>(())
+        });
+    }
     let length = (bytes.len() + checksum::CHECKSUM_BYTES) as u64;
     bytes[MAGIC.len()..START_BYTES].copy_from_slice(&length.to_le_bytes());
-    checksum::append(MAGIC, bytes, 0)
+    Ok(checksum::append(MAGIC, bytes, 0))
 }
 
 /// Verifies a backup. Returns its header and its state.
@@ -104,10 +113,12 @@ mod tests {
 
     #[test]
     fn a_backup_is_accepted_only_whole() {
-        let mut state = Replicated::<Vec<u64>>::default();
+        let mut state = crate::machine::Replicated::<Vec<u64>>::default();
         state.run(Timestamp::ZERO, &7);
         let (last, members) = (EntryId::new_term_index(2, 9), openraft::Membership::default());
-        let bytes = Bytes::from(encode(&Header { cluster: Uuid::max(), last, members }, &state));
+        let bytes = Bytes::from(
+            encode(&Header { cluster: Uuid::max(), last, members }, state.copy().unwrap()).unwrap(),
+        );
         let (header, found) = decode(&bytes).unwrap();
         assert_eq!((header.last, found.to_vec()), (last, state.encode()));
         for length in 1..bytes.len() {

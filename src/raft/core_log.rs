@@ -24,7 +24,7 @@ pub(crate) struct CoreLog<E: Env> {
     log: LogStore<E>,
     /// Weak, because the election owns Raft, and Raft owns this log.
     election: Arc<OnceLock<Weak<Election<E>>>>,
-    /// The error of a purge that openraft did not wait for.
+    /// The error of a write that openraft did not wait for.
     failure: watch::Sender<Option<String>>,
 }
 
@@ -36,6 +36,11 @@ impl<E: Env> CoreLog<E> {
     /// Lets `election` store all further votes.
     pub(crate) fn attach(&self, election: &Arc<Election<E>>) {
         self.election.get_or_init(|| Arc::downgrade(election));
+    }
+
+    /// Stops the node after an error of the disk.
+    pub(crate) fn fail(&self, error: &io::Error) {
+        self.failure.send_replace(Some(error.to_string()));
     }
 
     /// Waits for an error of the disk that openraft has not received.

@@ -42,7 +42,7 @@
 //!   later linearizable read or `/readyz` detects the difference if the states differ.
 //! - After a majority is restored, one node may lead the same term twice. A follower can then hold
 //!   entries of both leaderships. If its first and last command of that term equal the leader's,
-//!   nothing detects the difference between them: see `tests/schedules/open`.
+//!   only the comparison at a later checkpoint detects a difference of their machines.
 //! - The commit point reaches the disk with the next log record, or when the node shuts down. After
 //!   a crash, a node may therefore not know that its last entries were committed. It restarts
 //!   without applying them, and a majority that was restored from a backup may replace them. The
@@ -135,7 +135,7 @@ impl<E: Env> Guard<E> {
             let (ours, theirs) = (TermIndex::of(ours), TermIndex::of(theirs));
             return self.refuse(Breach::Snapshot { ours, theirs });
         }
-        Ok(())
+        self.log.health().check_transfer()
     }
 
     pub(super) fn log(&self) -> &LogStore<E> {

@@ -1,6 +1,7 @@
 //! Data that is intact, but that this program cannot read.
 
 use crate::codec::{DecodeError, UnsupportedVersion};
+use crate::program_name::PROGRAM;
 
 /// The reason why a program cannot read intact data. Another program can.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,6 +20,29 @@ pub enum Incompatible {
         what: String,
         /// The error of the decoder.
         reason: String,
+    },
+    /// The program replays the log to another result than the directory has stored.
+    #[error(
+        "this program replays the log to another {what} at entry {index} than this node had before. \
+         The data is intact: start the previous program, and give a new rule a new Machine::VERSION. \
+         If the program is the same, look for a clock, a hash map's order or `#[serde(skip)]`. To \
+         keep the new results, see `{PROGRAM} accept --help`"
+    )]
+    #[non_exhaustive]
+    OtherResult {
+        /// The entry at which the difference shows. Its cause may be an earlier one.
+        index: u64,
+        /// `output` or `state`.
+        what: &'static str,
+    },
+    /// The program's machine panics at a log entry.
+    #[error("this program's machine panics at entry {index}: {text}")]
+    #[non_exhaustive]
+    Panic {
+        /// The entry.
+        index: u64,
+        /// The message of the panic.
+        text: String,
     },
 }
 

@@ -23,6 +23,7 @@
 //! | [`network`] | connections between nodes |
 //! | [`wire`] | the bytes of openraft's types |
 //! | [`state_machine`] | applies entries, takes and installs snapshots |
+//! | `machine_health`, `checkpoints`, `results` | faults of the machine, and the results that show them |
 //! | `companion` | files that a service derives from the applied entries |
 //! | [`guard`] | refuses messages that contradict the data of this node |
 //! | [`candidacy`] | decides whether this node may stand for election |
@@ -45,6 +46,7 @@ mod breach;
 pub mod candidacy;
 #[cfg(not(feature = "inspect"))]
 pub(crate) mod candidacy;
+pub(crate) mod checkpoints;
 mod checksum;
 mod cluster_clock;
 pub(crate) mod companion;
@@ -58,6 +60,7 @@ pub mod guard;
 pub(crate) mod guard;
 mod incompatible;
 mod log;
+pub(crate) mod machine_health;
 pub(crate) mod memory_file;
 #[cfg(feature = "inspect")]
 pub mod network;
@@ -70,6 +73,7 @@ pub(crate) mod observe;
 pub(crate) mod offline;
 mod open_error;
 mod open_files;
+pub(crate) mod results;
 pub(crate) mod roles;
 #[cfg(feature = "inspect")]
 pub mod state_machine;
@@ -94,7 +98,7 @@ pub use network::health::{PeerHealth, Unreachable};
 pub use state_machine::AppliedState;
 pub use storage::{CLAIMED_NAME, OpenError};
 pub(crate) use timings::Timings;
-pub(crate) use types::JointEdit;
+pub(crate) use types::{JointEdit, proposal_of};
 pub use types::{NodeId, Peer, Term, TermIndex};
 
 #[doc(hidden)]

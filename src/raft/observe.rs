@@ -45,6 +45,8 @@ pub enum Step<'a> {
         /// Whether the request was for a pre-vote, which does not bind the node.
         pre: bool,
     },
+    /// The node has found a sign of a bug in its machine.
+    Alarm(&'a str),
     /// The node sent a request.
     Sent(Message<'a>),
     /// The node received the answer to its request, or gave up waiting for the answer.

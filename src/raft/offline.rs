@@ -20,6 +20,7 @@ use super::log::StoppedLog;
 use super::memory_file::MemoryFile;
 use super::observe::Recovered;
 use super::open_error::OpenError;
+use super::results::StoredResults;
 use super::storage::check_no_gap;
 use super::types::{
     Ballot, EntryId, LogEntry, Membership, Payload, Peer, SharedProposal, SnapshotMeta, Term,
@@ -35,6 +36,7 @@ pub(crate) struct Contents {
     pub(crate) is_condemned: bool,
     pub(crate) snapshot: Option<(SnapshotMeta, Bytes)>,
     pub(crate) log: Recovered,
+    pub(crate) results: StoredResults,
 }
 
 impl Contents {
@@ -93,10 +95,11 @@ impl<E: Env> Directory<E> {
         if log.is_new() {
             return Err(OpenError::missing_log());
         }
+        let results = log.results().clone();
         let log = log.recovered(snapshot.as_ref().and_then(|(meta, _)| meta.last_log_id))?;
         check_no_gap(log.snapshot, log.purged)?;
         let origin = Origin::read(&database)?;
-        Ok(Some(Contents { identity, origin, is_condemned, snapshot, log }))
+        Ok(Some(Contents { identity, origin, is_condemned, snapshot, log, results }))
     }
 
     fn copy(&self, name: &str) -> io::Result<MemoryFile> {
@@ -155,6 +158,14 @@ impl<E: Env> Directory<E> {
         let is_snapshot = contents.log.snapshot == Some(last);
         let end = End { last, term: voted.max(last.leader_id.term), is_snapshot };
         self.resume((&database, secret), &claimed, end, contents.identity.cluster, fresh)
+    }
+
+    /// Forgets the results that the node has stored.
+    pub(crate) fn accept(&self) -> Result<(), OpenError> {
+        let (disk, claimed) = (self.open(FILE_NAME)?, self.copy(CLAIMED_NAME)?);
+        let (_locked, _, secret) = catch_panic(|| open_database(disk, &claimed, 0))??;
+        let this = self.clone();
+        Ok(StoppedLog::open(move |name| this.open(name), secret)?.accept()?)
     }
 
     fn open(&self, name: &str) -> io::Result<E::Disk> {

@@ -231,3 +231,11 @@ impl<E> Ord for TypeConfig<E> {
         std::cmp::Ordering::Equal
     }
 }
+
+/// The proposal in `entry`, if it has one.
+pub(crate) fn proposal_of(entry: &LogEntry) -> Option<&Proposal> {
+    match &entry.payload {
+        Payload::Normal(proposal) => Some(&proposal.0),
+        Payload::Blank | Payload::Membership(_) => None,
+    }
+}

@@ -73,7 +73,7 @@ impl Backup {
     ///
     /// When the backup belongs to another machine than `M`, or to a version outside its range.
     pub fn state<M: Machine>(&self) -> Result<Replicated<M>, Incompatible> {
-        Replicated::decode(&self.state)
+        Replicated::decode_caught(&self.state)
             .map_err(|error| Incompatible::of("the backup".to_owned(), error))
     }
 

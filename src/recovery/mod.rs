@@ -6,6 +6,7 @@
 //! | verify it | [`Backup::read`] |
 //! | found a cluster from it | [`Backup::restore`] |
 //! | verify the directory of a stopped node | [`Survivor::read`] |
+//! | try a new program on it | [`Survivor::try_program`] |
 //! | continue after a majority is lost | [`Survivor::recover`] |
 //!
 //! A restore and a recovery each leave a directory whose node is the only voter of a *new* cluster.
@@ -41,10 +42,12 @@ use crate::raft::{Incompatible, NodeId, OpenError};
 mod backup;
 mod summary;
 mod survivor;
+mod trial;
 
 pub use backup::Backup;
 pub use summary::{Summary, SummaryMember};
 pub use survivor::Survivor;
+pub use trial::{Trial, TrialError};
 
 pub use crate::raft::backup::InvalidBackup;
 

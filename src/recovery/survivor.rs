@@ -7,15 +7,16 @@ use super::summary::{self, FORMAT_1, Summary};
 use super::{RecoveryError, blocking, fresh, origin};
 use crate::env::Env;
 use crate::machine::command::Label;
-use crate::machine::{Active, Machine, Replicated, Timestamp, Version, Versions, predecessor};
+use crate::machine::{Active, Machine, Replicated, Timestamp, Version, predecessor};
 use crate::raft::offline::{Contents, Directory};
+use crate::raft::results::StoredResults;
 use crate::raft::state_machine::Replay;
 use crate::raft::{EntryId, Incompatible, NodeId, Payload, TermIndex};
 
 /// The data in the directory of a stopped node, with correct checksums.
 pub struct Survivor {
     dir: PathBuf,
-    contents: Contents,
+    pub(super) contents: Contents,
     last: EntryId,
     summary: Summary,
 }
@@ -68,22 +69,35 @@ impl Survivor {
     /// # Errors
     ///
     /// When the directory belongs to another machine than `M`, or to a version outside its range.
+    /// Also when `M` panics.
     pub fn state<M: Machine>(&self) -> Result<Replicated<M>, Incompatible> {
-        let of_snapshot = |error| Incompatible::of("the snapshot".to_owned(), error);
-        let mut replay = match &self.contents.snapshot {
-            Some((_, bytes)) => Replay::of(bytes, Versions::of::<M>()).map_err(of_snapshot)?,
-            None => Replay::new(),
-        };
-        for entry in self.contents.entries() {
-            let id = TermIndex::of(entry.log_id);
-            let proposal = match &entry.payload {
-                Payload::Normal(proposal) => Some(&*proposal.0),
-                Payload::Blank | Payload::Membership(_) => None,
-            };
-            let applied = replay.apply((id.term, id.index), proposal);
-            applied.map_err(|error| Incompatible::of(format!("log entry {id}"), error))?;
-        }
-        replay.finish().map_err(of_snapshot)
+        self.replay(u64::MAX, &mut StoredResults::default())
+    }
+
+    pub(super) fn replay<M: Machine>(
+        &self,
+        until: u64,
+        stored: &mut StoredResults,
+    ) -> Result<Replicated<M>, Incompatible> {
+        let snapshot = self.contents.snapshot.as_ref().map(|(_, bytes)| &bytes[..]);
+        Replay::run(snapshot, self.contents.entries(), until, stored)
+    }
+
+    /// Lets the next program start, even if it replays the log to
+    /// [other results](Incompatible::OtherResult).
+    ///
+    /// # Errors
+    ///
+    /// See [`RecoveryError`].
+    pub async fn accept_results<E: Env>(self, env: &E) -> Result<(), RecoveryError> {
+        let directory = Directory::new(env, &self.dir);
+        blocking(env, move || {
+            if directory.read()?.is_none_or(|now| now.last() != Some(self.last)) {
+                return Err(RecoveryError::Changed(self.dir));
+            }
+            Ok(directory.accept()?)
+        })
+        .await
     }
 
     /// Makes this node the only voter of a new cluster, with all entries of its log. Changes that
@@ -104,6 +118,27 @@ impl Survivor {
             Ok(directory.recover(&now, self.last, fresh, &origin)?)
         })
         .await
+    }
+}
+
+#[cfg(feature = "app")]
+impl Survivor {
+    /// All entries, including those that the snapshot covers.
+    pub(crate) fn log(&self) -> &[crate::raft::LogEntry] {
+        &self.contents.log.entries
+    }
+
+    /// The first index for [`state_until`](Self::state_until).
+    pub(crate) fn earliest(&self) -> u64 {
+        self.snapshot().map_or(0, |last| last.index)
+    }
+
+    /// The state after the entry `until`.
+    pub(crate) fn state_until<M: Machine>(
+        &self,
+        until: u64,
+    ) -> Result<Replicated<M>, Incompatible> {
+        self.replay(until, &mut StoredResults::default())
     }
 }
 

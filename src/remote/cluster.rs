@@ -32,6 +32,11 @@ impl<A, E: Env> Remote<A, E> {
         self.ask(Request::post("/cluster/upgrade"), Bytes::new()).await
     }
 
+    #[cfg(feature = "app")]
+    pub(crate) async fn skip_entry(&self, index: u64) -> Result<(), ClientError> {
+        self.post("/cluster/skip", &json!({ "index": index }), None).await
+    }
+
     pub(crate) async fn caller(&self) -> Result<CallerStatus, ClientError> {
         self.get("/cluster/caller").await
     }

@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use http_body_util::BodyExt;
-use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 
-use super::calls::{build, from_json, to_json};
+use super::calls::build;
 use super::events::Buffer;
 use super::pool::Asked;
+use super::service::{post, query_json, read_exact};
 use super::{ANSWER_LIMIT, ClientError, RETRY_PAUSE, Remote};
-use crate::app::App;
 use crate::app::protocol::{ANSWER_EVENT, FOLLOW, PROOF_PAUSE};
+use crate::app::{App, exact};
 use crate::env::{Env, rt};
 
 /// A node that sends nothing for this long is lost.
@@ -52,7 +52,7 @@ impl<A: App, E: Env> Remote<A, E> {
     pub fn follow(&self, query: &A::Query) -> Following<A> {
         let follower = Follower {
             remote: self.clone(),
-            query: to_json(query),
+            query: query_json::<A>(query),
             last: None,
             open: None,
             has_asked: false,
@@ -108,8 +108,8 @@ impl<A: App, E: Env> Follower<A, E> {
                 self.open = None;
             }
             let Some(newest) = newest else { continue };
-            let answer = from_json(newest.as_bytes())?;
-            let written = Some(to_json(&answer)?);
+            let answer = read_exact(newest.as_bytes())?;
+            let written = Some(exact::write(&answer, true).map_err(ClientError::Invalid)?.into());
             if self.last != written {
                 self.last = written;
                 return Ok(answer);
@@ -121,7 +121,7 @@ impl<A: App, E: Env> Follower<A, E> {
         let deadline = rt::now::<E>() + self.remote.options.limit;
         let mut untrusted = 0;
         loop {
-            let request = build(Request::post(FOLLOW), self.query.clone()?)?;
+            let request = build(post(FOLLOW), self.query.clone()?)?;
             let left = deadline - rt::now::<E>().min(deadline);
             let (asked, mut connection) = self.remote.connection(left.min(ANSWER_LIMIT));
             let opening = async {

@@ -1,11 +1,15 @@
 //! The commands and queries of an [`App`].
 
 use hyper::Request;
+use hyper::body::Bytes;
+use hyper::http::request::Builder;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::calls::{Kind, build, from_json, to_json};
 use super::{ClientError, Remote};
-use crate::app::App;
 use crate::app::protocol::{PROPOSE, QUERY, VERSION_HEADER, oldest_form};
+use crate::app::{App, exact};
 use crate::env::{Env, rt};
 use crate::http::idempotency::IDEMPOTENCY_KEY;
 
@@ -36,16 +40,17 @@ impl<A: App, E: Env> Remote<A, E> {
             let reason = "an idempotency key must consist of printable ASCII characters";
             return Err(ClientError::InvalidRequest(reason.to_owned()));
         }
-        let (needed, stored) = oldest_form::<A>(command);
+        let (needed, stored) = oldest_form::<A>(command).map_err(ClientError::InvalidRequest)?;
         let body = to_json(command)?;
-        if !from_json(&body).is_ok_and(|read| oldest_form::<A>(&read).1.len() == stored.len()) {
-            let reason =
-                "JSON would change the command; it cannot hold `Some(None)`, `Some(())` or NaN";
-            return Err(ClientError::InvalidRequest(reason.to_owned()));
+        let read = from_json(&body).ok().and_then(|read| oldest_form::<A>(&read).ok());
+        if read.is_none_or(|(_, read)| read.bytes.len() != stored.bytes.len()) {
+            return Err(ClientError::InvalidRequest(format!(
+                "JSON would change the command; {}",
+                exact::LOSS
+            )));
         }
-        let head =
-            Request::post(PROPOSE).header(IDEMPOTENCY_KEY, key).header(VERSION_HEADER, needed);
-        from_json(&self.call(&build(head, body)?, Kind::Command).await?)
+        let head = post(PROPOSE).header(IDEMPOTENCY_KEY, key).header(VERSION_HEADER, needed);
+        read_exact(&self.call(&build(head, body)?, Kind::Command).await?)
     }
 
     /// The answer to `query`, from a state with every command that was acknowledged before the call.
@@ -55,7 +60,27 @@ impl<A: App, E: Env> Remote<A, E> {
     /// See [`ClientError`].
     pub async fn query(&self, query: &A::Query) -> Result<A::Answer, ClientError> {
         let option = if self.options.reads_stale { "?consistency=stale" } else { "" };
-        let request = build(Request::post(format!("{QUERY}{option}")), to_json(query)?)?;
-        from_json(&self.call(&request, Kind::Read).await?)
+        let request = build(post(&format!("{QUERY}{option}")), query_json::<A>(query)?)?;
+        read_exact(&self.call(&request, Kind::Read).await?)
     }
+}
+
+/// A request whose answer needs [`read_exact`].
+pub(super) fn post(path: &str) -> Builder {
+    Request::post(path).header(exact::HEADER, "1")
+}
+
+pub(super) fn read_exact<T: Serialize + DeserializeOwned>(answer: &[u8]) -> Result<T, ClientError> {
+    exact::read(answer).map_err(ClientError::Invalid)
+}
+
+pub(super) fn query_json<A: App>(query: &A::Query) -> Result<Bytes, ClientError> {
+    let body = to_json(query)?;
+    if exact::is_lossy(query, &String::from_utf8_lossy(&body)) {
+        return Err(ClientError::InvalidRequest(format!(
+            "JSON would change the query; {}",
+            exact::LOSS
+        )));
+    }
+    Ok(body)
 }

@@ -1,6 +1,7 @@
 //! All programs of the manual in one, so that they compile Raft's code together. The environment
 //! variable `PROGRAM` selects one. A simulator's child processes inherit it.
 
+mod ledger;
 mod tally;
 
 use std::process::{ExitCode, Termination};
@@ -19,6 +20,7 @@ macro_rules! programs {
         fn main() -> ExitCode {
             match std::env::var("PROGRAM").as_deref() {
                 $(Ok(stringify!($name)) => $name::start(),)*
+                Ok("ledger") => ledger::start(),
                 Ok("tally") => tally::plain(),
                 Ok("extended") => tally::extended(),
                 _ => Err::<(), _>(concat!("set PROGRAM to one of:", $(" ", stringify!($name)),*)).report(),

@@ -13,7 +13,9 @@ mod client;
 mod cluster;
 #[path = "../processes/formats.rs"]
 mod formats;
+mod ledger;
 mod links;
+mod mistakes;
 mod operations;
 mod recorded;
 #[path = "../processes/scratch.rs"]

@@ -132,6 +132,21 @@ fn every_directory_and_backup_has_the_digest_that_its_release_computed() {
 }
 
 #[test]
+fn the_log_and_the_state_are_printed_as_json_without_secrets() {
+    for Recording { cluster, .. } in recordings("kafka") {
+        let [log, state] =
+            ["--log", "--state"].map(|it| succeeds(&cluster, &["inspect", "node-1", it]));
+        for json in log.lines().chain([state.as_str()]) {
+            assert!(serde_json::from_str::<Value>(json).expect(json)["unreadable"].is_null());
+        }
+        for text in [log, state] {
+            assert!(text.contains("plugin.key.password") && text.contains("Scram"));
+            assert!(!text.contains("\"example\"") && !text.contains("salt"));
+        }
+    }
+}
+
+#[test]
 fn the_directories_of_a_cluster_open_whole_and_take_writes() {
     for mut recording in recordings("http") {
         recording.start([crate::yakt(); 3], &[]);

@@ -25,9 +25,7 @@ const CLOCK_LEAD: Duration = Duration::new(412_345_679, 123_456_789);
 /// A command that is due for this long must change the state.
 const OVERDUE: Duration = Duration::from_secs(2);
 
-/// Parts of the library's messages for a snapshot in another order, and for a new field that was
-/// set too early.
-const REORDERED: &str = "differ from the state's own encoding";
+/// A part of the library's message for a new field that was set too early.
 const SET_EARLY: &str = "a snapshot would lose the value";
 
 thread_local! {
@@ -261,12 +259,14 @@ fn contrast(function: &str, (one, _): &Observed, condition: &str, (other, _): &O
 }
 
 fn reload(state: &Shared) -> Checked<Shared> {
-    state.reloaded().map_err(|error| {
-        let shown = brief(state.show());
-        if error.to_string().contains(REORDERED) {
-            Cause::HashOrder.shown_by(format!("a snapshot changes the bytes of the state {shown}"))
-        } else {
-            Cause::Postcard.shown_by(format!("the snapshot of {shown} cannot be read: {error}"))
-        }
-    })
+    let shown = || brief(state.show());
+    let snapshot = state.snapshot();
+    let again = state.reloaded().map_err(|error| {
+        Cause::Postcard.shown_by(format!("the snapshot of {} cannot be read: {error}", shown()))
+    })?;
+    if again.snapshot() != snapshot {
+        return Err(Cause::HashOrder
+            .shown_by(format!("a snapshot changes the bytes of the state {}", shown())));
+    }
+    Ok(again)
 }

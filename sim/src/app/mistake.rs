@@ -65,7 +65,7 @@ impl Cause {
                  compute the field again in `Snapshot::read`."
             }
             Self::Panic("`apply`") => {
-                "This stops every node, also after a restart. Return the refusal in the output instead."
+                "This halts every node, also after a restart. Return the refusal in the output instead."
             }
             Self::MissingSince => {
                 "Until its version is active, the new program must behave like the previous one. Raise\n\
@@ -74,7 +74,8 @@ impl Cause {
             }
             Self::Postcard => {
                 "States, commands and outputs are stored with postcard. Remove the attributes `flatten`,\n\
-                 `untagged`, `tag` and `skip_serializing_if`, and fields of the type `serde_json::Value`."
+                 `untagged`, `tag` and `skip_serializing_if`, and fields of the type `serde_json::Value`.\n\
+                 Or keep them, and see `yakt::machine::SelfDescribing`."
             }
             Self::Json => {
                 "Clients use JSON. It has no map keys but strings and numbers, no `Some(None)` or `Some(())`,\n\

@@ -266,6 +266,7 @@ impl Watch {
                 }
                 Ok(())
             }
+            Step::Alarm(problem) => Err(format!("guards: node {node} reports: {problem}")),
             Step::Heard(_) => Ok(()),
         };
         if let Step::Applied(..) = step {

@@ -229,6 +229,7 @@ impl Recorder {
                     self.changed(id, *state);
                 }
             }
+            Step::Alarm(problem) => self.note(lane, "note", || (*problem).to_owned()),
             Step::SnapshotBegun(last) => {
                 self.note(lane, "snapshot", || format!("takes a snapshot up to {last:?}"));
             }

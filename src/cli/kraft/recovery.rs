@@ -7,11 +7,14 @@ use serde_json::json;
 
 use super::{Yakt, folder};
 use crate::cli::recovery::inspect::{Args, Found};
-use crate::cli::recovery::{Extension, about, date, named};
+use crate::cli::recovery::json::Json;
+use crate::cli::recovery::{Extension, about, date, dump, named};
 use crate::cli::{Failure, print};
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::folder::{Controller, Part, Rescue};
-use crate::kraft::metadata::{Audience, SnapshotKind, State};
+use crate::kraft::metadata::{Audience, KafkaChange, SnapshotKind, State};
+use crate::machine::Proposal;
+use crate::machine::command::{Label, decode_extension};
 
 /// The advice for a cluster that has served Kafka's brokers, and may have lost changes.
 const KAFKA_ADVICE: &str = "This cluster serves Kafka. Prefer `yakt kafka import` with this source \
@@ -22,7 +25,7 @@ const KAFKA_ADVICE: &str = "This cluster serves Kafka. Prefer `yakt kafka import
 #[derive(clap::Args)]
 pub(crate) struct Flags {
     /// Print every record of the metadata as a line of JSON, instead of the description
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long, conflicts_with_all = ["json", "dump"])]
     records: bool,
 }
 
@@ -30,6 +33,20 @@ impl Extension for Yakt {
     type InspectFlags = Flags;
 
     const DIRECTORY_ADVICE: &str = ", and `yakt kafka import` from one of Kafka";
+
+    // Any config of a broker may be a secret.
+    const SECRETS: &[&str] = &["Secret", "ConfigValue", "Piece", "ScramKeys"];
+
+    fn show_entry(proposal: &Proposal, json: Json) -> Result<(&'static str, String), Failure> {
+        let bytes = proposal.command.as_deref().unwrap_or_default();
+        let Some(Label::Extension(version)) = Label::of(bytes) else {
+            return dump::show_entry::<State>(proposal, json);
+        };
+        Ok(match decode_extension(version, bytes, KafkaChange::read)?.0 {
+            KafkaChange::Plain(change) => ("command", json.of(&change)?),
+            change => ("command", json.of(&change)?),
+        })
+    }
 
     fn advice(state: &State) -> Option<&'static str> {
         Some(match Part::after_restore(state)? {

@@ -4,8 +4,10 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
+use super::dump::DumpFlags;
 use super::{describe, named, read_backup, read_survivor};
 use crate::cli::{Failure, print};
+use crate::machine::examination::StateFlaw;
 use crate::machine::{Machine, Replicated};
 use crate::raft::{Incompatible, NodeId};
 use crate::recovery::Summary;
@@ -22,6 +24,9 @@ pub(crate) struct Args<F: clap::Args> {
     /// Print the description as JSON
     #[arg(long)]
     pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) dump: DumpFlags,
+
     #[command(flatten)]
     pub(crate) further: F,
 }
@@ -83,7 +88,10 @@ impl<M: Machine> Found<M> {
         };
         lines.push(describe(&self.summary));
         lines.push(match &self.state {
-            Ok(state) => format!("{}; digest {:016x}", contents(state), state.digest()),
+            Ok(state) => match digest(state) {
+                Ok(digest) => format!("{}; digest {digest}", contents(state)),
+                Err(flaw) => format!("The log can be replayed, but {flaw}."),
+            },
             Err(reason) => format!("Only the checksums of the state were verified: {reason}."),
         });
         if self.directory.as_ref().is_some_and(|directory| directory.is_condemned) {
@@ -113,7 +121,12 @@ impl<M: Machine> Found<M> {
             "committed": committed,
             "time": time,
             "nodes": members.collect::<Vec<_>>(),
-            "digest": self.state.as_ref().ok().map(|state| format!("{:016x}", state.digest())),
+            "digest": self.state.as_ref().ok().and_then(|state| digest(state).ok()),
         })
     }
+}
+
+fn digest<M: Machine>(state: &Replicated<M>) -> Result<String, StateFlaw> {
+    state.copy()?.snapshot()?;
+    Ok(format!("{:016x}", state.digest()))
 }

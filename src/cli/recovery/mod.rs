@@ -6,16 +6,19 @@ use std::path::Path;
 
 use super::{Failure, Service, table};
 use crate::env::TokioEnv;
-use crate::machine::Timestamp;
+use crate::machine::{Proposal, Timestamp};
 use crate::program_name::PROGRAM;
 use crate::raft::Incompatible;
 use crate::recovery::{Backup, RecoveryError, Summary, Survivor};
 
 pub(super) mod backup;
+pub(super) mod dump;
 pub(super) mod inspect;
+pub(super) mod json;
 pub(super) mod recover;
 pub(super) mod restore;
 mod target;
+pub(super) mod trial;
 
 /// In place of a file, this name means standard input or standard output.
 const STANDARD_STREAM: &str = "-";
@@ -27,6 +30,17 @@ pub(super) trait Extension: Service {
 
     /// The end of the message for a user who restores a directory.
     const DIRECTORY_ADVICE: &str = "";
+
+    /// The names of the types whose values `inspect` hides.
+    const SECRETS: &[&str] = &["Secret"];
+
+    /// The kind of `proposal`, and its content as JSON.
+    fn show_entry(
+        proposal: &Proposal,
+        json: json::Json,
+    ) -> Result<(&'static str, String), Failure> {
+        dump::show_entry::<Self::Machine>(proposal, json)
+    }
 
     /// The advice for a restore or a recovery of this state.
     fn advice(_: &Self::Machine) -> Option<&'static str> {
@@ -51,6 +65,13 @@ fn runnable<T>(
     state: Result<T, Incompatible>,
 ) -> Result<Result<T, Incompatible>, Failure> {
     match state {
+        // The entry can be skipped only in a cluster that runs.
+        Err(reason @ Incompatible::Panic { .. }) => {
+            super::print::notice(format_args!(
+                "warning: {reason}. The node will need a corrected program, or `{PROGRAM} skip`.\n"
+            ));
+            Ok(Err(reason))
+        }
         Err(reason) if PROGRAM.is_of_service() => {
             Err(about(path, format_args!("nothing was changed: {reason}")))
         }

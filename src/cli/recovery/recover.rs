@@ -176,7 +176,7 @@ fn still_running(running: &[ClusterStatus]) -> String {
 }
 
 /// Asks on a terminal. Without one, the answer is no.
-fn is_confirmed(question: &str) -> io::Result<bool> {
+pub(in crate::cli) fn is_confirmed(question: &str) -> io::Result<bool> {
     if !io::stdin().is_terminal() {
         return Ok(false);
     }

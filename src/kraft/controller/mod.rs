@@ -226,6 +226,10 @@ impl<E: Env> Default for Controller<E> {
 }
 
 impl<E: Env> LeaderService<E, State> for Controller<E> {
+    fn is_panic_fatal(&self) -> bool {
+        true
+    }
+
     fn answer<'a>(
         &'a self,
         node: &'a Node<E, State>,

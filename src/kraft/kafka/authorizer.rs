@@ -104,6 +104,9 @@ impl<E: Env> Front<E> {
     /// Checks `operation` on the cluster by this node's own state, for requests that every node
     /// answers.
     pub(super) fn authorize_here(&self, call: &Call<'_>, operation: i8) -> Result<(), Fault> {
+        if self.service.node().withholds() {
+            return Err(crate::node::ReadError::MachineFault.into());
+        }
         // A node without a state tells nobody anything.
         let view = self.service.node().image().filter(|view| view.state.kafka().is_some());
         view.map_or(Ok(()), |view| self.authorize(&view.state, call, operation, CLUSTER))

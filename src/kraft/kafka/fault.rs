@@ -62,10 +62,16 @@ impl From<ServiceError> for Fault {
             ServiceError::Propose(error) => error,
         };
         let code = match error {
-            ProposeError::NoLeader | ProposeError::Stopping => code::NOT_CONTROLLER,
-            ProposeError::Overloaded | ProposeError::Unknown => code::REQUEST_TIMED_OUT,
+            ProposeError::NoLeader | ProposeError::Stopping | ProposeError::MachineFault(_) => {
+                code::NOT_CONTROLLER
+            }
+            ProposeError::Overloaded | ProposeError::Unknown | ProposeError::OutputLost(_) => {
+                code::REQUEST_TIMED_OUT
+            }
             ProposeError::QuotaExceeded { .. } | ProposeError::Invalid(_) => code::POLICY_VIOLATION,
-            ProposeError::TooNew { .. } => code::UNSUPPORTED_VERSION,
+            ProposeError::TooNew { .. } | ProposeError::UnknownToLeader(_) => {
+                code::UNSUPPORTED_VERSION
+            }
             _ => code::UNKNOWN_SERVER_ERROR,
         };
         Self::new(code, error)

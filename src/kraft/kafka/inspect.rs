@@ -47,15 +47,23 @@ impl Proposed {
     /// # Errors
     ///
     /// The later version that the command needs.
+    ///
+    /// # Panics
+    ///
+    /// If the command cannot be read back.
     pub fn encode(&self, active: u32) -> Result<Option<Bytes>, u32> {
-        match self {
+        let encoded = match self {
             Self::Tick => Ok(None),
             Self::Plain(change) => {
                 command::encode_command::<State>(change, State::VERSION).map(Some)
             }
             Self::Kafka(change) => command::encode_extension::<State>(change, active).map(Some),
             Self::Resume => Ok(Some(Label::Resume { permanent_id: Uuid::max() }.encode())),
-        }
+        };
+        encoded.map_err(|unfit| match unfit {
+            command::Unfit::TooNew(needed) => needed,
+            command::Unfit::Unreadable(reason) => panic!("{reason}"),
+        })
     }
 }
 

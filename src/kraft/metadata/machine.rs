@@ -216,6 +216,7 @@ where
 
 impl Machine for State {
     const VERSION: u32 = VERSION;
+    const HAS_TESTED_SNAPSHOTS: bool = true;
 
     type Command = Change;
     type Output = Outcome;

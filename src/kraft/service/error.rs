@@ -4,7 +4,8 @@ use crate::kraft::controller::HeartbeatError;
 use crate::kraft::metadata::Rejection;
 use crate::node::{ProposeError, ReadError};
 
-/// The reason why an operation has no result. Only [`ProposeError::Unknown`] may follow a change.
+/// The reason why an operation has no result. Only [`ProposeError::Unknown`] and
+/// [`ProposeError::OutputLost`] may follow a change.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ServiceError {

@@ -57,7 +57,7 @@ impl<E: Env> Service<E> {
             line.result = match &outcome {
                 Ok(Ok(_)) => "ok",
                 Ok(Err(rejection)) => rejection.code.as_str(),
-                Err(ProposeError::Unknown) => line.result,
+                Err(ProposeError::Unknown | ProposeError::OutputLost(_)) => line.result,
                 // The node has no error of its own for this.
                 Err(ProposeError::NoLeader) if warrant::has_ended() => "rights_ended",
                 Err(error) => Problem::from(error.clone()).code_name(),

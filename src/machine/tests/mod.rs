@@ -5,6 +5,7 @@ use serde::Deserialize;
 use super::*;
 use crate::codec;
 
+mod mistakes;
 mod versions;
 
 /// A list of numbers.

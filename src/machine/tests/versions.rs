@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::super::command::{Label, encode_command, encode_extension};
+use super::super::command::{Label, Unfit, encode_command, encode_extension};
 use super::super::*;
 
 const NOW: Timestamp = Timestamp::ZERO;
@@ -78,7 +78,7 @@ impl<const OLDEST: u32> Machine for Later<OLDEST> {
 type Second = Later<1>;
 type Third = Later<2>;
 
-fn push(active: u32, note: &str) -> Result<Proposal, u32> {
+fn push(active: u32, note: &str) -> Result<Proposal, Unfit> {
     let command = encode_command::<Second>(&Command::Push(7, note.to_owned()), active)?;
     Ok(Proposal { clock: NOW, key: IdempotencyKey::new("key", 1).ok(), command: Some(command) })
 }
@@ -100,9 +100,9 @@ fn before_the_upgrade_both_programs_have_the_same_bytes() {
 
 #[test]
 fn a_command_with_a_new_field_or_variant_names_the_version_that_it_needs() {
-    assert_eq!(push(1, "note").err(), Some(2));
+    assert_eq!(push(1, "note").err(), Some(Unfit::TooNew(2)));
     push(2, "note").unwrap();
-    assert_eq!(encode_command::<Second>(&Command::Clear, 2).err(), Some(3));
+    assert_eq!(encode_command::<Second>(&Command::Clear, 2).err(), Some(Unfit::TooNew(3)));
     encode_command::<Second>(&Command::Clear, 3).unwrap();
 }
 
@@ -214,7 +214,7 @@ impl Machine for Extended {
 
 #[test]
 fn an_extension_needs_its_version_and_takes_effect_once_for_a_key() {
-    assert_eq!(encode_extension(&Double, 1), Err(2));
+    assert_eq!(encode_extension(&Double, 1), Err(Unfit::TooNew(2)));
     let (key, command) = (IdempotencyKey::new("k", 1).ok(), encode_extension(&Double, 2).ok());
     let proposal = Proposal { clock: Timestamp::ZERO, key, command };
     let mut state = Replicated::<Extended>::at_version(2);

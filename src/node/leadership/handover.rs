@@ -63,6 +63,8 @@ impl<E: Env> Member<E> {
             let last = metrics.heartbeat.as_ref().and_then(|answers| *answers.get(id)?);
             last.is_some_and(|at| rt::now::<E>().saturating_duration_since(*at) < lease)
         };
-        voters.max_by_key(|id| (answers(id), replication.get(id).copied().flatten()))
+        voters.max_by_key(|id| {
+            (answers(id), !self.is_faulty(*id), replication.get(id).copied().flatten())
+        })
     }
 }

@@ -9,18 +9,23 @@ use bytes::Bytes;
 use futures_util::future::{OptionFuture, join};
 use openraft::async_runtime::watch::WatchReceiver;
 
-use crate::env::Env;
 use crate::env::rt::{self, Select2};
+use crate::env::{Env, catch_bugs};
 use crate::machine::Machine;
 use crate::machine::command::encode_command;
 use crate::node::error::{ProposeError, ReadError};
 use crate::node::member::Member;
-use crate::node::propose::{AttemptResult, Encoder, output};
+use crate::node::propose::{AttemptResult, Encoder};
 use crate::node::service::{LeaderService, TypedService};
 use crate::node::timing::{READ_ROUND_LIMIT, RETRY_PAUSE};
-use crate::node::{AnyNode, Node, NodeParts, REQUEST_DEADLINE};
+use crate::node::{AnyMachine, AnyNode, Node, NodeParts, REQUEST_DEADLINE};
+use crate::raft::machine_health::Faults;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{NodeId, Term};
+
+/// The pause after a panic of a service doubles between these limits.
+const RESTART_PAUSE_MIN: Duration = Duration::from_millis(250);
+const RESTART_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 impl<E: Env, M: Machine> Node<E, M> {
     /// Sets the service that this node runs while it leads. Call this before [`run`](Self::run).
@@ -104,9 +109,9 @@ impl<E: Env, M: Machine> Node<E, M> {
             return Err(ProposeError::NoLeader);
         }
         match member.write(Some(command), None, Some(term), limit).await {
-            AttemptResult::Applied(applied) => output::<M>(&applied),
+            AttemptResult::Applied(applied) => member.output::<M>(&applied),
             AttemptResult::NotTaken => Err(ProposeError::NoLeader),
-            AttemptResult::OverQuota(excess) => Err(excess.into()),
+            AttemptResult::Refused(error) => Err(error),
             AttemptResult::Unknown => Err(ProposeError::Unknown),
         }
     }
@@ -160,7 +165,7 @@ impl<E: Env> Member<E> {
         let term = self.term();
         let applied = self.images.borrow().applied();
         let is_current = applied.is_some_and(|id| id.committed_leader_id().term == term);
-        (self.leads() && is_current).then_some(term)
+        (self.leads() && is_current && !self.withholds()).then_some(term)
     }
 
     /// Asks the leader's service once. `None` if there was no answer.
@@ -191,7 +196,9 @@ impl<E: Env> Member<E> {
         let _request = self.setup.take_request()?;
         let service = self.service.own.get()?;
         let term = self.leading_term().filter(|_| self.knows_live_leader())?;
-        let answer = service.answer(&self.node(), term, request).await;
+        let answer = self
+            .caught(&**service, async { service.answer(&self.node(), term, request).await })
+            .await?;
         // A leader that was replaced during a pause does not know it yet, and answers from an old
         // state. So the answer leaves only after a majority has confirmed the leadership.
         self.shared_read_index().await?;
@@ -208,16 +215,55 @@ impl<E: Env> Member<E> {
         loop {
             let term = self.begins_to_lead().await;
             let led = Box::pin(async {
-                let [own, timers] =
-                    services.map(|it| OptionFuture::from(it.map(|it| it.lead(&node, term))));
+                let [own, timers] = services
+                    .map(|it| OptionFuture::from(it.map(|it| self.lead(&**it, &node, term))));
                 join(own, timers).await;
                 std::future::pending::<()>().await;
             });
-            let deposed = Box::pin(self.leadership_ends(term));
+            let deposed = Box::pin(async {
+                let faulty = self.log.health().until(Faults::withholds);
+                rt::race::<E, _, _>(self.leadership_ends(term), faulty).await;
+            });
             match rt::race::<E, _, _>(led, deposed).await {
                 Select2::First(()) | Select2::Second(()) => {}
             }
         }
+    }
+
+    /// Runs the work of `service` until it ends without a panic.
+    async fn lead(
+        &self,
+        service: &dyn LeaderService<E, AnyMachine>,
+        node: &AnyNode<E>,
+        term: Term,
+    ) {
+        let mut pause = RESTART_PAUSE_MIN;
+        loop {
+            let begun = rt::now::<E>();
+            if self.caught(service, async { service.lead(node, term).await }).await.is_some() {
+                return;
+            }
+            if rt::now::<E>() - begun > RESTART_PAUSE_MAX {
+                pause = RESTART_PAUSE_MIN;
+            }
+            rt::sleep::<E>(pause).await;
+            pause = RESTART_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// Runs `work` of `service`. `None` after a panic.
+    async fn caught<T>(
+        &self,
+        service: &dyn LeaderService<E, AnyMachine>,
+        work: impl Future<Output = T>,
+    ) -> Option<T> {
+        if service.is_panic_fatal() {
+            return Some(work.await);
+        }
+        let report = |panic: String| {
+            self.note_incident("the `LeaderService` has panicked, and is called again", &panic);
+        };
+        catch_bugs(work).await.map_err(report).ok()
     }
 
     /// Waits until this node leads, and has applied an entry of its term. Returns the term.

@@ -102,8 +102,9 @@ impl<E: Env> Member<E> {
             self.admit_now(applicant).await
         });
         let late = || {
+            let cause = self.unsendable_snapshot().map(|it| format!(": {it}")).unwrap_or_default();
             Response::Unavailable(format!(
-                "node {node} did not catch up with the log within {ADMIT_LIMIT:?}"
+                "node {node} did not catch up with the log within {ADMIT_LIMIT:?}{cause}"
             ))
         };
         rt::timeout::<E, _>(self.stretch(ADMIT_LIMIT), admitted).await.unwrap_or_else(late)

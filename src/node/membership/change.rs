@@ -166,6 +166,10 @@ impl<E: Env> Member<E> {
         let change = Box::pin(async {
             match request {
                 Request::Remove { node, directory } => self.remove_here(node, directory).await,
+                Request::Skip { index } => self.skip_here(index).await,
+                Request::HandOver { to } if self.is_faulty(to) => {
+                    Response::Unavailable(format!("the state machine of node {to} has a fault"))
+                }
                 Request::HandOver { to } => self.hand_over_here(to).await,
                 Request::Upgrade(version) => self.activate_here(version).await,
                 _ => match NonVoterRequest::unpack(&request) {
@@ -292,7 +296,7 @@ impl<E: Env> Member<E> {
 
     /// Hands over leadership to `to`. During a handover, the leader accepts no writes and sends no
     /// messages. So `to` must answer now, and must have caught up, before the handover begins.
-    async fn hand_over_here(&self, to: NodeId) -> Response<E> {
+    pub(crate) async fn hand_over_here(&self, to: NodeId) -> Response<E> {
         if self.leads() && to != self.id() {
             let ready = async {
                 self.answered_since(to, rt::now::<E>()).await;

@@ -51,11 +51,15 @@ impl<E: Env> Member<E> {
     /// See [`Node::upgrade`](crate::node::Node::upgrade). Like other changes of the cluster, it
     /// reports only a success that it has observed.
     pub(crate) async fn upgrade(&self) -> Result<Version, UpgradeError> {
-        let mut error = UpgradeError::NoLeader;
+        let (mut error, before) = (UpgradeError::NoLeader, self.log.health().faults().halt.clone());
         let upgraded =
             rt::timeout::<E, _>(self.stretch(REQUEST_DEADLINE), self.until_active(&mut error))
                 .await;
-        upgraded.unwrap_or(Err(error))
+        let version = upgraded.unwrap_or(Err(error))?;
+        match &self.log.health().faults().halt {
+            Some(halt) if before.is_none() => Err(UpgradeError::Panicked(halt.to_string())),
+            _ => Ok(version),
+        }
     }
 
     /// Repeats the request. `error` is the result if the caller gives up.
@@ -139,7 +143,7 @@ impl<E: Env> Member<E> {
                 tracing::info!(%version, "activated");
                 Response::Done
             }
-            AttemptResult::NotTaken | AttemptResult::OverQuota(_) => {
+            AttemptResult::NotTaken | AttemptResult::Refused(_) => {
                 Response::NotLeader(self.leader())
             }
             AttemptResult::Unknown => Response::Unknown,

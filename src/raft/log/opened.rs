@@ -53,7 +53,7 @@ impl<E: Env> OpenLog<E> {
     /// The content of the log, for an observer. `snapshot` is the last entry in the node's
     /// snapshot.
     pub(crate) fn recovered(&self, snapshot: Option<EntryId>) -> io::Result<Recovered> {
-        let Replay { head, entries } = &self.replay;
+        let Replay { head, entries, .. } = &self.replay;
         let entries = entries.read(&.., usize::MAX)?;
         let (vote, committed, purged) = (head.vote, head.committed, head.purged);
         Ok(Recovered { vote, committed, purged, entries, snapshot })

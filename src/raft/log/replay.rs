@@ -7,7 +7,8 @@ use super::entries::Entries;
 use crate::codec::{DecodeError, Parts};
 use crate::machine::{Proposal, predecessor};
 use crate::raft::open_error::{OpenError, decode};
-use crate::raft::types::{Ballot, EntryId, LogEntry, Payload, SharedProposal};
+use crate::raft::results::{Note, StoredResults};
+use crate::raft::types::{Ballot, EntryId, LogEntry, Payload, SharedProposal, proposal_of};
 use crate::raft::wire::{self, Wired};
 
 /// One change in the journal.
@@ -24,6 +25,8 @@ pub(super) enum Op {
     Purge(#[serde(with = "wire")] EntryId),
     Vote(#[serde(with = "wire")] Ballot),
     Committed(#[serde(with = "wire")] EntryId),
+    /// Format 6.
+    Notes(Vec<Note>),
 }
 
 /// The state of the log without its entries.
@@ -57,6 +60,7 @@ impl Head {
             }
             Op::Vote(vote) => self.vote = Some(*vote),
             Op::Committed(committed) => self.committed = Some(*committed),
+            Op::Notes(_) => {}
         }
     }
 }
@@ -68,12 +72,17 @@ pub(super) struct Replay {
     /// During a replay, the oldest entries may be missing because their file was reused. A later
     /// record then purges them.
     pub(super) entries: Entries,
+    pub(super) results: StoredResults,
 }
 
 impl Replay {
     /// An empty log.
     pub(super) fn new(decoded_bytes_max: usize) -> Self {
-        Self { head: Head::default(), entries: Entries::new(decoded_bytes_max) }
+        Self {
+            head: Head::default(),
+            entries: Entries::new(decoded_bytes_max),
+            results: StoredResults::default(),
+        }
     }
 
     pub(super) fn apply(&mut self, op: &Op) -> Result<(), OpenError> {
@@ -96,9 +105,20 @@ impl Replay {
                         "the log contains entry {index} where entry {next} must be"
                     )));
                 }
+                self.results
+                    .skips
+                    .extend(proposal_of(&entry).and_then(Proposal::skips).map(|it| (index, it)));
                 self.entries.push(entry, bytes);
             }
-            Op::TruncateFrom(index) => self.entries.truncate_from(*index)?,
+            Op::TruncateFrom(index) => {
+                self.entries.truncate_from(*index)?;
+                self.results.truncate_from(*index);
+            }
+            Op::Notes(notes) => {
+                for note in notes {
+                    self.results.add(*note, self.head.next);
+                }
+            }
             Op::Purge(_) | Op::Vote(_) | Op::Committed(_) => {}
         }
         self.head.note(op);

@@ -10,6 +10,7 @@ use super::replay::{Head, Op, Replay};
 use crate::raft::config::LOG_SEGMENT_BYTES;
 use crate::raft::observe::Recovered;
 use crate::raft::open_error::OpenError;
+use crate::raft::results::{Note, StoredResults};
 use crate::raft::types::{Ballot, EntryId, LogEntry};
 use crate::raft::wire;
 
@@ -43,6 +44,18 @@ impl<D: StorageBackend> StoppedLog<D> {
         Ok(Recovered { vote, committed, purged, entries, snapshot })
     }
 
+    pub(crate) const fn results(&self) -> &StoredResults {
+        &self.replay.results
+    }
+
+    /// Lets the next program have other results. A journal without results keeps its format.
+    pub(crate) fn accept(mut self) -> io::Result<()> {
+        if self.results().last() == 0 {
+            return Ok(());
+        }
+        self.journal.write(&[Op::Notes(vec![Note::Accept])]).map(drop)
+    }
+
     /// Appends `entries` and commits them, in one record. If `snapshot` is given, it replaces all
     /// earlier entries.
     pub(crate) fn commit(
@@ -57,6 +70,8 @@ impl<D: StorageBackend> StoppedLog<D> {
         }
         ops.extend(entries.iter().map(|entry| Op::Append(wire::encode(entry).into())));
         ops.extend(entries.last().map(|last| Op::Committed(last.log_id)));
+        // The new cluster has no majority from which this node could differ.
+        ops.extend(self.results().differs.map(|_| Op::Notes(vec![Note::Differs(None)])));
         self.journal.write(&ops).map(drop)
     }
 }

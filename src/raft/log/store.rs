@@ -18,7 +18,9 @@ use crate::probe::buggify;
 use crate::raft::breach::{Breach, Breaches};
 use crate::raft::config::APPEND_BYTES_MAX;
 use crate::raft::counter::Counter;
+use crate::raft::machine_health::MachineHealth;
 use crate::raft::observe::{Observer, Step};
+use crate::raft::results::StoredResults;
 use crate::raft::types::{Ballot, EntryId, LogEntry, TermIndex, TypeConfig};
 use crate::raft::wire;
 use crate::sync::Mutex;
@@ -33,6 +35,8 @@ struct Cached {
     committed: Option<EntryId>,
     purged: Option<EntryId>,
     entries: Entries,
+    /// The results that were found at the start, until the state machine takes them.
+    results: StoredResults,
 }
 
 impl Cached {
@@ -49,6 +53,7 @@ pub struct LogStore<E: Env> {
     writer: Writer<E>,
     observer: Option<Observer>,
     breaches: Breaches,
+    health: Arc<MachineHealth>,
 }
 
 impl<E: Env> Debug for LogStore<E> {
@@ -59,11 +64,13 @@ impl<E: Env> Debug for LogStore<E> {
 
 impl<E: Env> LogStore<E> {
     pub(super) fn new(replay: Replay, writer: Writer<E>, observer: Option<Observer>) -> Self {
-        let Replay { head: Head { vote, committed, purged, next: _ }, entries } = replay;
+        let Replay { head: Head { vote, committed, purged, next: _ }, entries, results } = replay;
+        let health =
+            Arc::new(MachineHealth::new(results.differs, results.applied, observer.clone()));
         let appended = Counter::default();
         entries.lengths().for_each(|length| appended.record(length));
-        let cached = Arc::new(Mutex::new(Cached { vote, committed, purged, entries }));
-        Self { cached, appended, writer, observer, breaches: Breaches::default() }
+        let cached = Arc::new(Mutex::new(Cached { vote, committed, purged, entries, results }));
+        Self { cached, appended, writer, observer, breaches: Breaches::default(), health }
     }
 
     /// Counts the entries that were read from the disk at the start, and those that were appended
@@ -84,6 +91,15 @@ impl<E: Env> LogStore<E> {
     #[must_use]
     pub fn breaches(&self) -> &Breaches {
         &self.breaches
+    }
+
+    /// The faults of the machine that applies this log.
+    pub(crate) const fn health(&self) -> &Arc<MachineHealth> {
+        &self.health
+    }
+
+    pub(crate) fn take_results(&self) -> StoredResults {
+        std::mem::take(&mut self.cached().results)
     }
 
     /// The vote on stable storage.

@@ -25,6 +25,7 @@ use crate::raft::config::{BATCH_WRITES_MAX, WAITING_APPENDS_MAX};
 use crate::raft::counter::Counter;
 use crate::raft::observe::{Observer, Step, Stored};
 use crate::raft::open_files::OpenFile;
+use crate::raft::results::Note;
 use crate::raft::types::{Ballot, EntryId, TypeConfig};
 use crate::sync::Mutex;
 
@@ -131,11 +132,14 @@ struct WriterState<E: Env> {
     waiting: VecDeque<(LogChange, Done<E>)>,
     /// The commit point, if it changed since the last record.
     committed: Option<EntryId>,
+    /// The notes since the last record. Each follows an entry that the log holds in memory.
+    notes: Vec<Note>,
     pace: Pace,
     /// The start of the record that is being written.
     begun: Option<rt::Instant<E>>,
 }
 
+#[expect(clippy::large_enum_variant, reason = "a node has one")]
 enum Disk<E: Env> {
     Idle(OpenJournal<E>),
     /// A record is being written. The same thread then writes the next one, if changes are waiting.
@@ -159,6 +163,7 @@ impl<E: Env> Writer<E> {
             disk: Disk::Idle(journal),
             waiting: VecDeque::new(),
             committed: None,
+            notes: Vec::new(),
             pace: Pace::default(),
             begun: None,
         };
@@ -218,6 +223,16 @@ impl<E: Env> Writer<E> {
         self.state().committed = Some(committed);
     }
 
+    /// Adds `note` to the record after all earlier writes.
+    pub(crate) fn note(&self, note: Note) {
+        self.state().notes.push(note);
+    }
+
+    /// Whether a note waits for a record.
+    pub(crate) fn has_notes(&self) -> bool {
+        !self.state().notes.is_empty()
+    }
+
     /// Waits until all earlier writes are durable.
     ///
     /// # Errors
@@ -272,6 +287,10 @@ impl<E: Env> Writer<E> {
         let (changes, dones): (Vec<_>, Vec<_>) = state.waiting.drain(..count).unzip();
         let mut ops = Vec::with_capacity(changes.len() + 1);
         ops.extend(state.committed.take().map(Op::Committed));
+        // A note must not overtake its entry. A caller of `flush` waits for the notes, too.
+        let is_due = state.waiting.is_empty()
+            || changes.iter().any(|it| matches!(it, LogChange::Nothing | LogChange::Close));
+        let notes = if is_due { std::mem::take(&mut state.notes) } else { Vec::new() };
         drop(state);
 
         let observed =
@@ -280,6 +299,9 @@ impl<E: Env> Writer<E> {
         let closes = changes.iter().any(|change| matches!(change, LogChange::Close));
         for change in changes {
             change.append_to(&mut ops);
+        }
+        if !notes.is_empty() {
+            ops.push(Op::Notes(notes));
         }
         let counter = self.0.written.clone();
         let begun = (!ops.is_empty()).then(rt::now::<E>);

@@ -169,6 +169,13 @@ pub enum Request<E: Env> {
     Service(Bytes),
     /// Asks the leader to activate this version. Format 5.
     Upgrade(Version),
+    /// Asks a member for the faults and the results of its machine. Format 6.
+    MachineReport,
+    /// Asks the leader to skip an entry at which all machines have panicked. Format 6.
+    Skip {
+        /// The entry.
+        index: u64,
+    },
 }
 
 /// An answer.
@@ -206,7 +213,7 @@ pub enum Response<E: Env> {
     Unavailable(String),
     /// Answers `Member`: the member's addresses. `None` if there is no such member.
     Member(Option<Peer>),
-    /// Answers `Remove`, `HandOver`, `Upgrade` and `Copied`: the request was carried out.
+    /// Answers `Remove`, `HandOver`, `Upgrade`, `Skip` and `Copied`: the request was carried out.
     Done,
     /// The receiving node is not the one that the caller expects (see [`Hello`]), and did nothing.
     /// The text contains the reason.
@@ -220,7 +227,7 @@ pub enum Response<E: Env> {
     },
     /// Answers `Instance` and `Reach`: a random id that the process generated at its start.
     Instance(Uuid),
-    /// Answers `Service`.
+    /// Answers `Service` and `MachineReport`.
     Service(Bytes),
     /// Answers a probe: the versions that the node supports. Format 5.
     Versions(Versions),
@@ -323,6 +330,8 @@ impl<E: Env> Request<E> {
                 None => "propose",
             },
             Self::Upgrade(_) => "upgrade",
+            Self::MachineReport => "machine-report",
+            Self::Skip { .. } => "skip",
             Self::ReadIndex(_) => "read-index",
             Self::ConfirmLeader(_) => "confirm-leader",
             Self::Identify => "identify",

@@ -162,6 +162,9 @@ impl<E: Env> PeerClient<E> {
         snapshot: NodeSnapshot<E>,
     ) -> Result<SnapshotResponse<TypeConfig<E>>, Rpc<E>> {
         let wrap = |error, limit| self.error(error, RPCTypes::InstallSnapshot, limit);
+        let may_send =
+            || self.network.log.health().check_transfer().map_err(|it| Unreachable::new(&it));
+        may_send()?;
         let mut data = snapshot.snapshot;
         let mut left = data.len();
         let begin = Request::SnapshotBegin { vote, meta: Box::new(snapshot.meta), bytes: left };
@@ -189,6 +192,7 @@ impl<E: Env> PeerClient<E> {
                 )
                 .into());
             }
+            may_send()?;
             left = left.saturating_sub(chunk.len() as u64);
             // `begin` does not reconnect, because on a new connection the peer would not know which
             // snapshot the chunk belongs to.

@@ -156,6 +156,9 @@ async fn install<E: Env>(
     (vote, snapshot): (Ballot, NodeSnapshot<E>),
     local: &Local<E>,
 ) -> Response<E> {
+    if let Err(error) = local.guard.log().health().check_transfer() {
+        return Response::Unavailable(error.to_string());
+    }
     let mistakable = local.candidacy.is_mistakable([snapshot.meta.last_membership.membership()]);
     let raft = local.raft.clone();
     let installing = Box::pin(async move { raft.install_full_snapshot(vote, snapshot).await });

@@ -8,7 +8,8 @@
 //! - At startup, openraft installs the latest snapshot. It then reapplies the entries after the
 //!   snapshot, up to the last commit point that this node has stored.
 //! - An entry or a snapshot that this program cannot read stops the node, and changes nothing: see
-//!   [`Incompatible`].
+//!   [`Incompatible`]. So does another result than an earlier run has stored: see `witness`.
+//! - A panic of the machine does not stop the node: see `halting`.
 
 use std::io;
 use std::ops::Deref;
@@ -21,27 +22,33 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 
 use super::any_machine::NodeSnapshot;
-use super::breach::{Breach, Breaches};
+use super::breach::Breach;
 use super::cluster_clock::ClusterClock;
 use super::companion::Companion;
 use super::config::SNAPSHOT_LOG_BYTES;
-use super::counter::Counter;
 use super::database::{SnapshotData, SnapshotStore};
 use super::incompatible::Incompatible;
+use super::machine_health::HaltCause;
 use super::observe::{Observer, Step};
+use super::storage::LogStore;
 use super::timings::Timings;
-use super::types::{EntryId, LogEntry, Membership, Reply, SnapshotMeta, TermIndex, TypeConfig};
+use super::types::{
+    EntryId, LogEntry, Membership, Reply, SnapshotMeta, TermIndex, TypeConfig, proposal_of,
+};
 use crate::codec::DecodeError;
-use crate::env::{Env, Pauses, rt};
-use crate::machine::{Machine, Replicated, Timestamp, Versions};
+use crate::env::{Env, Pauses, catch_bug, catch_bugs, rt};
+use crate::machine::{Machine, Proposal, Replicated, Timestamp, Versions};
 
 mod builder;
+mod halting;
 mod replay;
+mod witness;
 mod working;
 
 pub use builder::SnapshotBuilder;
 use replay::Former;
 pub(crate) use replay::Replay;
+use witness::Witness;
 use working::Working;
 
 /// The replicated state at one log index. The value never changes. It dereferences to the
@@ -56,9 +63,19 @@ pub struct AppliedState<I, M> {
     pub state: Replicated<M>,
     /// This node's estimate of cluster time.
     pub clock: ClusterClock<I>,
+    /// Whether the machine in `state` is half changed or empty, after a panic.
+    pub(crate) is_halted: bool,
 }
 
 impl<I, M> AppliedState<I, M> {
+    /// Takes the id of `entry`, and its members.
+    fn note(&mut self, entry: &LogEntry) {
+        self.note_entry(entry.log_id);
+        if let EntryPayload::Membership(members) = &entry.payload {
+            self.membership = Arc::new(Membership::new(Some(entry.log_id), members.clone()));
+        }
+    }
+
     fn note_entry(&mut self, id: EntryId) {
         self.applied = Some(id);
         self.state.note_entry(id.leader_id.term, id.index);
@@ -105,7 +122,8 @@ fn entries_between_snapshots(snapshot_entries: u64, objects: usize) -> u64 {
 /// openraft's state machine.
 pub struct StateMachine<E: Env, M: Machine> {
     observer: Option<Observer>,
-    breaches: Breaches,
+    log: LogStore<E>,
+    witness: Witness<E>,
     snapshots: SnapshotStore<E>,
     supported: Versions,
     /// The reason why this program cannot continue, once there is one.
@@ -116,9 +134,7 @@ pub struct StateMachine<E: Env, M: Machine> {
     /// The first log index that the latest snapshot does not cover. That snapshot may still be in
     /// progress.
     snapshotted: u64,
-    /// Counts the entries that were appended to the log.
-    appended: Counter,
-    /// The number of bytes in `appended` when the latest snapshot was begun.
+    /// The log's count of appended bytes when the latest snapshot was begun.
     snapshotted_bytes: u64,
     due: watch::Sender<()>,
     companion: Option<Arc<dyn Companion<M>>>,
@@ -139,21 +155,22 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         snapshots: SnapshotStore<E>,
         supported: Versions,
         snapshot_entries: u64,
-        appended: Counter,
+        log: LogStore<E>,
         observer: Option<Observer>,
-        breaches: Breaches,
     ) -> (Self, AppliedStateWatch<E, M>, SnapshotDue) {
         let current = AppliedState::<_, M> {
             applied: None,
             membership: Arc::default(),
             state: Replicated::before_log(),
             clock: ClusterClock::new(Timestamp::ZERO, rt::now::<E>()),
+            is_halted: false,
         };
         let (current, applied_states) = Working::new(current);
         let (due, snapshot_due) = watch::channel(());
         let machine = Self {
             observer,
-            breaches,
+            witness: Witness::new(snapshots.env().clone(), log.clone()),
+            log,
             snapshots,
             supported,
             incompatible: Arc::default(),
@@ -161,7 +178,6 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
             former: Former::default(),
             snapshot_entries,
             snapshotted: 0,
-            appended,
             snapshotted_bytes: 0,
             due,
             companion: None,
@@ -201,8 +217,10 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     }
 
     fn is_snapshot_due(&self) -> bool {
-        let objects = self.current.read(|current| current.state.object_count());
-        self.appended.bytes() - self.snapshotted_bytes >= SNAPSHOT_LOG_BYTES
+        let objects = self.current.read(|current| catch_bug(|| current.state.object_count()));
+        // The node's problems report a panic.
+        let objects = objects.unwrap_or(0);
+        self.log.appended().bytes() - self.snapshotted_bytes >= SNAPSHOT_LOG_BYTES
             || self.next() - self.snapshotted
                 >= entries_between_snapshots(self.snapshot_entries, objects)
     }
@@ -211,7 +229,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     /// progress.
     fn note_snapshot(&mut self) {
         self.snapshotted = self.next();
-        self.snapshotted_bytes = self.appended.bytes();
+        self.snapshotted_bytes = self.log.appended().bytes();
     }
 
     fn observe(&self, step: Step<'_>) {
@@ -220,20 +238,52 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
 
     /// Reports data that this program cannot read. Raft stops after the returned error.
     fn refuse(&self, what: String, error: DecodeError) -> io::Error {
-        let incompatible = self.incompatible.get_or_init(|| Incompatible::of(what, error));
+        self.stop_for(Incompatible::of(what, error))
+    }
+
+    fn stop_for(&self, reason: Incompatible) -> io::Error {
+        let incompatible = self.incompatible.get_or_init(|| reason);
         io::Error::new(io::ErrorKind::InvalidData, incompatible.clone())
+    }
+
+    /// Applies `entry`, unless the machine is halted or panics.
+    async fn take_entry(&mut self, entry: &LogEntry) -> io::Result<Reply> {
+        let index = entry.log_id.index;
+        let before = self.current.read(|current| current.state.last_stamp());
+        if let Some(skipped) = proposal_of(entry).and_then(Proposal::skips) {
+            return Box::pin(self.skip(entry, skipped, before)).await;
+        }
+        if self.witness.stored.skips.values().any(|skipped| *skipped == index) && !self.is_halted()
+        {
+            self.halt(index, HaltCause::AwaitsSkip);
+        }
+        if self.is_halted() {
+            return Ok(self.pass(entry, before));
+        }
+        let reply = match catch_bugs(self.apply_entry(entry)).await {
+            Ok(reply) => reply,
+            Err(text) => {
+                self.halt(index, HaltCause::Panic(text));
+                return Ok(self.pass(entry, before));
+            }
+        };
+        let what = || format!("log entry {}", TermIndex::of(entry.log_id));
+        let reply = reply.map_err(|error| self.refuse(what(), error))?;
+        if self.observer.is_some() {
+            self.current.read(|current| self.observe(Step::Applied(entry, &reply, &current.state)));
+        }
+        let compared =
+            self.current.read(|current| self.witness.applied(index, before, &current.state));
+        compared.map_err(|reason| self.stop_for(reason))?;
+        self.inform_companion().await?;
+        Ok(reply)
     }
 
     /// Applies one entry. A long command is applied in parts, and other tasks run between them.
     async fn apply_entry(&mut self, entry: &LogEntry) -> Result<Reply, DecodeError> {
         let id = entry.log_id;
         let EntryPayload::Normal(proposal) = &entry.payload else {
-            self.current.change(|current| {
-                current.note_entry(id);
-                if let EntryPayload::Membership(members) = &entry.payload {
-                    current.membership = Arc::new(Membership::new(Some(id), members.clone()));
-                }
-            });
+            self.current.change(|current| current.note(entry));
             return Ok(Reply(None));
         };
         if let Some(applied) = self.former.apply::<M>(&proposal.0)? {
@@ -265,8 +315,16 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
 
     fn publish(&mut self) {
         let now = rt::now::<E>();
-        self.current.change(|current| current.clock.observe(current.state.last_stamp(), now));
+        let observe = |it: &mut AppliedState<_, M>| it.clock.observe(it.state.last_stamp(), now);
+        if let Err(text) = catch_bug(|| self.current.change(observe)) {
+            self.halt(self.next(), HaltCause::Panic(text));
+        }
         self.current.publish();
+        let health = self.log.health();
+        let was_halted = health.faults().halt.is_some();
+        if was_halted && !self.is_halted() {
+            health.update(|faults| faults.halt = None);
+        }
     }
 }
 
@@ -282,7 +340,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig<E>>>> + Unpin + OptionalSend,
     {
-        let (mut answers, begun) = (Vec::new(), rt::now::<E>());
+        let (mut answers, begun, first) = (Vec::new(), rt::now::<E>(), self.next());
         let mut pauses = Pauses::<E>::begin();
         while let Some(next) = entries.next().await {
             pauses.take_if_due().await;
@@ -292,14 +350,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 self.next(),
                 "Raft must apply entries in log order, each exactly once"
             );
-            let reply = self.apply_entry(&entry).await;
-            let what = || format!("log entry {}", TermIndex::of(entry.log_id));
-            let reply = reply.map_err(|error| self.refuse(what(), error))?;
-            if self.observer.is_some() {
-                self.current
-                    .read(|current| self.observe(Step::Applied(&entry, &reply, &current.state)));
-            }
-            self.inform_companion().await?;
+            let reply = self.take_entry(&entry).await?;
             if let Some(responder) = responder {
                 answers.push((responder, reply));
             }
@@ -314,19 +365,38 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         for (responder, reply) in answers {
             responder.send(reply);
         }
-        if self.is_snapshot_due() {
+        if self.log.health().changed.load(Ordering::Relaxed) >= first {
+            self.log.health().work.notify_one();
+        }
+        if !self.is_halted() && self.is_snapshot_due() {
             self.due.send_replace(());
         }
         Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<E, M> {
-        let current = self.current.read(Clone::clone);
-        self.observe(Step::SnapshotBegun(current.applied));
-        self.note_snapshot();
-        let (snapshots, timings) = (self.snapshots.clone(), self.timings.clone());
-        let companion = self.companion.clone();
-        SnapshotBuilder { snapshots, current, former: self.former.encode(), companion, timings }
+        let meta = self.current.read(|current| SnapshotMeta {
+            last_log_id: current.applied,
+            last_membership: Membership::clone(&current.membership),
+        });
+        let (health, mut copy) = (Arc::clone(self.log.health()), None);
+        if !self.is_halted() {
+            self.observe(Step::SnapshotBegun(meta.last_log_id));
+            self.note_snapshot();
+            let is_sound = health.faults().flaw.is_none();
+            let copied = is_sound.then(|| self.current.read(|current| current.state.copy()));
+            copy = copied.and_then(|it| it.map_err(|flaw| health.note_flaw(Some(flaw))).ok());
+        }
+        SnapshotBuilder {
+            snapshots: self.snapshots.clone(),
+            meta,
+            copy,
+            health,
+            appended_bytes: self.snapshotted_bytes,
+            former: self.former.encode(),
+            companion: self.companion.clone(),
+            timings: self.timings.clone(),
+        }
     }
 
     async fn install_snapshot(
@@ -341,7 +411,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         let Replay { state, former } =
             decoded.await?.map_err(|error| self.refuse("the snapshot".to_owned(), error))?;
         if let Some(breach) = self.contradiction(meta, &state) {
-            self.breaches.report(&breach);
+            self.log.breaches().report(&breach);
             return Err(io::Error::other(breach));
         }
         self.timings.snapshot_bytes.store(data.len() as u64, Ordering::Relaxed);
@@ -351,7 +421,14 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         self.snapshots.save(meta, move |rows| rows.push_all(&data)).await?;
         let (is_starting, clock) = self.current.read(|old| (old.applied.is_none(), old.clock));
         let membership = Arc::new(meta.last_membership.clone());
-        self.current.replace(AppliedState { applied: meta.last_log_id, membership, state, clock });
+        self.current.replace(AppliedState {
+            applied: meta.last_log_id,
+            membership,
+            state,
+            clock,
+            is_halted: false,
+        });
+        self.witness.interrupt();
         self.former = former;
         self.note_snapshot();
         if is_starting {
@@ -359,6 +436,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
             // They count towards the next snapshot.
             self.snapshotted_bytes = 0;
         }
+        self.log.health().snapshotted_bytes.store(self.snapshotted_bytes, Ordering::Relaxed);
         self.current.read(|current| self.observe(Step::Installed(meta, &current.state)));
         self.inform_companion().await?;
         self.publish();

@@ -1,8 +1,12 @@
 //! Rebuilds a state from a snapshot and the commands after it, in any released format.
 
 use crate::codec::DecodeError;
+use crate::env::catch_bug;
 use crate::machine::predecessor::{self, Predecessor};
 use crate::machine::{Applied, Machine, Outcome, Proposal, Replicated, Versions};
+use crate::raft::incompatible::Incompatible;
+use crate::raft::results::StoredResults;
+use crate::raft::types::{LogEntry, TermIndex, proposal_of};
 
 /// The state in format 1, until the first command of a later format: see [`predecessor`].
 #[derive(Default)]
@@ -48,9 +52,34 @@ pub(crate) struct Replay<M> {
 }
 
 impl<M: Machine> Replay<M> {
-    /// Begins with the first entry of a log.
-    pub(crate) fn new() -> Self {
-        Self { state: Replicated::before_log(), former: Former::default() }
+    /// The state after `snapshot` and the `entries` that follow it, up to the index `until`. Each
+    /// result is compared with `stored`.
+    pub(crate) fn run(
+        snapshot: Option<&[u8]>,
+        entries: &[LogEntry],
+        until: u64,
+        stored: &mut StoredResults,
+    ) -> Result<Replicated<M>, Incompatible> {
+        let of_snapshot = |error| Incompatible::of("the snapshot".to_owned(), error);
+        let mut replay = match snapshot {
+            Some(bytes) => Self::of(bytes, Versions::of::<M>()).map_err(of_snapshot)?,
+            None => Self { state: Replicated::before_log(), former: Former::default() },
+        };
+        let skips =
+            entries.iter().filter_map(|it| Some(proposal_of(it)?.skips()?..it.log_id.index));
+        let skips: Vec<_> = skips.collect();
+        for entry in entries.iter().take_while(|entry| entry.log_id.index <= until) {
+            let (id, proposal) = (TermIndex::of(entry.log_id), proposal_of(entry));
+            let is_skipped = skips.iter().any(|skip| skip.start == id.index);
+            catch_bug(|| replay.apply((id.term, id.index), proposal, is_skipped))
+                .map_err(|text| Incompatible::Panic { index: id.index, text })?
+                .map_err(|error| Incompatible::of(format!("log entry {id}"), error))?;
+            // A result between an entry and its skip may include that entry.
+            if !skips.iter().any(|skip| skip.contains(&id.index)) {
+                stored.compare(id.index, &replay.state)?;
+            }
+        }
+        Ok(replay.former.end().map_err(of_snapshot)?.unwrap_or(replay.state))
     }
 
     /// Begins with `snapshot`, in a program that supports `supported`.
@@ -63,14 +92,15 @@ impl<M: Machine> Replay<M> {
             });
         }
         crate::machine::Active::read(snapshot, supported)?;
-        Ok(Self { state: Replicated::decode(snapshot)?, former: Former::default() })
+        Ok(Self { state: Replicated::decode_caught(snapshot)?, former: Former::default() })
     }
 
     /// Applies the entry with this term and index.
-    pub(crate) fn apply(
+    fn apply(
         &mut self,
         (term, index): (u64, u64),
         proposal: Option<&Proposal>,
+        is_skipped: bool,
     ) -> Result<(), DecodeError> {
         if let Some(proposal) = proposal {
             if self.former.apply::<M>(proposal)?.is_some() {
@@ -81,11 +111,11 @@ impl<M: Machine> Replay<M> {
             }
         }
         self.state.note_entry(term, index);
-        proposal.map_or(Ok(()), |proposal| self.state.apply(proposal).map(drop))
-    }
-
-    /// The state after the last applied entry.
-    pub(crate) fn finish(mut self) -> Result<Replicated<M>, DecodeError> {
-        Ok(self.former.end()?.unwrap_or(self.state))
+        match proposal {
+            Some(proposal) if is_skipped => self.state.skip(proposal),
+            Some(proposal) => drop(self.state.apply(proposal)?),
+            None => {}
+        }
+        Ok(())
     }
 }

@@ -84,6 +84,8 @@ impl<I: Clone, M: Machine> Working<AppliedState<I, M>> {
         }
         let mut applying = self.change(|current| {
             current.note_entry(id);
+            // After a panic, a reader on another thread finds this mark.
+            current.is_halted = true;
             let mut applying =
                 current.state.start(proposal, instruction, |machine, now, command| {
                     if is_brief {
@@ -95,7 +97,10 @@ impl<I: Clone, M: Machine> Working<AppliedState<I, M>> {
             loop {
                 match applying {
                     Applying::More(rest) if is_brief => applying = current.state.resume(rest),
-                    other => break other,
+                    other => {
+                        current.is_halted = false;
+                        break other;
+                    }
                 }
             }
         });

@@ -73,6 +73,8 @@ impl<E: Env> Front<E> {
                     rt::sleep::<E>(LOOK_INTERVAL).await;
                 }
             };
+            // Without its state, the work would show Kafka's voters an empty log.
+            let ended = rt::race::<E, _, _>(self.service.node().until_withheld(), ended);
             rt::race::<E, _, _>(ended, working).await;
         }
     }

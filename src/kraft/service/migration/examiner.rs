@@ -112,6 +112,10 @@ impl<E: Env> Duties<E> {
 }
 
 impl<E: Env> LeaderService<E, State> for Duties<E> {
+    fn is_panic_fatal(&self) -> bool {
+        true
+    }
+
     fn answer<'a>(
         &'a self,
         node: &'a Node<E, State>,

@@ -111,7 +111,7 @@ impl<E: Env> Service<E> {
     /// Lets the longest log lead wherever all rivals report their ends. The other replicas will cut
     /// their logs to the leader's.
     async fn compare_logs(&self, steps: &mut [Step]) {
-        let is_kafka = self.node().image().is_some_and(|it| it.state.kafka().is_some());
+        let is_kafka = self.node().image().is_none_or(|it| it.state.kafka().is_some());
         let Some(reach) = self.planner().survey.reach().filter(|_| is_kafka) else { return };
         let mut asked = BTreeMap::<_, Vec<_>>::new();
         for step in &*steps {

@@ -40,11 +40,12 @@ use std::time::Duration;
 
 use redb::StorageBackend;
 
-use crate::codec;
+use crate::codec::{self, Parts, Version};
 use crate::quiet::Quiet;
 use crate::raft::config::LOG_OVERFLOW_BYTES_MAX;
 use crate::raft::log::replay::{Head, Op, Replay};
 use crate::raft::open_error::{OpenError, decode};
+use crate::raft::results::Note;
 
 mod record;
 mod segment;
@@ -92,6 +93,8 @@ pub(super) struct Journal<D> {
     /// The next record's number.
     number: u64,
     head: Head,
+    /// The last [`Note::Differs`]. Like the head, it is repeated at the beginning of each file.
+    differs: Option<u64>,
     /// The time of the last attempt to open a spare file, if it failed.
     spare_failed_at: Option<Duration>,
     warnings: Quiet<Duration>,
@@ -140,8 +143,7 @@ impl<D: StorageBackend> Journal<D> {
         let mut replay = Replay::new(decoded_bytes_max);
         for n in &chain {
             for record in files[*n].records(secret) {
-                let ops: Vec<Op> = decode(record.body, "journal record")?;
-                for op in ops {
+                for op in decode_ops(record.body)? {
                     segments[*n].note(&op, &replay.head);
                     replay.apply(&op)?;
                 }
@@ -161,6 +163,7 @@ impl<D: StorageBackend> Journal<D> {
             active,
             number,
             head: replay.head,
+            differs: replay.results.differs,
             spare_failed_at: None,
             warnings: Quiet::default(),
         };
@@ -180,7 +183,10 @@ impl<D: StorageBackend> Journal<D> {
     pub(super) fn write(&mut self, ops: &[Op]) -> io::Result<usize> {
         let (secret, number) = (self.secret, self.number);
         let body = |ops: &[Op]| {
-            let append = |bytes| codec::encode_versioned_to(bytes, ops);
+            // An earlier release must report a newer format, and not damage.
+            let has_notes = ops.iter().any(|op| matches!(op, Op::Notes(_)));
+            let format = if has_notes { Version::FORMAT_GUARDED } else { codec::FORMAT_VERSION };
+            let append = |bytes| codec::append(bytes, format, ops);
             record::encode(secret, number, codec::encoded_len(ops), append)
         };
         let mut record = body(ops);
@@ -189,7 +195,8 @@ impl<D: StorageBackend> Journal<D> {
             Some(active) => active,
             None => match self.next_segment(record.len())? {
                 Next::Other(next) => {
-                    record = body(&[&[Op::Head(self.head)], ops].concat());
+                    let differs = self.differs.map(|at| Op::Notes(vec![Note::Differs(Some(at))]));
+                    record = body(&[&[Op::Head(self.head)], differs.as_slice(), ops].concat());
                     self.begin_segment(next);
                     next
                 }
@@ -202,6 +209,12 @@ impl<D: StorageBackend> Journal<D> {
         for op in ops {
             self.segments[active].note(op, &self.head);
             self.head.note(op);
+            let Op::Notes(notes) = op else { continue };
+            for note in notes {
+                if let Note::Differs(index) = note {
+                    self.differs = *index;
+                }
+            }
         }
         self.keep_spare();
         Ok(record.len())
@@ -269,6 +282,15 @@ impl<D: StorageBackend> Journal<D> {
         self.segments[n].last_index = None;
         self.segments[n].note(&Op::Head(self.head), &self.head);
     }
+}
+
+fn decode_ops(body: &[u8]) -> Result<Vec<Op>, OpenError> {
+    const NAME: &str = "journal record";
+    let Some(mut parts) = Parts::of_format(Version::FORMAT_GUARDED, body) else {
+        return decode(body, NAME);
+    };
+    let ops = parts.take().and_then(|ops| parts.end().map(|()| ops));
+    ops.map_err(|error| OpenError::of(NAME, &error))
 }
 
 /// The files that make up the journal, oldest first. The last file contains the newest record, and

@@ -92,7 +92,9 @@ impl<D: StorageBackend> Segment<D> {
             // kept as long as the previous file, and inherits the last index of that file.
             Op::Head(head) => head.next.checked_sub(1),
             Op::Append(_) => Some(head.next),
-            Op::TruncateFrom(_) | Op::Purge(_) | Op::Vote(_) | Op::Committed(_) => None,
+            Op::TruncateFrom(_) | Op::Purge(_) | Op::Vote(_) | Op::Committed(_) | Op::Notes(_) => {
+                None
+            }
         };
         self.last_index = self.last_index.max(last);
     }

@@ -1,0 +1,173 @@
+//! Checks that a state can be stored, and computes its fingerprint.
+
+use serde::{Deserialize, Serialize};
+
+use super::since::in_form;
+use super::{Machine, Replicated};
+use crate::codec::fingerprint::{Walk, mix};
+use crate::codec::round_trip::{self, Verified, name_of};
+use crate::codec::{DecodeError, Parts};
+use crate::env::catch_bug;
+
+/// A state of up to this many bytes is compared with its clone. The node waits meanwhile, for about
+/// a millisecond.
+const CLONE_CHECK_BYTES_MAX: u64 = 256 << 10;
+
+/// A [tested](Machine::HAS_TESTED_SNAPSHOTS) state is read back only up to this size in memory.
+const TESTED_BYTES_MAX: u64 = 1 << 20;
+
+/// A copy of more bytes is dropped before it is read back. A failure then names no field.
+const KEPT_BYTES_MAX: usize = 64 << 20;
+
+const HASH_ORDER: &str = "the state contains a `HashMap` or a `HashSet`; `apply` must not depend on \
+    its order, which differs between nodes";
+
+const SET_EARLY: &str = "a `Since` field of the state has a value before its version is active; a \
+    snapshot loses that value, so the nodes may differ after the upgrade";
+
+/// The hashes by which nodes and programs compare a state. They omit the idempotency table, whose
+/// bytes may have the order of a hash map.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StateFingerprint {
+    pub(crate) values: u64,
+    /// Also covers the order within lists.
+    pub(crate) order: u64,
+}
+
+/// The reason why a state cannot be stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum StateFlaw {
+    #[error(
+        "the state `{name}` cannot be read back: {cause}. Remove the cause, or mark the field with \
+         `#[serde(with = \"yakt::machine::SelfDescribing\")]`"
+    )]
+    Encoding { name: String, cause: String },
+    #[error(
+        "`Clone` of the state `{name}` {cause}. It must copy every field, and share nothing that \
+         `apply` changes"
+    )]
+    Clone { name: String, cause: String },
+}
+
+/// The facts about a state that can be stored.
+pub(crate) struct Examined {
+    pub(crate) fingerprint: StateFingerprint,
+    /// The length of the machine's part of a snapshot.
+    pub(crate) bytes: u64,
+    pub(crate) warnings: Vec<&'static str>,
+}
+
+/// A clone of a state, for another thread.
+pub(crate) struct StateCopy<M> {
+    pub(crate) state: Replicated<M>,
+    /// The hash of the original, if that was small.
+    original: Option<u64>,
+    /// Whether a field of an inactive version was found to have a value.
+    is_set_early: bool,
+}
+
+impl<M: Machine> Replicated<M> {
+    /// Like [`decode`](Self::decode), but a panic of the machine's reader is an error.
+    pub(crate) fn decode_caught(bytes: &[u8]) -> Result<Self, DecodeError> {
+        catch_bug(|| Self::decode(bytes))
+            .map_err(|it| DecodeError::corrupt(format!("a panic: {it}")))?
+    }
+
+    /// Clones this state.
+    pub(crate) fn copy(&self) -> Result<StateCopy<M>, StateFlaw> {
+        let state = catch_bug(|| self.clone()).map_err(|panic| StateFlaw::Clone {
+            name: name_of::<M>(),
+            cause: format!("panics: {panic}"),
+        })?;
+        let original = (!self.is_exempt()).then(|| self.walk(CLONE_CHECK_BYTES_MAX).ok()).flatten();
+        Ok(StateCopy {
+            state,
+            is_set_early: false,
+            original: original.map(|walk| walk.fingerprint.values),
+        })
+    }
+
+    /// The fingerprint of this state, whether or not it can be stored.
+    pub(crate) fn fingerprint(&self) -> Result<StateFingerprint, StateFlaw> {
+        Ok(self.fingerprint_by(&self.walk(u64::MAX)?))
+    }
+
+    fn fingerprint_by(&self, walk: &Walk) -> StateFingerprint {
+        let position = self.position().map_or(0, |it| mix(it.history.0, it.stamp.micros()));
+        StateFingerprint {
+            values: mix(walk.fingerprint.values, position),
+            order: walk.fingerprint.order,
+        }
+    }
+
+    fn walk(&self, bytes_max: u64) -> Result<Walk, StateFlaw> {
+        self.encoding(|| {
+            Walk::within(bytes_max, &self.machine.written()).map_err(|it| it.to_string())
+        })
+    }
+
+    /// Runs `work` in the form of the active version.
+    fn encoding<T>(&self, work: impl FnOnce() -> Result<T, String>) -> Result<T, StateFlaw> {
+        let done = catch_bug(|| in_form(self.active_version().machine, work).0).flatten();
+        done.map_err(|cause| StateFlaw::Encoding { name: name_of::<M>(), cause })
+    }
+
+    /// Whether snapshots of this state are written without being read back.
+    fn is_exempt(&self) -> bool {
+        M::HAS_TESTED_SNAPSHOTS && self.state_bytes() > TESTED_BYTES_MAX
+    }
+}
+
+impl<M: Machine> StateCopy<M> {
+    /// Reads the state back, which takes as long as a snapshot and its installation.
+    pub(crate) fn examine(mut self) -> Result<Examined, StateFlaw> {
+        let walk =
+            if self.state.is_exempt() { self.state.walk(u64::MAX)? } else { self.verify()?.walk };
+        let fingerprint = self.state.fingerprint_by(&walk);
+        let warnings =
+            [walk.has_hash_order.then_some(HASH_ORDER), self.is_set_early.then_some(SET_EARLY)];
+        Ok(Examined {
+            fingerprint,
+            bytes: walk.bytes,
+            warnings: warnings.into_iter().flatten().collect(),
+        })
+    }
+
+    /// A snapshot with the very bytes that were read back. `None` if the state is exempt, so that
+    /// the caller can encode it in pieces. Otherwise this copy is used up.
+    pub(crate) fn snapshot(&mut self) -> Result<Option<Vec<u8>>, StateFlaw> {
+        if self.state.is_exempt() {
+            return Ok(None);
+        }
+        let bytes = self.verify()?.bytes;
+        Ok(Some(self.state.encode_around(bytes)))
+    }
+
+    fn verify(&mut self) -> Result<Verified, StateFlaw> {
+        let written = self.state.encoding(|| {
+            let (version, value) =
+                (self.state.active_version().machine, self.state.machine.written());
+            let (written, form) =
+                in_form(version, || round_trip::explained(&value, || round_trip::write(&value)));
+            self.is_set_early = form.lost.is_some();
+            written
+        })?;
+        let is_kept = written.bytes.len() <= KEPT_BYTES_MAX || written.walk.first_gap.is_some();
+        let kept = Some(std::mem::take(&mut self.state.machine)).filter(|_| is_kept);
+        let read = |parts: &mut Parts<'_>| {
+            let again = M::read(parts, self.state.last_stamp)?;
+            Walk::of(&again.written()).map_err(DecodeError::corrupt)
+        };
+        let read_back = || round_trip::read_back(written, &read);
+        let mut verified = self.state.encoding(|| match &kept {
+            Some(machine) => round_trip::explained(&machine.written(), read_back),
+            None => round_trip::explained(&(), read_back),
+        })?;
+        if self.original.is_some_and(|original| original != verified.walk.fingerprint.values) {
+            let cause = "returns another state".to_owned();
+            return Err(StateFlaw::Clone { name: name_of::<M>(), cause });
+        }
+        verified.walk.bytes = verified.bytes.len() as u64;
+        Ok(verified)
+    }
+}

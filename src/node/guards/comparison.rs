@@ -1,0 +1,135 @@
+//! Each member asks the others for their [checkpoints](crate::raft::checkpoints), and judges only
+//! itself. The leader has no special part, because it may be the node that differs.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use crate::codec;
+use crate::env::Env;
+use crate::machine::Version;
+use crate::node::member::Member;
+use crate::node::timing::PROBE_LIMIT;
+use crate::raft::checkpoints::{Checkpoints, Comparison};
+use crate::raft::machine_health::Halt;
+use crate::raft::network::message::{Request, Response};
+use crate::raft::results::Note;
+use crate::raft::{NodeId, Peer};
+
+/// The answer to [`Request::MachineReport`]. It has checkpoints only from format 6 on.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Report {
+    pub(super) halt: Option<Halt>,
+    differs: bool,
+    /// The last index that some program is known to have applied on this node.
+    pub(super) applied: u64,
+    checkpoints: Checkpoints,
+}
+
+impl Report {
+    pub(super) const fn serves(&self) -> bool {
+        self.halt.is_none() && !self.differs
+    }
+}
+
+impl<E: Env> Member<E> {
+    fn report(&self) -> Report {
+        let health = self.log.health();
+        let (applied, faults) = (self.machine_applied(), health.faults().clone());
+        Report {
+            halt: faults.halt,
+            differs: faults.differs.is_some(),
+            applied: applied.max(health.applied_before),
+            checkpoints: health.checkpoints.lock().clone(),
+        }
+    }
+
+    pub(in crate::node) fn answer_report(&self) -> Response<E> {
+        Response::Service(codec::encode_versioned(&self.report()).into())
+    }
+
+    pub(super) fn is_guarded(&self) -> bool {
+        self.images.borrow().state().active().version.format >= Version::FORMAT_GUARDED
+    }
+
+    /// The report of `node`. That of an earlier release is empty.
+    async fn ask_for_report(&self, node: NodeId, peer: &Peer, limit: Duration) -> Option<Report> {
+        let channel = self.network.control(node, peer);
+        if !self.is_guarded()
+            && self.probe(peer, &channel, limit).await.ok()?.newest.format < Version::FORMAT_GUARDED
+        {
+            return Some(Report::default());
+        }
+        match channel.call(Request::MachineReport, limit).await {
+            Ok(Response::Service(bytes)) => codec::decode_start(&bytes).ok(),
+            _ => None,
+        }
+    }
+
+    /// The reports of this node, and of those `others` that answer within `limit`.
+    pub(super) async fn reports(
+        &self,
+        others: &[(NodeId, Peer)],
+        limit: Duration,
+    ) -> BTreeMap<NodeId, Report> {
+        let asked = others.iter().map(async |(node, peer)| {
+            Some((*node, self.ask_for_report(*node, peer, self.stretch(limit)).await?))
+        });
+        let answers = join_all(asked.collect::<Vec<_>>()).await.into_iter().flatten();
+        answers.chain([(self.id(), self.report())]).collect()
+    }
+
+    /// Compares this node with `others`, which have just answered a probe.
+    pub(in crate::node) async fn compare_results(&self, others: &[(NodeId, Peer)]) {
+        if !self.is_guarded() {
+            return;
+        }
+        let reports = self.reports(others, PROBE_LIMIT).await;
+        let (health, members, own) =
+            (self.log.health(), self.last_membership(), &reports[&self.id()].checkpoints);
+        let comparison = Comparison {
+            members: reports
+                .iter()
+                .map(|(node, it)| (*node, (&it.checkpoints, it.differs)))
+                .collect(),
+            voters: members.membership().get_joint_config(),
+        };
+        let before = health.faults().differs;
+        let differs = match before {
+            Some(since) => before.filter(|_| !comparison.confirms(own, since)),
+            None => comparison.outvoted(own),
+        };
+        let serving = reports.iter().filter(|(_, it)| !it.differs && differs.is_none());
+        let dispute = serving.filter_map(|(node, it)| dispute(own, *node, &it.checkpoints)).min();
+        let faulty = reports.iter().filter(|(_, it)| !it.serves()).map(|(node, _)| *node).collect();
+        let is_new = self.shared.findings.lock().note_compared(dispute.clone(), faulty);
+        if let Some(dispute) = dispute.filter(|_| is_new) {
+            health.alarm(&dispute);
+        }
+        if differs != before {
+            self.log.writer().note(Note::Differs(differs));
+            health.update(|faults| faults.differs = differs);
+            if differs.is_none() {
+                tracing::warn!("this node agrees with a majority again, and serves");
+            }
+            self.store_notes().await;
+        }
+    }
+}
+
+/// Describes the difference from `node`, for a node that continues to serve.
+fn dispute(own: &Checkpoints, node: NodeId, other: &Checkpoints) -> Option<String> {
+    if let Some(index) = own.conflict(other) {
+        return Some(format!(
+            "the state or an output differs from node {node}'s at index {index}, and both nodes serve; \
+             look for different programs, and for a clock or a hash map's order in `apply`"
+        ));
+    }
+    let (index, _) = own.common_state(other).filter(|(_, is_equal)| !is_equal)?;
+    Some(format!(
+        "the state's lists or texts have another order than node {node}'s at index {index}, and both \
+         nodes serve; `apply` must not depend on the order of a `HashMap` or `HashSet`"
+    ))
+}

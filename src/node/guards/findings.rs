@@ -1,0 +1,158 @@
+//! The problems and the metrics that concern bugs in the machine.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use crate::env::{Env, catch_bug, rt};
+use crate::metrics::Scrape;
+use crate::node::any_state::AnyState;
+use crate::node::member::Member;
+use crate::raft::NodeId;
+use crate::raft::config::SNAPSHOT_BYTES_MAX;
+
+/// An incident is reported for this long. Monitors usually check every minute.
+const INCIDENT_MEMORY: Duration = Duration::from_mins(10);
+
+/// A lasting incident is logged this often.
+const INCIDENT_PAUSE: Duration = Duration::from_mins(1);
+
+/// The results of a node's guards that do not keep it from serving.
+pub(in crate::node) struct Findings<I> {
+    /// The index of the last state that has passed its examination.
+    pub(super) examined: u64,
+    /// The warnings that were logged.
+    warnings: BTreeSet<&'static str>,
+    /// A difference from another node, which no majority has decided.
+    dispute: Option<String>,
+    /// The members that do not serve.
+    pub(super) faulty: BTreeSet<NodeId>,
+    /// The last failure of each function of the service, and its time.
+    incidents: BTreeMap<&'static str, (String, I)>,
+}
+
+impl<I> Default for Findings<I> {
+    fn default() -> Self {
+        let (warnings, faulty, incidents) = Default::default();
+        Self { examined: 0, warnings, dispute: None, faulty, incidents }
+    }
+}
+
+impl<I> Findings<I> {
+    pub(super) fn note_examined(&mut self, index: u64, warnings: Vec<&'static str>) {
+        self.examined = self.examined.max(index);
+        for warning in warnings.into_iter().filter(|it| self.warnings.insert(it)) {
+            tracing::warn!("{warning}");
+        }
+    }
+
+    /// Returns whether there was no dispute before.
+    pub(super) fn note_compared(
+        &mut self,
+        dispute: Option<String>,
+        faulty: BTreeSet<NodeId>,
+    ) -> bool {
+        self.faulty = faulty;
+        std::mem::replace(&mut self.dispute, dispute).is_none()
+    }
+}
+
+#[cfg(feature = "http")]
+impl<E: Env, M: crate::machine::Machine> crate::node::Node<E, M> {
+    /// Reports a failure of the service among the node's problems.
+    pub(crate) fn note_incident(&self, subject: &'static str, detail: &str) {
+        if let Some(member) = self.member() {
+            member.note_incident(subject, detail);
+        }
+    }
+}
+
+impl<E: Env> Member<E> {
+    /// Reports a failure of the service that has left the state intact.
+    pub(in crate::node) fn note_incident(&self, subject: &'static str, detail: &str) {
+        let (now, mut findings) = (rt::now::<E>(), self.shared.findings.lock());
+        if findings.incidents.get(subject).is_none_or(|(_, at)| now - *at >= INCIDENT_PAUSE) {
+            let text = format!("{subject}: {detail}");
+            findings.incidents.insert(subject, (text.clone(), now));
+            drop(findings);
+            self.log.health().alarm(&text);
+        }
+    }
+
+    /// The result of `measure`, which asks the machine for a size. 0 after a panic.
+    pub(in crate::node) fn measured<T: Default>(&self, measure: impl FnOnce() -> T) -> T {
+        catch_bug(measure).unwrap_or_else(|panic| {
+            self.note_incident("a function that measures the state has panicked", &panic);
+            T::default()
+        })
+    }
+
+    /// The size of the state in bytes, and the number of its objects.
+    pub(in crate::node) fn sizes(&self, state: &dyn AnyState) -> (u64, usize) {
+        (self.measured(|| state.state_bytes()), self.measured(|| state.object_count()))
+    }
+
+    fn incidents(&self) -> Vec<String> {
+        let findings = self.shared.findings.lock();
+        let recent =
+            findings.incidents.values().filter(|(_, at)| rt::now::<E>() - *at < INCIDENT_MEMORY);
+        recent.map(|(text, _)| text.clone()).collect()
+    }
+
+    pub(in crate::node) fn machine_problems(&self) -> Vec<String> {
+        let mut problems = self.log.health().faults().problems();
+        problems.extend(
+            self.check_log_room()
+                .err()
+                .map(|_| "the log is full, so writes are refused".to_owned()),
+        );
+        problems.extend(self.shared.findings.lock().dispute.clone());
+        problems.extend(self.incidents());
+        problems.extend(self.large_state());
+        problems
+    }
+
+    fn large_state(&self) -> Option<String> {
+        let snapshot = self.setup.timings.snapshot_bytes.load(Relaxed);
+        let bytes = self.log.health().state_bytes.load(Relaxed).max(snapshot);
+        (bytes > SNAPSHOT_BYTES_MAX / 2).then(|| {
+            format!(
+                "a snapshot of the state takes {bytes} bytes, and above the limit of {SNAPSHOT_BYTES_MAX}, \
+                 no node can join or catch up; delete data and take a snapshot, and implement \
+                 `Machine::state_bytes` so that --quota holds"
+            )
+        })
+    }
+
+    /// The reason why no node can receive this node's snapshot.
+    pub(in crate::node) fn unsendable_snapshot(&self) -> Option<String> {
+        self.large_state()
+            .filter(|_| self.setup.timings.snapshot_bytes.load(Relaxed) > SNAPSHOT_BYTES_MAX)
+    }
+
+    pub(in crate::node) fn add_machine_metrics(member: Option<&Self>, to: &mut Scrape) {
+        let faults = member.map(|it| it.log.health().faults().clone()).unwrap_or_default();
+        let kinds = [
+            ("panicked", faults.halt.is_some()),
+            ("differs", faults.differs.is_some()),
+            ("disputed", member.is_some_and(|it| it.shared.findings.lock().dispute.is_some())),
+            ("unreadable", faults.flaw.is_some()),
+            ("too_large", member.is_some_and(|it| it.large_state().is_some())),
+            ("incident", member.is_some_and(|it| !it.incidents().is_empty())),
+        ];
+        let series = kinds
+            .into_iter()
+            .map(|(kind, is_set)| (vec![("kind", kind.to_owned())], is_set.into()));
+        to.gauges(
+            "yakt_machine_fault",
+            "Whether the state machine has a fault of this kind",
+            series,
+        );
+        let help = "Index of the last state that was read back and hashed";
+        to.gauge(
+            "yakt_machine_examined_index",
+            help,
+            member.map_or(0, |it| it.shared.findings.lock().examined),
+        );
+    }
+}

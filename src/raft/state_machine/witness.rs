@@ -1,0 +1,86 @@
+//! Records the result of each entry, for later starts and for the other nodes.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::codec::fingerprint::mix;
+use crate::env::Env;
+use crate::machine::{Effect, Machine, Replicated, Timestamp, Version};
+use crate::raft::checkpoints::is_checkpoint;
+use crate::raft::incompatible::Incompatible;
+use crate::raft::machine_health::Examination;
+use crate::raft::results::{Note, StoredResults};
+use crate::raft::storage::LogStore;
+
+/// A large state is measured early if the process has grown by this many bytes, and by a quarter.
+const GROWTH_BYTES_MIN: u64 = 256 << 20;
+
+pub(super) struct Witness<E: Env> {
+    env: E,
+    log: LogStore<E>,
+    pub(super) stored: StoredResults,
+    /// The last index that the start of this node replays.
+    replayed: u64,
+    /// The hash of the outputs since the last checkpoint. `None` if one of them is unknown.
+    outputs: Option<u64>,
+    /// The memory of the process at the last examination, in bytes.
+    resident_bytes: u64,
+}
+
+impl<E: Env> Witness<E> {
+    pub(super) fn new(env: E, log: LogStore<E>) -> Self {
+        let (stored, replayed) = (log.take_results(), log.committed().map_or(0, |it| it.index));
+        Self { env, log, stored, replayed, outputs: Some(0), resident_bytes: 0 }
+    }
+
+    /// The state was replaced, so the outputs that have led to it are unknown.
+    pub(super) const fn interrupt(&mut self) {
+        self.outputs = None;
+    }
+
+    /// `state` has applied the entry `index`. Its stamp before that entry was `before`.
+    pub(super) fn applied<M: Machine>(
+        &mut self,
+        index: u64,
+        before: Timestamp,
+        state: &Replicated<M>,
+    ) -> Result<(), Incompatible> {
+        // A program that is refused later must leave no notes, or the old one would be refused too.
+        let is_new = index > self.stored.last();
+        self.stored.compare(index, state)?;
+        let is_guarded = state.active_version().format >= Version::FORMAT_GUARDED;
+        if state.effect != Effect::None {
+            self.log.health().changed.store(index, Relaxed);
+            if is_guarded && is_new {
+                self.log.writer().note(Note::Effect(index, state.effect));
+            }
+        }
+        self.outputs = match state.effect {
+            Effect::None => self.outputs,
+            Effect::Output(hash) => self.outputs.map(|all| mix(all, hash.into())),
+            Effect::Incomparable => None,
+        };
+        if is_checkpoint(before, state.last_stamp(), 0) {
+            if let Some(outputs) = self.outputs.replace(0).filter(|_| is_guarded) {
+                self.log.health().checkpoints.lock().add_outputs(index, outputs);
+            }
+            if index > self.replayed && self.is_examination_due(before, state.last_stamp()) {
+                let health = self.log.health();
+                health.is_examining.store(true, Relaxed);
+                *health.waiting.lock() = Some(Examination::of(index, state));
+                health.work.notify_one();
+            }
+        }
+        Ok(())
+    }
+
+    fn is_examination_due(&mut self, before: Timestamp, stamp: Timestamp) -> bool {
+        let health = self.log.health();
+        let resident = self.env.usage().map_or(0, |usage| usage.resident_bytes);
+        let has_grown =
+            resident > self.resident_bytes + GROWTH_BYTES_MIN.max(self.resident_bytes / 4);
+        let is_due = !health.is_examining.load(Relaxed)
+            && (has_grown || is_checkpoint(before, stamp, health.state_bytes.load(Relaxed)));
+        self.resident_bytes = if is_due { resident } else { resident.min(self.resident_bytes) };
+        is_due
+    }
+}
