@@ -108,8 +108,14 @@ pub(crate) fn read_back(written: Verified, read: Reader<'_>) -> Result<Verified,
 fn explain(cause: String, found: Option<Stop>) -> String {
     let place = found.unwrap_or_default().0;
     let fields = place.fields.iter().take(FIELDS_MAX);
-    let fields =
-        fields.map(|[owner, name, of]| format!("in `{owner}.{name}: {}`", without_paths(of)));
+    let fields = fields.map(|[owner, name, of]| {
+        // The attribute `with` hides the type behind one of serde.
+        if of.contains("__SerializeWith") {
+            format!("in `{owner}.{name}`")
+        } else {
+            format!("in `{owner}.{name}: {}`", without_paths(of))
+        }
+    });
     [place.cause.unwrap_or(cause)].into_iter().chain(fields).collect::<Vec<_>>().join(", ")
 }
 

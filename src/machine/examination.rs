@@ -6,7 +6,7 @@ use super::since::in_form;
 use super::{Machine, Replicated};
 use crate::codec::fingerprint::{Walk, mix};
 use crate::codec::round_trip::{self, Verified, name_of};
-use crate::codec::{DecodeError, Parts};
+use crate::codec::{DecodeError, Parts, encoded_len};
 use crate::env::catch_bug;
 
 /// A state of up to this many bytes is compared with its clone. The node waits meanwhile, for about
@@ -90,6 +90,12 @@ impl<M: Machine> Replicated<M> {
     /// The fingerprint of this state, whether or not it can be stored.
     pub(crate) fn fingerprint(&self) -> Result<StateFingerprint, StateFlaw> {
         Ok(self.fingerprint_by(&self.walk(u64::MAX)?))
+    }
+
+    /// The length of the machine's part of a snapshot. `None` if it cannot be written.
+    pub(crate) fn encoded_bytes(&self) -> Option<u64> {
+        let bytes = self.encoding(|| Ok(encoded_len(&self.machine.written()) as u64));
+        bytes.ok().filter(|bytes| *bytes > 0)
     }
 
     fn fingerprint_by(&self, walk: &Walk) -> StateFingerprint {

@@ -35,6 +35,7 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn tokens(&self) -> &Tokens;
     fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool;
     fn state_bytes(&self) -> u64;
+    fn encoded_bytes(&self) -> Option<u64>;
     fn object_count(&self) -> usize;
     /// `instruction` is an [`Instruction`] of this machine.
     fn growth_bytes(&self, instruction: &dyn Any) -> u64;
@@ -112,6 +113,10 @@ impl<M: Machine> AnyState for Replicated<M> {
 
     fn state_bytes(&self) -> u64 {
         M::state_bytes(self)
+    }
+
+    fn encoded_bytes(&self) -> Option<u64> {
+        self.encoded_bytes()
     }
 
     fn object_count(&self) -> usize {

@@ -243,9 +243,13 @@ impl<E: Env> Member<E> {
         let machine = Box::pin(async {
             let (snapshots, states) =
                 (Box::pin(self.take_due_snapshots()), Box::pin(self.examine_states()));
-            match E::Runtime::select3(snapshots, states, Box::pin(self.contain_faults())).await {
-                Select3::First(never) | Select3::Second(never) => match never {},
-                Select3::Third(error) => error,
+            let (sizes, faults) =
+                (Box::pin(self.measure_growth()), Box::pin(self.contain_faults()));
+            match E::Runtime::select4(snapshots, states, sizes, faults).await {
+                Select4::First(never) | Select4::Second(never) | Select4::Third(never) => {
+                    match never {}
+                }
+                Select4::Fourth(error) => error,
             }
         });
         match E::Runtime::select4(other_cluster, entering, periodic, machine).await {

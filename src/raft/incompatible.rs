@@ -13,7 +13,8 @@ pub enum Incompatible {
     /// The version fits, but the types of the machine do not.
     #[error(
         "{what} is intact, but this program's state machine cannot read it ({reason}). It belongs \
-         to another service, or the machine's types were changed without raising Machine::VERSION"
+         to another service, or the machine's types were changed without raising Machine::VERSION; \
+         start the program that has written it"
     )]
     Form {
         /// The snapshot, or a log entry.
@@ -24,9 +25,9 @@ pub enum Incompatible {
     /// The program replays the log to another result than the directory has stored.
     #[error(
         "this program replays the log to another {what} at entry {index} than this node had before. \
-         The data is intact: start the previous program, and give a new rule a new Machine::VERSION. \
-         If the program is the same, look for a clock, a hash map's order or `#[serde(skip)]`. To \
-         keep the new results, see `{PROGRAM} accept --help`"
+         The data is intact. If this program is new, start the previous one, and give a new rule or \
+         field a new Machine::VERSION. If it is the same, look for a clock, a hash map's order or \
+         `#[serde(skip)]`. If it is the right one, as in a rollback, see `{PROGRAM} accept --help`"
     )]
     #[non_exhaustive]
     OtherResult {

@@ -121,8 +121,8 @@ pub(crate) struct MachineHealth {
     pub(crate) changed: AtomicU64,
     /// The last index that an earlier process is known to have applied.
     pub(crate) applied_before: u64,
-    /// The encoded size of the state, when it was last measured.
-    pub(crate) state_bytes: AtomicU64,
+    /// The index of the latest measured state, and its encoded size.
+    size: Mutex<(u64, u64)>,
     /// The log's count of appended bytes when the last saved snapshot was begun.
     pub(crate) snapshotted_bytes: AtomicU64,
 }
@@ -171,6 +171,19 @@ impl MachineHealth {
                 faults.flaw = flaw;
             }
         });
+    }
+
+    /// The encoded size of the state, when it was last measured.
+    pub(crate) fn state_bytes(&self) -> u64 {
+        self.size.lock().1
+    }
+
+    /// Records the size at `index`, unless a later state was measured meanwhile.
+    pub(crate) fn note_size(&self, index: u64, bytes: u64) {
+        let mut size = self.size.lock();
+        if index >= size.0 {
+            *size = (index, bytes);
+        }
     }
 
     /// Runs `work`, which reads a state back. It waits for other such work, to limit the memory.

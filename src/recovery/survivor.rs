@@ -133,12 +133,17 @@ impl Survivor {
         self.snapshot().map_or(0, |last| last.index)
     }
 
-    /// The state after the entry `until`.
+    /// The state after the entry `until`, and the first index at which the node had another result.
     pub(crate) fn state_until<M: Machine>(
         &self,
         until: u64,
-    ) -> Result<Replicated<M>, Incompatible> {
-        self.replay(until, &mut StoredResults::default())
+    ) -> (Result<Replicated<M>, Incompatible>, Option<u64>) {
+        match self.replay(until, &mut self.contents.results.clone()) {
+            Err(Incompatible::OtherResult { index, .. }) => {
+                (self.replay(until, &mut StoredResults::default()), Some(index))
+            }
+            state => (state, None),
+        }
     }
 }
 

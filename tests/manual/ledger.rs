@@ -18,6 +18,7 @@ fn has(bug: &str) -> bool {
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Ledger<const VERSION: u32> {
     balance: u64,
+    scans: Vec<Arc<str>>,
     names: HashMap<String, HashSet<u8>>,
     #[serde(serialize_with = "write_note", deserialize_with = "SelfDescribing::deserialize")]
     note: Option<Note>,
@@ -31,7 +32,12 @@ impl<const VERSION: u32> Clone for Ledger<VERSION> {
     fn clone(&self) -> Self {
         assert!(!has("clone") || self.balance == 0, "no clone");
         let balance = if has("lossy") { 0 } else { self.balance };
-        Self { balance, names: self.names.clone(), note: self.note.clone() }
+        Self {
+            balance,
+            scans: self.scans.clone(),
+            names: self.names.clone(),
+            note: self.note.clone(),
+        }
     }
 }
 
@@ -76,6 +82,8 @@ pub(crate) enum Booking {
 pub(crate) enum Command {
     Deposit(u64),
     Split(u64),
+    /// Adds this many MiB.
+    Grow(u64),
     Names(HashMap<String, HashSet<u8>>),
     Book(Booking),
     Send(Note),
@@ -111,6 +119,9 @@ impl<const VERSION: u32> Machine for Ledger<VERSION> {
             Command::Split(parts) => {
                 let all = std::mem::take(&mut self.balance);
                 self.balance = if *parts == 0 && !has("zero") { all + 1 } else { all / parts };
+            }
+            Command::Grow(count) => {
+                self.scans.extend((0..*count).map(|_| "x".repeat(1 << 20).into()))
             }
             Command::Names(names) => {
                 self.names.clone_from(names);

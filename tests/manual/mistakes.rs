@@ -220,6 +220,7 @@ fn a_changed_rule_is_refused_and_the_operator_chooses_a_side() {
     (1..=3).for_each(|id| assert!(bank.terminate(id).success()));
     assert!(bank.follow("", "try", 0).contains("the state at index"));
     assert_says(bank.tool("fee", "try node-2"), 1, "to another state");
+    assert_says(bank.tool("fee", "inspect node-2 --state"), 0, "another result");
     bank.start(2, "fee");
     assert_says((bank.wait(2).code(), bank.node(2).log()), Some(5), "to another state");
     assert_says(bank.tool("", "try node-2"), 0, "can run it");
@@ -247,6 +248,25 @@ fn a_changed_rule_is_refused_and_the_operator_chooses_a_side() {
     bank.start(1, "");
     bank.start_empty(2, "");
     assert_eq!(bank.balance(2), 100);
+}
+
+#[test]
+fn a_node_serves_again_after_the_rollback_of_a_wrong_program() {
+    let mut bank = Bank::open(&["", "", "fee"]);
+    bank.problem(3, "differs from a majority");
+    bank.start(3, "");
+    assert_says((bank.wait(3).code(), bank.node(3).log()), Some(5), "as in a rollback");
+    assert_says(bank.tool("", "accept node-3 --yes"), 0, "Accepted");
+    bank.start(3, "");
+    assert_eq!(bank.balance(3), 100);
+}
+
+#[test]
+#[ignore = "needs 4 GB of memory"]
+fn a_large_state_is_reported_before_its_limit() {
+    let bank = Bank::open(&[""]);
+    bank.propose(1, &json!({ "Grow": 1_100 }));
+    bank.problem(1, "no node can join");
 }
 
 #[test]

@@ -41,10 +41,13 @@ impl DumpFlags {
         }
         let (indexes, state) = if path.is_dir() {
             let survivor = read_survivor(path).await?;
-            (
-                survivor.earliest()..=survivor.summary().last.index,
-                survivor.state_until::<S::Machine>(until),
-            )
+            let (state, differs) = survivor.state_until::<S::Machine>(until);
+            if let Some(index) = differs {
+                print::notice(format_args!(
+                    "warning: the node had another result at entry {index} than this program has\n"
+                ));
+            }
+            (survivor.earliest()..=survivor.summary().last.index, state)
         } else {
             let backup = read_backup(path)?;
             let last = backup.summary().last.index;

@@ -22,8 +22,9 @@ pub(crate) struct TryArgs {
 
 /// Let this program start, although it replays a node's log to other results.
 ///
-/// This changes the past: clients have seen the old results. Nodes whose snapshots end at different
-/// entries will differ. Prefer a new version of the machine. Stop the node first.
+/// This changes the past: clients may have seen the old results. Nodes whose snapshots end at different
+/// entries will differ. So give a new rule a new version, and use this command to roll back a
+/// wrong program. Stop the node first.
 #[derive(clap::Args)]
 pub(crate) struct AcceptArgs {
     /// The directory of a stopped node
@@ -64,7 +65,7 @@ pub(in crate::cli) async fn accept<S: Service>(
     };
     print::result(format_args!(
         "This program has another {what} at entry {index}. Its rules would hold for all entries after \
-         index {}, although clients have seen the old results.",
+         index {}, although clients may have seen the old results.",
         survivor.earliest()
     ))?;
     let question = format!("accept the new results on node {}", survivor.node());

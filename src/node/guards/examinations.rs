@@ -21,7 +21,39 @@ const TINY_BYTES_MAX: u64 = PERIOD_BYTES / 64;
 /// Longest delay of a clean stop.
 const LAST_LIMIT: Duration = Duration::from_secs(2);
 
+/// Pause between two looks at the memory of the process.
+const MEMORY_PAUSE: Duration = Duration::from_secs(5);
+
+/// The state is measured when that memory has changed by this many bytes, and by an eighth.
+const MEMORY_STEP_MIN: u64 = 256 << 20;
+
 impl<E: Env> Member<E> {
+    /// Measures a state that grows quickly. The next examination of a large one may be an hour away.
+    pub(in crate::node) async fn measure_growth(&self) -> Infallible {
+        let (health, mut measured, mut before) = (self.log.health(), 0, 0);
+        loop {
+            rt::sleep::<E>(MEMORY_PAUSE).await;
+            let changed = health.changed.load(Relaxed);
+            let Some(usage) = (changed > measured).then(|| self.setup.env.usage()).flatten() else {
+                continue;
+            };
+            if usage.resident_bytes.abs_diff(before) < MEMORY_STEP_MIN.max(before / 8) {
+                continue;
+            }
+            (measured, before) = (changed, usage.resident_bytes);
+            let image = self.image();
+            let measure = move || {
+                Some((
+                    image.applied().filter(|_| !image.is_halted())?.index,
+                    image.state().encoded_bytes()?,
+                ))
+            };
+            if let Ok(Some((index, bytes))) = self.setup.env.blocking(measure).await {
+                health.note_size(index, bytes);
+            }
+        }
+    }
+
     pub(in crate::node) async fn examine_states(&self) -> Infallible {
         let (health, writer) = (self.log.health(), self.log.writer());
         loop {
@@ -61,7 +93,7 @@ impl<E: Env> Member<E> {
     async fn examine_change(&self, bytes_max: u64) {
         let health = self.log.health();
         if !self.has_unnoted_change()
-            || health.state_bytes.load(Relaxed) > bytes_max
+            || health.state_bytes() > bytes_max
             || health.faults().flaw.is_some()
         {
             return;
@@ -88,7 +120,7 @@ impl<E: Env> Member<E> {
         let had_flaw = health.faults().flaw.is_some();
         health.note_flaw(result.as_ref().err().cloned());
         let examined = result.ok().filter(|_| health.faults().flaw.is_none())?;
-        health.state_bytes.store(examined.bytes, Relaxed);
+        health.note_size(index, examined.bytes);
         if is_guarded && self.has_unnoted_change() {
             self.log.writer().note(Note::State(index, examined.fingerprint));
         }

@@ -114,11 +114,11 @@ impl<E: Env> Member<E> {
 
     fn large_state(&self) -> Option<String> {
         let snapshot = self.setup.timings.snapshot_bytes.load(Relaxed);
-        let bytes = self.log.health().state_bytes.load(Relaxed).max(snapshot);
+        let bytes = self.log.health().state_bytes().max(snapshot);
         (bytes > SNAPSHOT_BYTES_MAX / 2).then(|| {
             format!(
                 "a snapshot of the state takes {bytes} bytes, and above the limit of {SNAPSHOT_BYTES_MAX}, \
-                 no node can join or catch up; delete data and take a snapshot, and implement \
+                 no node can join or catch up; delete data and POST /cluster/snapshot, and implement \
                  `Machine::state_bytes` so that --quota holds"
             )
         })

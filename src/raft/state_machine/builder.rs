@@ -65,6 +65,10 @@ impl<E: Env, M: Machine> RaftSnapshotBuilder<TypeConfig<E>> for SnapshotBuilder<
         let (meta, snapshot) =
             saved.ok_or_else(|| io::Error::other("the snapshot that was just saved is missing"))?;
         self.timings.snapshot_bytes.store(snapshot.len(), Ordering::Relaxed);
+        // A snapshot also contains the idempotency table, so it can only show that the state has shrunk.
+        if snapshot.len() < self.health.state_bytes() {
+            self.health.note_size(meta.last_log_id.map_or(0, |last| last.index), snapshot.len());
+        }
         self.health.snapshotted_bytes.fetch_max(self.appended_bytes, Ordering::Relaxed);
         Ok(Snapshot { meta, snapshot })
     }

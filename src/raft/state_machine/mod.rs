@@ -169,7 +169,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         let (due, snapshot_due) = watch::channel(());
         let machine = Self {
             observer,
-            witness: Witness::new(snapshots.env().clone(), log.clone()),
+            witness: Witness::new(log.clone()),
             log,
             snapshots,
             supported,

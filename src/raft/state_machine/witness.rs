@@ -11,25 +11,19 @@ use crate::raft::machine_health::Examination;
 use crate::raft::results::{Note, StoredResults};
 use crate::raft::storage::LogStore;
 
-/// A large state is measured early if the process has grown by this many bytes, and by a quarter.
-const GROWTH_BYTES_MIN: u64 = 256 << 20;
-
 pub(super) struct Witness<E: Env> {
-    env: E,
     log: LogStore<E>,
     pub(super) stored: StoredResults,
     /// The last index that the start of this node replays.
     replayed: u64,
     /// The hash of the outputs since the last checkpoint. `None` if one of them is unknown.
     outputs: Option<u64>,
-    /// The memory of the process at the last examination, in bytes.
-    resident_bytes: u64,
 }
 
 impl<E: Env> Witness<E> {
-    pub(super) fn new(env: E, log: LogStore<E>) -> Self {
+    pub(super) fn new(log: LogStore<E>) -> Self {
         let (stored, replayed) = (log.take_results(), log.committed().map_or(0, |it| it.index));
-        Self { env, log, stored, replayed, outputs: Some(0), resident_bytes: 0 }
+        Self { log, stored, replayed, outputs: Some(0) }
     }
 
     /// The state was replaced, so the outputs that have led to it are unknown.
@@ -63,24 +57,16 @@ impl<E: Env> Witness<E> {
             if let Some(outputs) = self.outputs.replace(0).filter(|_| is_guarded) {
                 self.log.health().checkpoints.lock().add_outputs(index, outputs);
             }
-            if index > self.replayed && self.is_examination_due(before, state.last_stamp()) {
-                let health = self.log.health();
+            let health = self.log.health();
+            if index > self.replayed
+                && is_checkpoint(before, state.last_stamp(), health.state_bytes())
+                && !health.is_examining.load(Relaxed)
+            {
                 health.is_examining.store(true, Relaxed);
                 *health.waiting.lock() = Some(Examination::of(index, state));
                 health.work.notify_one();
             }
         }
         Ok(())
-    }
-
-    fn is_examination_due(&mut self, before: Timestamp, stamp: Timestamp) -> bool {
-        let health = self.log.health();
-        let resident = self.env.usage().map_or(0, |usage| usage.resident_bytes);
-        let has_grown =
-            resident > self.resident_bytes + GROWTH_BYTES_MIN.max(self.resident_bytes / 4);
-        let is_due = !health.is_examining.load(Relaxed)
-            && (has_grown || is_checkpoint(before, stamp, health.state_bytes.load(Relaxed)));
-        self.resident_bytes = if is_due { resident } else { resident.min(self.resident_bytes) };
-        is_due
     }
 }
