@@ -182,6 +182,14 @@ impl Cluster {
     ///
     /// A safety violation if two of them have different states.
     pub fn check_equal_states(&self) -> Result<(), Violation> {
+        // A node that differs from a majority hides its state, and would escape this check.
+        for (id, process) in &self.lock().processes {
+            if process.node.status().leader.is_some() && process.node.applied().is_none() {
+                return Err(Violation::safety(format!(
+                    "history: node {id} follows a leader, but its state differs"
+                )));
+            }
+        }
         let ready = |id: &NodeId| self.node(*id).is_some_and(|node| node.is_ready());
         let states: Vec<_> = self.all_applied().into_iter().filter(|(id, _)| ready(id)).collect();
         for (n, (a, one)) in states.iter().enumerate() {
