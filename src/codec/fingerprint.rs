@@ -18,7 +18,7 @@ const HASHED: &str = "&std::collections::hash";
 /// The names of the collections whose order is known to have a meaning.
 const LISTS: [&str; 3] = ["&alloc::vec::", "&[", "&alloc::collections::vec_deque::"];
 
-/// The hash of each byte of a text.
+/// The hash of each byte as an element of a list.
 static BYTES: [u64; 256] = {
     let (mut hashes, mut byte) = ([0; 256], 0);
     while byte < hashes.len() {
@@ -139,6 +139,10 @@ impl Walk {
     }
 }
 
+fn sum_of(bytes: &[u8]) -> u64 {
+    bytes.iter().fold(0, |sum, byte| BYTES[usize::from(*byte)].wrapping_add(sum))
+}
+
 /// The length that serde announces for `items`.
 fn length(items: &impl Iterator) -> Option<usize> {
     let (least, most) = items.size_hint();
@@ -218,11 +222,17 @@ impl<'a> Serializer for &'a mut Walk {
         self.number(text.len() as u64)?;
         // A text can list the entries of a hash map, so it counts as a list of bytes.
         self.fingerprint.order ^= xxh3_64(text.as_bytes());
-        self.word(text.bytes().fold(0, |sum, byte| BYTES[usize::from(byte)].wrapping_add(sum)), 0)
+        self.word(sum_of(text.as_bytes()), 0)
     }
 
     fn serialize_bytes(self, bytes: &[u8]) -> Step {
-        self.collect_seq(bytes)
+        // This is a quick way to the hash of the values in a `Vec<u8>`. Each UUID comes here.
+        self.bytes += bytes.len() as u64;
+        self.number(bytes.len() as u64)?;
+        let (sum, Fingerprint { values, order, names }) = (sum_of(bytes), &mut self.fingerprint);
+        (*values, *names) = (values.wrapping_add(sum), names.wrapping_add(sum));
+        *order = mix(*order, xxh3_64(bytes));
+        Ok(())
     }
 
     fn serialize_none(self) -> Step {

@@ -9,7 +9,7 @@ use std::any::Any;
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
+use std::pin::Pin;
 use std::task::Poll;
 
 /// Largest number of characters of a panic's message in a report.
@@ -68,8 +68,9 @@ pub(crate) fn catch_bug<T>(work: impl FnOnce() -> T) -> Result<T, String> {
 }
 
 /// Like [`catch_bug`], for each step of `work`.
-pub(crate) async fn catch_bugs<T>(work: impl Future<Output = T>) -> Result<T, String> {
-    let mut work = pin!(work);
+pub(crate) async fn catch_bugs<T>(
+    mut work: Pin<&mut impl Future<Output = T>>,
+) -> Result<T, String> {
     poll_fn(|context| match catch_bug(|| work.as_mut().poll(context)) {
         Ok(step) => step.map(Ok),
         Err(panic) => Poll::Ready(Err(panic)),

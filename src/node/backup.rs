@@ -32,11 +32,13 @@ impl<E: Env> Member<E> {
         let permit = Arc::clone(&self.shared.backups).try_acquire_owned();
         let permit = permit.map_err(|_| BackupError::Busy)?;
         // The time in the backup should be recent, also in an idle cluster.
-        let read =
-            self.read_at(Consistency::Linearizable, REQUEST_DEADLINE, Timestamp::ZERO, &|_, _| {
-                true
-            });
-        let image = self.shown(read).await?;
+        let read = self.serving()?.read_at(
+            Consistency::Linearizable,
+            REQUEST_DEADLINE,
+            Timestamp::ZERO,
+            &|_, _| true,
+        );
+        let image = self.shown(read.await?)?;
         if let Some(flaw @ StateFlaw::Clone { .. }) = &self.log.health().faults().flaw {
             return Err(BackupError::Failed(flaw.to_string()));
         }

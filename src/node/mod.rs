@@ -372,7 +372,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         Box::pin(async move {
             let member = self.member().ok_or(ReadError::Starting)?;
             let _request = self.take_read(consistency)?;
-            member.shown(member.read(consistency, limit)).await
+            member.shown(member.serving()?.read(consistency, limit).await?)
         })
     }
 
@@ -426,7 +426,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         Box::pin(async move {
             let member = self.member().ok_or(ReadError::Starting)?;
             let _request = self.take_read(consistency)?;
-            member.shown(member.read_at(consistency, limit, earlier, agree)).await
+            member.shown(member.serving()?.read_at(consistency, limit, earlier, agree).await?)
         })
     }
 
@@ -456,7 +456,7 @@ impl<E: Env, M: Machine> Node<E, M> {
 
     fn shown_image(&self) -> Option<AnyImageRef<E>> {
         let member = self.member()?;
-        Some(member.image()).filter(|image| member.may_show(&**image))
+        member.shown(member.image()).ok()
     }
 
     fn any_image(&self) -> Option<AnyImageRef<E>> {

@@ -74,6 +74,7 @@ fn names_widths_and_inactive_fields_are_no_values() {
     let [inactive, active] = [1, 2].map(|version| in_form(version, || hashes(&new)).0);
     assert_eq!((old.values, old.order), (inactive.values, inactive.order));
     assert!(old.names != inactive.names && old.values != active.values);
+    assert_eq!(hashes(&bytes::Bytes::from("abc")).values, hashes(&b"abc".to_vec()).values);
 }
 
 #[test]

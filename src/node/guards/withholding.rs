@@ -47,15 +47,17 @@ impl<E: Env> Member<E> {
         !image.is_halted() && self.log.health().faults().differs.is_none()
     }
 
-    /// The result of `read`, if a caller may see it.
-    pub(in crate::node) async fn shown(
+    /// This node, if it may begin a caller's read.
+    pub(in crate::node) fn serving(&self) -> Result<&Self, ReadError> {
+        if self.withholds() { Err(ReadError::MachineFault) } else { Ok(self) }
+    }
+
+    /// `image`, if a caller may see it.
+    pub(in crate::node) fn shown(
         &self,
-        read: impl Future<Output = Result<AnyImageRef<E>, ReadError>>,
+        image: AnyImageRef<E>,
     ) -> Result<AnyImageRef<E>, ReadError> {
-        if self.withholds() {
-            return Err(ReadError::MachineFault);
-        }
-        Some(read.await?).filter(|image| self.may_show(&**image)).ok_or(ReadError::MachineFault)
+        Some(image).filter(|image| self.may_show(&**image)).ok_or(ReadError::MachineFault)
     }
 
     /// The last index that the machine has applied. Raft's count goes on after a panic.

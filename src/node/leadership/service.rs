@@ -263,7 +263,7 @@ impl<E: Env> Member<E> {
         let report = |panic: String| {
             self.note_incident("the `LeaderService` has panicked, and is called again", &panic);
         };
-        catch_bugs(work).await.map_err(report).ok()
+        catch_bugs(std::pin::pin!(work)).await.map_err(report).ok()
     }
 
     /// Waits until this node leads, and has applied an entry of its term. Returns the term.

@@ -13,6 +13,7 @@
 
 use std::io;
 use std::ops::Deref;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -260,7 +261,8 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         if self.is_halted() {
             return Ok(self.pass(entry, before));
         }
-        let reply = match catch_bugs(self.apply_entry(entry)).await {
+        let applied = catch_bugs(pin!(self.apply_entry(entry))).await;
+        let reply = match applied {
             Ok(reply) => reply,
             Err(text) => {
                 self.halt(index, HaltCause::Panic(text));
