@@ -34,7 +34,7 @@
 //! | `peers` | reachability and names of the other members |
 //! | `versions/` | the versions of the members, and upgrades |
 //! | `snapshot`, `backup` | copies of the state |
-//! | `guards/` | bugs in the machine: unreadable states, differences between nodes, panics |
+//! | `guards/`, `findings` | bugs in the machine: unreadable states, differences between nodes, panics |
 //! | `companion` | files that a service keeps beside the state |
 //! | `tokens`, `warrant` | the tokens of HTTP clients, and the right to make a change |
 //! | `status`, `status_updates`, `readiness`, `problems`, `metrics` | the condition of the node and its cluster |
@@ -61,6 +61,7 @@ mod default_machine;
 mod drain;
 mod elections;
 mod error;
+mod findings;
 mod gathering;
 mod guards;
 mod leadership;

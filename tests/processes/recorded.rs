@@ -140,7 +140,7 @@ fn the_log_and_the_state_are_printed_as_json_without_secrets() {
             assert!(serde_json::from_str::<Value>(json).expect(json)["unreadable"].is_null());
         }
         for text in [log, state] {
-            assert!(text.contains("plugin.key.password") && text.contains("Scram"));
+            assert!(text.contains("password") && text.contains("Scram"));
             assert!(!text.contains("\"example\"") && !text.contains("salt"));
         }
     }

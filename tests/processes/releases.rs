@@ -77,7 +77,7 @@ fn three_directories_of_format_1_open_whole_and_reach_the_same_state() {
     cluster.wait_until_whole();
     assert_same_records(&cluster, &answers["records"]);
     follow(&mut cluster, "upgrade");
-    assert_eq!(active_format(&cluster), 5);
+    assert_eq!(active_format(&cluster), yakt::machine::Version::FORMAT_NEWEST);
 
     // Broker 33 was fenced as the last in-sync replica of a partition.
     let node = cluster.node(4).http;
@@ -149,10 +149,10 @@ fn a_directory_of_format_4_opens_whole_and_passes_its_data_to_a_new_member() {
     cluster.wait_until_whole();
     let outputs = follow(&mut cluster, "upgrade");
     assert!(
-        outputs[0].contains("active: format 4") && outputs[1].contains("now has format 5"),
+        outputs[0].contains("active: format 4") && outputs[1].contains("now has format 6"),
         "{outputs:?}"
     );
-    assert!(follow(&mut cluster, "upgrade")[1].contains("already has format 5"));
+    assert!(follow(&mut cluster, "upgrade")[1].contains("already has format 6"));
 }
 
 /// The program of `release`.
@@ -318,13 +318,13 @@ fn a_cluster_of_release_0_2_0_upgrades_node_by_node_under_load() {
         writers.wait_for_progress(50);
     }
     follow(&mut cluster, "upgrade");
-    assert_eq!(active_format(&cluster), 5);
+    assert_eq!(active_format(&cluster), yakt::machine::Version::FORMAT_NEWEST);
     writers.wait_for_progress(50);
 
     assert!(cluster.terminate(4).success());
     start(&mut cluster, 4, &old);
     assert!(!cluster.wait(4).success());
-    assert!(cluster.node(4).log().contains("format version 5 is newer than 4"));
+    assert!(cluster.node(4).log().contains("format version 6 is newer than 4"));
     start(&mut cluster, 4, new);
     cluster.wait_until_whole();
     writers::assert_kept(&cluster, &writers.finish());

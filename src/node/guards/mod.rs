@@ -6,12 +6,10 @@
 //! | `comparison` | members compare their results |
 //! | `withholding` | a faulty node serves nothing, and hands over its leadership |
 //! | `skip` | an operator skips an entry at which the machine panics |
-//! | `findings` | problems and metrics |
+//! | `problems` | problems and metrics |
 
 mod comparison;
 mod examinations;
-mod findings;
+mod problems;
 mod skip;
 mod withholding;
-
-pub(super) use findings::Findings;

@@ -1,6 +1,5 @@
 //! The problems and the metrics that concern bugs in the machine.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -8,7 +7,6 @@ use crate::env::{Env, catch_bug, rt};
 use crate::metrics::Scrape;
 use crate::node::any_state::AnyState;
 use crate::node::member::Member;
-use crate::raft::NodeId;
 use crate::raft::config::SNAPSHOT_BYTES_MAX;
 
 /// An incident is reported for this long. Monitors usually check every minute.
@@ -16,46 +14,6 @@ const INCIDENT_MEMORY: Duration = Duration::from_mins(10);
 
 /// A lasting incident is logged this often.
 const INCIDENT_PAUSE: Duration = Duration::from_mins(1);
-
-/// The results of a node's guards that do not keep it from serving.
-pub(in crate::node) struct Findings<I> {
-    /// The index of the last state that has passed its examination.
-    pub(super) examined: u64,
-    /// The warnings that were logged.
-    warnings: BTreeSet<&'static str>,
-    /// A difference from another node, which no majority has decided.
-    dispute: Option<String>,
-    /// The members that do not serve.
-    pub(super) faulty: BTreeSet<NodeId>,
-    /// The last failure of each function of the service, and its time.
-    incidents: BTreeMap<&'static str, (String, I)>,
-}
-
-impl<I> Default for Findings<I> {
-    fn default() -> Self {
-        let (warnings, faulty, incidents) = Default::default();
-        Self { examined: 0, warnings, dispute: None, faulty, incidents }
-    }
-}
-
-impl<I> Findings<I> {
-    pub(super) fn note_examined(&mut self, index: u64, warnings: Vec<&'static str>) {
-        self.examined = self.examined.max(index);
-        for warning in warnings.into_iter().filter(|it| self.warnings.insert(it)) {
-            tracing::warn!("{warning}");
-        }
-    }
-
-    /// Returns whether there was no dispute before.
-    pub(super) fn note_compared(
-        &mut self,
-        dispute: Option<String>,
-        faulty: BTreeSet<NodeId>,
-    ) -> bool {
-        self.faulty = faulty;
-        std::mem::replace(&mut self.dispute, dispute).is_none()
-    }
-}
 
 #[cfg(feature = "http")]
 impl<E: Env, M: crate::machine::Machine> crate::node::Node<E, M> {

@@ -1,0 +1,45 @@
+//! The memory of a node's guards: see `guards`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::raft::NodeId;
+
+/// The results of a node's guards that do not keep it from serving.
+pub(super) struct Findings<I> {
+    /// The index of the last state that has passed its examination.
+    pub(super) examined: u64,
+    /// The warnings that were logged.
+    warnings: BTreeSet<&'static str>,
+    /// A difference from another node, which no majority has decided.
+    pub(super) dispute: Option<String>,
+    /// The members that do not serve.
+    pub(super) faulty: BTreeSet<NodeId>,
+    /// The last failure of each function of the service, and its time.
+    pub(super) incidents: BTreeMap<&'static str, (String, I)>,
+}
+
+impl<I> Default for Findings<I> {
+    fn default() -> Self {
+        let (warnings, faulty, incidents) = Default::default();
+        Self { examined: 0, warnings, dispute: None, faulty, incidents }
+    }
+}
+
+impl<I> Findings<I> {
+    pub(super) fn note_examined(&mut self, index: u64, warnings: Vec<&'static str>) {
+        self.examined = self.examined.max(index);
+        for warning in warnings.into_iter().filter(|it| self.warnings.insert(it)) {
+            tracing::warn!("{warning}");
+        }
+    }
+
+    /// Returns whether there was no dispute before.
+    pub(super) fn note_compared(
+        &mut self,
+        dispute: Option<String>,
+        faulty: BTreeSet<NodeId>,
+    ) -> bool {
+        self.faulty = faulty;
+        std::mem::replace(&mut self.dispute, dispute).is_none()
+    }
+}
