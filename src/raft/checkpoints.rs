@@ -23,8 +23,11 @@ pub(crate) const PERIOD_BYTES: u64 = 4 << 20;
 const OUTPUTS_MAX: usize = 64;
 const STATES_MAX: usize = 8;
 
+/// This many checkpoints cover all outputs that a node may remember for retries.
+const REMEMBERED_CHECKPOINTS: u64 = IDEMPOTENCY_RETENTION.as_secs() / PERIOD.as_secs() + 1;
+
 const _: () = assert!(
-    OUTPUTS_MAX as u64 * PERIOD.as_secs() > IDEMPOTENCY_RETENTION.as_secs(),
+    OUTPUTS_MAX as u64 > REMEMBERED_CHECKPOINTS,
     "a node with another output must not serve while it may still remember that output"
 );
 
@@ -84,6 +87,12 @@ impl Checkpoints {
         self.conflicts(other).map(|(index, _)| index).min()
     }
 
+    /// Whether both nodes know their outputs back to `since`, or as far as retries can reach.
+    fn shares_outputs(&self, other: &Self, since: u64) -> bool {
+        let common = || self.outputs.keys().filter(|index| other.outputs.contains_key(index));
+        common().any(|index| *index == since) || common().count() as u64 >= REMEMBERED_CHECKPOINTS
+    }
+
     /// The last checkpoint with the states of both nodes, and whether even their order is equal.
     pub(crate) fn common_state(&self, other: &Self) -> Option<(u64, bool)> {
         self.states
@@ -118,9 +127,14 @@ impl Comparison<'_> {
     }
 
     /// Whether a majority has no conflict with `own`, and has had its state from `since` on.
+    ///
+    /// The lack of a conflict alone proves nothing. A restart forgets the checkpoints before its
+    /// snapshot, but that snapshot may remember the wrong outputs.
     pub(crate) fn confirms(&self, own: &Checkpoints, since: u64) -> bool {
         self.is_majority(|it| {
-            own.conflict(it).is_none() && own.common_state(it).is_some_and(|(at, _)| at >= since)
+            own.conflict(it).is_none()
+                && own.shares_outputs(it, since)
+                && own.common_state(it).is_some_and(|(at, _)| at >= since)
         })
     }
 
@@ -140,6 +154,7 @@ mod tests {
     fn verdicts(voters: NodeId, states: &[&str]) -> String {
         let read = |text: &&str| {
             let mut own = Checkpoints::default();
+            own.add_outputs(0, 0);
             for (index, letter) in (0..).zip(text.bytes()).filter(|(_, it)| *it != b'.') {
                 let values = letter.to_ascii_lowercase().into();
                 own.add_state(index, StateFingerprint { values, order: letter.into() });
@@ -166,6 +181,23 @@ mod tests {
         assert_eq!(verdicts(3, &["baa", "aba", "aab"]), "---");
         assert_eq!(verdicts(5, &["b", "a", "a"]), "---");
         assert_eq!(verdicts(1, &["b", "a", "a"]), "vxx");
+    }
+
+    #[test]
+    fn a_restart_on_either_side_is_no_agreement() {
+        let confirms = |own_first, their_first, last| {
+            let [own, theirs] = [own_first, their_first].map(|first| {
+                let mut known = Checkpoints::default();
+                (first..=last).for_each(|index| known.add_outputs(index, 0));
+                known.add_state(last, StateFingerprint { values: 0, order: 0 });
+                known
+            });
+            let members = [(1, (&own, true)), (2, (&theirs, false))].into();
+            Comparison { members, voters: &[[1, 2, 3].into()] }.confirms(&own, 10)
+        };
+        assert!(confirms(10, 1, 12));
+        assert!(!confirms(11, 1, 12) && !confirms(1, 11, 12) && !confirms(11, 1, 70));
+        assert!(confirms(11, 1, 71));
     }
 
     #[test]
