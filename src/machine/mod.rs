@@ -62,6 +62,7 @@ pub(crate) mod examination;
 mod extension;
 mod history;
 mod idempotency;
+mod inspect;
 mod passing;
 #[doc(hidden)]
 pub mod predecessor;
@@ -85,12 +86,12 @@ pub use idempotency::{
     IDEMPOTENCY_ENTRIES_MAX, IDEMPOTENCY_KEY_BYTES_MAX, IDEMPOTENCY_RETENTION, IdempotencyKey,
     InvalidIdempotencyKey,
 };
+#[cfg(feature = "inspect")]
+pub use inspect::Inspect;
+#[cfg(not(feature = "inspect"))]
+pub(crate) use inspect::Inspect;
 pub use proposal::{Applied, COMMAND_BYTES_MAX, Outcome, Proposal};
 pub(crate) use replicated::Effect;
-#[cfg(feature = "inspect")]
-pub use replicated::Inspect;
-#[cfg(not(feature = "inspect"))]
-pub(crate) use replicated::Inspect;
 pub use replicated::{Applying, Replicated, Unfinished};
 pub use since::Since;
 pub use time::{CLOCK_MAX_MICROS, STAMP_MAX_MICROS, Timestamp};

@@ -1,6 +1,5 @@
 //! A machine with cluster time, a history and an idempotency table.
 
-use std::any::Any;
 use std::ops::Deref;
 
 use serde::{Deserialize, Serialize};
@@ -461,61 +460,4 @@ pub struct Unfinished<M: Machine> {
     stamp: Timestamp,
     key: Option<IdempotencyKey>,
     work: Box<dyn FnMut(&mut M) -> Option<M::Output> + Send>,
-}
-
-/// A replicated machine of any type, as checkers see it.
-#[cfg_attr(
-    not(feature = "inspect"),
-    allow(dead_code, unreachable_pub, reason = "only checkers use it")
-)]
-pub trait Inspect: Any + Send + Sync {
-    /// See [`Replicated::last_stamp`].
-    fn last_stamp(&self) -> Timestamp;
-
-    /// See [`Replicated::earliest_stamp`].
-    fn earliest_stamp(&self) -> Option<Timestamp>;
-
-    /// See [`Replicated::digest`].
-    fn digest(&self) -> u64;
-
-    /// See [`Replicated::active_version`].
-    fn active_version(&self) -> Version {
-        Version::FIRST
-    }
-
-    /// See [`Machine::object_count`].
-    fn object_count(&self) -> usize;
-
-    /// See [`Replicated::check_invariants`].
-    ///
-    /// # Errors
-    ///
-    /// A description of the first broken invariant.
-    fn check_invariants(&self) -> Result<(), String>;
-}
-
-impl<M: Machine> Inspect for Replicated<M> {
-    fn last_stamp(&self) -> Timestamp {
-        self.last_stamp
-    }
-
-    fn earliest_stamp(&self) -> Option<Timestamp> {
-        self.earliest_stamp()
-    }
-
-    fn digest(&self) -> u64 {
-        self.digest()
-    }
-
-    fn active_version(&self) -> Version {
-        self.active_version()
-    }
-
-    fn object_count(&self) -> usize {
-        self.machine.object_count()
-    }
-
-    fn check_invariants(&self) -> Result<(), String> {
-        self.check_invariants()
-    }
 }
