@@ -88,6 +88,12 @@ struct Seen {
     /// These nodes must answer nothing from their states.
     silenced: BTreeSet<u64>,
     skips: bool,
+    /// Whether node 3 takes a snapshot at each visit.
+    snapshots: bool,
+    /// This node may end with any error, because its files are damaged.
+    doomed: Option<u64>,
+    /// The client of node 1 removes this node.
+    removal: Option<u64>,
 }
 
 #[derive(Clone)]
@@ -142,6 +148,7 @@ impl Bank {
         let is_refused = match ended {
             Err(RunError::Incompatible(Incompatible::OtherResult { .. })) => true,
             Err(RunError::Fatal(_) | RunError::Open(yakt::raft::OpenError::Io(_))) => false,
+            _ if self.seen.lock().doomed == Some(id) => false,
             other => panic!("node {id} ends with {other:?}"),
         };
         self.seen.lock().views.insert(id, View { is_refused, ..View::default() });
@@ -174,6 +181,16 @@ impl Bank {
             // The views show the result.
             drop(node.skip_entry(index).await);
         }
+        if id == 3 && self.seen.lock().snapshots {
+            // A node that has just started has no state yet.
+            _ = node.take_snapshot().await;
+        }
+        let removal = self.seen.lock().removal;
+        if let Some(other) = removal.filter(|_| id == 1)
+            && node.remove_member(other).await.is_ok()
+        {
+            self.seen.lock().removal = None;
+        }
         let mut seen = self.seen.lock();
         let view = seen.views.get_mut(&id).unwrap();
         view.problems = problems;
@@ -203,6 +220,16 @@ impl Bank {
 
     async fn until_all(&self, wanted: impl Fn(&View) -> bool) {
         self.until(|_, view| wanted(view)).await;
+    }
+
+    /// Stops node 3, removes it, and empties its disk.
+    async fn discard_third(&self) {
+        self.world.kill(&host(3));
+        self.world.disk(&host(3)).wipe();
+        sleep(10_000).await;
+        self.seen.lock().removal = Some(3);
+        sleep(20_000).await;
+        assert_eq!(self.seen.lock().removal, None);
     }
 
     /// Starts the correct program on all nodes, and on a new one.
@@ -267,13 +294,44 @@ impl Bank {
     }
 }
 
-/// `YAKT_SEEDS` selects more seeds.
+/// Runs each seed in a process of its own, so that `YAKT_SEED` repeats it. `YAKT_SEEDS` selects more.
+#[expect(clippy::disallowed_methods, reason = "it starts this test again")]
 fn for_seeds<F: Future<Output = ()> + 'static>(run: fn() -> F) {
-    let seeds = Seeds::from_env(2);
-    for seed in (0..seeds.count).map(|place| seeds.at(place)) {
-        println!("YAKT_SEED={seed}");
-        simulate(seed, run);
+    const CHILD: &str = "YAKT_MISTAKES_SEED";
+    if let Ok(seed) = std::env::var(CHILD) {
+        return simulate(seed.parse().unwrap(), run);
     }
+    let (seeds, thread) = (Seeds::from_env(2), std::thread::current());
+    for seed in (0..seeds.count).map(|place| seeds.at(place)) {
+        let mut test = std::process::Command::new(std::env::current_exe().unwrap());
+        test.args(["--exact", thread.name().unwrap()]).env(CHILD, seed.to_string());
+        let text = String::from_utf8(test.output().unwrap().stdout).unwrap();
+        assert!(text.contains("ok. 1 passed"), "YAKT_SEED={seed}{text}");
+    }
+}
+
+#[test]
+fn a_restart_from_a_snapshot_does_not_excuse_other_outputs() {
+    for_seeds(|| async {
+        let bank = Bank::open([false, false, true]).await;
+        bank.trigger(Trigger::Output);
+        bank.until(|id, view| id < 3 || view.problems.contains("differs from a majority")).await;
+        bank.seen.lock().snapshots = true;
+        sleep(3_000).await;
+        bank.seen.lock().silenced.insert(3);
+        bank.start(3, true);
+        sleep(30_000).await;
+
+        // The correct program must wait until no retry can get a wrong output.
+        bank.world.net().isolate(&host(3));
+        sleep(3_000).await;
+        bank.start(3, false);
+        bank.world.net().heal();
+        bank.seen.lock().snapshots = false;
+        sleep(590_000).await;
+        bank.seen.lock().silenced.clear();
+        bank.until_all(|view| view.served.is_some()).await;
+    });
 }
 
 #[test]
@@ -332,6 +390,39 @@ fn a_leader_that_differs_sends_no_snapshot() {
 }
 
 #[test]
+fn a_faulty_node_with_damaged_files_misleads_nobody() {
+    for_seeds(|| async {
+        for trigger in [Trigger::Fee, Trigger::Panic] {
+            let bank = Bank::open([false, false, true]).await;
+            let (disk, old) = (bank.world.disk(&host(3)), bank.world.disk("old"));
+            let right = Some((0, trigger == Trigger::Panic));
+            old.copy_from(&disk);
+            bank.trigger(trigger);
+            bank.until(|id, view| id < 3 || !view.problems.is_empty()).await;
+            bank.suffer(3).await;
+            bank.world.kill(&host(3));
+            bank.seen.lock().doomed = Some(3);
+            match bank.world.draw() % 5 {
+                0 => disk.copy_from(&old),
+                1 => _ = disk.rot(&mut bank.world.fork_rng(), 4),
+                2 => _ = disk.rot_tail("yakt.log.", &mut bank.world.fork_rng()),
+                3 => disk.fail_after(bank.world.draw() % 100, FaultKind::ReadError),
+                _ => disk.inject(FaultKind::NoDescriptors),
+            }
+            bank.start(3, true);
+            sleep(60_000).await;
+            // A snapshot may take the node past its panic.
+            let served = bank.seen.lock().views[&3].served;
+            assert!(served.is_none() || served == right, "{served:?}");
+            bank.until(|id, view| id == 3 || (view.writes > 1 && view.served == right)).await;
+            bank.discard_third().await;
+            bank.assert_cured(trigger == Trigger::Panic).await;
+            (1..=4).for_each(|id| bank.world.kill(&host(id)));
+        }
+    });
+}
+
+#[test]
 fn a_changed_rule_is_refused_after_a_crash_of_all_nodes() {
     for_seeds(|| async {
         let bank = Bank::open([false; 3]).await;
@@ -361,6 +452,9 @@ fn sound_nodes_go_on_after_a_panic_and_nobody_can_skip_their_entry() {
         bank.until(|id, view| id == 3 || view.problems.contains("planted")).await;
         bank.suffer(10).await;
         bank.until(|id, view| id < 3 || view.writes > 1).await;
+        bank.discard_third().await;
+        (1..=2).for_each(|id| bank.start(id, true));
+        sleep(20_000).await;
         bank.assert_cured(true).await;
     });
 }

@@ -119,8 +119,8 @@ pub(crate) struct MachineHealth {
     pub(crate) work: Notify,
     /// The last index at which this process has called the machine.
     pub(crate) changed: AtomicU64,
-    /// The last index that an earlier process is known to have applied.
-    pub(crate) applied_before: u64,
+    /// The last index that an earlier process or another node is known to have applied.
+    pub(crate) applied_before: AtomicU64,
     /// The index of the latest measured state, and its encoded size.
     size: Mutex<(u64, u64)>,
     /// The log's count of appended bytes when the last saved snapshot was begun.
@@ -133,7 +133,7 @@ impl MachineHealth {
         applied_before: u64,
         observer: Option<Observer>,
     ) -> Self {
-        let health = Self { observer, applied_before, ..Self::default() };
+        let health = Self { observer, applied_before: applied_before.into(), ..Self::default() };
         health.update(|faults| faults.differs = differs);
         health
     }

@@ -312,6 +312,22 @@ fn the_others_go_on_after_a_panic_and_a_corrected_program_resumes() {
 }
 
 #[test]
+fn the_removal_of_the_only_sound_node_allows_no_skip() {
+    let mut bank = Bank::open(&["zero", "zero", ""]);
+    bank.propose(1, &json!({ "Split": 0 }));
+    assert_eq!(bank.balance(3), 101);
+    let skip = format!("skip --index {} --yes", bank.halt_index(1));
+    assert_says(bank.tool("", &skip), 1, "has applied entry");
+    assert_says(bank.tool("", "remove --node 3"), 0, "removed");
+    for id in [1, 2] {
+        bank.kill(id);
+        bank.start(id, "zero");
+        bank.halt_index(id);
+    }
+    assert_says(bank.tool("", &skip), 1, "has applied entry");
+}
+
+#[test]
 fn an_entry_is_skipped_for_good() {
     let mut bank = Bank::open(&["zero"; 3]);
     let split = Request::post("/propose", &json!({ "Split": 0 })).key("k");
@@ -347,7 +363,7 @@ fn an_entry_is_skipped_for_good() {
 }
 
 #[test]
-fn a_panic_in_an_upgrade_or_a_restore_has_the_same_ways_out() {
+fn an_upgrade_can_be_skipped_but_a_restore_needs_a_correction() {
     let mut bank = Bank::open(&[""]);
     bank.terminate(1);
     assert_says(bank.tool("v2,upgrade", "try node-1"), 1, "no upgrade");
@@ -361,11 +377,17 @@ fn a_panic_in_an_upgrade_or_a_restore_has_the_same_ways_out() {
     assert_says(bank.tool("", "backup b"), 0, "wrote");
     bank.terminate(1);
     std::fs::remove_dir_all(&bank.node(1).data).unwrap();
-    assert_says(bank.tool("", "restore b --data node-1 -i 1"), 0, "");
-    bank.start(1, "resume");
-    bank.problem(1, "no restore");
-    bank.start(1, "");
-    assert_eq!(bank.balance(1), 100);
+    for repair in ["restore b --data node-1 -i 1", "recover node-1 --yes"] {
+        assert_says(bank.tool("", repair), 0, "");
+        bank.start(1, "resume");
+        bank.problem(1, "no restore");
+        let skip = format!("skip --index {} --yes", bank.halt_index(1));
+        assert_says(bank.tool("", &skip), 1, "completes a restore or a recovery");
+        bank.start(1, "");
+        assert_eq!(bank.balance(1), 100);
+        assert_eq!(bank.snapshot(1).status, 204);
+        bank.terminate(1);
+    }
 }
 
 #[test]

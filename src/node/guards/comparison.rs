@@ -2,6 +2,7 @@
 //! itself. The leader has no special part, because it may be the node that differs.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -9,11 +10,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::env::Env;
-use crate::machine::Version;
+use crate::machine::{Effect, Version};
 use crate::node::member::Member;
 use crate::node::timing::PROBE_LIMIT;
 use crate::raft::checkpoints::{Checkpoints, Comparison};
-use crate::raft::machine_health::Halt;
+use crate::raft::machine_health::{Halt, HaltCause};
 use crate::raft::network::message::{Request, Response};
 use crate::raft::results::Note;
 use crate::raft::{NodeId, Peer};
@@ -23,7 +24,7 @@ use crate::raft::{NodeId, Peer};
 pub(super) struct Report {
     pub(super) halt: Option<Halt>,
     differs: bool,
-    /// The last index that some program is known to have applied on this node.
+    /// The last index that some program is known to have applied.
     pub(super) applied: u64,
     checkpoints: Checkpoints,
 }
@@ -41,7 +42,7 @@ impl<E: Env> Member<E> {
         Report {
             halt: faults.halt,
             differs: faults.differs.is_some(),
-            applied: applied.max(health.applied_before),
+            applied: applied.max(health.applied_before.load(Relaxed)),
             checkpoints: health.checkpoints.lock().clone(),
         }
     }
@@ -78,7 +79,24 @@ impl<E: Env> Member<E> {
             Some((*node, self.ask_for_report(*node, peer, self.stretch(limit)).await?))
         });
         let answers = join_all(asked.collect::<Vec<_>>()).await.into_iter().flatten();
-        answers.chain([(self.id(), self.report())]).collect()
+        let reports: BTreeMap<_, _> = answers.chain([(self.id(), self.report())]).collect();
+        self.note_applied(reports.values().map(|it| it.applied).max().unwrap_or(0)).await;
+        reports
+    }
+
+    /// Stores that a program has applied the entry at which this node has halted. The removal of that
+    /// program's node must not allow a skip.
+    async fn note_applied(&self, applied: u64) {
+        let health = self.log.health();
+        let halt = health.faults().halt.clone();
+        if let Some(Halt { index, cause: HaltCause::Panic(_) }) = halt
+            && index <= applied
+            && self.is_guarded()
+            && health.applied_before.fetch_max(index, Relaxed) < index
+        {
+            self.log.writer().note(Note::Effect(index, Effect::Incomparable));
+            self.store_notes().await;
+        }
     }
 
     /// Compares this node with `others`, which have just answered a probe.

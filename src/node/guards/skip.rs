@@ -1,5 +1,7 @@
 //! The leader appends the entry that skips another one. `raft::state_machine` applies it.
 
+use openraft::RaftLogReader;
+
 use crate::env::{Env, rt};
 use crate::machine::command::Label;
 use crate::machine::{Machine, Version};
@@ -10,10 +12,12 @@ use crate::node::propose::AttemptResult;
 use crate::node::timing::{CHANGE_LIMIT, FITNESS_LIMIT, REQUEST_DEADLINE, RETRY_PAUSE};
 use crate::program_name::PROGRAM;
 use crate::raft::network::message::{Request, Response};
+use crate::raft::proposal_of;
 
 impl<E: Env, M: Machine> Node<E, M> {
     /// Skips the log entry `index` on all nodes for good. Every member must answer, and its machine
-    /// must have panicked at this entry. Works on every node.
+    /// must have panicked at this entry. Works on every node. The entry of a restore or a recovery
+    /// cannot be skipped.
     ///
     /// Prefer a corrected program. An earlier program may have acknowledged the entry without
     /// leaving a stored result.
@@ -73,17 +77,32 @@ impl<E: Env> Member<E> {
                 }
                 _ if report.applied >= index => {
                     return Err(format!(
-                        "a program has applied entry {index} on node {node}, so clients may rely on it; \
-                         start that program on all nodes"
+                        "node {node} knows that a program has applied entry {index}, so clients may rely \
+                         on it; start that program on all nodes"
                     ));
                 }
                 None => return Err(format!("node {node} has not reached entry {index} yet")),
                 Some(_) => {}
             }
         }
+        self.check_entry(index).await?;
         match others.iter().find(|(node, _)| !reports.contains_key(node)) {
             Some((node, _)) => Err(format!("node {node} does not answer; start it, or remove it")),
             None => Ok(()),
+        }
+    }
+
+    /// Fails if the cluster cannot do without the entry `index`.
+    async fn check_entry(&self, index: u64) -> Result<(), String> {
+        let entries = self.log.clone().try_get_log_entries(index..=index).await;
+        let entries = entries.map_err(|error| format!("entry {index} cannot be read: {error}"))?;
+        let entry = entries.first().ok_or_else(|| format!("the log has no entry {index}"))?;
+        match proposal_of(entry).and_then(|it| Label::of(it.command.as_deref()?)) {
+            Some(Label::Resume { .. }) => Err(format!(
+                "entry {index} completes a restore or a recovery; without it, ids and epochs could be \
+                 issued twice, so start a corrected program"
+            )),
+            _ => Ok(()),
         }
     }
 
