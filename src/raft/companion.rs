@@ -24,4 +24,8 @@ pub(crate) trait Companion<M>: AnyCompanion {
 pub(crate) trait AnyCompanion: Send + Sync {
     /// Answers the companion of another node.
     fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>>;
+
+    /// A problem for the operator of a node that differs from a majority. Readers of the files may have
+    /// kept that node's results.
+    fn warning_of_difference(&self) -> &'static str;
 }

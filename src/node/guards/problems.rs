@@ -1,5 +1,6 @@
 //! The problems and the metrics that concern bugs in the machine.
 
+use std::sync::Weak;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -59,6 +60,10 @@ impl<E: Env> Member<E> {
 
     pub(in crate::node) fn machine_problems(&self) -> Vec<String> {
         let mut problems = self.log.health().faults().problems();
+        if self.log.health().faults().differs.is_some() {
+            let companion = self.companion.as_ref().and_then(Weak::upgrade);
+            problems.extend(companion.map(|it| it.warning_of_difference().to_owned()));
+        }
         problems.extend(
             self.check_log_room()
                 .err()

@@ -136,6 +136,11 @@ impl<E: Env> Companion<State> for Store<E> {
 }
 
 impl<E: Env> AnyCompanion for Store<E> {
+    fn warning_of_difference(&self) -> &'static str {
+        "Kafka's brokers keep the records that they have read from this node, even if it is replaced; \
+         recover the right side, and follow the procedure in docs/kafka/restore.md"
+    }
+
     fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
         Box::pin(async move {
             if request == PROFILE_REQUEST {
