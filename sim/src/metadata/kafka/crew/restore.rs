@@ -29,7 +29,8 @@ impl Crew {
         }
         site.with_judges(|judges| {
             judges.ledger.await_heirs(|key, id, directory| {
-                let disk = site.disk(id).lock();
+                // A broker that a tool has registered has no disk.
+                let disk = (1..=BROKERS).contains(&id).then(|| site.disk(id).lock())?;
                 disk.replicas
                     .get(&key)
                     .filter(|it| it.directory == directory)
