@@ -87,13 +87,24 @@ impl Operator {
         deadline: rt::Instant<SimEnv>,
         done: fn(&Answer) -> bool,
     ) -> bool {
+        self.ask_after(0, request, deadline, done).await
+    }
+
+    /// Like [`ask`](Self::ask), but begins after `skipped` nodes.
+    async fn ask_after(
+        &self,
+        skipped: usize,
+        request: Request,
+        deadline: rt::Instant<SimEnv>,
+        done: fn(&Answer) -> bool,
+    ) -> bool {
         let size = self.cluster.size();
         // A new process on the operator's host sends the request. A host runs only one process at a
         // time, so the caller must hold the operator's lock.
         let exchanges = self.cluster.exchanges().clone();
         let asked = self.cluster.world().start(HOST, move |env| async move {
             let mut client = Client::new(env).noting(exchanges);
-            for node in (1..=size).cycle() {
+            for node in (1..=size).cycle().skip(skipped) {
                 if client.send(&http(node), &request).await.is_ok_and(|answer| done(&answer)) {
                     return true;
                 }
@@ -139,9 +150,10 @@ impl Operator {
         let _turn = self.turn.lock().await;
         self.note(format!("replaces node {id}"));
         self.cluster.expect_removal(id);
-        while !self.cluster.is_unrecoverable() {
+        // A node that has missed its own removal finds no leader, and takes a whole round to say so.
+        for round in (0..).take_while(|_| !self.cluster.is_unrecoverable()) {
             let soon = rt::now::<SimEnv>() + PATIENCE;
-            if self.ask(Order::Removal.request(id), soon, is_removed).await {
+            if self.ask_after(round, Order::Removal.request(id), soon, is_removed).await {
                 self.cluster.note_removed(id);
                 self.cluster.watch().coverage().fire(Site::Replacement);
                 break;
