@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares two builds of `yakt`: revisions.py OLD NEW [--rounds 10] [--secs 0.2] [--partitions N] [--app]
+"""Compares two builds of `yakt`: revisions.py OLD NEW [--rounds 10] [--secs 0.2] [--partitions N] [--app | --apps]
 
 Each round starts two clusters of five nodes, one for each build. Each of four workloads then runs for 20 turns of
 `--secs` seconds, which alternate between the clusters. The turns are short, because the speed of a machine varies
@@ -12,7 +12,8 @@ be the bottleneck, so the script also prints the requests per second of the node
 A round takes 25 s. With `--partitions N`, the script ends by creating N partitions in a new cluster of each build, and
 compares their memory. The script builds `loadgen`, but not `yakt`.
 
-With `--app`, NEW is the program of `examples/app`. Only the writes run, and each takes a new lock there."""
+With `--app`, NEW is the program of `examples/app`. Only the writes run, and each takes a new lock there. With
+`--apps`, both programs are."""
 import argparse, collections, shutil
 from peerlib import *
 
@@ -150,18 +151,20 @@ def main():
     parser.add_argument("--secs", type=float, default=0.2, help="the length of a turn")
     parser.add_argument("--partitions", type=int, default=0)
     parser.add_argument("--app", action="store_true")
+    parser.add_argument("--apps", action="store_true")
     args = parser.parse_args()
     build_loadgen()
     table = collections.defaultdict(list)
     for number in range(args.rounds):
         clusters = start(args.programs, number % 2)
-        clusters[1].overrides = ACQUIRE if args.app else {}
+        clusters[0].overrides = ACQUIRE if args.apps else {}
+        clusters[1].overrides = ACQUIRE if args.app or args.apps else {}
         time.sleep(SETTLE_IDLE)
         compare_memory(table, *(cluster.memory() for cluster in clusters), "idle")
         for cluster in clusters:
             cluster.create_topics(TOPICS_READ)
         for name, options in LOADS.items():
-            if "body" in options or not args.app:
+            if "body" in options or not (args.app or args.apps):
                 compare_rates(table, clusters, name, args.secs, number % 2)
         for cluster in clusters:
             cluster.stop()
