@@ -316,6 +316,7 @@ fn the_removal_of_the_only_sound_node_allows_no_skip() {
     let mut bank = Bank::open(&["zero", "zero", ""]);
     bank.propose(1, &json!({ "Split": 0 }));
     assert_eq!(bank.balance(3), 101);
+    assert_eq!(bank.halt_index(2), bank.halt_index(1));
     let skip = format!("skip --index {} --yes", bank.halt_index(1));
     assert_says(bank.tool("", &skip), 1, "has applied entry");
     assert_says(bank.tool("", "remove --node 3"), 0, "removed");
