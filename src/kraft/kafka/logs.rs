@@ -1,31 +1,20 @@
 //! Asks brokers about their logs, for plans and repairs.
-//!
-//! A broker chooses the addresses that it registers. So the node shows its certificate and its
-//! password only to a listener that the operator has named, and never with less protection than its
-//! own port has.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::select_ok;
-
-use super::SecurityProtocol;
 use super::front::Front;
-use super::migration::link::Link;
 use super::protocol::logs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, ListOffsetsRequest, SoughtOffset, SoughtTopic,
 };
 use super::protocol::{Request, code};
 use crate::env::Env;
-use crate::kraft::metadata::{BrokerId, Listener, State, Timestamp};
+use crate::kraft::metadata::{BrokerId, State, Timestamp};
 use crate::kraft::service::{Disks, LogName, Reach, View, Volume};
 use crate::node::ServiceFuture;
 
 /// Longest wait for an answer. Callers may give up earlier.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
-
-/// Largest number of a broker's listeners that are tried. The first connection is used.
-const TRIED_MAX: usize = 4;
 
 /// With this replica id, even a follower answers `ListOffsets`, and ignores its high watermark.
 const DEBUGGING_REPLICA: i32 = -2;
@@ -38,27 +27,6 @@ impl<E: Env> Front<E> {
         self.service.node().image().ok_or_else(|| "this node is stopping".to_owned())
     }
 
-    /// The addresses at which the node may ask a broker with these listeners, and their protocol.
-    fn doors(&self, all: &[Listener]) -> Result<(Vec<String>, SecurityProtocol), String> {
-        use SecurityProtocol::{Plaintext, Ssl};
-        let addr = |it: &Listener| it.host.with_port(it.port);
-        let Some(name) = &self.options.broker_listener else {
-            let open =
-                all.iter().filter(|it| it.security_protocol.as_str().parse() == Ok(Plaintext));
-            let addrs: Vec<_> = open.take(TRIED_MAX).map(addr).collect();
-            let lack = "it has no PLAINTEXT listener; name another with --kafka-broker-listener";
-            return if addrs.is_empty() { Err(lack.to_owned()) } else { Ok((addrs, Plaintext)) };
-        };
-        let named = all.iter().find(|it| it.name.as_str().eq_ignore_ascii_case(name.as_str()));
-        let named = named
-            .ok_or_else(|| format!("it has no listener {name}; see --kafka-broker-listener"))?;
-        let (theirs, own) = (named.security_protocol.as_str().parse()?, self.calling_protocol());
-        if theirs == Plaintext || theirs == own || (theirs == Ssl && own.has_tls()) {
-            return Ok((vec![addr(named)], theirs));
-        }
-        Err(format!("its listener {name} needs {theirs}, but this node calls with {own}"))
-    }
-
     async fn ask_broker<R: Request + Sync>(
         &self,
         state: &State,
@@ -66,11 +34,7 @@ impl<E: Env> Front<E> {
         request: &R,
         version: i16,
     ) -> Result<R::Response, String> {
-        let broker = state.broker(&broker.into()).ok_or("it is not registered")?;
-        let (addrs, protocol) = self.doors(&broker.fields.listeners)?;
-        let attempts: Vec<_> =
-            addrs.iter().map(|it| Box::pin(self.connect_by(it, protocol))).collect();
-        let mut link: Link<E> = select_ok(attempts).await?.0;
+        let mut link = self.link_to_broker(state, broker).await?;
         link.call(request, version, CALL_LIMIT).await
     }
 }

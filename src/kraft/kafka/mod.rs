@@ -40,6 +40,7 @@ mod acls;
 mod admission;
 mod archive;
 mod authorizer;
+mod broker_links;
 mod brokers;
 mod buckets;
 mod chores;
