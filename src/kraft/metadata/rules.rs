@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 /// The newest version of the machine.
-pub(super) const VERSION: u32 = 3;
+pub(super) const VERSION: u32 = 4;
 
 /// A rule that a version introduced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +53,10 @@ pub(super) enum Rule {
     LeaderNotes,
     /// The state keeps the latest commands, with their authors.
     History,
+    /// In Kafka mode, an election that may lose messages needs a comparison of the replicas' logs.
+    ComparedLogs,
+    /// Stored config values are read by Kafka's rules.
+    TypedValues,
 }
 
 impl Rule {
@@ -79,6 +83,7 @@ impl Rule {
             | Self::Jobs
             | Self::KeptEpochs
             | Self::LeaderNotes => 3,
+            Self::ComparedLogs | Self::TypedValues => 4,
         }
     }
 }
