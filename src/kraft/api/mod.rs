@@ -17,6 +17,7 @@
 //! ```
 
 mod broker;
+mod election;
 mod job;
 mod kafka;
 mod migration;
@@ -32,6 +33,9 @@ pub(crate) mod uuids;
 
 pub use self::broker::{
     HeartbeatAnswer, HeartbeatRequest, RegisterBrokerRequest, UpdateBrokerRequest,
+};
+pub use self::election::{
+    ElectedLeader, UncleanElectionAnswer, UncleanElectionRequest, WantedLeader,
 };
 pub use self::job::{
     AlterJobRequest, CordonBrokersRequest, Job, JobKind, JobList, StartJobRequest,

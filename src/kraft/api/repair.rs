@@ -9,7 +9,7 @@ use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, TopicName};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(examples(json!({
     "offset": 1_766_016_000.25, "someLost": 0, "allLost": 0, "left": 0, "internal": 0,
-    "partitions": [], "more": false
+    "partitions": [], "more": false, "guessed": 0, "waiting": 0
 })))]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -28,6 +28,13 @@ pub struct RepairPlan {
     pub partitions: Vec<PlannedRepair>,
     /// Whether the list was cut. The counts and the repair cover all partitions.
     pub more: bool,
+    /// Among the first 250 elections, those whose replicas' logs could not be compared. Release 0.4.0
+    /// omits it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guessed: Option<usize>,
+    /// Among the same elections, those that wait for a starting replica. Plan again soon.
+    #[serde(default)]
+    pub waiting: usize,
 }
 
 /// One offline partition.
@@ -74,12 +81,15 @@ pub struct RepairRequest {
     /// The `offset` of their plan. A partition is skipped if it or one of its brokers has changed
     /// since.
     pub offset: Timestamp,
+    /// Whether to skip the partitions whose replicas' logs cannot be compared.
+    #[serde(default, rename = "onlyCompared", skip_serializing_if = "std::ops::Not::not")]
+    pub only_compared: bool,
 }
 
 impl RepairRequest {
     /// Confirms the `plan` that was made for `brokers`.
     pub fn new(brokers: &[BrokerId], plan: &RepairPlan) -> Self {
-        Self { brokers: brokers.to_vec(), offset: plan.offset }
+        Self { brokers: brokers.to_vec(), offset: plan.offset, only_compared: false }
     }
 }
 

@@ -11,6 +11,7 @@ use super::{Client, ClientError};
 use crate::env::Env;
 use crate::kraft::api::{
     Health, MovePlan, PartitionName, PlanTotal, RepairAnswer, RepairPlan, RepairRequest,
+    UncleanElectionAnswer, UncleanElectionRequest,
 };
 use crate::kraft::metadata::{BrokerId, PartitionHealth, PartitionRecord, Stamped, TopicName};
 
@@ -86,6 +87,19 @@ impl<E: Env> Client<E> {
         request: &RepairRequest,
     ) -> Result<RepairAnswer, ClientError> {
         self.change("/repair_partitions", request).await
+    }
+
+    /// Gives offline partitions the replicas with the newest logs as leaders, or named ones. A client
+    /// that is [`validating_only`](Self::validating_only) gets the choices, and changes nothing.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn elect_unclean_leaders(
+        &self,
+        request: &UncleanElectionRequest,
+    ) -> Result<UncleanElectionAnswer, ClientError> {
+        self.change("/elect_unclean_leaders", request).await
     }
 
     /// A quick read finds a working node first, so that only a slow plan gets the long wait.

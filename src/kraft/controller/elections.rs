@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use super::CHANGE_LIMIT;
+use super::comparison::{AutomaticElections, Comparer};
 use crate::env::{Env, rt};
 use crate::kraft::metadata::limits::ELECTIONS_MAX;
 use crate::kraft::metadata::{Change, ElectLeaders, Election, PartitionId, State, Uuid};
@@ -14,6 +15,9 @@ use crate::raft::Term;
 
 /// A waiting search notices a change of its interval after at most this time.
 const SETTINGS_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Pause between two searches where logs are compared. Kafka holds most of these elections immediately.
+const COMPARING_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Pause after a full round, in which other commands are applied. Kafka uses the same.
 const ROUND_PAUSE: Duration = Duration::from_millis(10);
@@ -36,6 +40,9 @@ fn balance_interval(state: &State) -> Option<Duration> {
 /// Pause between two searches for leaderless partitions that allow an unclean election. Kafka's
 /// default is five minutes. It is a second here, because an index makes the search cheap.
 fn unclean_interval(state: &State) -> Option<Duration> {
+    if state.compares_logs() {
+        return Some(COMPARING_INTERVAL);
+    }
     state.controller_number("unclean.leader.election.interval.ms").map(Duration::from_millis)
 }
 
@@ -89,7 +96,12 @@ pub(crate) async fn elect_preferred_leaders<E: Env>(
 }
 
 /// Elects leaders for the leaderless partitions that allow an unclean election. Never returns.
-pub(super) async fn elect_unclean_leaders<E: Env>(node: &Node<E, State>, term: Term) {
+pub(super) async fn elect_unclean_leaders<E: Env>(
+    node: &Node<E, State>,
+    term: Term,
+    comparer: &Comparer,
+) {
+    let mut comparing = AutomaticElections::new(node, term, comparer);
     let (mut has_more, mut searched, mut reported) = (false, None, None);
     loop {
         if std::mem::take(&mut has_more) {
@@ -106,6 +118,11 @@ pub(super) async fn elect_unclean_leaders<E: Env>(node: &Node<E, State>, term: T
         }
         let position = Some((image.state.next_offset(), image.state.active_version()));
         if searched == position {
+            continue;
+        }
+        if image.state.compares_logs() {
+            let is_done = Box::pin(comparing.hold(&image.state)).await;
+            searched = position.filter(|_| is_done);
             continue;
         }
         // Each round has its own search, because the machine does not check the topic's config.

@@ -6,7 +6,7 @@
 //! - **Preferred leaders.** Every five minutes, the controller moves each partition's leadership
 //!   back to its first replica, if that replica is in sync.
 //! - **Unclean elections.** Every second, the controller elects leaders for the leaderless
-//!   partitions whose topics allow an unclean election.
+//!   partitions whose topics allow an unclean election. In Kafka mode, it first compares their logs.
 //!
 //! [`Controller`] is a [`LeaderService`], and every node has one. [`heartbeat`] and
 //! [`expired_session`] ask the controller of the leader. [`http::router`](crate::http::router)
@@ -47,6 +47,9 @@ use bytes::Bytes;
 use futures_util::future::join;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::comparison::{Comparer, Comparison};
+#[cfg(feature = "kafka")]
+pub(crate) use self::comparison::{Gap, LogQuestion, LogReader};
 pub(crate) use self::elections::elect_preferred_leaders;
 use self::roll_call::Beats;
 pub(crate) use self::roll_call::RollCall;
@@ -62,6 +65,7 @@ use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
 use crate::raft::Term;
 use crate::sync::Mutex;
 
+mod comparison;
 mod elections;
 mod notes;
 mod roll_call;
@@ -210,6 +214,7 @@ struct Parts<E: Env> {
     /// Held alone to note silences, and shared to clear one. Otherwise a note could enter the log
     /// after the command that should clear it.
     noting: AssertUnwindSafe<tokio::sync::RwLock<()>>,
+    comparer: AssertUnwindSafe<Comparer>,
 }
 
 /// The leader's in-memory state. It is reset when the term changes.
@@ -221,7 +226,11 @@ struct Memory<I> {
 impl<E: Env> Default for Controller<E> {
     fn default() -> Self {
         let memory = Mutex::new(Memory { term: 0, sessions: Sessions::default() });
-        Self(Parts { memory, noting: AssertUnwindSafe::default() })
+        Self(Parts {
+            memory,
+            noting: AssertUnwindSafe::default(),
+            comparer: AssertUnwindSafe::default(),
+        })
     }
 }
 
@@ -268,7 +277,10 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
             };
             let elections = Box::pin(join(
                 elections::restore_preferred_leaders(node, term),
-                join(elections::elect_unclean_leaders(node, term), unclean_log::keep(node)),
+                join(
+                    elections::elect_unclean_leaders(node, term, self.comparer()),
+                    unclean_log::keep(node),
+                ),
             ));
             // After a pause of this process, sessions are extended before the next search.
             let searches = join(fencing, self.keep_notes(node, term));
@@ -279,6 +291,10 @@ impl<E: Env> LeaderService<E, State> for Controller<E> {
 }
 
 impl<E: Env> Controller<E> {
+    pub(crate) fn comparer(&self) -> &Comparer {
+        &self.0.comparer
+    }
+
     /// Calls `work` with the sessions of `term`.
     fn sessions<T>(&self, term: Term, work: impl FnOnce(&mut Sessions<rt::Instant<E>>) -> T) -> T {
         let mut memory = self.0.memory.lock();
@@ -463,7 +479,7 @@ impl<E: Env> Controller<E> {
         let now = rt::now::<E>();
         self.sessions(term, |sessions| {
             let offset = sessions.leaves_at(broker, now, state.next_offset());
-            let active = state.brokers().filter(|other| other.fields.is_active());
+            let active = state.brokers().filter(|other| state.is_electable(other.fields.broker_id));
             // A broker without a session sends no heartbeats, and reports no position.
             let mut reporting = active.filter(|other| other.fields.session_timeout_ms.is_some());
             state.partitions_led_by(broker.broker_id) == 0

@@ -49,6 +49,7 @@ use crate::http::description;
         stop::can_stop,
         repair::plan,
         repair::repair,
+        repair::elect,
         overview::health,
         overview::plan,
         sessions::heartbeat,

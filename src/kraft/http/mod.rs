@@ -153,6 +153,7 @@ fn routes<E: Env>(
         ("/reassign_partition", post(partitions::reassign::<E>)),
         ("/plan_repair", get(repair::plan::<E>)),
         ("/repair_partitions", post(repair::repair::<E>)),
+        ("/elect_unclean_leaders", post(repair::elect::<E>)),
         ("/get_reassignments", get(partitions::reassignments::<E>)),
         ("/describe_health", get(overview::health::<E>)),
         ("/plan_moves", get(overview::plan::<E>)),

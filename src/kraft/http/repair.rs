@@ -1,4 +1,4 @@
-//! `/plan_repair` and `/repair_partitions`.
+//! `/plan_repair`, `/repair_partitions` and `/elect_unclean_leaders`.
 
 use axum::Json;
 use axum::extract::State;
@@ -12,7 +12,9 @@ use crate::env::Env;
 use crate::http::description::{BODY, refusals};
 use crate::http::validation::Validation;
 use crate::http::{Code, Problem};
-use crate::kraft::api::{RepairAnswer, RepairPlan, RepairRequest};
+use crate::kraft::api::{
+    RepairAnswer, RepairPlan, RepairRequest, UncleanElectionAnswer, UncleanElectionRequest,
+};
 use crate::kraft::metadata::{BrokerId, RejectionCode};
 use crate::kraft::service::Service;
 
@@ -29,6 +31,13 @@ refusals! {
             RejectionCode::IllegalStatus,
             RejectionCode::InvalidAssignment,
             RejectionCode::StalePartitionEpoch,
+        ]);
+    ElectionRefusals: BODY, WRITE, [Code::UPGRADE_NEEDED],
+        rejections([
+            RejectionCode::UnknownTopic,
+            RejectionCode::UnknownPartition,
+            RejectionCode::ElectionNotNeeded,
+            RejectionCode::EligibleLeaderUnavailable,
         ]);
 }
 
@@ -79,4 +88,27 @@ pub(super) async fn repair<E: Env>(
     Write(request, options): Write<RepairRequest>,
 ) -> Result<Json<RepairAnswer>, Problem> {
     Ok(Json(service.repair(request, options.validate_only).await?))
+}
+
+/// Give offline partitions the newest logs as leaders, or named replicas
+///
+/// The other replicas delete the records that the leader lacks. So validate first, and then send the
+/// leaders and the `offset` of that answer. Only Kafka's brokers show their logs.
+#[cfg_attr(test, utoipa::path(
+    post,
+    path = "/elect_unclean_leaders",
+    operation_id = "electUncleanLeaders",
+    tag = "partitions",
+    params(Validation),
+    request_body = inline(UncleanElectionRequest),
+    responses(
+        (status = 200, description = "The result of each election.", body = UncleanElectionAnswer),
+        ElectionRefusals,
+    )
+))]
+pub(super) async fn elect<E: Env>(
+    State(service): State<Service<E>>,
+    Write(request, options): Write<UncleanElectionRequest>,
+) -> Result<Json<UncleanElectionAnswer>, Problem> {
+    Ok(Json(service.elect_unclean_leaders(request, options.validate_only).await?))
 }

@@ -52,6 +52,7 @@ const CHANGES: &[(&str, Need)] = &[
     ("/register_broker", Need::Broker),
     ("/register_producer", Need::WriteOrBroker),
     ("/repair_partitions", Need::Write),
+    ("/elect_unclean_leaders", Need::Write),
     ("/start_job", Need::Write),
     ("/unregister_broker/{broker_id}", Need::Broker),
     ("/update_broker", Need::Broker),

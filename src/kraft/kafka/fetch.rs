@@ -7,6 +7,7 @@
 use std::time::Duration;
 
 use super::archive::{Budget, Found};
+use super::divergence::awaits_reset_note;
 use super::encoder;
 use super::front::{Front, Trouble};
 use super::leadership::Leadership;
@@ -103,6 +104,9 @@ impl<E: Env> Front<E> {
         let [asked @ FetchPartition { index: 0, .. }] = asked else {
             return refused(code::INVALID_REQUEST);
         };
+        if let Err(fault) = Box::pin(self.note_divergence(request.replica.id, asked)).await {
+            tracing::debug!(error = fault.message, "cannot note the fetch of a diverged broker");
+        }
         let mut found = None;
         loop {
             step_aside(self.is_far_behind(asked)).await;
@@ -193,6 +197,9 @@ impl<E: Env> Front<E> {
         let from = offset(asked.offset).filter(|from| {
             *from == RecordOffset::ZERO || *from > first || is_rescued(state, asked)
         });
+        if awaits_reset_note(state, broker, asked) {
+            return (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait);
+        }
         let fit = fit(state, asked);
         let is_ahead = |from: &RecordOffset| {
             *from > end && fit == Fit::Continues && now.refusal(asked.leader_epoch).is_none()
@@ -309,8 +316,8 @@ impl<E: Env> Front<E> {
 /// The trouble of a broker whose log has records that `state` lacks, and its remedy.
 fn lost_history(state: &State) -> &'static str {
     if state.kafka().is_some_and(|kafka| kafka.succession.rescued.is_some()) {
-        "has newer metadata than the rescue had; stop the nodes, and repeat `yakt kafka import` \
-         with its folder. That can delete new messages, so read docs/kafka/migration.md first"
+        "has newer metadata than the rescue had; repeat `yakt kafka import` with --again and \
+         all folders, as docs/kafka/migration.md describes"
     } else {
         "has metadata from before a restore or a recovery, or from another cluster; keep its \
          folder __cluster_metadata-0, and follow docs/kafka/restore.md"

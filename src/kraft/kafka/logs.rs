@@ -1,29 +1,21 @@
-//! Asks brokers about their logs, for plans and repairs.
+//! Asks brokers about their disks, for plans.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::front::Front;
-use super::protocol::logs::{
-    DescribeLogDirsRequest, DescribeLogDirsResponse, ListOffsetsRequest, SoughtOffset, SoughtTopic,
-};
+use super::protocol::logs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use super::protocol::{Request, code};
 use crate::env::Env;
 use crate::kraft::metadata::{BrokerId, State, Timestamp};
-use crate::kraft::service::{Disks, LogName, Reach, View, Volume};
+use crate::kraft::service::{Disks, Reach, View, Volume};
 use crate::node::ServiceFuture;
 
 /// Longest wait for an answer. Callers may give up earlier.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
 
-/// With this replica id, even a follower answers `ListOffsets`, and ignores its high watermark.
-const DEBUGGING_REPLICA: i32 = -2;
-
-/// The timestamp that stands for the end of a log.
-const LATEST: i64 = -1;
-
 impl<E: Env> Front<E> {
-    fn own_view(&self) -> Result<View<E>, String> {
+    pub(super) fn own_view(&self) -> Result<View<E>, String> {
         self.service.node().image().ok_or_else(|| "this node is stopping".to_owned())
     }
 
@@ -52,36 +44,6 @@ impl<E: Env> Reach for Front<E> {
                 state.last_stamp(),
                 &self.ask_broker(state, broker, &request, version).await?,
             )
-        })
-    }
-
-    fn log_ends(
-        &self,
-        broker: BrokerId,
-        mut logs: Vec<LogName>,
-    ) -> ServiceFuture<'_, Result<BTreeMap<LogName, i64>, String>> {
-        logs.sort();
-        let end = |it: &LogName| SoughtOffset {
-            index: it.1.cast_signed(),
-            leader_epoch: -1,
-            timestamp: LATEST,
-        };
-        let topics = logs.chunk_by(|a, b| a.0 == b.0).map(|all| SoughtTopic {
-            name: all[0].0.clone(),
-            partitions: all.iter().map(end).collect(),
-        });
-        let request = ListOffsetsRequest {
-            replica_id: DEBUGGING_REPLICA,
-            isolation_level: 0,
-            topics: topics.collect(),
-        };
-        Box::pin(async move {
-            let answer = self.ask_broker(&self.own_view()?.state, broker, &request, 6).await?;
-            let ends = answer.topics.iter().flat_map(|topic| {
-                let found = topic.partitions.iter().filter(|it| it.error == code::NONE);
-                found.map(|it| ((topic.name.clone(), it.index.cast_unsigned()), it.offset))
-            });
-            Ok(ends.take(logs.len()).collect())
         })
     }
 }

@@ -49,6 +49,7 @@ mod configs;
 mod controllers;
 mod dead_end;
 mod dispatch;
+mod divergence;
 mod encoder;
 mod fault;
 mod features;
@@ -61,6 +62,7 @@ mod grants;
 #[cfg(feature = "inspect")]
 pub mod inspect;
 mod leadership;
+mod log_ends;
 mod logs;
 mod mapping;
 mod migration;
@@ -250,6 +252,7 @@ pub async fn run<E: Env>(
     let mut running = Box::pin(run_router(node.clone(), http, http::router_of(&service)));
     let front = Arc::new(Front::new(service, options, own));
     front.service.planner().reach_brokers_by(Arc::<Front<E>>::downgrade(&front));
+    front.service.comparer().read_by(Arc::<Front<E>>::downgrade(&front));
     let working = rt::race::<E, _, _>(server::serve(&front, kafka), front.do_duties());
     let serving = rt::race::<E, _, _>(front.attend(), working);
     match rt::race::<E, _, _>(running.as_mut(), serving).await {

@@ -24,6 +24,8 @@ use crate::kraft::metadata::{
     AlterPartition, BrokerId, BrokerRef, Change, ElectLeaders, Election, Incarnation, IsrMember,
     KafkaChange, PartitionId, ReassignPartition, Record, RecordOffset, State, Uuid,
 };
+use crate::kraft::service::ComparedPartitions;
+use crate::node::Consistency;
 
 /// The number of partitions that a search examines before other tasks run.
 const EXAMINED_AT_ONCE: usize = 2_000;
@@ -170,14 +172,26 @@ impl<E: Env> Front<E> {
             (None, Ok((view, election))) => due_elections(&view.state, *election).await,
             (topics, _) => topics.unwrap_or_default(),
         };
+        let compared = &match ready {
+            Ok((view, Election::Unclean)) if view.state.compares_logs() => {
+                Some(Box::pin(self.compare_named(&topics)).await)
+            }
+            _ => None,
+        };
         let topics =
             topics.into_iter().map(|it| (Arc::<str>::from(it.name), it.partitions)).collect();
         let results = each_in_groups(topics, |name: Arc<str>, index: i32| async move {
             let elected = async {
                 let (view, election) = ready.clone()?;
                 let partitions = vec![find(&view.state, &name, index)?];
-                let change = Change::ElectLeaders(ElectLeaders { partitions, election });
-                self.write(KafkaChange::Trusted(change), false).await
+                let change = match compared {
+                    Some(it) => it.as_ref().map_err(Fault::clone)?.election(partitions),
+                    None => KafkaChange::Trusted(Change::ElectLeaders(ElectLeaders {
+                        partitions,
+                        election,
+                    })),
+                };
+                self.write(change, false).await
             };
             partition_result(index, elected.await)
         });
@@ -186,6 +200,20 @@ impl<E: Env> Front<E> {
             TopicResults { name: name.to_string(), partitions }
         });
         ElectLeadersResponse { throttle_ms: 0, error: verdict(ready).0, topics: topics.collect() }
+    }
+
+    async fn compare_named(&self, topics: &[TopicPartitions]) -> Result<ComparedPartitions, Fault> {
+        let view = self.service.read_with_time(Consistency::Linearizable).await?;
+        let mut keys = Vec::new();
+        for topic in topics {
+            keys.extend(
+                topic
+                    .partitions
+                    .iter()
+                    .filter_map(|index| find(&view.state, &topic.name, *index).ok()),
+            );
+        }
+        Ok(self.service.compare_partitions(&view, &keys).await?)
     }
 
     pub(super) async fn move_partitions(

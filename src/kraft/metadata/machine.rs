@@ -3,7 +3,7 @@
 use std::borrow::Borrow;
 
 use super::decide::{PART_PARTITIONS, Reply, decide, decide_after_search, mend};
-use super::rules::{Rules, VERSION};
+use super::rules::{Rule, Rules, VERSION};
 use super::state::{State, kraft_version};
 use super::{
     Change, ClientResource, Founding, KafkaChange, KafkaResource, Layout, Op, Order, Parcel, Phase,
@@ -176,6 +176,7 @@ impl Extension<State> for KafkaChange {
             | Self::AlterGuardRails(_)
             | Self::NoteSilences(_)
             | Self::Switch { .. } => 3,
+            Self::InstallLeaders(_) | Self::NoteDivergence(..) => 4,
         }
     }
 
@@ -259,8 +260,14 @@ impl Machine for State {
     }
 
     fn upgrade_to(&mut self, now: Timestamp, version: u32) {
-        self.rules = Rules(version);
-        self.await_brokers();
+        let before = std::mem::replace(&mut self.rules, Rules(version));
+        // A broker that has registered since the restore, but is still fenced, stays awaited.
+        if !before.has(Rule::AwaitedBrokers) {
+            self.await_brokers();
+        }
+        if self.rules.has(Rule::ComparedLogs) && !before.has(Rule::ComparedLogs) {
+            self.mark_replicas_of_marked_brokers();
+        }
         if self.guards_configs()
             && let Some(kafka) = &mut self.kafka
         {

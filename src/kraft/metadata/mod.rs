@@ -116,7 +116,7 @@ pub use self::record::{
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
 pub(crate) use self::state::history::{Action, Kind};
 pub(crate) use self::state::{
-    Entry, Flight, PartitionEntry, PartitionKey, Row, StoredJob, Succession, TopicEntry,
+    Divergence, Entry, Flight, PartitionEntry, PartitionKey, Row, StoredJob, Succession, TopicEntry,
 };
 pub use self::state::{JobState, KafkaMode, PartitionTroubles, State};
 pub use self::value::{
@@ -126,26 +126,28 @@ pub use self::value::{
     ResourceType, SecurityProtocol, SessionTimeout, SnapshotKind, TopicName, TopicPattern,
     snapshot_kind,
 };
-pub(crate) use self::view::Forecast;
 pub use self::view::history::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
 pub use self::view::{
     Audience, Batch, Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions,
     Diff, EligibleLeaders, EndangeredPartition, Image, ListedPartition, PartitionHealth, Records,
     StopEffect,
 };
+pub(crate) use self::view::{Forecast, Mandate, Vacancy};
 #[cfg(feature = "inspect")]
 pub use self::{
     command::{
-        Claim, Fallbacks, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
-        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
+        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, JobChange,
+        JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, KafkaResource, KafkaVoter, LogEnd,
+        Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
     },
     state::Phase,
 };
 #[cfg(not(feature = "inspect"))]
 pub(crate) use self::{
     command::{
-        Claim, Fallbacks, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
-        KafkaResource, KafkaVoter, Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
+        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, JobChange,
+        JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, KafkaResource, KafkaVoter, LogEnd,
+        Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
     },
     state::Phase,
 };

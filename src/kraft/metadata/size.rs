@@ -105,6 +105,7 @@ impl State {
             + brokers.all().map(|broker| stored_broker_bytes(&broker.fields)).sum::<usize>()
             + brokers.changes().len() * BROKER_CHANGE_BYTES
             + configs.all().map(|config| stored_config_bytes(&config.fields)).sum::<usize>()
+            + self.partitions.marks.len() * MOVED_REPLICA_BYTES
             + self.kafka().map_or(0, |kafka| {
                 let texts =
                     kafka.client_configs().map(|(of, _, it)| of.name().len() + it.as_str().len());
@@ -173,6 +174,8 @@ impl State {
             }
             Op::Cordon(..)
             | Op::Repair(_)
+            | Op::InstallLeaders(_)
+            | Op::NoteDivergence(..)
             | Op::UnregisterController(_)
             | Op::AlterToken { .. }
             | Op::SweepTokens(_)

@@ -141,6 +141,9 @@ impl<E: Env> Service<E> {
         let broker = request.session();
         let state = &self.read(Consistency::Stale).await?.state;
         check_history(state, broker)?;
+        if state.has_diverged(broker.broker_id) {
+            return self.diverged_heartbeat(&request).await;
+        }
         let registered = state.broker(&broker.broker_id.into());
         let is_news = |it: &Uuid| registered.is_some_and(|b| b.fields.log_dirs.contains(it));
         let directories: Vec<_> = failed.into_iter().filter(is_news).collect();
@@ -161,6 +164,18 @@ impl<E: Env> Service<E> {
             }
         }
         Ok(controller::kafka_heartbeat(self.node(), request, REQUEST_DEADLINE).await?)
+    }
+
+    /// Only renews the session. The broker leads until its process ends, so its partitions must not
+    /// move during its shutdown.
+    async fn diverged_heartbeat(
+        &self,
+        request: &HeartbeatRequest,
+    ) -> Result<HeartbeatAnswer, ServiceError> {
+        let mut plain = HeartbeatRequest::new(request.session());
+        plain.metadata_offset = Some(RecordOffset::ZERO);
+        let answer = controller::kafka_heartbeat(self.node(), plain, REQUEST_DEADLINE).await?;
+        Ok(HeartbeatAnswer { should_shut_down: request.want_shut_down == Some(true), ..answer })
     }
 
     /// Checks that `broker` is a registered process of this history.

@@ -17,6 +17,7 @@
 //! | file | operations |
 //! |---|---|
 //! | `brokers`, `topics`, `partitions`, `settings`, `scram` | the operations on these objects |
+//! | `elections` | unclean elections, which compare logs |
 //! | `jobs` | jobs and cordons, and the leader's work on jobs |
 //! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
 //! | `migration` | takeover, handback and freeze, and their status |
@@ -44,6 +45,7 @@ use crate::sync::Mutex;
 mod brokers;
 mod contact;
 mod deadline;
+mod elections;
 mod error;
 mod feed;
 mod health;
@@ -66,6 +68,8 @@ mod work_queue;
 mod write;
 
 pub use self::brokers::BrokerLoad;
+#[cfg(feature = "kafka")]
+pub(crate) use self::elections::ComparedPartitions;
 pub use self::error::ServiceError;
 pub(crate) use self::feed::Origin;
 pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
@@ -73,7 +77,7 @@ pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 pub(crate) use self::migration::examiner;
 pub use self::partitions::{PartitionPage, PartitionQuery};
 #[cfg(feature = "kafka")]
-pub(crate) use self::plans::{Disks, LogName, Reach, Volume};
+pub(crate) use self::plans::{Disks, Reach, Volume};
 pub use self::poll::{Poll, Polled};
 #[cfg(feature = "kafka")]
 pub(crate) use self::scram::SCRAM_ITERATIONS;

@@ -112,9 +112,15 @@ impl<E: Env> Service<E> {
                 format!("partitions: {count} partitions, but 1 to {ELECTIONS_MAX} are allowed");
             return Err(ServiceError::Invalid(reason));
         }
-        let partitions = request.partitions.iter();
+        let partitions: Vec<_> =
+            request.partitions.iter().map(|name| (name.topic, name.partition_id)).collect();
+        if request.election_type == ElectionType::Unclean
+            && let Some(record) = Box::pin(self.elect_newest(&partitions, &options)).await?
+        {
+            return Ok(record);
+        }
         let change = Change::ElectLeaders(ElectLeaders {
-            partitions: partitions.map(|name| (name.topic, name.partition_id)).collect(),
+            partitions,
             election: match request.election_type {
                 ElectionType::Preferred => Election::Preferred,
                 ElectionType::Unclean => Election::Unclean,

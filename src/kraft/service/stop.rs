@@ -10,7 +10,7 @@ use crate::env::{Env, rt};
 use crate::kraft::api::{ROLL_CALL_LIMIT, StopAnswer, StopQuestion};
 use crate::kraft::controller::RollCall;
 use crate::kraft::metadata::{
-    BrokerId, Fallbacks, Forecast, RecordOffset, Rejection, RejectionCode,
+    BrokerId, Fallbacks, Forecast, RecordOffset, Rejection, RejectionCode, State,
 };
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -87,7 +87,13 @@ impl<E: Env> Service<E> {
             let message = format!("there is no broker {id}");
             return Err(Rejection::new(RejectionCode::UnknownBroker, message).into());
         }
-        silent.extend(awaited_brokers(state).filter(|id| !named.contains(id)));
+        silent.extend(
+            awaited_brokers(state).chain(state.diverged_brokers()).filter(|id| !named.contains(id)),
+        );
+        let stuck: Vec<_> = state
+            .diverged_brokers()
+            .filter(|id| named.contains(id) && state.partitions_led_by(*id) > 0)
+            .collect();
         let silent_brokers: Vec<_> = silent.iter().copied().collect();
         let (offset, fallbacks) = (state.next_offset(), state.fallbacks().clone());
         let found = self.forecast(view.clone(), Basis { offset, fallbacks, named, silent }).await?;
@@ -96,12 +102,12 @@ impl<E: Env> Service<E> {
         let assumed_min_isr = state.assumed_min_isr().filter(|_| uses_default);
         Ok(StopAnswer {
             offset: state.last_stamp(),
-            can_stop: offline + below_min_isr == accepted,
+            can_stop: offline + below_min_isr == accepted && stuck.is_empty(),
             offline,
             below_min_isr,
             unavoidable,
             partitions,
-            warnings: warnings(&silent_brokers, assumed_min_isr),
+            warnings: warnings(state, &silent_brokers, &stuck, assumed_min_isr),
             silent_brokers,
             assumed_min_isr,
         })
@@ -121,14 +127,28 @@ impl<E: Env> Service<E> {
     }
 }
 
-fn warnings(silent: &[BrokerId], assumed_min_isr: Option<usize>) -> Vec<String> {
-    let silent =
-        silent.iter().map(|id| format!("broker {id} sends no heartbeat, and counts as dead"));
+/// The `stuck` brokers lead by other metadata than `state`.
+fn warnings(
+    state: &State,
+    silent: &[BrokerId],
+    stuck: &[BrokerId],
+    assumed_min_isr: Option<usize>,
+) -> Vec<String> {
+    let silent = silent.iter().map(|id| {
+        let trouble =
+            if state.has_diverged(*id) { "gets no metadata" } else { "sends no heartbeat" };
+        format!("broker {id} {trouble}, and counts as dead")
+    });
+    let stuck = stuck.iter().map(|id| {
+        format!(
+            "broker {id} gets no metadata, so its followers may lack messages; see `yakt health`"
+        )
+    });
     let assumed = assumed_min_isr.map(|minimum| {
         format!(
             "this assumes min.insync.replicas={minimum}, but the brokers' files may have another \
              value; store theirs with `yakt configs set brokers min.insync.replicas=N`"
         )
     });
-    silent.chain(assumed).collect()
+    silent.chain(stuck).chain(assumed).collect()
 }

@@ -95,6 +95,9 @@ impl Model {
         for at in 0..self.partitions.len() {
             let it = self.partitions[at].clone();
             let is_empty = has_other_disks && it.directory(id) <= UNASSIGNED;
+            if is_empty {
+                self.mark(&it, id, is_clean);
+            }
             if is_empty
                 && it.replicas.len() > 1
                 && (it.isr.contains(&id) || it.last_leader == Some(id))
@@ -151,6 +154,7 @@ impl Model {
             if !self.is_online(&next, id) {
                 self.leave_isr(at, next, id);
             } else if self.is_guarded() && !self.is_online(before, id) && next.replicas.len() > 1 {
+                self.mark(&next, id, true);
                 self.note_empty(at, next, id);
             } else {
                 self.hold(at, next, Ballot::USUAL);

@@ -49,9 +49,13 @@ impl Model {
         let last = next.last_leader.filter(|id| candidates.is_empty() && may_lead(id));
         let known = before.isr.iter().chain(&before.elr).chain(&before.last_leader);
         let allows_any = ballot.is_unclean.unwrap_or_else(|| self.allows_any(next.topic, known));
-        let any = self
-            .least_harmed(next.replicas.iter().copied().filter(|id| allows_any && may_lead(id)));
-        next.leader = clean.or(last).or(any);
+        let any = self.least_harmed(
+            &Partition { adding: before.adding.clone(), ..next.clone() },
+            next.replicas.iter().copied().filter(|id| allows_any && may_lead(id)),
+        );
+        let waits =
+            self.compares_logs() && next.replicas.len() > 1 && ballot.is_unclean != Some(true);
+        next.leader = clean.or(last.or(any).filter(|_| !waits));
         match next.leader {
             Some(id) if clean.is_none() => {
                 (next.isr, next.elr, next.recovering) = (vec![id], vec![], true);
@@ -77,11 +81,6 @@ impl Model {
             it.leader.is_none()
                 && self.allows_any(topic, it.isr.iter().chain(&it.elr).chain(&it.last_leader))
         })
-    }
-
-    /// The first of `ids` that has never lost a directory, or otherwise the one with the oldest loss.
-    pub(super) fn least_harmed(&self, ids: impl Iterator<Item = u32>) -> Option<u32> {
-        ids.min_by_key(|id| self.losses.iter().position(|other| other == id))
     }
 
     /// Takes broker `id` out of the ISRs of the partitions that `concerns` selects.

@@ -31,6 +31,7 @@ mod features;
 mod guard_rails;
 pub(crate) mod jobs;
 pub(crate) mod kafka;
+mod marks;
 mod minimum;
 mod partitions;
 mod placement;
@@ -103,6 +104,8 @@ pub(crate) struct Model {
     pub(crate) kafka: Option<Kafka>,
     /// The brokers that have lost a log directory, in the order of their latest losses.
     losses: Vec<u32>,
+    /// The replicas that have lost their directories, by partition and broker, until they are in sync.
+    marks: BTreeMap<((Uuid, u32), u32), marks::FormerPlace>,
     /// The rule that the placement of the last command broke.
     pub(crate) misplaced: Option<String>,
     pub(crate) jobs: Jobs,
@@ -210,9 +213,11 @@ impl Model {
 
     /// Follows the active version of the machine.
     pub(crate) fn activate(&mut self, version: u32) {
-        if std::mem::replace(&mut self.version, version) != version {
+        let former = std::mem::replace(&mut self.version, version);
+        if former < GUARDED_SINCE {
             self.await_brokers();
         }
+        self.convert_marks(former);
     }
 
     pub(crate) fn is_guarded(&self) -> bool {

@@ -159,6 +159,7 @@ impl Model {
 
     pub(super) fn replace(&mut self, at: usize, mut next: Partition) -> Value {
         self.place_in_directories(&mut next);
+        self.update_marks(&next);
         let record = self.write(self.partition_record(&next), self.fetched_partition(&next));
         self.partitions[at] = next;
         record
@@ -331,7 +332,7 @@ impl Model {
             next.origin = None;
             next.isr.retain(|id| next.replicas.contains(id));
             if next.isr.is_empty() {
-                let first = self.least_harmed(next.replicas.iter().copied());
+                let first = self.least_harmed(&next, next.replicas.iter().copied());
                 let first =
                     first.filter(|_| self.unclean(change.topic)).ok_or("invalid_assignment")?;
                 if !next.elr.iter().any(|id| next.replicas.contains(id)) {
@@ -341,6 +342,9 @@ impl Model {
             (next.removing, next.adding) = (vec![], vec![]);
             if self.is_stranded(&next) {
                 return Err("invalid_assignment");
+            }
+            if self.compares_logs() && next.replicas.len() > 1 {
+                next.isr.retain(|id| self.partitions[at].isr.contains(id));
             }
         }
         self.hold(at, next, ballot);
@@ -364,6 +368,7 @@ impl Model {
     pub(super) fn drop_partitions(&mut self, topic: Uuid) -> Vec<u32> {
         let ids = self.partitions.iter().filter(|p| p.topic == topic).map(|p| p.id).collect();
         self.partitions.retain(|partition| partition.topic != topic);
+        self.marks.retain(|(partition, _), _| partition.0 != topic);
         sorted(ids)
     }
 

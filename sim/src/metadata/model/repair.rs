@@ -2,8 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use yakt::metadata::Revival;
+use yakt::metadata::{ChosenLeader, ChosenLeaders, ElectionCause, Revival};
 
+use super::marks::FormerPlace;
+use super::partitions::Partition;
 use super::{Answer, Model};
 
 impl Model {
@@ -13,6 +15,12 @@ impl Model {
     }
 
     fn revive(&mut self, change: &Revival) -> Option<()> {
+        let (at, mut next) = self.revived(change)?;
+        next.settle();
+        self.put(at, next).then_some(())
+    }
+
+    fn revived(&self, change: &Revival) -> Option<(usize, Partition)> {
         let (at, leader) =
             (self.partition(change.topic, change.partition_id).ok()?, change.leader.get());
         let before = &self.partitions[at];
@@ -31,7 +39,54 @@ impl Model {
             && (!before.replicas.contains(&leader) || self.is_online(before, leader));
         (next.leader, next.isr, next.recovering) = (Some(leader), vec![leader], true);
         (next.elr, next.last_leader) = (vec![], None);
-        next.settle();
-        (is_possible && self.put(at, next)).then_some(())
+        is_possible.then_some((at, next))
+    }
+
+    /// The model has no logs, so it takes the winners from the command. The ledger judges them.
+    pub(super) fn install_leaders(&mut self, change: &ChosenLeaders) -> Answer {
+        let elected: Vec<_> =
+            change.choices.iter().filter_map(|it| self.install(change, it)).collect();
+        match (elected.first(), &change.cause) {
+            (Some(at), ElectionCause::Request(_)) => {
+                Ok(Some(self.partition_record(&self.partitions[*at])))
+            }
+            (Some(_), _) => Ok(None),
+            (None, ElectionCause::Request(all)) if let Some((topic, id)) = all.first() => {
+                let is_led = self.partitions[self.partition(*topic, *id)?].leader.is_some();
+                Err(if is_led { "election_not_needed" } else { "eligible_leader_unavailable" })
+            }
+            (None, _) => Err("stale_partition_epoch"),
+        }
+    }
+
+    fn install(&mut self, change: &ChosenLeaders, choice: &ChosenLeader) -> Option<usize> {
+        let (at, mut next) = self.revived(&choice.revival)?;
+        let before = &self.partitions[at];
+        let runs =
+            |id: &u32| self.is_active(*id) && self.is_online(before, *id) && !self.is_awaited(*id);
+        let regained =
+            self.former_place(before, choice.revival.leader.get()).filter(|_| choice.is_proven);
+        let is_last_hope =
+            before.isr.is_empty() && before.elr.is_empty() && before.last_leader.iter().any(runs);
+        let is_allowed = change.cause != ElectionCause::Automatic
+            || is_last_hope
+            || (self.elects_uncleanly(before.topic, choice.revival.partition_id)
+                && before.replicas.iter().any(runs))
+            || (regained > Some(FormerPlace::Behind) && before.replicas.iter().all(runs));
+        let brokers = before.replicas.iter().filter_map(|id| self.latest(*id));
+        let is_current = brokers
+            .map(|it| it.stamp)
+            .chain([before.stamp])
+            .all(|stamp| stamp <= change.asked.micros());
+        if regained == Some(FormerPlace::Complete) {
+            next.recovering = before.recovering;
+        }
+        if change.cause == ElectionCause::Repair {
+            next.settle();
+        }
+        let written = choice.logs.iter().filter_map(|(_, end)| end.as_ref()?.epoch);
+        next.leader_epoch = written.fold(before.leader_epoch, u32::max);
+        next.epoch += next.leader_epoch - before.leader_epoch;
+        (is_allowed && is_current && self.put(at, next)).then_some(at)
     }
 }

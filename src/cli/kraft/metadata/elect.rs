@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::listing::{Condition, Listing, Troubled};
+use super::listing::{Condition, Listing, Row, Troubled};
+use super::plan::excerpt;
+use super::unclean::Choices;
 use super::{Common, Failure, counted, ids, print, table};
 use crate::env::TokioEnv;
 use crate::kraft::api::{ELECTIONS_MAX, ElectLeadersRequest, ElectionType, PartitionName};
@@ -21,9 +23,12 @@ pub(crate) struct Args {
     /// The partitions of all topics
     #[arg(long, conflicts_with = "topic")]
     all: bool,
-    /// If a partition has no leader, elect any active replica. Records may be lost
+    /// If a partition has no leader, elect the active replica with the newest log. Records may be lost
     #[arg(long)]
     unclean: bool,
+    /// Elect this broker, whatever its log
+    #[arg(long, value_name = "ID", requires = "unclean")]
+    leader: Option<u32>,
 }
 
 pub(super) const fn name_of(partition: &PartitionRecord) -> PartitionName {
@@ -119,24 +124,23 @@ pub(super) async fn run(
         .map(|(_, it)| &it.fields)
         .filter(|it| candidate(&before, it, args.unclean).is_ok());
     let possible: Vec<_> = possible.map(name_of).collect();
+    let mut choices = None;
     if args.unclean && !possible.is_empty() {
-        let complete: BTreeSet<_> =
-            needed.iter().flat_map(|(_, it)| before.complete(&it.fields)).collect();
-        let absent: Vec<_> = complete.into_iter().filter(|id| !before.is_active(*id)).collect();
-        if !absent.is_empty() {
-            print::notice(format_args!(
-                "The last complete replicas are on broker {}. After this election, they drop every \
-                 record that the new leader lacks.\n",
-                ids(&absent)
-            ));
-        }
-        common.confirm(format_args!(
-            "{} may lose records. Elect?",
-            counted(possible.len(), "partition")
-        ))?;
+        choices =
+            Choices::plan(client, &possible, args.leader.map(BrokerId::try_from).transpose()?)
+                .await?;
+        let count = choices
+            .as_ref()
+            .map_or(possible.len(), |it| show_choices(common, &needed, it, args.leader.is_some()));
+        confirm_loss(common, &before, &needed, count)?;
     }
     let kind = if args.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
-    let first = request(client, kind, &possible).await?;
+    let first = match &choices {
+        Some(choices) if !common.dry_run => choices.elect(client).await.map(|()| None)?,
+        Some(_) if !common.json || args.leader.is_some() => None,
+        _ => request(client, kind, &possible).await?,
+    };
+    let planned = choices.as_ref().map(Choices::by_partition).unwrap_or_default();
     let after = Listing::select(client, args.topic.as_ref(), Troubled::default()).await?;
     let now: BTreeMap<_, _> =
         after.rows.iter().map(|(_, it)| (name_of(&it.fields), &it.fields)).collect();
@@ -145,6 +149,11 @@ pub(super) async fn run(
         Some(it) if !is_needed(&after, it) => {
             Ok(format!("broker {} leads", ids(after.leader(it).as_slice())))
         }
+        Some(_) if let Some(plan) = planned.get(&name) => match plan.leader {
+            Some(id) if common.dry_run => Ok(format!("broker {id} would lead")),
+            Some(_) => Err("it or one of its brokers has just changed; try again".to_owned()),
+            None => Err(plan.detail.clone()),
+        },
         Some(it) => match candidate(&after, it, args.unclean)? {
             _ if common.dry_run && args.unclean && after.unclean_choices(it).len() > 1 => {
                 Ok(format!("one of {} would lead", ids(&after.unclean_choices(it))))
@@ -157,6 +166,68 @@ pub(super) async fn run(
         .iter()
         .map(|(topic, it)| (topic, it.fields.partition_id, outcome(name_of(&it.fields))))
         .collect();
+    let mut elected = after.rows.iter().map(|(_, it)| it).filter(|it| it.fields.leader.is_some());
+    let first =
+        first.as_ref().or_else(|| elected.find(|it| planned.contains_key(&name_of(&it.fields))));
+    report(common, first, &outcomes)
+}
+
+/// Prints the planned leaders, and returns their number.
+fn show_choices(common: &Common, needed: &[Row], choices: &Choices, is_named: bool) -> usize {
+    let planned = choices.by_partition();
+    let all =
+        needed.iter().filter_map(|(topic, it)| Some((topic, *planned.get(&name_of(&it.fields))?)));
+    let all: Vec<_> = all.filter(|(_, it)| it.leader.is_some()).collect();
+    let rows = all.iter().map(|(topic, it)| {
+        [
+            topic.to_string(),
+            it.partition_id.to_string(),
+            ids(it.leader.as_slice()),
+            it.detail.clone(),
+        ]
+    });
+    if !all.is_empty() {
+        print::notice(
+            excerpt(common, ["topic", "partition", "new leader", "logs"], rows, all.len()) + "\n",
+        );
+    }
+    let guessed = all.iter().filter(|(_, it)| it.guessed).count();
+    if guessed > 0 && !is_named {
+        print::notice(format_args!(
+            "The logs of {} could not be compared, so the leader is a GUESS. --leader ID names one.\n",
+            counted(guessed, "partition")
+        ));
+    }
+    all.len()
+}
+
+fn confirm_loss(
+    common: &Common,
+    listing: &Listing,
+    needed: &[Row],
+    count: usize,
+) -> Result<(), Failure> {
+    if count == 0 {
+        return Ok(());
+    }
+    let complete: BTreeSet<_> =
+        needed.iter().flat_map(|(_, it)| listing.complete(&it.fields)).collect();
+    let absent: Vec<_> = complete.into_iter().filter(|id| !listing.is_active(*id)).collect();
+    if !absent.is_empty() {
+        print::notice(format_args!(
+            "The last complete replicas are on broker {}. After this election, they drop every \
+             record that the new leader lacks.\n",
+            ids(&absent)
+        ));
+    }
+    common.confirm(format_args!("{} may lose records. Elect?", counted(count, "partition")))
+}
+
+fn report(
+    common: &Common,
+    first: Option<&Stamped<PartitionRecord>>,
+    outcomes: &[(&TopicName, PartitionId, Result<String, String>)],
+) -> Result<(), Failure> {
     let rows = outcomes.iter().map(|(topic, id, outcome)| {
         let (Ok(text) | Err(text)) = outcome;
         [

@@ -95,7 +95,7 @@ const fn name_of(it: &PartitionRecord) -> PartitionName {
     PartitionName { topic: it.topic, partition_id: it.partition_id }
 }
 
-type Row = (TopicName, Stamped<PartitionRecord>);
+pub(super) type Row = (TopicName, Stamped<PartitionRecord>);
 
 pub(crate) struct Listing {
     pub(crate) rows: Vec<Row>,

@@ -29,6 +29,7 @@ pub(super) mod partitions;
 mod plan;
 mod repair;
 pub(super) mod topics;
+mod unclean;
 mod users;
 pub(super) mod watch;
 

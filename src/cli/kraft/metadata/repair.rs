@@ -1,6 +1,7 @@
 //! `yakt brokers repair`.
 
 use super::plan::excerpt;
+use super::unclean::when_started;
 use super::{Common, Failure, counted, ids, print};
 use crate::env::TokioEnv;
 use crate::kraft::api::{RecordLoss, RepairPlan, RepairRequest};
@@ -15,7 +16,7 @@ pub(super) async fn run(
     if common.stale {
         return Err("a repair needs current data, so --stale does not work".into());
     }
-    let plan = client.plan_repair(lost).await?;
+    let plan = when_started(async || client.plan_repair(lost).await, |plan| plan.waiting).await?;
     common.print_answer(&plan, summary(common, &plan, lost))?;
     let planned = plan.some_lost + plan.all_lost;
     if planned == 0 || common.dry_run {
@@ -28,7 +29,9 @@ pub(super) async fn run(
         "Give up these records, and repair {}?",
         counted(planned, "partition")
     ))?;
-    let (request, mut repaired, mut guessed) = (RepairRequest::new(lost, &plan), 0, 0);
+    let (mut request, mut repaired, mut guessed) = (RepairRequest::new(lost, &plan), 0, 0);
+    // The operator has confirmed a guess only if the plan has shown one.
+    request.only_compared = plan.guessed == Some(0);
     loop {
         let step = client.repair_partitions(&request).await?;
         (repaired, guessed) = (repaired + step.repaired, guessed + step.guessed);
@@ -40,7 +43,7 @@ pub(super) async fn run(
     print::progress("");
     if guessed > 0 {
         print::notice(format_args!(
-            "the replicas of {} could not be compared, so the new leader may not have had the longest log\n",
+            "the replicas of {} could not be compared, so the new leader may not have had the newest log\n",
             counted(guessed, "partition")
         ));
     }
@@ -94,6 +97,10 @@ fn summary(common: &Common, plan: &RepairPlan, lost: &[BrokerId]) -> String {
         (
             plan.internal,
             "of these will lose the offsets of consumers, or the state of transactions",
+        ),
+        (
+            plan.guessed.unwrap_or(0),
+            "will get a GUESSED leader; `yakt partitions elect --unclean --leader ID` names one",
         ),
         (plan.left, "will be left alone"),
     ];

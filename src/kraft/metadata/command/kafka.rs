@@ -10,8 +10,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Change, ConfigChange, Incarnation, JobChange, ReassignPartition, RegisterBroker, Switch,
-    UpdateFeature,
+    Change, ChosenLeaders, ConfigChange, DivergentFetch, Incarnation, JobChange, ReassignPartition,
+    RegisterBroker, Switch, UpdateFeature,
 };
 use crate::kraft::metadata::{
     Acl, BrokerId, ClientResource, ConfigResource, DelegationToken, GuardRailsChange,
@@ -96,6 +96,10 @@ pub enum KafkaChange {
     Job(JobChange),
     /// Gives offline partitions these leaders, at a loss. Also outside Kafka mode. Version 3.
     Repair(Vec<Revival>),
+    /// Like `Repair`, with the logs that were compared. Also outside Kafka mode. Version 4.
+    InstallLeaders(ChosenLeaders),
+    /// Notes that a broker has followed another history than the rescued one. Version 4.
+    NoteDivergence(Incarnation, DivergentFetch),
 }
 
 /// The plain values of the settings that Kafka's controller reads from its file, by name.

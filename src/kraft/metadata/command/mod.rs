@@ -8,6 +8,7 @@
 use serde::{Deserialize, Serialize};
 
 mod broker;
+mod comparison;
 mod inherited;
 mod job;
 mod kafka;
@@ -19,6 +20,8 @@ mod switch;
 mod topic;
 
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
+#[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
+pub use self::comparison::{ChosenLeader, ChosenLeaders, DivergentFetch, ElectionCause, LogEnd};
 pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};

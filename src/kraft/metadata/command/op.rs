@@ -4,10 +4,11 @@
 //! never stored, so it can change freely.
 
 use super::{
-    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, CreatePartition,
-    CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Fallbacks, Incarnation, JobChange,
-    KafkaChange, KafkaResource, ReassignPartition, RegisterBroker, RegisterProducer,
-    ReplicaDirectory, Revival, Switch, TokenPeriod, UnregisterBroker, UpdateBroker, UpdateFeature,
+    AllocateProducerIds, AlterConfigs, AlterPartition, Change, ChosenLeaders, ConfigChange,
+    CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, DivergentFetch, ElectLeaders,
+    Fallbacks, Incarnation, JobChange, KafkaChange, KafkaResource, ReassignPartition,
+    RegisterBroker, RegisterProducer, ReplicaDirectory, Revival, Switch, TokenPeriod,
+    UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 use crate::kraft::metadata::{
     Acl, BrokerId, DelegationToken, GuardRailsChange, KafkaController, QuotaEntity, RecordOffset,
@@ -45,6 +46,8 @@ pub(crate) enum Op<'a> {
     ReassignPartition(&'a ReassignPartition),
     ReassignEqually(&'a ReassignPartition),
     Repair(&'a [Revival]),
+    InstallLeaders(&'a ChosenLeaders),
+    NoteDivergence(Incarnation, DivergentFetch),
     RegisterProducer(&'a RegisterProducer),
     AllocateProducerIds(&'a AllocateProducerIds),
     AlterConfigs(&'a AlterConfigs),
@@ -151,6 +154,8 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             KafkaChange::UpdateFeatures(updates) => Op::UpdateFeatures(updates),
             KafkaChange::ReassignEqually(change) => Op::ReassignEqually(change),
             KafkaChange::Repair(all) => Op::Repair(all),
+            KafkaChange::InstallLeaders(it) => Op::InstallLeaders(it),
+            KafkaChange::NoteDivergence(broker, fetch) => Op::NoteDivergence(*broker, *fetch),
             KafkaChange::AlterAcls { acls, exist } => Op::AlterAcls { acls, exist: *exist },
             KafkaChange::AlterScram { user, changes } => Op::AlterScram(user, changes),
             KafkaChange::AlterQuotas { entity, changes } => Op::AlterQuotas(entity, changes),

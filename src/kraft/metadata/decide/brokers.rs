@@ -9,7 +9,7 @@
 //! becomes active, its record changes first. Then partitions without a leader may elect it.
 
 use super::kafka::check_free;
-use super::step::{RowChange, Step};
+use super::step::{ReplicaChange, RowChange, Step};
 use super::{Decider, Decision};
 use crate::kraft::metadata::feature::{Feature, METADATA_VERSION};
 use crate::kraft::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
@@ -102,20 +102,21 @@ impl Decider<'_> {
                 .steps
                 .push_back(Step::Renew { broker: id, rest: self.state.partitions.all_slots() });
         }
-        decision.steps.extend(restart);
+        decision.steps.extend(restart.into_iter().flatten());
+        decision.steps.extend(self.rejoining(id));
         if is_active {
             decision.steps.extend(self.returning(id));
         }
         Ok(decision)
     }
 
-    /// The step for the replicas that may have lost messages between two registrations.
+    /// The steps for the replicas that may have lost messages between two registrations.
     fn restart(
         &self,
         before: &RegisterBrokerRecord,
         after: &RegisterBrokerRecord,
         is_clean: bool,
-    ) -> Option<Step> {
+    ) -> Option<Vec<Step>> {
         let (broker, partitions) = (after.broker_id, &self.state.partitions);
         let has_other_disks = self.state.rules.has(Rule::LostDirectories)
             && match self.state.kafka() {
@@ -132,7 +133,12 @@ impl Decider<'_> {
                 partitions.with_eligible().chain(partitions.in_sync(broker, Slot::MIN)).collect();
             slots.sort();
             slots.dedup();
-            Step::rows(RowChange::Restart { broker, is_unclean, has_other_disks }, slots)
+            let marks = (has_other_disks && self.state.rules.has(Rule::ComparedLogs)).then(|| {
+                Step::replicas(self.state, broker, ReplicaChange::Displace { is_unclean })
+            });
+            let rows =
+                Step::rows(RowChange::Restart { broker, is_unclean, has_other_disks }, slots);
+            marks.into_iter().chain([rows]).collect()
         })
     }
 
@@ -161,7 +167,7 @@ impl Decider<'_> {
         Ok(match restart {
             Some(restart) => {
                 let mut decision = Decision::records(records_of(self.state, next, self.now));
-                decision.steps.push_back(restart);
+                decision.steps.extend(restart);
                 decision
             }
             None => self.change_broker(live, next).0,

@@ -6,6 +6,9 @@
 //! 2. If the ISR is empty, the [eligible leader replicas](super::eligible).
 //! 3. If there are none either, the last known leader. It may lack messages.
 //! 4. If the caller accepts a loss, any replica.
+//!
+//! In Kafka mode, the last two steps wait for [a later command](super::chosen), unless the partition has
+//! only one replica. A broker answers questions about its logs only after it was unfenced.
 
 use super::Decider;
 use crate::kraft::metadata::state::{Entry, Replicas, Row, Slot, State, TopicNumber};
@@ -85,7 +88,9 @@ impl Decider<'_> {
     ) {
         let keeps_elr = self.state.keeps_elr();
         next.elect(&can_lead);
-        if next.leader.is_none() {
+        let is_deferred =
+            self.state.compares_logs() && next.all.len() > 1 && !matches!(unclean, Unclean::Always);
+        if next.leader.is_none() && !is_deferred {
             let is_last_hope = next.isr.is_empty() && next.elr.is_empty();
             let last = next.last_leader.filter(|id| is_last_hope && can_lead(*id));
             let is_allowed = match unclean {
@@ -94,7 +99,7 @@ impl Decider<'_> {
                 Unclean::Always => true,
             };
             let others = next.all.iter().copied().filter(|id| is_allowed && can_lead(*id));
-            if let Some(id) = last.or_else(|| self.fullest(others)) {
+            if let Some(id) = last.or_else(|| self.fullest(row, others)) {
                 next.elect_uncleanly(id);
             }
         }
@@ -109,10 +114,13 @@ impl Decider<'_> {
         next.last_leader.take_if(|_| next.leader.is_some());
     }
 
-    /// The first of the replicas that have kept their log directories for the longest time. Kafka
-    /// takes the first replica, even one on a new disk.
-    pub(super) fn fullest(&self, replicas: impl Iterator<Item = BrokerId>) -> Option<BrokerId> {
-        replicas.min_by_key(|id| self.state.brokers.losses.get(id).copied())
+    /// The best guess for the newest log. Kafka takes the first replica, even one on a new disk.
+    pub(super) fn fullest(
+        &self,
+        row: &Row,
+        replicas: impl Iterator<Item = BrokerId>,
+    ) -> Option<BrokerId> {
+        replicas.min_by_key(|id| self.state.rank(row, *id))
     }
 
     /// A partition after `broker` has left its ISR, or `None` if nothing changes.
@@ -213,13 +221,13 @@ impl Decider<'_> {
         all: Vec<BrokerId>,
     ) -> Row {
         let isr = self.first_isr(&all);
-        let leader = isr.iter().copied().find(|id| self.state.brokers.is_active(*id));
+        let leader = isr.iter().copied().find(|id| self.state.is_electable(*id));
         Row::new(topic, id, self.now, &Replicas { all, isr, leader, ..Replicas::default() })
     }
 
     /// The ISR of a new partition.
     pub(super) fn first_isr(&self, replicas: &[BrokerId]) -> Vec<BrokerId> {
-        let active = replicas.iter().copied().filter(|id| self.state.brokers.is_active(*id));
+        let active = replicas.iter().copied().filter(|id| self.state.is_electable(*id));
         let mut isr: Vec<_> = active.collect();
         if isr.is_empty() {
             isr.extend(replicas.first());

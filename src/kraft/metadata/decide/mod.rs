@@ -19,6 +19,7 @@ use super::state::{Entry, State};
 use super::{Note, Op, Order, Rejection, Timestamp};
 
 mod brokers;
+mod chosen;
 mod configs;
 mod elections;
 mod eligible;
@@ -128,6 +129,7 @@ pub(super) fn decide(
                 Op::Enable(_)
                 | Op::Job(_)
                 | Op::Repair(_)
+                | Op::InstallLeaders(_)
                 | Op::Switch(..)
                 | Op::Note(Note::Silences(_) | Note::Settings(_) | Note::GuardRails(_)),
             ..
@@ -164,6 +166,8 @@ impl Decider<'_> {
             Op::ElectLeaders(change) => self.elect_leaders(change),
             Op::ReassignPartition(change) => self.reassign_partition(change),
             Op::Repair(all) => self.repair(all),
+            Op::InstallLeaders(change) => self.install_leaders(change),
+            Op::NoteDivergence(broker, fetch) => self.note_divergence(broker, fetch),
             Op::RegisterProducer(change) => self.register_producer(change),
             Op::AllocateProducerIds(change) => self.allocate_producer_ids(change),
             Op::AlterConfigs(change) => Ok(self.forgetting_eligible(self.alter_configs(change)?)),

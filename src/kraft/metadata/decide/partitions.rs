@@ -138,7 +138,7 @@ impl Decider<'_> {
         replicas: &[BrokerId],
         isr: &[BrokerId],
     ) -> Result<Option<Uuid>, Rejection> {
-        let is_eligible = |id: &BrokerId| isr.contains(id) && self.state.brokers.is_active(*id);
+        let is_eligible = |id: &BrokerId| isr.contains(id) && self.state.is_electable(*id);
         match choice {
             LeaderChoice::Preferred => {
                 Ok(replicas.iter().copied().find(is_eligible).and_then(|id| self.uuid_of(id)))
@@ -327,6 +327,7 @@ impl Decider<'_> {
             let message = "the partition already has a leader that the election would keep";
             return Err(Rejection::new(RejectionCode::ElectionNotNeeded, message));
         }
+        self.check_leader_hears(row, RejectionCode::PreferredLeaderUnavailable)?;
         let is_active = |id| self.state.can_lead(row, id);
         let (code, message) = match election {
             Election::Preferred => {

@@ -45,6 +45,7 @@ impl Decider<'_> {
     ) -> Result<Decision, Rejection> {
         let slot = self.slot(&change.topic, change.partition_id)?;
         let row = self.state.partitions.row(slot);
+        self.check_leader_hears(row, RejectionCode::InvalidAssignment)?;
         let lists = row.lists();
         let origin = self.state.partitions.origins().of(slot, &lists);
         let mut next = lists.to_replicas();
@@ -60,13 +61,17 @@ impl Decider<'_> {
             }
             None => {
                 let heir = self
-                    .fullest(origin.iter().copied())
+                    .fullest(row, origin.iter().copied())
                     .filter(|_| self.state.allows_unclean_leaders(topic));
                 cancel(&mut next, origin, heir)?;
                 if self.has_only_lost_heirs(row, &next) {
                     let message = "the replicas that would lead have lost their directories, \
                                    so records would be lost";
                     return Err(Rejection::new(RejectionCode::InvalidAssignment, message));
+                }
+                // The heir is only a guess, so the controller compares the logs.
+                if self.state.compares_logs() && next.all.len() > 1 {
+                    next.isr.retain(|id| lists.isr.contains(id));
                 }
                 self.elect(row, &mut next, Unclean::IfAllowed);
             }

@@ -6,26 +6,15 @@
 use std::collections::BTreeMap;
 
 use super::{Decider, Decision};
-use crate::kraft::metadata::state::{Replicas, Slot, State};
-use crate::kraft::metadata::{BrokerId, PartitionId, Rejection, RejectionCode, Revival, Uuid};
-
-impl State {
-    /// The replicas that could lead a partition, in the order of an unclean election.
-    pub(crate) fn running_replicas(&self, topic: &Uuid, id: PartitionId) -> Vec<BrokerId> {
-        let slot = self.topics.number(topic).and_then(|topic| self.partitions.slot(topic, id));
-        let Some(row) = slot.map(|slot| self.partitions.row(slot)) else { return Vec::new() };
-        let mut all = row.lists().all.to_vec();
-        all.retain(|id| self.can_lead(row, *id) && !self.is_awaited(*id));
-        all.sort_by_key(|id| self.brokers.losses.get(id).copied());
-        all
-    }
-}
+use crate::kraft::metadata::state::{Replicas, Slot};
+use crate::kraft::metadata::{BrokerId, Rejection, RejectionCode, Revival};
 
 impl Decider<'_> {
     /// Skips the partitions that have changed, and those whose new leader has failed.
     pub(super) fn repair(&self, all: &[Revival]) -> Result<Decision, Rejection> {
         // A map by slot, so that a partition that is named twice changes only once.
-        let revived: BTreeMap<_, _> = all.iter().rev().filter_map(|it| self.revived(it)).collect();
+        let revived: BTreeMap<_, _> =
+            all.iter().rev().filter_map(|it| self.revived(it, true)).collect();
         if revived.is_empty() {
             let message =
                 "the partitions or their brokers have just changed; plan the repair again";
@@ -35,7 +24,8 @@ impl Decider<'_> {
         Ok(Decision { answer: None, ..Decision::records(entries) })
     }
 
-    fn revived(&self, change: &Revival) -> Option<(Slot, Replicas)> {
+    /// The partition under its new leader. A repair `ends_move` if that leader completes it.
+    pub(super) fn revived(&self, change: &Revival, ends_move: bool) -> Option<(Slot, Replicas)> {
         let slot = self.slot(&change.topic, change.partition_id).ok()?;
         let (row, leader) = (self.state.partitions.row(slot), change.leader);
         let before = row.lists();
@@ -48,7 +38,7 @@ impl Decider<'_> {
                 && if before.all.contains(id) {
                     *id != leader || self.state.can_lead(row, leader)
                 } else {
-                    self.state.brokers.is_active(*id) && self.state.takes_replicas(*id)
+                    self.state.is_electable(*id) && self.state.takes_replicas(*id)
                 }
         };
         let is_possible = row.partition_epoch() == change.partition_epoch
@@ -57,7 +47,9 @@ impl Decider<'_> {
             && next.all.contains(&leader)
             && next.all.iter().enumerate().all(is_fit);
         next.elect_uncleanly(leader);
-        next.complete_reassignment();
+        if ends_move {
+            next.complete_reassignment();
+        }
         is_possible.then_some((slot, next))
     }
 }

@@ -10,9 +10,11 @@ use super::placement::Placement;
 
 use crate::kraft::metadata::limits::REPLICAS_MAX;
 use crate::kraft::metadata::record::Controllers;
-use crate::kraft::metadata::state::{Entry, Jobs, Row, Slot, Slots, State, Tail, TopicNumber};
+use crate::kraft::metadata::state::{
+    Divergence, Entry, Jobs, Row, Slot, Slots, State, Tail, TopicNumber,
+};
 use crate::kraft::metadata::{
-    BrokerId, Note, PartitionId, SecurityRecord, Switch, Timestamp, Uuid,
+    BrokerId, LogEnd, Note, PartitionId, SecurityRecord, Switch, Timestamp, Uuid,
 };
 
 /// Examining this many partitions takes about as long as changing one.
@@ -40,6 +42,15 @@ pub(super) enum Step {
         broker: BrokerId,
         rest: Slots,
     },
+    /// Changes all replicas of `broker`. No index has them, so `rest` contains all further slots.
+    Replicas {
+        broker: BrokerId,
+        change: ReplicaChange,
+        rest: Slots,
+    },
+    /// Adds the compared logs of a partition to the history.
+    Compared(Slot, Vec<(BrokerId, Option<LogEnd>)>),
+    Diverge(BrokerId, Option<Divergence>),
     /// Moves replicas of a broker to these directories.
     Assign {
         broker: BrokerId,
@@ -76,6 +87,8 @@ pub(super) enum RowChange {
     Return,
     /// The broker leaves the ISR, if the log directory of its replica has failed.
     LeaveOffline(BrokerId),
+    /// The broker leaves the ISR, if another one leads.
+    LeaveAsFollower(BrokerId),
     /// The broker is back after an unclean stop, or with other disks.
     Restart {
         broker: BrokerId,
@@ -97,12 +110,62 @@ impl RowChange {
                 (is_unclean || is_emptied)
                     .then(|| decider.partition_distrusting(slot, broker, is_emptied))?
             }
+            Self::LeaveAsFollower(broker) => {
+                decider.state.partitions.row(slot).lists().leader.filter(|id| *id != broker)?;
+                decider.partition_without(slot, broker)
+            }
             Self::ForgetEligible => decider.partition_without_eligible(slot),
         }
     }
 }
 
+/// The change of each replica of one broker.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ReplicaChange {
+    /// The broker has other disks, so a replica in an unknown directory may be gone.
+    Displace { is_unclean: bool },
+    /// The broker has followed another history. A replica in a lost directory has nothing to add.
+    Dispute,
+}
+
+impl ReplicaChange {
+    /// Like [`Step::take`].
+    fn apply_some(
+        self,
+        broker: BrokerId,
+        rest: &mut Slots,
+        state: &mut State,
+        now: Timestamp,
+        left: &mut usize,
+    ) -> bool {
+        while *left > 0 && rest.len() > 0 {
+            *left -= 1;
+            let is_own = |slot: &Slot| {
+                state.partitions.get(*slot).is_some_and(|row| row.lists().all.contains(&broker))
+            };
+            let Some(slot) = rest.by_ref().take(EXAMINED_PER_CHANGE).find(is_own) else { continue };
+            let row = state.partitions.row(slot);
+            match self {
+                Self::Displace { is_unclean } if !state.knows_directory(row, broker) => {
+                    state.mark_displaced(slot, broker, is_unclean);
+                }
+                Self::Dispute if state.is_online(row, broker) => {
+                    if let Some(row) = state.dispute(now, slot, &[broker]) {
+                        state.replay_row(row);
+                    }
+                }
+                _ => {}
+            }
+        }
+        rest.len() == 0
+    }
+}
+
 impl Step {
+    pub(super) fn replicas(state: &State, broker: BrokerId, change: ReplicaChange) -> Self {
+        Self::Replicas { broker, change, rest: state.partitions.all_slots() }
+    }
+
     pub(super) fn rows(change: RowChange, slots: impl IntoIterator<Item = Slot>) -> Self {
         Self::Rows { change, slots: Vec::from_iter(slots).into_iter() }
     }
@@ -142,13 +205,20 @@ impl Step {
             Self::Assign { broker, replicas } => {
                 for (slot, directory) in replicas.by_ref().take(*left) {
                     *left -= 1;
-                    let was_online = state.is_online(state.partitions.row(slot), *broker);
-                    state.assign_directory(slot, *broker, directory);
-                    state.replay_row(
-                        Decider { state, now }.partition_assigned(slot, *broker, was_online),
-                    );
+                    assign(state, now, slot, *broker, directory);
                 }
                 replicas.len() == 0
+            }
+            Self::Replicas { broker, change, rest } => {
+                change.apply_some(*broker, rest, state, now, left)
+            }
+            Self::Compared(slot, logs) => {
+                state.note_logs_in_history(*slot, logs);
+                true
+            }
+            Self::Diverge(broker, divergence) => {
+                state.set_divergence(*broker, *divergence);
+                true
             }
             Self::Note(note) => {
                 state.take_note(now, note);
@@ -199,6 +269,15 @@ impl Step {
             }
         }
     }
+}
+
+fn assign(state: &mut State, now: Timestamp, slot: Slot, broker: BrokerId, directory: Uuid) {
+    let was_online = state.is_online(state.partitions.row(slot), broker);
+    state.assign_directory(slot, broker, directory);
+    if !was_online && state.is_online(state.partitions.row(slot), broker) {
+        state.mark_displaced(slot, broker, false);
+    }
+    state.replay_row(Decider { state, now }.partition_assigned(slot, broker, was_online));
 }
 
 /// Removes the second ids of equal ACLs, and repairs some of the partitions in `rest`.

@@ -84,6 +84,10 @@ impl State {
             })?;
         }
         self.check_origins()?;
+        for ((slot, id), _) in self.partitions.marks.iter() {
+            let exists = self.partitions.get(slot).is_some_and(|row| row.lists().all.contains(&id));
+            ensure!(exists, "{slot:?} has a mark for broker {id}, but no such replica");
+        }
         self.check_kafka()
     }
 

@@ -199,7 +199,7 @@ impl State {
         let drains = |job: &StoredJob| {
             job.is_running() && matches!(&job.goal, JobGoal::Drain(all) if all.contains(&broker))
         };
-        self.brokers.is_active(broker)
+        self.is_electable(broker)
             && !self.is_awaited(broker)
             && self.takes_replicas(broker)
             && !self.jobs.all.values().any(drains)

@@ -27,6 +27,7 @@
 //! | `history` | the latest commands, with their authors |
 //! | `jobs` | jobs, their throttles, and cordons |
 //! | `kafka` | the state for Kafka's brokers |
+//! | `displaced` | the replicas whose directories were lost |
 //! | `min_isr` | the minimum ISR, and the partitions below it |
 //! | `notes` | the observations of earlier leaders, and the guard rails |
 //! | `chunked` | a list that is cheap to append to |
@@ -42,6 +43,7 @@ use super::{
 mod brokers;
 mod bulk_load;
 mod chunked;
+mod displaced;
 mod entry;
 pub(super) mod history;
 mod invariants;
@@ -66,14 +68,16 @@ pub(crate) use self::jobs::{Flight, HeldRate, Jobs, PartitionKey, Side, StoredJo
 pub use self::kafka::KafkaMode;
 #[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
 pub use self::kafka::Phase;
-pub(crate) use self::kafka::{Succession, Tail};
+pub(crate) use self::kafka::{Divergence, Succession, Tail};
 pub(super) use self::log::Entries;
 use self::log::Log;
 pub(super) use self::min_isr::MIN_ISR;
 use self::notes::Notes;
 pub use self::partitions::PartitionTroubles;
 pub(crate) use self::partitions::Row;
-pub(super) use self::partitions::{ElectionCounts, Partitions, Replicas, Slot, Slots};
+pub(super) use self::partitions::{
+    ElectionCounts, LeadClaim, Mark, Partitions, Replicas, Slot, Slots,
+};
 pub(super) use self::producers::Producers;
 pub(super) use self::recent::RecentChange;
 pub(super) use self::settings::{Configs, Features};

@@ -16,7 +16,8 @@ use super::history::{History, UncleanElections, WrittenHistory};
 use super::jobs::Jobs;
 use super::kafka::{KafkaMode, WrittenKafkaMode};
 use super::partitions::{
-    ElectionCounts, Lists, Origins, Partitions, Row, Table, WrittenEligible, WrittenOrigins,
+    ElectionCounts, Lists, Marks, Origins, Partitions, Row, Table, WrittenEligible, WrittenMarks,
+    WrittenOrigins,
 };
 use super::producers::{BlockEntry, ProducerEntry, Producers};
 use super::settings::{ConfigEntry, Configs, FeatureEntry, Features};
@@ -63,6 +64,8 @@ struct Written<'a> {
     jobs: Arc<Jobs>,
     #[serde(with = "Since::<3>")]
     notes: Notes,
+    #[serde(with = "Since::<4>")]
+    marks: WrittenMarks,
     #[serde(serialize_with = "write_partitions")]
     partitions: &'a Partitions,
 }
@@ -100,6 +103,8 @@ struct ReadHead {
     jobs: Arc<Jobs>,
     #[serde(with = "Since::<3>")]
     notes: Notes,
+    #[serde(with = "Since::<4>")]
+    marks: WrittenMarks,
     /// The number of slots. The content of each slot follows.
     partitions: u64,
 }
@@ -219,6 +224,7 @@ impl Snapshot for State {
             history: self.history.written(),
             jobs: Arc::clone(&self.jobs),
             notes: self.notes.clone(),
+            marks: self.partitions.marks.iter().collect(),
             partitions: &self.partitions,
         }
     }
@@ -260,6 +266,7 @@ impl Snapshot for State {
             notes: head.notes,
             term: 0,
         };
+        state.partitions.marks = Marks::restore(head.marks);
         state.check_last_change(now).map_err(DecodeError::corrupt)?;
         state.check_contents().map_err(DecodeError::corrupt)?;
         state.partitions.shortfalls = state.counted_shortfalls();

@@ -13,6 +13,7 @@ mod kafka;
 mod objects;
 mod partition_list;
 mod stop;
+mod vacancy;
 
 pub use self::batches::Batch;
 pub use self::diff::{
@@ -23,3 +24,4 @@ pub use self::kafka::EligibleLeaders;
 pub use self::partition_list::{ListedPartition, PartitionHealth};
 pub(crate) use self::stop::Forecast;
 pub use self::stop::{EndangeredPartition, StopEffect};
+pub(crate) use self::vacancy::{Mandate, Vacancy};

@@ -154,7 +154,7 @@ impl State {
         })
     }
 
-    /// Finds the leaderless partitions that have an active replica and allow an unclean election.
+    /// Finds the leaderless partitions for which the controller holds an election by itself.
     /// Yields `None` in between, like [`unbalanced_partitions`](Self::unbalanced_partitions).
     pub(crate) fn unclean_candidates(&self) -> impl Iterator<Item = Option<(Uuid, PartitionId)>> {
         let is_due = self.rules.has(Rule::PeriodicElections);
@@ -164,7 +164,14 @@ impl State {
                 let row = self.partitions.row(slot);
                 // A partition with several active replicas is found only through the first one.
                 let first = row.lists().all.iter().find(|id| self.can_lead(row, **id));
-                (first == Some(&id) && self.may_elect_uncleanly(row)).then(|| self.key_of(slot))
+                let is_due = || {
+                    if self.compares_logs() {
+                        self.vacancy_in(slot).is_some_and(|it| it.mandate.is_some())
+                    } else {
+                        self.may_elect_uncleanly(row)
+                    }
+                };
+                (first == Some(&id) && is_due()).then(|| self.key_of(slot))
             })
         })
     }

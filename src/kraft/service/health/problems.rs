@@ -5,7 +5,7 @@
 //! console. They also feed the metric `yakt_kafka_problems`.
 
 use crate::kraft::api::KafkaProblem;
-use crate::kraft::metadata::{BrokerId, State};
+use crate::kraft::metadata::{BrokerId, Divergence, State};
 use crate::kraft::service::jobs;
 use crate::kraft::service::migration::examiner::Report;
 use crate::kraft::service::migration::status;
@@ -24,6 +24,8 @@ type Search = fn(&State) -> Found<'_>;
 /// The name of each kind, and the search for it.
 const KINDS: &[(&str, Search)] = &[
     ("awaited_broker", awaited),
+    ("disputed_partitions", disputed),
+    ("diverged_broker", diverged),
     ("harmful_config", |state| Box::new(state.harmful_configs())),
     ("ignored_acl", |state| Box::new(state.ignored_acls().into_iter())),
     ("outdated_broker", outdated),
@@ -72,6 +74,31 @@ pub(in crate::kraft::service) fn awaited_brokers(state: &State) -> impl Iterator
     brokers
         .filter(|broker| state.kafka().is_some_and(|it| it.is_lost(broker.broker_epoch)))
         .map(|broker| broker.broker_id)
+}
+
+fn diverged(state: &State) -> Found<'_> {
+    Box::new(state.diverged_brokers().map(|id| match state.divergence(id) {
+        Some(Divergence::Returning) => format!("broker {id} has dropped the metadata of another history; restart it, unless it is starting"),
+        _ => format!(
+            "broker {id} has other metadata than the rescue had, so it gets no records, and is never \
+             elected; follow \"A broker was left out\" in docs/kafka/migration.md"
+        ),
+    }))
+}
+
+fn disputed(state: &State) -> Found<'_> {
+    let (count, awaited) = state.disputes();
+    let remedy = match awaited.first() {
+        Some(id) => format!(
+            "start broker {id} on this history, or run `yakt brokers repair {id}` if it is lost"
+        ),
+        None => "if this lasts, `yakt partitions elect --all --unclean --dry-run` shows the reason"
+            .to_owned(),
+    };
+    let text = format!(
+        "after the rescue, {count} of the partitions wait until their logs are compared; {remedy}"
+    );
+    Box::new((count > 0).then_some(text).into_iter())
 }
 
 fn outdated(state: &State) -> Found<'_> {

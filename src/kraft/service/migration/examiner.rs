@@ -76,7 +76,7 @@ pub(crate) trait Examiner: Send + Sync {
 
 /// The [`Controller`] of a node, and its [`Examiner`] if it has one.
 pub(in crate::kraft::service) struct Duties<E: Env> {
-    controller: Controller<E>,
+    pub(in crate::kraft::service) controller: Controller<E>,
     pub(in crate::kraft::service) planner: Arc<Planner<E>>,
     pub(super) examiner: OnceLock<Weak<dyn Examiner>>,
 }

@@ -14,9 +14,9 @@ mod repair;
 mod sizes;
 mod survey;
 
-pub(crate) use self::planner::{FULL_PATIENCE, Planner};
+pub(crate) use self::planner::{BRIEF_PATIENCE, FULL_PATIENCE, Planner};
 #[cfg(feature = "kafka")]
 pub(crate) use self::{
     sizes::{Disks, Volume},
-    survey::{LogName, Reach},
+    survey::Reach,
 };

@@ -13,7 +13,7 @@ use crate::kraft::service::{Node, Service, ServiceError, find_topic};
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
 /// The wait for the brokers within a request.
-pub(super) const BRIEF_PATIENCE: Duration = Duration::from_millis(1_500);
+pub(crate) const BRIEF_PATIENCE: Duration = Duration::from_millis(1_500);
 
 const _: () = assert!(2 * BRIEF_PATIENCE.as_millis() <= REQUEST_DEADLINE.as_millis());
 

@@ -17,14 +17,17 @@ pub(super) enum Remedy {
 impl Remedy {
     fn of(state: &State, lost: &BTreeSet<BrokerId>, it: &PartitionRecord) -> Self {
         let eligible = state.eligible_leaders(&it.topic, it.partition_id).unwrap_or_default();
-        let mut running = state.running_replicas(&it.topic, it.partition_id);
+        let vacancy = state.vacancy(&it.topic, it.partition_id);
+        let (mut running, disputed) =
+            vacancy.map(|it| (it.candidates, it.awaited)).unwrap_or_default();
         running.retain(|id| !lost.contains(id));
         // The new replica of a move may be empty.
         running.sort_by_key(|id| (it.adding.contains(id), eligible.last_known != Some(*id)));
         let last = eligible.last_known.iter().filter(|id| !running.contains(id));
         // After a restore, the lists may be older than the log of a broker that has not returned.
         let awaited = it.replicas.iter().filter(|id| state.is_awaited(**id));
-        let mut better = it.isr.iter().chain(&eligible.replicas).chain(last).chain(awaited);
+        let mut better =
+            it.isr.iter().chain(&eligible.replicas).chain(last).chain(awaited).chain(&disputed);
         if let Some(id) = better.find(|id| !lost.contains(id)) {
             return Self::Await(*id);
         }
@@ -51,6 +54,9 @@ impl Remedy {
                 && !state.is_awaited(id)
         };
         match self {
+            Self::Await(id) if state.has_diverged(*id) => {
+                format!("broker {id} may have its records, but gets no metadata; see `yakt health`")
+            }
             Self::Await(id) if runs(*id) => {
                 format!("broker {id} runs, and may have its records; check its log directories")
             }
@@ -120,5 +126,15 @@ pub(super) fn plan(state: &State, offset: Timestamp, lost: &BTreeSet<BrokerId>) 
     partitions.truncate(PLANNED_MAX);
     let [left, all_lost, some_lost] = counts;
     let more = left + all_lost + some_lost > partitions.len();
-    RepairPlan { offset, some_lost, all_lost, left, internal, partitions, more }
+    RepairPlan {
+        offset,
+        some_lost,
+        all_lost,
+        left,
+        internal,
+        partitions,
+        more,
+        guessed: None,
+        waiting: 0,
+    }
 }

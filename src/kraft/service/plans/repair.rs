@@ -3,35 +3,30 @@
 //! A remedy depends only on a partition and its brokers. So if none of them has changed since a
 //! plan, the remedy is the one that the operator has confirmed. A repair keeps no other state.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-
-use futures_util::future::join_all;
 
 use super::layout::Layout;
 use super::plan::layout_of;
 use super::planner::BRIEF_PATIENCE;
 use super::remedy::{self, Remedy, remedies};
-use super::survey::LogName;
-use crate::env::{Env, rt};
+use crate::env::Env;
 use crate::kraft::api::{RepairAnswer, RepairPlan, RepairRequest};
-use crate::kraft::controller;
+use crate::kraft::controller::{self, Comparison};
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, JobGoal, KafkaChange, PartitionRecord, Rejection, RejectionCode,
-    Revival, State, Timestamp,
+    BrokerId, BrokerStatus, ChosenLeader, ChosenLeaders, ElectionCause, JobGoal, KafkaChange,
+    PartitionRecord, Rejection, RejectionCode, Revival, State, Timestamp, Vacancy,
 };
-use crate::kraft::service::{Service, ServiceError, WriteOptions};
-use crate::node::{Consistency, REQUEST_DEADLINE};
+use crate::kraft::service::{Service, ServiceError, View, WriteOptions};
+use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
 /// Largest number of partitions in one command. With 64 replicas each, they take 90 KiB.
 const REPAIRED_MAX: usize = 250;
 
 /// The repair of one partition.
-struct Step {
-    revival: Revival,
-    log: LogName,
-    /// The running replicas, if there are several, and the best one is not known.
-    rivals: Vec<BrokerId>,
+enum Step {
+    /// One of the candidates leads.
+    Elect(Vacancy),
+    Recreate(Revival),
 }
 
 impl<E: Env> Service<E> {
@@ -41,9 +36,26 @@ impl<E: Env> Service<E> {
         brokers: &[BrokerId],
     ) -> Result<RepairPlan, ServiceError> {
         let lost = self.check_lost(brokers).await?;
-        let planning =
-            self.planner().examine(self.node(), move |state, now| remedy::plan(state, now, &lost));
-        Ok(planning.await?)
+        let view = self.read_for_repair().await?;
+        let planning = self.planner().examine(self.node(), move |state, now| {
+            let elections = remedies(state, &lost)
+                .filter_map(|(it, remedy)| vacancy(state, &it.fields, remedy));
+            (remedy::plan(state, now, &lost), elections.take(REPAIRED_MAX).collect())
+        });
+        let (mut plan, first) = planning.await?;
+        add_comparisons(
+            &mut plan,
+            &self.comparer().compare(self.node(), &view.state, first, BRIEF_PATIENCE).await?,
+        );
+        Ok(plan)
+    }
+
+    /// Only a comparison of logs needs the present cluster time.
+    async fn read_for_repair(&self) -> Result<View<E>, ReadError> {
+        match self.node().image().filter(|it| it.state.kafka().is_none()) {
+            Some(view) => Ok(view),
+            None => self.read_with_time(Consistency::Linearizable).await,
+        }
     }
 
     /// Repairs the next partitions of a confirmed plan.
@@ -60,24 +72,35 @@ impl<E: Env> Service<E> {
             }
             Ok(next_steps(state, &lost, request.offset)?)
         });
-        let (mut steps, mut more) = choosing.await??;
-        if steps.is_empty() {
+        let (steps, mut more) = choosing.await??;
+        let (view, count) = (self.read_for_repair().await?, steps.len());
+        let mut chosen = self.choose_leaders(&view, steps).await?;
+        chosen.retain(|(_, is_guess)| !(*is_guess && request.only_compared));
+        if chosen.is_empty() {
             return Ok(RepairAnswer::default());
         }
-        self.compare_logs(&mut steps).await;
-        let (is_made, count) = (!validate_only, steps.len());
-        let change = KafkaChange::Repair(steps.iter().map(|it| it.revival.clone()).collect());
+        let choices = chosen.iter().map(|(choice, _)| choice.clone());
+        let change = if view.state.compares_logs() {
+            KafkaChange::InstallLeaders(ChosenLeaders {
+                cause: ElectionCause::Repair,
+                asked: request.offset,
+                choices: choices.collect(),
+            })
+        } else {
+            KafkaChange::Repair(choices.map(|it| it.revival).collect())
+        };
+        drop(view);
         self.write_for_kafka(&change, WriteOptions::new(None, validate_only)).await?;
         // The command skips the partitions that have changed. A failed read must not deny the change.
-        if is_made && let Ok(view) = self.read(Consistency::Linearizable).await {
-            steps.retain(|Step { revival, .. }| {
+        if !validate_only && let Ok(view) = self.read(Consistency::Linearizable).await {
+            chosen.retain(|(ChosenLeader { revival, .. }, _)| {
                 let now = view.state.partition(&revival.topic, revival.partition_id);
                 now.is_some_and(|it| it.fields.leader.is_some())
             });
-            more |= steps.len() < count;
         }
-        let guessed = steps.iter().filter(|it| !it.rivals.is_empty()).count();
-        Ok(RepairAnswer { repaired: steps.len(), guessed, more: more && is_made })
+        more |= chosen.len() < count;
+        let guessed = chosen.iter().filter(|(_, is_guess)| *is_guess).count();
+        Ok(RepairAnswer { repaired: chosen.len(), guessed, more: more && !validate_only })
     }
 
     /// Refuses a broker that runs. One that recovers its logs is fenced, but sends heartbeats.
@@ -108,33 +131,53 @@ impl<E: Env> Service<E> {
         Ok(lost)
     }
 
-    /// Lets the longest log lead wherever all rivals report their ends. The other replicas will cut
-    /// their logs to the leader's.
-    async fn compare_logs(&self, steps: &mut [Step]) {
-        let is_kafka = self.node().image().is_none_or(|it| it.state.kafka().is_some());
-        let Some(reach) = self.planner().survey.reach().filter(|_| is_kafka) else { return };
-        let mut asked = BTreeMap::<_, Vec<_>>::new();
-        for step in &*steps {
-            step.rivals.iter().for_each(|id| asked.entry(*id).or_default().push(step.log.clone()));
-        }
-        let reach = &reach;
-        let asking = asked.into_iter().map(|(broker, logs)| async move {
-            let answer = rt::timeout::<E, _>(BRIEF_PATIENCE, reach.log_ends(broker, logs)).await;
-            let answer = answer.unwrap_or_else(|| Err("it answers too late".to_owned()));
-            if let Err(reason) = &answer {
-                tracing::warn!(%broker, reason, "a repair cannot compare the logs of a broker");
-            }
-            (broker, answer.unwrap_or_default())
-        });
-        let ends: BTreeMap<_, _> = join_all(asking).await.into_iter().collect();
+    /// The leader for each step that need not wait, and whether it is a guess.
+    async fn choose_leaders(
+        &self,
+        view: &View<E>,
+        steps: Vec<Step>,
+    ) -> Result<Vec<(ChosenLeader, bool)>, ReadError> {
+        let (mut vacancies, mut chosen) = (Vec::new(), Vec::new());
         for step in steps {
-            let known: Option<Vec<_>> =
-                step.rivals.iter().map(|id| Some((*id, *ends.get(id)?.get(&step.log)?))).collect();
-            if let Some((id, _)) = known.into_iter().flatten().min_by_key(|(_, end)| Reverse(*end))
-            {
-                (step.revival.leader, step.rivals) = (id, Vec::new());
+            match step {
+                Step::Elect(vacancy) => vacancies.push(vacancy),
+                Step::Recreate(revival) => chosen
+                    .push((ChosenLeader { revival, logs: Vec::new(), is_proven: false }, false)),
             }
         }
+        let compared =
+            self.comparer().compare(self.node(), &view.state, vacancies, BRIEF_PATIENCE).await?;
+        chosen.extend(compared.iter().filter_map(|it| Some((it.choice()?, it.is_guess()))));
+        Ok(chosen)
+    }
+}
+
+/// The election that `remedy` needs, if any.
+fn vacancy(state: &State, partition: &PartitionRecord, remedy: Remedy) -> Option<Vacancy> {
+    let Remedy::Elect(candidates, _) = remedy else { return None };
+    Some(Vacancy { candidates, ..state.vacancy(&partition.topic, partition.partition_id)? })
+}
+
+fn add_comparisons(plan: &mut RepairPlan, all: &[Comparison]) {
+    plan.waiting = all.iter().filter(|it| it.starting.is_some()).count();
+    plan.guessed = Some(all.iter().filter(|it| it.is_guess() && it.starting.is_none()).count());
+    let all: BTreeMap<_, _> = all
+        .iter()
+        .map(|it| ((it.vacancy.topic.fields.name.clone(), it.vacancy.key().1), it))
+        .collect();
+    for planned in &mut plan.partitions {
+        let Some(it) = all.get(&(planned.topic.clone(), planned.partition_id)) else { continue };
+        let verdict = match (it.starting, it.leader()) {
+            (Some(id), _) => format!("it waits for broker {id}, which is starting or busy"),
+            (_, Some(id)) if it.is_guess() => {
+                format!("broker {id} is only a guess ({})", it.answers())
+            }
+            (_, Some(id)) if it.vacancy.candidates.len() > 1 => {
+                format!("broker {id} has the newest log ({})", it.answers())
+            }
+            _ => continue,
+        };
+        planned.detail = format!("{}; {verdict}", planned.detail);
     }
 }
 
@@ -156,15 +199,19 @@ fn next_steps(
     let mut steps = Vec::new();
     for (partition, remedy) in confirmed.by_ref().take(REPAIRED_MAX) {
         let PartitionRecord { topic, partition_id, partition_epoch, .. } = partition.fields;
-        let (leader, replicas, rivals) = if let Remedy::Elect(running, _) = remedy {
-            (running[0], None, if running.len() > 1 { running } else { Vec::new() })
-        } else {
-            let replicas = new_replicas(&mut layout, &partition.fields)?;
-            (replicas[0], Some(replicas), Vec::new())
-        };
-        let name = state.topic(&topic).map(|it| it.fields.name.to_string()).unwrap_or_default();
-        let revival = Revival { topic, partition_id, partition_epoch, leader, replicas };
-        steps.push(Step { revival, log: (name, partition_id.get()), rivals });
+        if let Some(vacancy) = vacancy(state, &partition.fields, remedy) {
+            steps.push(Step::Elect(vacancy));
+            continue;
+        }
+        let replicas = new_replicas(&mut layout, &partition.fields)?;
+        let (leader, replicas) = (replicas[0], Some(replicas));
+        steps.push(Step::Recreate(Revival {
+            topic,
+            partition_id,
+            partition_epoch,
+            leader,
+            replicas,
+        }));
     }
     Ok((steps, confirmed.next().is_some()))
 }

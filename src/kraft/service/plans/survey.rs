@@ -27,19 +27,9 @@ const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// An answer is dropped this long after it became due again.
 const KEPT: Duration = Duration::from_secs(30);
 
-/// A topic's name and a partition's number.
-pub(crate) type LogName = (String, u32);
-
 /// The way to Kafka's brokers. An error is a sentence for the operator.
 pub(crate) trait Reach: Send + Sync {
     fn disks(&self, broker: BrokerId) -> ServiceFuture<'_, Result<Disks, String>>;
-
-    /// The offset after the last message of each of these replicas, as far as `broker` has them.
-    fn log_ends(
-        &self,
-        broker: BrokerId,
-        logs: Vec<LogName>,
-    ) -> ServiceFuture<'_, Result<BTreeMap<LogName, i64>, String>>;
 }
 
 /// The questions to one incarnation of a broker.
@@ -71,7 +61,7 @@ impl<E: Env> Survey<E> {
         Arc::new(Self { reach, inquiries, answered, turns, sharing })
     }
 
-    pub(super) fn reach(&self) -> Option<Arc<dyn Reach>> {
+    fn reach(&self) -> Option<Arc<dyn Reach>> {
         self.reach.get()?.upgrade()
     }
 

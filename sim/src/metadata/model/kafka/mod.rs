@@ -147,7 +147,9 @@ impl Model {
                 panic!("only the scenario takeover can judge a switch")
             }
             K::Repair(all) => self.repair(all),
+            K::InstallLeaders(change) => self.install_leaders(change),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
+            K::NoteDivergence(..) => panic!("the model knows no rescue"),
             K::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
                 Ok(None)

@@ -104,7 +104,7 @@ impl Args {
         target.check(&[])?;
         let sources =
             Sources::read(&self.from, self.cluster_id.as_deref(), None, &self.dir).await?;
-        let (rescue, state) = sources.choose(common)?;
+        let (rescue, state) = sources.choose(common, false)?;
         let export = self.plan(state)?;
         print::notice(
             "A broker with newer metadata will delete the topics that the export lacks.\n",

@@ -38,17 +38,20 @@ pub(crate) struct Args {
     /// The broker.session.timeout.ms of the brokers in Kafka's folders, until they restart [default: 9000]
     #[arg(long, value_name = "MS", value_parser = kafka::timeout)]
     session_timeout: Option<SessionTimeout>,
+    /// Repeat an import whose nodes refuse a broker. Give new copies of all folders
+    #[arg(long)]
+    again: bool,
 }
 
 pub(in crate::cli::kraft::metadata) async fn run(
     common: &Common,
     args: Args,
 ) -> Result<(), Failure> {
-    let Args { sources, id, data, cluster_id, session_timeout } = args;
+    let Args { sources, id, data, cluster_id, session_timeout, again } = args;
     let data = data.unwrap_or_else(|| PathBuf::from(format!("yakt-data/node-{id}")));
     check_free(&data).await?;
     let sources = Sources::read(&sources, cluster_id.as_deref(), session_timeout, &data).await?;
-    let (rescue, state) = sources.choose(common)?;
+    let (rescue, state) = sources.choose(common, again)?;
     let newest = sources.name(rescue.newest);
     let backup = rescue.backup().map_err(|why| format!("{newest}: {why}"))?;
     let answer = json!({ "node": id, "data": data.to_string_lossy(), "rescue": sources.json(rescue.newest) });

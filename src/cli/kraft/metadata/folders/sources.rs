@@ -1,5 +1,6 @@
 //! The surviving copies of the metadata, and the choice among them.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
@@ -10,7 +11,9 @@ use crate::cli::recovery::{about, date, read_backup, read_survivor};
 use crate::cli::{Failure, print, table};
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::folder::{META_PROPERTIES, Rescue, Source};
-use crate::kraft::metadata::{BrokerId, SecurityRecord, SessionTimeout, State};
+use crate::kraft::metadata::{
+    BrokerId, ConfigResource, ConfigValue, SecurityRecord, SessionTimeout, State,
+};
 use crate::quote::quoted;
 
 /// Verified copies of one cluster's metadata.
@@ -70,8 +73,13 @@ impl<'a> Sources<'a> {
     }
 
     /// Chooses the newest source, and prints the reason and the risks.
-    pub(super) fn choose(&self, common: &Common) -> Result<(Rescue<'_>, &State), Failure> {
-        let rescue = Rescue::of(&self.all, folder::now())
+    pub(super) fn choose(
+        &self,
+        common: &Common,
+        is_again: bool,
+    ) -> Result<(Rescue<'_>, &State), Failure> {
+        let choose = if is_again { Rescue::again } else { Rescue::of };
+        let rescue = choose(&self.all, folder::now())
             .map_err(|(place, why)| about(&self.paths[place], why))?;
         let rows = self.paths.iter().zip(&self.all).map(|(path, it)| {
             let (epoch, end) = it.position();
@@ -80,9 +88,11 @@ impl<'a> Sources<'a> {
         });
         let table =
             table::table(["source", "node.id", "last epoch", "end offset", "last record"], rows);
-        let text = [vec![table, self.reason(rescue.newest)], self.risks(rescue.newest)]
-            .concat()
-            .join("\n");
+        let lines = match rescue.joined {
+            Some(joined) => self.joining(rescue.newest, joined),
+            None => [vec![self.reason(rescue.newest)], self.risks(rescue.newest)].concat(),
+        };
+        let text = [vec![table], lines].concat().join("\n");
         if common.json {
             print::notice(text + "\n");
         } else {
@@ -158,6 +168,51 @@ impl<'a> Sources<'a> {
         lines.push(
             "Changes that no source has are lost. Offsets, epochs and producer ids skip ahead."
                 .to_owned(),
+        );
+        lines
+    }
+
+    /// The effects of a second import, which continues from `newest`.
+    fn joining(&self, newest: usize, joined: usize) -> Vec<String> {
+        let (own, other) = (self.name(newest), self.name(joined));
+        let later = self.all.iter().filter(|it| it.position() > self.all[newest].position());
+        let followers: Vec<_> = later.filter_map(|it| it.node).collect();
+        let mut lines = vec![
+            format!("The import continues from {own}, and adds the topics and replicas of {other}."),
+            "Repeat all other changes since the first import, such as those of configs, users and ACLs.".to_owned(),
+            "Each partition with several replicas is offline until their logs are compared.".to_owned(),
+        ];
+        let (state, theirs) = (&self.all[newest].state, &self.all[joined].state);
+        let kept: BTreeSet<_> = state
+            .configs()
+            .map(|it| {
+                (
+                    &it.fields.resource,
+                    &it.fields.name,
+                    it.fields.value.as_ref().map(ConfigValue::as_str),
+                )
+            })
+            .collect();
+        let lost = theirs.configs().map(|it| &it.fields).filter(|it| {
+            let is_new = matches!(&it.resource, ConfigResource::Topic(name) if state.topic_by_name(name.as_str()).is_none());
+            !is_new && !kept.contains(&(&it.resource, &it.name, it.value.as_ref().map(ConfigValue::as_str)))
+        });
+        lines.extend(lost.map(|it| {
+            print::line(&format!(
+                "{} of {} differs, and gets the value of {own}.",
+                it.name, it.resource
+            ))
+        }));
+        lines.extend((!followers.is_empty()).then(|| {
+            format!(
+                "Restart these brokers without their __cluster_metadata-0: {}.",
+                ids(&followers)
+            )
+        }));
+        let unseen = self.unseen_brokers(newest);
+        lines.extend(
+            (!unseen.is_empty())
+                .then(|| format!("The folders of these brokers are not given: {}.", ids(&unseen))),
         );
         lines
     }

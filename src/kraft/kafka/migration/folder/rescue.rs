@@ -1,17 +1,26 @@
 //! Continues from the newest copy of the metadata, after its quorum is lost.
 
 use super::Source;
-use crate::kraft::metadata::{Phase, State, Timestamp, Uuid};
+use crate::kraft::metadata::{Divergence, Phase, State, Timestamp, Uuid};
 use crate::machine::{Machine, Replicated};
 use crate::recovery::Backup;
 
 /// A lost takeover, or a lost first raise, may have put the brokers' epoch this far ahead.
 const LOST_EPOCHS: i32 = 1 << 20;
 
+const TWO_HISTORIES: &str = "it comes from a restore, a recovery or an import, and may lack changes that an \
+    earlier folder has; leave it out, unless the brokers have followed it. If some have, and the nodes \
+    refuse another, import with --again. If they refuse none, leave out the earlier folder";
+
+const ONE_HISTORY: &str = "all sources belong to its history; --again needs the folder of a refused \
+    broker, and one that has followed the first import";
+
 /// The metadata that a new quorum takes over without an election.
 pub struct Rescue<'a> {
     /// The place of the newest source.
     pub newest: usize,
+    /// The place of the newest source that has followed an earlier import.
+    pub joined: Option<usize>,
     /// The place of the source that adds the objects which only YAKt stores.
     pub donor: Option<usize>,
     sources: &'a [Source],
@@ -27,11 +36,31 @@ impl<'a> Rescue<'a> {
     ///
     /// The place of a source, and the reason why YAKt cannot continue from it.
     pub fn of(sources: &'a [Source], now: Timestamp) -> Result<Self, (usize, String)> {
+        Self::choose(sources, now, false)
+    }
+
+    /// Like [`of`](Self::of), after an import that has lacked the newest copy. Continues from that
+    /// copy, with the topics and replicas of the import's own history.
+    ///
+    /// # Errors
+    ///
+    /// See [`of`](Self::of).
+    pub fn again(sources: &'a [Source], now: Timestamp) -> Result<Self, (usize, String)> {
+        Self::choose(sources, now, true)
+    }
+
+    fn choose(
+        sources: &'a [Source],
+        now: Timestamp,
+        is_again: bool,
+    ) -> Result<Self, (usize, String)> {
         // Changes of tokens take no offset.
         let stamp = |n: &usize| sources[*n].own.as_ref().map(|(whole, _)| whole.last_stamp());
-        let places = (0..sources.len()).rev();
-        let newest = places.clone().max_by_key(|n| (sources[*n].position(), stamp(n)));
-        let newest = newest.ok_or_else(|| (0, "there is no source".to_owned()))?;
+        let (places, age) =
+            ((0..sources.len()).rev(), |n: &usize| (sources[*n].position(), stamp(n)));
+        let latest =
+            places.clone().max_by_key(age).ok_or_else(|| (0, "there is no source".to_owned()))?;
+        let left_out = places.clone().filter(|n| is_left_out(sources, latest, *n)).max_by_key(age);
         let donor = places.filter(|n| stamp(n).is_some()).max_by_key(stamp);
         if let Some(place) = sources.iter().position(|it| it.position().1 >= now.micros()) {
             return Err((
@@ -39,13 +68,18 @@ impl<'a> Rescue<'a> {
                 "its offsets are from a later time than this machine's clock shows".to_owned(),
             ));
         }
-        check_returned(&sources[newest].state).map_err(|why| (newest, why))?;
-        if sources.iter().any(|it| sources[newest].may_lack(it)) {
-            let why = "it comes from a restore, a recovery or an import, and may lack changes that an \
-                earlier folder has; leave it out, unless the brokers have followed it";
-            return Err((newest, why.to_owned()));
-        }
+        check_returned(&sources[latest].state).map_err(|why| (latest, why))?;
+        let (newest, joined) = match (left_out, is_again) {
+            (None, false) => (latest, None),
+            (Some(place), true) => (place, Some(latest)),
+            (Some(_), false) => return Err((latest, TWO_HISTORIES.to_owned())),
+            (None, true) => return Err((latest, ONE_HISTORY.to_owned())),
+        };
         let mut declared = sources[newest].state.clone();
+        note_brokers(&mut declared, sources, newest);
+        if let Some(place) = joined {
+            declared.join_history(&sources[place].state).map_err(|why| (place, why))?;
+        }
         if let Some(donor) = donor {
             declared.adopt_fallbacks(&sources[donor].state);
         }
@@ -57,7 +91,7 @@ impl<'a> Rescue<'a> {
         if !obstacles.is_empty() {
             return Err((newest, obstacles.join("; ")));
         }
-        Ok(Self { newest, donor, sources, declared, resumed })
+        Ok(Self { newest, joined, donor, sources, declared, resumed })
     }
 
     /// A backup whose restore carries out the rescue.
@@ -77,6 +111,32 @@ impl<'a> Rescue<'a> {
         let backup = Backup::of(&state, summary);
         backup.state::<State>().map_err(|error| error.to_string())?;
         Ok(backup)
+    }
+}
+
+/// Whether the source at `place` may have records that the history of the `latest` source has lost.
+fn is_left_out(sources: &[Source], latest: usize, place: usize) -> bool {
+    let (latest, it) = (&sources[latest], &sources[place]);
+    if latest.is_own() {
+        return latest.may_lack(it);
+    }
+    // A folder does not say where its history was rescued.
+    let is_live = latest.state.brokers().any(|broker| Some(broker.fields.broker_id) == it.node);
+    let is_current =
+        sources.iter().all(|other| other.node != it.node || other.position() <= it.position());
+    is_live && is_current && latest.state.has_leapt_since(&it.state)
+}
+
+/// Notes the brokers whose folders are missing, or are beyond the `newest` source.
+fn note_brokers(state: &mut State, sources: &[Source], newest: usize) {
+    for id in sources[newest].state.brokers().map(|it| it.fields.broker_id) {
+        match sources.iter().filter(|it| it.node == Some(id)).map(Source::position).max() {
+            None if !state.has_diverged(id) => state.set_divergence(id, Some(Divergence::Unseen)),
+            Some(own) if own > sources[newest].position() => {
+                state.set_divergence(id, Some(Divergence::Refused))
+            }
+            _ => {}
+        }
     }
 }
 

@@ -152,6 +152,9 @@ impl<'a> Decider<'a> {
         if next.is_moving() || next.leader.is_none() {
             return Err(conflict("it is being moved, or has no leader"));
         }
+        if let Some(id) = from.iter().find(|id| self.state.has_diverged(**id)) {
+            return Err(conflict(format!("broker {id} gets no metadata since the rescue")));
+        }
         if let Some(id) = from.iter().find(|id| self.state.is_awaited(**id)) {
             return Err(conflict(format!("broker {id} has not returned since the restore")));
         }

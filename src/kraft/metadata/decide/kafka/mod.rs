@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `harm` | the states and changes that Kafka's brokers cannot live with |
 //! | `directories` | log directories |
+//! | `divergence` | brokers of another history than a rescued one |
 //! | `configs` | configs as Kafka's controller takes them |
 //! | `switch` | the move between Kafka's controllers and YAKt |
 
@@ -22,6 +23,7 @@ use crate::raft::NodeId;
 
 mod configs;
 mod directories;
+mod divergence;
 mod harm;
 mod switch;
 

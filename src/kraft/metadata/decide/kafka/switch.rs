@@ -122,6 +122,7 @@ impl Decider<'_> {
             }
             Switch::Yield { voters, .. } | Switch::Freeze(voters) => {
                 self.state.jobs().obstacle_to_leaving().map(obstacle).map_or(Ok(()), Err)?;
+                self.state.unfinished_rescue().map(obstacle).map_or(Ok(()), Err)?;
                 check_voters(voters).map(|()| None)?
             }
             _ => None,

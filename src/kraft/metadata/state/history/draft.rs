@@ -121,7 +121,7 @@ impl State {
     ) {
         let subject = self.subject(op).filter(|_| self.keeps_history());
         let Some(Subject { action, lane, object: (kind, name) }) = subject else { return };
-        let is_periodic = action == Action::ElectLeaders && author.is_none();
+        let is_periodic = matches!(op, Op::ElectLeaders(_)) && author.is_none();
         let mut draft = Draft {
             lane: if is_periodic { Lane::Routine } else { lane },
             text: Vec::with_capacity(USUAL_BYTES),

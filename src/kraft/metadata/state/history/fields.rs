@@ -5,11 +5,11 @@ use std::fmt::{self, Display};
 use super::subject::{acl_resource, of_configs, text_of};
 use super::{Action, Draft};
 use crate::kraft::metadata::security::acl;
-use crate::kraft::metadata::state::{Entry, KafkaMode, Row, State};
+use crate::kraft::metadata::state::{Entry, KafkaMode, Row, Slot, State};
 use crate::kraft::metadata::value::HIDDEN;
 use crate::kraft::metadata::{
-    BrokerStatus, ConfigRecord, ConfigResource, ConfigValue, Record, RegisterBrokerRecord,
-    ScramMechanism, SecurityRecord, is_secret,
+    BrokerId, BrokerStatus, ConfigRecord, ConfigResource, ConfigValue, LogEnd, Record,
+    RegisterBrokerRecord, ScramMechanism, SecurityRecord, is_secret,
 };
 
 /// Items with commas between them.
@@ -37,6 +37,22 @@ impl State {
             draft.note(self, entry);
             self.draft = Some(draft);
         }
+    }
+
+    /// Notes the logs that were compared for the election of a partition.
+    pub(in crate::kraft::metadata) fn note_logs_in_history(
+        &mut self,
+        slot: Slot,
+        logs: &[(BrokerId, Option<LogEnd>)],
+    ) {
+        let Some(draft) = self.draft.as_mut().filter(|_| !logs.is_empty()) else { return };
+        let row = self.partitions.row(slot);
+        let texts = logs.iter().map(|(id, end)| match end {
+            Some(end) => format!("broker {id} ({end})"),
+            None => format!("broker {id} (no answer)"),
+        });
+        let name = format!("{}-{} logs", self.topics[row.topic()].fields.name, row.partition_id());
+        draft.add(&name, None, Some(&texts.collect::<Vec<_>>().join(", ")));
     }
 
     /// Large commands only count here, unless an election may be unclean.

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::{Action, Kind, Lane};
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::{
-    Acl, BrokerId, BrokerRef, ClientResource, ConfigResource, JobChange, JobGoal, KafkaResource,
-    Note, Op, QuotaEntity, State, Switch, TokenPeriod, Uuid,
+    Acl, BrokerId, BrokerRef, ClientResource, ConfigResource, ElectionCause, JobChange, JobGoal,
+    KafkaResource, Note, Op, QuotaEntity, State, Switch, TokenPeriod, Uuid,
 };
 use crate::quote::shortened;
 
@@ -124,6 +124,19 @@ impl State {
                 Lane::Unclean,
                 common(all.iter().map(|it| topic(it.topic)), Kind::Cluster),
             ),
+            Op::InstallLeaders(it) => {
+                let asked =
+                    if let ElectionCause::Request(all) = &it.cause { &all[..] } else { &[] };
+                let topics =
+                    it.choices.iter().map(|it| it.revival.topic).chain(asked.iter().map(|it| it.0));
+                let action = if it.cause == ElectionCause::Repair {
+                    A::RepairPartitions
+                } else {
+                    A::ElectLeaders
+                };
+                (action, Lane::Unclean, common(topics.map(topic), Kind::Cluster))
+            }
+            Op::NoteDivergence(it, _) => (A::RefuseBroker, Brokers, broker(it.broker_id)),
             Op::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
             Op::RegisterBroker(it, _) => (A::RegisterBroker, Brokers, broker(it.broker_id)),
             Op::UpdateBroker(it) => (A::UpdateBroker, Brokers, self.broker_object(&it.broker)),

@@ -78,6 +78,7 @@ words! {
     AlterJob = "alter_job",
     AdvanceJob = "advance_job",
     EndJob = "end_job",
+    RefuseBroker = "refuse_broker",
 }
 
 words! {

@@ -118,7 +118,7 @@ impl State {
         }
     }
 
-    fn apply_aside(&mut self, now: Timestamp, mut entry: Entry) {
+    pub(super) fn apply_aside(&mut self, now: Timestamp, mut entry: Entry) {
         self.last_change = now;
         self.log.hide(now);
         self.apply_entry(now, &mut entry, true);

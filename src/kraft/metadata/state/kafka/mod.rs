@@ -22,12 +22,15 @@ use crate::machine::Since;
 
 mod directories;
 
+mod divergence;
 mod epochs;
 mod inherit;
+mod reimport;
 mod resume;
 mod security;
 mod succession;
 
+pub(crate) use self::divergence::Divergence;
 #[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
 pub use self::succession::Phase;
 pub(crate) use self::succession::{Succession, Tail};
@@ -53,6 +56,7 @@ pub struct KafkaMode {
     awaited: OrdSet<BrokerId>,
     pub(crate) epochs: Epochs,
     pub(crate) succession: Succession,
+    pub(in crate::kraft::metadata) diverged: OrdMap<BrokerId, Divergence>,
 }
 
 /// The form of a [`KafkaMode`] in a snapshot.
@@ -78,6 +82,8 @@ pub(super) struct WrittenKafkaMode {
     epochs: Epochs,
     #[serde(with = "Since::<3>")]
     succession: Succession,
+    #[serde(with = "Since::<4>")]
+    diverged: Vec<(BrokerId, Divergence)>,
 }
 
 impl KafkaMode {
@@ -96,6 +102,7 @@ impl KafkaMode {
             awaited: OrdSet::new(),
             epochs: Epochs::default(),
             succession: Succession::default(),
+            diverged: OrdMap::new(),
         }
     }
 
@@ -194,6 +201,7 @@ impl KafkaMode {
             tokens: self.security.tokens.values().cloned().collect(),
             epochs: self.epochs.clone(),
             succession: self.succession.clone(),
+            diverged: self.diverged.clone().into_iter().collect(),
             awaited: self.awaited.iter().copied().collect(),
         }
     }
@@ -215,6 +223,7 @@ impl KafkaMode {
             registered: written.registered.into_iter().map(|it| (it.id, it)).collect(),
             epochs: written.epochs,
             succession: written.succession,
+            diverged: written.diverged.into_iter().collect(),
             awaited: written.awaited.into_iter().collect(),
         }
     }
@@ -327,7 +336,9 @@ impl State {
 
     /// Whether a replica may lead, provided that it is in sync.
     pub(in crate::kraft::metadata) fn can_lead(&self, row: &Row, broker: BrokerId) -> bool {
-        self.brokers.is_active(broker) && self.is_online(row, broker)
+        self.brokers.is_active(broker)
+            && self.is_online(row, broker)
+            && (!self.has_diverged(broker) || row.lists().leader == Some(broker))
     }
 
     /// Whether the last record is YAKt's own. Kafka spreads one change over several batches.

@@ -182,6 +182,9 @@ impl State {
         let position = self.kafka_position();
         let Some(kafka) = &mut self.kafka else { return };
         let own = &mut kafka.succession;
+        if !matches!(own.phase, Phase::Rescuing(_)) {
+            kafka.diverged.clear();
+        }
         if own.has_inherited {
             own.kept_from = position.end;
         }

@@ -20,6 +20,7 @@ use crate::kraft::metadata::rules::{Rule, Rules};
 use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp};
 
 mod elections;
+mod marks;
 mod origins;
 mod roles;
 mod row;
@@ -30,6 +31,8 @@ mod table;
 mod troubles;
 
 pub(crate) use self::elections::ElectionCounts;
+pub(in crate::kraft::metadata) use self::marks::{LeadClaim, Mark};
+pub(super) use self::marks::{Marks, WrittenMarks};
 pub(super) use self::origins::{Origins, WrittenOrigins};
 pub(crate) use self::row::Row;
 pub(in crate::kraft::metadata) use self::row::{Lists, Replicas};
@@ -67,6 +70,7 @@ pub(in crate::kraft::metadata) struct Partitions {
     rows: Table<Option<Row>>,
     origins: Origins,
     elections: ElectionCounts,
+    pub(in crate::kraft::metadata) marks: Marks,
     index: Index,
     /// It also depends on the configs, so the state restores it.
     pub(super) shortfalls: Shortfalls,
@@ -133,6 +137,7 @@ impl Partitions {
                 );
                 let (before, after) = (before.lists(), row.lists());
                 roles.change(slot, &before, &after);
+                self.marks.change(slot, &after);
                 self.shortfalls.change(key.0, &before, &after);
                 if after.is_reassigned() && rules.has(Rule::RestoringCancel) && !is_inherited {
                     self.origins.remember(slot, &before);
@@ -187,6 +192,7 @@ impl Partitions {
                 self.origins.forget(slot);
             }
         }
+        self.marks.change(slot, &Lists::NONE);
         self.index.free.insert(slot);
     }
 

@@ -1,0 +1,95 @@
+//! The part of `yakt partitions elect --unclean` that shows the choices before it elects.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use super::{Failure, counted, print};
+use crate::env::TokioEnv;
+use crate::kraft::api::{
+    ELECTIONS_MAX, ElectedLeader, PartitionName, UncleanElectionAnswer, UncleanElectionRequest,
+};
+use crate::kraft::client::{Client, ClientError};
+use crate::kraft::metadata::BrokerId;
+
+/// Longest wait for replicas that are starting. The nodes wait 30 s for the recovery of logs, and then
+/// 10 s for the broker's port.
+const START_LIMIT: Duration = Duration::from_secs(45);
+
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// Repeats `plan` while some of its partitions are `waiting`.
+pub(super) async fn when_started<T>(
+    plan: impl AsyncFn() -> Result<T, ClientError>,
+    waiting: impl Fn(&T) -> usize,
+) -> Result<T, ClientError> {
+    let begun = Instant::now();
+    loop {
+        let plan = plan().await?;
+        if waiting(&plan) == 0 || begun.elapsed() >= START_LIMIT {
+            print::progress("");
+            return Ok(plan);
+        }
+        print::progress(&format!(
+            "waiting for starting replicas of {}",
+            counted(waiting(&plan), "partition")
+        ));
+        tokio::time::sleep(PAUSE).await;
+    }
+}
+
+/// The leaders that the nodes would elect.
+pub(super) struct Choices(Vec<UncleanElectionAnswer>);
+
+impl Choices {
+    /// `None` if the cluster is too old to show its choices.
+    pub(super) async fn plan(
+        client: &Client<TokioEnv>,
+        partitions: &[PartitionName],
+        leader: Option<BrokerId>,
+    ) -> Result<Option<Self>, Failure> {
+        let (client, mut all) = (client.clone().validating_only(), Vec::new());
+        for some in partitions.chunks(ELECTIONS_MAX) {
+            let request = UncleanElectionRequest::new(some, leader);
+            let waiting = |plan: &UncleanElectionAnswer| {
+                plan.partitions.iter().filter(|it| it.waiting).count()
+            };
+            match when_started(async || client.elect_unclean_leaders(&request).await, waiting).await
+            {
+                Err(error)
+                    if matches!(error.code(), Some("unknown_endpoint" | "upgrade_needed")) =>
+                {
+                    if leader.is_some() {
+                        return Err(
+                            "--leader needs version 4 of the metadata; see `yakt upgrade`".into()
+                        );
+                    }
+                    print::notice(
+                        "This cluster compares no logs until `yakt upgrade`, so an outdated replica may win.\n",
+                    );
+                    return Ok(None);
+                }
+                plan => all.push(plan?),
+            }
+        }
+        Ok(Some(Self(all)))
+    }
+
+    pub(super) fn by_partition(&self) -> BTreeMap<PartitionName, &ElectedLeader> {
+        let all = self.0.iter().flat_map(|it| &it.partitions);
+        all.map(|it| (PartitionName { topic: it.topic, partition_id: it.partition_id }, it))
+            .collect()
+    }
+
+    /// Elects exactly these leaders, where nothing has changed since the plan.
+    pub(super) async fn elect(&self, client: &Client<TokioEnv>) -> Result<(), ClientError> {
+        let requests = self.0.iter().map(UncleanElectionRequest::confirming);
+        for request in requests.filter(|it| !it.partitions.is_empty()) {
+            match client.elect_unclean_leaders(&request).await {
+                // After a 409, no partition of this request could change. The caller looks at each.
+                Ok(_) | Err(ClientError::Refused { status: 409, .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,181 @@
+//! Compares the logs of replicas, before an election that may lose messages.
+//!
+//! Followers cut their logs to their leader's. Say that broker 1 has died as leader of epoch 0 with 100
+//! unacknowledged messages, and that broker 3 has acknowledged 10 others in epoch 1. The longer log
+//! would destroy those 10. So the highest epoch of a last batch wins, and then the highest offset.
+//!
+//! | file | job |
+//! |---|---|
+//! | `mod` | asks the brokers, and finds those for which an election should wait |
+//! | `choice` | chooses the leader from the answers |
+//! | `automatic` | the controller's own elections |
+
+use std::collections::BTreeMap;
+use std::sync::{OnceLock, Weak};
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+pub(super) use self::automatic::AutomaticElections;
+pub(crate) use self::choice::Comparison;
+use crate::env::{Env, rt};
+use crate::kraft::metadata::{BrokerId, BrokerStatus, LogEnd, State, Timestamp, Vacancy};
+use crate::machine::Replicated;
+use crate::node::{Node, ReadError, ServiceFuture};
+
+mod automatic;
+mod choice;
+
+/// Longest wait for a broker that recovers its logs, or that is slow to answer.
+const START_LIMIT: Duration = Duration::from_secs(30);
+
+/// The time in which an unfenced broker opens its port, and names the directories of its replicas.
+const OPENING_LIMIT: Duration = Duration::from_secs(10);
+
+/// A broker that has registered sends its first heartbeat within this time.
+const FIRST_BEAT_LIMIT: Duration = Duration::from_secs(3);
+
+/// The pauses before a broker is asked again for its missing logs.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
+
+/// The reason why the end of a log is unknown.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Gap {
+    /// The broker has not answered in time, or has not heard of the partition's last change.
+    Late,
+    /// The broker has spent the time on other logs.
+    Unread,
+    /// A sentence for the operator.
+    Failed(String),
+}
+
+/// The question for one log of a broker, and its answer so far.
+pub(crate) struct LogQuestion<'a> {
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener reads it"))]
+    pub(crate) vacancy: &'a Vacancy,
+    pub(crate) answer: Result<LogEnd, Gap>,
+}
+
+/// The way to the logs of Kafka's brokers.
+pub(crate) trait LogReader: Send + Sync {
+    /// Answers the open `questions` in place, so that a cancelled call keeps its progress.
+    fn read_ends<'a>(
+        &'a self,
+        broker: BrokerId,
+        questions: &'a mut [LogQuestion<'_>],
+    ) -> ServiceFuture<'a, Result<(), String>>;
+}
+
+/// Compares logs for one node.
+#[derive(Default)]
+pub(crate) struct Comparer(OnceLock<Weak<dyn LogReader>>);
+
+impl Comparer {
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
+    pub(crate) fn read_by(&self, reader: Weak<dyn LogReader>) {
+        self.0.get_or_init(|| reader);
+    }
+
+    /// Asks the candidates of the `vacancies` of `state`, for at most `patience`.
+    pub(crate) async fn compare<E: Env>(
+        &self,
+        node: &Node<E, State>,
+        state: &Replicated<State>,
+        vacancies: Vec<Vacancy>,
+        patience: Duration,
+    ) -> Result<Vec<Comparison>, ReadError> {
+        if state.kafka().is_none() || vacancies.iter().all(|it| it.candidates.is_empty()) {
+            return Ok(vacancies.into_iter().map(Comparison::unasked).collect());
+        }
+        let mut questions = BTreeMap::<_, Vec<_>>::new();
+        for vacancy in &vacancies {
+            for id in &vacancy.candidates {
+                questions
+                    .entry(*id)
+                    .or_default()
+                    .push(LogQuestion { vacancy, answer: Err(Gap::Late) });
+            }
+        }
+        join_all(questions.iter_mut().map(|(id, all)| self.ask::<E>(*id, all, patience))).await;
+        let silences = super::silences(node, patience).await?;
+        let mut answers: BTreeMap<_, _> =
+            questions.into_iter().map(|(id, all)| (id, all.into_iter())).collect();
+        let compared = vacancies.iter().map(|vacancy| {
+            let logs = vacancy
+                .candidates
+                .iter()
+                .filter_map(|id| Some((*id, answers.get_mut(id)?.next()?.answer)));
+            let mut it =
+                Comparison { logs: logs.collect(), ..Comparison::unasked(vacancy.clone()) };
+            it.starting = starting_replica(state, &silences, &it);
+            it
+        });
+        Ok(compared.collect())
+    }
+
+    async fn ask<E: Env>(
+        &self,
+        broker: BrokerId,
+        questions: &mut [LogQuestion<'_>],
+        patience: Duration,
+    ) {
+        let asking = async {
+            let reader = self
+                .0
+                .get()
+                .and_then(Weak::upgrade)
+                .ok_or("the asking node runs without --kafka")?;
+            let mut result = reader.read_ends(broker, questions).await;
+            for pause in RETRY_PAUSES {
+                if questions.iter().any(|it| it.answer == Err(Gap::Late)) {
+                    rt::sleep::<E>(pause).await;
+                    result = reader.read_ends(broker, questions).await;
+                }
+            }
+            result
+        };
+        let has_batch =
+            |it: &LogQuestion<'_>| it.answer.as_ref().is_ok_and(|end| end.epoch.is_some());
+        let gap = match rt::timeout::<E, _>(patience, asking).await {
+            Some(Err(reason)) => Gap::Failed(reason),
+            None if questions.iter().any(has_batch) => Gap::Unread,
+            _ => return,
+        };
+        for question in questions.iter_mut().filter(|it| it.answer == Err(Gap::Late)) {
+            question.answer = Err(gap.clone());
+        }
+    }
+}
+
+/// A replica that will probably answer soon. The stamps in the metadata bound each wait, so all nodes
+/// and all repeated requests count the same time.
+fn starting_replica(
+    state: &Replicated<State>,
+    silences: &BTreeMap<BrokerId, Duration>,
+    it: &Comparison,
+) -> Option<BrokerId> {
+    let is_within = |since: Timestamp, limit: Duration| state.last_stamp() < since + limit;
+    let is_starting = |id: &BrokerId| {
+        let Some(broker) = state.broker(&(*id).into()).filter(|_| !state.has_diverged(*id)) else {
+            return false;
+        };
+        let own = &broker.fields;
+        let is_fenced = own.broker_status == BrokerStatus::Fenced && !own.in_controlled_shutdown;
+        let limit = match silences.get(id).zip(own.session_timeout_ms) {
+            _ if own.is_active() => OPENING_LIMIT,
+            Some((silence, timeout)) if is_fenced && *silence < timeout.get() => START_LIMIT,
+            None if is_fenced => FIRST_BEAT_LIMIT,
+            _ => Duration::ZERO,
+        };
+        is_within(broker.timestamp, limit)
+    };
+    let slow = it.logs.iter().find(|(id, answer)| match answer {
+        // A sole candidate wins with any log.
+        _ if it.logs.len() == 1 => false,
+        Ok(_) => false,
+        Err(Gap::Unread) => true,
+        Err(Gap::Late) => is_starting(id) || is_within(it.vacancy.row.stamp(), START_LIMIT),
+        Err(Gap::Failed(_)) => is_starting(id),
+    });
+    it.vacancy.absent.iter().copied().find(is_starting).or(slow.map(|(id, _)| *id))
+}

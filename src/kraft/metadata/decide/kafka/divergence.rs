@@ -1,0 +1,62 @@
+//! The rules for brokers of another history. `state/kafka/divergence.rs` gives their reasons.
+
+use crate::kraft::metadata::decide::step::{ReplicaChange, RowChange, Step};
+use crate::kraft::metadata::decide::{Decider, Decision};
+use crate::kraft::metadata::state::{Divergence, Row, Slot};
+use crate::kraft::metadata::{BrokerId, DivergentFetch, Incarnation, Rejection, RejectionCode};
+
+impl Decider<'_> {
+    pub(in crate::kraft::metadata::decide) fn note_divergence(
+        &self,
+        broker: Incarnation,
+        fetch: DivergentFetch,
+    ) -> Result<Decision, Rejection> {
+        self.session(broker)?;
+        if self.kafka()?.succession.rescued.is_none() {
+            return Ok(Decision::default());
+        }
+        let broker = broker.broker_id;
+        let divergence = if fetch == DivergentFetch::Reset {
+            Divergence::Returning
+        } else {
+            Divergence::Refused
+        };
+        let partitions = if fetch == DivergentFetch::OtherRescue {
+            Step::replicas(self.state, broker, ReplicaChange::Dispute)
+        } else {
+            Step::rows(
+                RowChange::LeaveAsFollower(broker),
+                self.state.partitions.in_sync(broker, Slot::MIN),
+            )
+        };
+        Ok(Decision {
+            answer: None,
+            steps: [Step::Diverge(broker, Some(divergence)), partitions].into(),
+        })
+    }
+
+    /// The steps after the registration of a new incarnation.
+    pub(in crate::kraft::metadata::decide) fn rejoining(&self, broker: BrokerId) -> Vec<Step> {
+        let stored = self.state.kafka().and_then(|it| it.diverged.get(&broker));
+        match (stored, self.state.divergence(broker)) {
+            (None, _) | (_, Some(Divergence::Refused)) => Vec::new(),
+            (Some(Divergence::Unseen), _) => vec![Step::Diverge(broker, None)],
+            _ => vec![
+                Step::Diverge(broker, None),
+                Step::replicas(self.state, broker, ReplicaChange::Dispute),
+            ],
+        }
+    }
+
+    /// Refuses a change that could replace a leader which would not hear of it.
+    pub(in crate::kraft::metadata::decide) fn check_leader_hears(
+        &self,
+        row: &Row,
+        code: RejectionCode,
+    ) -> Result<(), Rejection> {
+        row.lists().leader.filter(|id| self.state.has_diverged(*id)).map_or(Ok(()), |id| {
+            let message = format!("its leader, broker {id}, gets no metadata, and would go on leading; see `yakt health`");
+            Err(Rejection::new(code, message))
+        })
+    }
+}

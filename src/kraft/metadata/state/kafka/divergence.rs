@@ -1,0 +1,99 @@
+//! The brokers that have followed another history than the one that a rescue continues.
+//!
+//! Such a broker gets no records, so it keeps the roles that its own metadata gives it. Say that
+//! broker 2 leads a partition, and that only its metadata has shrunk the ISR from 1,2 to 2. It then
+//! acknowledges messages alone, while this cluster takes broker 1 for complete. So:
+//!
+//! - While it runs, it gains no leadership and loses none.
+//! - When it starts on this history, its partitions become *disputed*: they lose their leader, ISR and
+//!   ELR. Otherwise it would cut its log to broker 1's, before any node could read it.
+//! - A disputed partition waits until the replicas that either history trusted have shown their logs.
+
+use serde::{Deserialize, Serialize};
+
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::{LeadClaim, Mark, Replicas, Row, Slot, State};
+use crate::kraft::metadata::{BrokerId, Timestamp};
+
+/// The knowledge about the metadata of a live broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Divergence {
+    /// The rescue did not see its folder. This ends with its next registration.
+    Unseen,
+    /// The nodes refuse its fetches.
+    Refused,
+    /// It has dropped its metadata, and has not registered since.
+    Returning,
+}
+
+impl State {
+    pub(crate) fn divergence(&self, broker: BrokerId) -> Option<Divergence> {
+        let known = self.kafka()?.diverged.get(&broker).copied();
+        known.filter(|_| self.brokers.latest(broker).is_some_and(|it| !it.fields.is_closed()))
+    }
+
+    /// Whether the registered process of `broker` gets no records.
+    pub(crate) fn has_diverged(&self, broker: BrokerId) -> bool {
+        self.divergence(broker).is_some_and(|it| it != Divergence::Unseen)
+    }
+
+    pub(crate) fn diverged_brokers(&self) -> impl Iterator<Item = BrokerId> {
+        let all = self.kafka().into_iter().flat_map(|it| it.diverged.keys().copied());
+        all.filter(|id| self.has_diverged(*id))
+    }
+
+    /// Whether a broker is active, and would hear of an election.
+    pub(crate) fn is_electable(&self, broker: BrokerId) -> bool {
+        self.brokers.is_active(broker) && !self.has_diverged(broker)
+    }
+
+    pub(crate) fn set_divergence(&mut self, broker: BrokerId, divergence: Option<Divergence>) {
+        if let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::ComparedLogs)) {
+            kafka.diverged.remove(&broker);
+            kafka.diverged.extend(divergence.map(|it| (broker, it)));
+        }
+    }
+
+    /// The replicas for which disputed partitions wait, ordered by partition.
+    pub(in crate::kraft::metadata) fn disputed_replicas(
+        &self,
+    ) -> impl Iterator<Item = (Slot, BrokerId)> {
+        let all = self
+            .kafka()
+            .filter(|it| it.succession.has_inherited)
+            .map(|_| self.partitions.marks.iter());
+        all.into_iter()
+            .flatten()
+            .filter(|it| it.1.claim == Some(LeadClaim::Disputed))
+            .map(|it| it.0)
+    }
+
+    /// Makes a partition wait for the `rivals`, and for the replicas that it trusts. The caller must
+    /// apply the returned row.
+    pub(in crate::kraft::metadata) fn dispute(
+        &mut self,
+        now: Timestamp,
+        slot: Slot,
+        rivals: &[BrokerId],
+    ) -> Option<Row> {
+        let row = self.partitions.row(slot).clone();
+        let lists = Some(row.lists()).filter(|it| it.all.len() > 1)?;
+        let diverged: Vec<_> = lists.all.iter().filter(|id| self.has_diverged(**id)).collect();
+        let trusted = lists.isr.iter().chain(lists.elr).chain(&lists.last_leader);
+        for id in trusted.chain(rivals).chain(diverged).filter(|id| lists.all.contains(id)) {
+            let mark = Mark { is_displaced: false, claim: Some(LeadClaim::Disputed) };
+            self.partitions.marks.add(slot, *id, mark);
+        }
+        let Replicas { all, adding, removing, .. } = lists.to_replicas();
+        let next = Replicas { all, adding, removing, ..Replicas::default() };
+        (!lists.are(&next)).then(|| row.changed(now, row.leader_epoch().next(), &next))
+    }
+
+    /// The reason why Kafka's controllers must not take over yet. They would send a diverged broker
+    /// a snapshot, and would compare no logs.
+    pub(crate) fn unfinished_rescue(&self) -> Option<String> {
+        let disputed = self.disputed_replicas().map(|it| it.1);
+        let id = self.diverged_brokers().chain(disputed).next()?;
+        Some(format!("the rescue is unfinished, and waits for broker {id}; see `yakt health`"))
+    }
+}

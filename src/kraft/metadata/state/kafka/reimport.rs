@@ -1,0 +1,93 @@
+//! Joins the two histories that an import leaves if it has lacked the newest copy.
+//!
+//! Their common origin is unknown, so a deletion on one side looks like a creation on the other. The
+//! result therefore has the topics and replicas of both: a broker gives up the logs that it lacks.
+
+use crate::kraft::metadata::state::{Replicas, Row, State, TopicEntry};
+use crate::kraft::metadata::{ConfigResource, PartitionId, Stamped};
+
+/// A rescue raises all leader epochs by at least 1,000. The other history may have had elections too.
+const LEAP_MIN: u32 = 500;
+
+impl State {
+    /// Whether a rescue or a restore lies between `earlier` and this state.
+    pub(crate) fn has_leapt_since(&self, earlier: &Self) -> bool {
+        let mut leaps = earlier
+            .partitions
+            .iter()
+            .filter_map(|(_, row)| {
+                let topic = self.topics.number(&earlier.topics[row.topic()].fields.uuid)?;
+                let own = self.partitions.row(self.partitions.slot(topic, row.partition_id())?);
+                Some(own.leader_epoch().get() >= row.leader_epoch().get().saturating_add(LEAP_MIN))
+            })
+            .peekable();
+        leaps.peek().is_some() && leaps.all(|has_leapt| has_leapt)
+    }
+
+    /// Adds the topics and replicas that only `other` has, and disputes all partitions. Takes no offset.
+    pub(crate) fn join_history(&mut self, other: &Self) -> Result<(), String> {
+        for (_, row) in other.partitions.iter() {
+            let topic = &other.topics[row.topic()];
+            if let Some(id) = row.lists().all.iter().find(|id| self.brokers.latest(**id).is_none())
+            {
+                return Err(format!(
+                    "topic {} has a replica on the new broker {id}; drain that broker first",
+                    topic.fields.name
+                ));
+            }
+            self.join_topic(other, topic)?;
+            self.join_partition(topic, row.partition_id(), row);
+        }
+        for slot in self.partitions.all_slots() {
+            let Some(all) = self.partitions.get(slot).map(|row| row.lists().all.to_vec()) else {
+                continue;
+            };
+            if let Some(row) = self.dispute(self.last_change, slot, &all) {
+                self.apply_row_aside(row);
+            }
+        }
+        Ok(())
+    }
+
+    fn join_topic(&mut self, other: &Self, topic: &TopicEntry) -> Result<(), String> {
+        let (timestamp, name) = (self.last_change, &topic.fields.name);
+        if self.topics.number(&topic.fields.uuid).is_some() {
+            return Ok(());
+        }
+        if self.topics.named(name.as_str()).is_some() {
+            return Err(format!(
+                "each history has its own topic {name}; save the messages of the later one, and delete it first"
+            ));
+        }
+        self.apply_aside(timestamp, Stamped { timestamp, fields: topic.fields.clone() }.into());
+        let owner = ConfigResource::Topic(name.clone());
+        for config in other.configs.all().filter(|it| it.fields.resource == owner) {
+            self.apply_aside(
+                timestamp,
+                Stamped { timestamp, fields: config.fields.clone() }.into(),
+            );
+        }
+        Ok(())
+    }
+
+    fn join_partition(&mut self, topic: &TopicEntry, id: PartitionId, theirs: &Row) {
+        let Some(number) = self.topics.number(&topic.fields.uuid) else { return };
+        let (now, lists) = (self.last_change, theirs.lists());
+        let row = match self.partitions.slot(number, id).map(|slot| self.partitions.row(slot)) {
+            Some(own) => {
+                let mut next = own.lists().to_replicas();
+                next.all.extend(lists.all.iter().filter(|id| !own.lists().all.contains(id)));
+                own.changed(now, own.leader_epoch(), &next)
+            }
+            None => Row::new(number, id, now, &Replicas { leader: None, ..lists.to_replicas() }),
+        };
+        // No leader epoch may be used twice.
+        let lag = theirs.leader_epoch().get().saturating_sub(row.leader_epoch().get());
+        self.apply_row_aside(row.with_epochs_raised(now, lag));
+    }
+
+    fn apply_row_aside(&mut self, row: Row) {
+        let mut entry = self.partition_entry(row);
+        self.apply_entry(self.last_change, &mut entry, false);
+    }
+}

@@ -1,0 +1,113 @@
+//! The offline partitions that only an election with a possible loss can give a leader.
+
+use std::collections::BTreeSet;
+
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::{LeadClaim, Row, Slot, State, TopicEntry};
+use crate::kraft::metadata::{BrokerId, PartitionId, Revival, Timestamp, Uuid};
+
+/// The reason why the controller elects by itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mandate {
+    /// The topic allows unclean elections, or the last known leader runs. No answer is needed.
+    AcceptedLoss,
+    /// A lost directory has cost a replica its claim. It leads if its log proves to be the newest.
+    LostClaim,
+    /// The replicas of two histories run. All of them must answer.
+    Dispute,
+}
+
+/// A partition without a leader.
+#[derive(Clone, Debug)]
+pub(crate) struct Vacancy {
+    pub(crate) topic: TopicEntry,
+    pub(crate) row: Row,
+    /// The replicas that could lead, the best guess first.
+    pub(crate) candidates: Vec<BrokerId>,
+    /// The other replicas.
+    pub(crate) absent: Vec<BrokerId>,
+    /// The last known leader, and the replicas that a lost directory or a rescue has taken off the lists.
+    pub(crate) claimants: Vec<BrokerId>,
+    /// The absent replicas for which a dispute waits.
+    pub(crate) awaited: Vec<BrokerId>,
+    pub(crate) mandate: Option<Mandate>,
+    /// The last change of the partition, or of one of its brokers.
+    pub(crate) last_change: Timestamp,
+}
+
+impl Vacancy {
+    pub(crate) fn key(&self) -> (Uuid, PartitionId) {
+        (self.topic.fields.uuid, self.row.partition_id())
+    }
+
+    pub(crate) fn led_by(&self, leader: BrokerId) -> Revival {
+        let ((topic, partition_id), partition_epoch) = (self.key(), self.row.partition_epoch());
+        Revival { topic, partition_id, partition_epoch, leader, replicas: None }
+    }
+}
+
+impl State {
+    /// Whether the active version has the command that names the winners of elections.
+    pub(crate) const fn takes_chosen_leaders(&self) -> bool {
+        self.rules.has(Rule::ComparedLogs)
+    }
+
+    /// Whether the elections that may lose messages wait for that command.
+    pub(crate) const fn compares_logs(&self) -> bool {
+        self.kafka.is_some() && self.takes_chosen_leaders()
+    }
+
+    /// `None` if the partition is unknown, or has a leader.
+    pub(crate) fn vacancy(&self, topic: &Uuid, id: PartitionId) -> Option<Vacancy> {
+        self.vacancy_in(self.partitions.slot(self.topics.number(topic)?, id)?)
+    }
+
+    pub(in crate::kraft::metadata) fn vacancy_in(&self, slot: Slot) -> Option<Vacancy> {
+        let row = self.partitions.row(slot);
+        let lists = Some(row.lists()).filter(|it| it.leader.is_none())?;
+        let runs = |id: &BrokerId| self.can_lead(row, *id) && !self.is_awaited(*id);
+        let claim = |id: &BrokerId| self.partitions.marks.of(slot, *id).claim;
+        let is_disputed = |id: &BrokerId| claim(id) == Some(LeadClaim::Disputed);
+        let last = lists.last_leader.filter(|_| lists.isr.is_empty() && lists.elr.is_empty());
+        let (mut candidates, absent): (Vec<_>, Vec<_>) = lists.all.iter().copied().partition(runs);
+        candidates.sort_by_key(|id| (last != Some(*id), self.rank(row, *id)));
+        let marked = lists.all.iter().copied().filter(|id| claim(id).is_some());
+        let is_live =
+            |id: &BrokerId| self.brokers.latest(*id).is_some_and(|it| !it.fields.is_closed());
+        let awaited: Vec<_> =
+            absent.iter().copied().filter(|id| is_disputed(id) && is_live(id)).collect();
+        let mandate = if candidates.is_empty() {
+            None
+        } else if lists.all.iter().any(is_disputed) {
+            (awaited.is_empty() && candidates.iter().any(is_disputed)).then_some(Mandate::Dispute)
+        } else if last.as_ref().is_some_and(runs) || self.may_elect_uncleanly(row) {
+            Some(Mandate::AcceptedLoss)
+        } else {
+            (absent.is_empty() && marked.clone().next().is_some()).then_some(Mandate::LostClaim)
+        };
+        let (topic, claimants) =
+            (self.topics[row.topic()].clone(), marked.chain(lists.last_leader).collect());
+        let brokers = lists.all.iter().filter_map(|id| self.brokers.latest(*id));
+        let last_change = brokers.map(|it| it.timestamp).fold(row.stamp(), Timestamp::max);
+        Some(Vacancy {
+            topic,
+            row: row.clone(),
+            candidates,
+            absent,
+            claimants,
+            awaited,
+            mandate,
+            last_change,
+        })
+    }
+
+    /// The number of disputed partitions, and the absent brokers for which they wait.
+    pub(crate) fn disputes(&self) -> (usize, BTreeSet<BrokerId>) {
+        let (mut count, mut last, mut awaited) = (0, None, BTreeSet::new());
+        for (slot, id) in self.disputed_replicas() {
+            count += usize::from(last.replace(slot) != Some(slot));
+            awaited.extend((!self.can_lead(self.partitions.row(slot), id)).then_some(id));
+        }
+        (count, awaited)
+    }
+}

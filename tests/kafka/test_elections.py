@@ -1,0 +1,240 @@
+"""Elections that may lose messages choose the newest log."""
+
+import shutil
+import signal
+
+import wire
+from harness import PROGRAM, TOOLS, Case, run, slow, tool, until
+
+UNCLEAN = {"unclean.leader.election.enable": "true"}
+
+
+class Brokers(Case):
+    def begin(self, release, directories):
+        self.flags = ["--kafka-release", release]
+        self.start_nodes(1)
+        brokers = [self.broker(number, release, count) for number, count in enumerate(directories, 1)]
+        for broker in brokers:
+            broker.wait()
+        return brokers
+
+    def fill(self, broker, topics, count, acks=-1):
+        for topic in topics:
+            broker.offsets(topic)
+            for _ in range(count):
+                if acks == 1:
+                    self.assertEqual(wire.produce(broker.addr, topic, acks=1), 0)
+                else:
+                    broker.send(topic)
+
+    def crash(self, *brokers):
+        for broker in brokers:
+            broker.kill()
+            until("the broker is fenced", lambda it=broker: self.status(it.number) == "FENCED")
+
+    def assert_leads(self, broker, topic, offsets):
+        self.assertEqual(until(f"{topic} has a leader", lambda: self.leader_of(topic)), broker.number, topic)
+        until(f"{topic} has the offsets {offsets}", lambda: broker.offsets(topic) == offsets)
+
+
+class Elections(Brokers):
+    def test_the_newest_log_beats_the_longest_on_4_4(self):
+        self.newest_beats_longest("4.4.0")
+
+    @slow
+    def test_the_newest_log_beats_the_longest_on_3_9(self):
+        self.newest_beats_longest("3.9.2")
+
+    def newest_beats_longest(self, release):
+        first, second, third = self.begin(release, [1, 1, 1])
+        topics = ["command", "http", "tool", "config", "named", "repair"]
+        for topic in topics:
+            self.create(topic, [1, 2, 3], {"min.insync.replicas": 2})
+        self.fill(first, topics, 1)
+        # Each follower has one fetch under way, which this topic answers.
+        self.create("decoy", [1, 2, 3])
+        self.fill(first, ["decoy"], 1)
+        for follower in (second, third):
+            follower.child.send_signal(signal.SIGSTOP)
+        self.fill(first, ["decoy"], 3, acks=1)
+        self.fill(first, topics, 20, acks=1)
+        first.kill()
+        for follower in (second, third):
+            follower.child.send_signal(signal.SIGCONT)
+        self.fill(second, topics, 10)
+        self.crash(third, second)
+        first.start()
+        third.start().wait()
+        first.wait()
+
+        logs = "broker 1 has epoch 0, offset 21; broker 3 has epoch 1, offset 11"
+        self.assertIn(logs, self.yakt("partitions", "elect", "command", "--unclean", "--dry-run"))
+        self.assertIsNone(self.leader_of("command"))
+        self.yakt("partitions", "elect", "command", "--unclean", "--yes")
+        name = {"topicUUID": self.partitions("http")[0]["topicUUID"], "partitionId": 0}
+        self.post("/elect_leaders", {"electionType": "UNCLEAN", "partitions": [name]})
+        words = ["--election-type", "unclean", "--topic", "tool", "--partition", 0]
+        tool(TOOLS + "LeaderElectionCommand", "--bootstrap-server", first.addr, *words)
+        self.yakt("configs", "set", "topic:config", "unclean.leader.election.enable=true")
+        until("the controller elects", lambda: self.leader_of("config"))
+        self.assertIn("broker 3 has a NEWER log", self.yakt("partitions", "elect", "named", "--unclean", "--leader", 1))
+        self.assertIn(f"broker 3 has the newest log ({logs})", self.yakt("brokers", "repair", 2, "--yes"))
+        self.assert_leads(first, "named", (0, 21))
+        for topic in set(topics) - {"named"}:
+            self.assert_leads(third, topic, (0, 11))
+            history = self.yakt("history", "--topic", topic, "--json")
+            self.assertIn("broker 3 (epoch 1, offset 11), broker 1 (epoch 0, offset 21)", history)
+        self.assert_no_faults(first, third)
+
+    @slow
+    def test_a_moved_folder_regains_its_claim_on_4_3(self):
+        self.moved_folder("4.3.1")
+
+    @slow
+    def test_a_moved_folder_regains_its_claim_on_3_9(self):
+        self.moved_folder("3.9.2")
+
+    def moved_folder(self, release):
+        first, second = self.begin(release, [2, 1])
+        kept, dropped = first.directories
+        configs = {"moved": {}, "unclean": UNCLEAN, "expired": {}, "lost": {}, "sole": {}}
+        for topic, own in configs.items():
+            self.create(topic, [1] if topic == "sole" else [1, 2], own)
+        self.fill(first, configs, 1)
+        second.stop()
+        first.stop()
+        for folder in (kept / f"{topic}-0" for topic in configs):
+            if folder.exists():
+                shutil.move(folder, dropped)
+        first.start().wait()
+        self.fill(first, configs, 10)
+        self.yakt("configs", "set", "topic:expired", "retention.ms=1")
+        until("retention empties the log", lambda: first.offsets("expired") == (11, 11))
+        self.yakt("configs", "reset", "topic:expired", "retention.ms")
+        first.stop()
+        for topic in set(configs) - {"lost"}:
+            shutil.move(dropped / f"{topic}-0", kept)
+        with first.file.open("a") as file:
+            print(f"log.dirs={kept}", file=file)
+        first.start()
+        second.start().wait()
+        first.wait()
+        for topic in ("moved", "unclean", "sole"):
+            self.assert_leads(first, topic, (0, 11))
+        self.assert_leads(first, "expired", (11, 11))
+        self.assertIsNone(self.leader_of("lost"))
+        self.assertIn("broker 1 has an empty log", self.yakt("partitions", "elect", "lost", "--unclean"))
+        self.assert_leads(second, "lost", (0, 1))
+
+    @slow
+    def test_without_answers_a_disk_that_was_replaced_long_ago_beats_an_unfinished_copy(self):
+        first, second, third = self.begin("4.3.1", [1, 1, 1])
+        self.nodes[1].kill()
+        self.flags += ["--kafka-broker-listener", "MISSING"]
+        self.start_node(1)
+        self.wait_for_controllers([1])
+        self.create("t", [1, 2])
+        self.fill(first, ["t"], 10)
+        second.stop()
+        shutil.rmtree(second.directories[0])
+        second.format()
+        second.start().wait()
+        self.wait_in_sync("t")
+        second.stop()
+        third.stop()
+        move = {"topicUUID": self.partitions("t")[0]["topicUUID"], "partitionId": 0, "replicas": [3, 2]}
+        self.post("/reassign_partition", move)
+        self.crash(first)
+        second.start()
+        third.start().wait()
+        second.wait()
+        self.assertRegex(self.yakt("partitions", "elect", "t", "--unclean"), r"(?s)no listener MISSING.*GUESS")
+        self.assert_leads(second, "t", (0, 10))
+
+    @slow
+    def test_the_last_known_leader_yields_to_a_newer_log(self):
+        first, second = self.begin("4.4.0", [1, 1])
+        self.create("t", [1, 2], {"min.insync.replicas": 2})
+        self.fill(first, ["t"], 10)
+        self.crash(second, first)
+        (first.directories[0] / "t-0" / f"{0:020}.log").write_bytes(b"")
+        first.start().wait()
+        second.start().wait()
+        self.assert_leads(second, "t", (0, 10))
+
+
+class LeftOutBroker(Brokers):
+    """An import lacks the folder of broker 2, whose metadata is ahead. Then both brokers take messages."""
+
+    def rescue(self, *words):
+        self.nodes[1].kill()
+        shutil.rmtree(self.folder / "node-1")
+        run(self.import_command("node-1", *words))
+        self.start_node(1)
+        self.wait_for_controllers([1])
+
+    def import_command(self, target, *words):
+        return [PROGRAM, "kafka", "import", *words, "--data", self.folder / target, "--session-timeout", 4000, "--yes"]
+
+    def diverge(self):
+        self.first, self.second = first, second = self.begin("4.3.1", [1, 1])
+        self.create("ones", [1, 2])
+        self.create("twos", [2, 1])
+        self.create("contested", [1, 2])
+        self.fill(first, ["ones", "contested"], 1)
+        self.fill(second, ["twos"], 1)
+        first.child.send_signal(signal.SIGSTOP)
+        until("broker 2 leads alone", lambda: self.status(1) == "FENCED")
+        self.create("late", [2])
+        self.fill(second, ["late"], 1)
+        self.nodes[1].kill()
+        first.child.send_signal(signal.SIGCONT)
+        first.wait_for("could not be established", len(first.output()))
+        self.rescue(first.directories[0])
+        until("health names the broker", lambda: "broker 2 has other metadata" in self.yakt("health", check=False))
+        self.create("new", [2, 1])
+        self.fill(first, ["new", "ones"], 10)
+        self.fill(second, ["twos", "contested"], 10)
+        for broker in (1, 2):
+            self.assertFalse(self.get(f"/can_stop_brokers?brokers={broker}&acceptUnavoidable=true")["canStop"])
+        self.assertEqual([self.leader_of(it) for it in ("new", "ones", "twos")], [1, 1, 2])
+
+    def restart_without_metadata(self, broker):
+        broker.stop()
+        (broker.directories[0] / "__cluster_metadata-0").rename(self.folder / "aside")
+        broker.start().wait()
+
+    def assert_nothing_is_lost(self):
+        for broker, topic in ((self.first, "ones"), (self.second, "twos"), (self.second, "contested")):
+            self.assert_leads(broker, topic, (0, 11))
+            self.wait_in_sync(topic)
+            broker.send(topic)
+        self.assertEqual(set(self.problems()) - {"outdated_broker"}, set())
+        self.assert_no_faults(self.first, self.second)
+
+    @slow
+    def test_a_second_import_keeps_the_messages_and_topics_of_both_sides(self):
+        self.diverge()
+        self.nodes[1].kill()
+        folders = [self.first.directories[0], self.second.directories[0]]
+        self.assertIn("import with --again", run(self.import_command("unused", *folders), check=False))
+        self.rescue(*folders, "--again")
+        self.assertEqual(self.problems()[:2], ["disputed_partitions", "diverged_broker"])
+        self.restart_without_metadata(self.first)
+        self.assert_nothing_is_lost()
+        self.assert_leads(self.first, "new", (0, 10))
+        self.assert_leads(self.second, "late", (0, 1))
+
+    @slow
+    def test_a_second_import_of_only_the_refused_folder_compares_logs_too(self):
+        self.diverge()
+        self.first.kill()
+        self.rescue(self.second.directories[0])
+        self.restart_without_metadata(self.first)
+        self.assert_nothing_is_lost()
+
+    @slow
+    def test_a_restart_of_the_refused_broker_without_its_metadata_compares_logs(self):
+        self.diverge()
+        self.restart_without_metadata(self.second)
+        self.assert_nothing_is_lost()
