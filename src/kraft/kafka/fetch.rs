@@ -301,6 +301,8 @@ impl<E: Env> Front<E> {
     /// Notes an accepted heartbeat, and raises the epoch if `broker` no longer fetches.
     pub(super) async fn recall_stray(&self, broker: i32) {
         let now = self.leadership().filter(|now| now.is_own && now.view.state.keeps_leader_notes());
+        let now =
+            now.filter(|now| !checked(broker).is_some_and(|id| now.view.state.has_diverged(id)));
         let is_stray = now.is_some_and(|now| self.strays.beat(broker, now.epoch, rt::now::<E>()));
         // A later heartbeat repeats a failed change.
         if is_stray && self.write(KafkaChange::RaiseEpoch, false).await.is_ok() {

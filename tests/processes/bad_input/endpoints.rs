@@ -252,6 +252,15 @@ fn fleet_endpoints() -> Vec<Endpoint> {
             ],
         ),
         plain(
+            "/elect_unclean_leaders",
+            json!({"partitions": [partition]}),
+            &["partitions"],
+            vec![
+                ("partitions", vec![json!([]), json!([{}]), json!([partition, partition])]),
+                ("offset", vec![json!("x"), json!([])]),
+            ],
+        ),
+        plain(
             "/repair_partitions",
             json!({"brokers": [fresh_id()], "offset": 1}),
             &["brokers", "offset"],

@@ -29,7 +29,7 @@ const READ: &str = "/broker_mgmt/{previous_offset} /client_mgmt/{previous_offset
     /openapi.json /plan_moves /plan_repair /watch/{offset}";
 
 const WRITE: &str = "/alter_configs /create_partition /create_partitions /create_topic /delete_topic/{topic} \
-    /elect_leaders /reassign_partition /repair_partitions /register_producer /start_job /alter_job /cordon_brokers";
+    /elect_leaders /elect_unclean_leaders /reassign_partition /repair_partitions /register_producer /start_job /alter_job /cordon_brokers";
 
 const BROKER: &str = "/allocate_producer_ids /alter_partition /broker_heartbeat /register_broker /register_producer \
     /unregister_broker/{broker_id} /update_broker";

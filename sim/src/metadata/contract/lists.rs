@@ -73,6 +73,7 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "DELETE /cluster/tokens/",
     "GET /plan_repair",
     "POST /repair_partitions",
+    "POST /elect_unclean_leaders",
     "GET /describe_health",
     "GET /can_stop_brokers",
     "GET /describe_guard_rails",

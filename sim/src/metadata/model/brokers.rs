@@ -155,6 +155,7 @@ impl Model {
                 self.broker_returned(id);
             }
             self.distrust(id, self.has_other_disks(last, &broker), is_clean);
+            self.rejoin(id, last.status == "CLOSED");
         }
         if broker.is_active() {
             self.broker_became_active(id);

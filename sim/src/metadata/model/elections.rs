@@ -40,7 +40,10 @@ impl Model {
 
     fn choose(&self, before: &Partition, next: &mut Partition, ballot: Ballot) {
         let may_lead = |id: &u32| {
-            Some(*id) != ballot.leaving && self.is_active(*id) && self.is_online(next, *id)
+            Some(*id) != ballot.leaving
+                && self.is_active(*id)
+                && self.is_online(next, *id)
+                && (!self.has_diverged(*id) || before.leader == Some(*id))
         };
         let candidates = if next.isr.is_empty() { &next.elr } else { &next.isr };
         let first = next.replicas.first().filter(|_| ballot.prefers_first);
@@ -140,6 +143,9 @@ impl Model {
         let it = self.partitions[at].clone();
         if it.leader.is_some_and(|leader| !prefers_first || it.replicas.first() == Some(&leader)) {
             return Err("election_not_needed");
+        }
+        if it.leader.is_some_and(|id| self.has_diverged(id)) {
+            return Err("preferred_leader_unavailable");
         }
         if self.hold(
             at,

@@ -59,6 +59,9 @@ impl Model {
     }
 
     pub(super) fn update_marks(&mut self, it: &Partition) {
+        self.rescue.witnesses.retain(|(key, id)| {
+            *key != it.key() || (it.leader.is_none() && it.replicas.contains(id))
+        });
         self.marks.retain(|(key, id), place| {
             let is_led = *key == it.key() && it.leader.is_some();
             if is_led {

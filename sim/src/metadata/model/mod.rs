@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::kraft::kafka::protocol::records::{LogRecord, NoOpRecord};
 use yakt::machine::{IdempotencyKey, Timestamp};
-use yakt::metadata::{BrokerRef, Change, JobChange, KafkaChange, Uuid};
+use yakt::metadata::{
+    BrokerRef, Change, ElectLeaders, Election, ElectionCause, JobChange, KafkaChange, Uuid,
+};
 
 use self::brokers::Broker;
 use self::features::Feature;
@@ -26,6 +28,7 @@ mod ballot;
 mod brokers;
 mod diff;
 mod directories;
+mod divergence;
 mod elections;
 mod features;
 mod guard_rails;
@@ -83,6 +86,13 @@ pub(crate) const fn change_in(content: &Proposed) -> Option<&Change> {
     }
 }
 
+/// The election that an operator has asked for, if a node has answered it with the choices in `content`.
+pub(crate) fn election_behind(content: &Proposed) -> Option<Change> {
+    let Proposed::Kafka(KafkaChange::InstallLeaders(chosen)) = content else { return None };
+    let ElectionCause::Request(partitions) = chosen.cause.clone() else { return None };
+    Some(Change::ElectLeaders(ElectLeaders { partitions, election: Election::Unclean }))
+}
+
 /// The command about jobs in `content`, if it has one.
 pub(crate) const fn job_change_in(content: &Proposed) -> Option<&JobChange> {
     if let Proposed::Kafka(KafkaChange::Job(change)) = content { Some(change) } else { None }
@@ -106,6 +116,7 @@ pub(crate) struct Model {
     losses: Vec<u32>,
     /// The replicas that have lost their directories, by partition and broker, until they are in sync.
     marks: BTreeMap<((Uuid, u32), u32), marks::FormerPlace>,
+    pub(crate) rescue: divergence::Rescue,
     /// The rule that the placement of the last command broke.
     pub(crate) misplaced: Option<String>,
     pub(crate) jobs: Jobs,

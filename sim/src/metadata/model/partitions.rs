@@ -119,7 +119,8 @@ impl Model {
     }
 
     pub(super) fn new_partition(&mut self, topic: Uuid, id: u32, replicas: Vec<u32>) -> Value {
-        let mut isr: Vec<u32> = replicas.iter().copied().filter(|id| self.is_active(*id)).collect();
+        let mut isr: Vec<u32> =
+            replicas.iter().copied().filter(|id| self.is_electable(*id)).collect();
         let leader = isr.first().copied();
         if isr.is_empty() {
             isr.extend(replicas.first());
@@ -209,7 +210,8 @@ impl Model {
         let is_active = |id: &u32| self.is_active(*id);
         let isr = match &change.isr {
             None => {
-                let isr: Vec<u32> = replicas.iter().copied().filter(is_active).collect();
+                let isr: Vec<u32> =
+                    replicas.iter().copied().filter(|id| self.is_electable(*id)).collect();
                 if isr.is_empty() { replicas.first().copied().into_iter().collect() } else { isr }
             }
             Some(isr) => {
@@ -223,11 +225,11 @@ impl Model {
         let leader = match change.leader {
             LeaderChoice::Nobody => None,
             LeaderChoice::Preferred => {
-                replicas.iter().copied().find(|id| isr.contains(id) && self.is_active(*id))
+                replicas.iter().copied().find(|id| isr.contains(id) && self.is_electable(*id))
             }
             LeaderChoice::Broker(leader) => {
                 let leader = self.live(&leader)?.id;
-                if !isr.contains(&leader) || !self.is_active(leader) {
+                if !isr.contains(&leader) || !self.is_electable(leader) {
                     return Err("invalid_leader");
                 }
                 Some(leader)
@@ -310,6 +312,9 @@ impl Model {
     pub(super) fn reassign(&mut self, change: &ReassignPartition) -> Answer {
         let at = self.partition(change.topic, change.partition_id)?;
         let mut next = self.partitions[at].clone();
+        if next.leader.is_some_and(|id| self.has_diverged(id)) {
+            return Err("invalid_assignment");
+        }
         let mut ballot = Ballot::CLEAN;
         if let Some(target) = &change.replicas {
             let target = self.ids(target, None, "").map_err(|_| "invalid_assignment")?;
@@ -368,6 +373,7 @@ impl Model {
     pub(super) fn drop_partitions(&mut self, topic: Uuid) -> Vec<u32> {
         let ids = self.partitions.iter().filter(|p| p.topic == topic).map(|p| p.id).collect();
         self.partitions.retain(|partition| partition.topic != topic);
+        self.rescue.witnesses.retain(|(partition, _)| partition.0 != topic);
         self.marks.retain(|(partition, _), _| partition.0 != topic);
         sorted(ids)
     }

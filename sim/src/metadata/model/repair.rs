@@ -2,7 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use yakt::metadata::{ChosenLeader, ChosenLeaders, ElectionCause, Revival};
+use yakt::kraft::kafka::inspect::Proposed;
+use yakt::metadata::{
+    Change, ChosenLeader, ChosenLeaders, ElectLeaders, Election, ElectionCause, KafkaChange,
+    Revival, Timestamp,
+};
 
 use super::marks::FormerPlace;
 use super::partitions::Partition;
@@ -31,11 +35,11 @@ impl Model {
         }
         let mut new = next.replicas.iter().filter(|id| !before.replicas.contains(id));
         let is_possible = (before.leader, before.epoch) == (None, change.partition_epoch.get())
-            && new.all(|id| self.is_active(*id) && self.takes_replicas(*id))
+            && new.all(|id| self.is_electable(*id) && self.takes_replicas(*id))
             && BTreeSet::from_iter(&next.replicas).len() == next.replicas.len()
             && next.replicas.len() <= before.replicas.len()
             && next.replicas.contains(&leader)
-            && self.is_active(leader)
+            && self.is_electable(leader)
             && (!before.replicas.contains(&leader) || self.is_online(before, leader));
         (next.leader, next.isr, next.recovering) = (Some(leader), vec![leader], true);
         (next.elr, next.last_leader) = (vec![], None);
@@ -59,20 +63,51 @@ impl Model {
         }
     }
 
+    /// The commands that an unclean election may become, as far as its first record shows. `None` if
+    /// `asked` needs no comparison of logs.
+    pub(crate) fn possible_choices(&self, asked: &Change) -> Option<Vec<Proposed>> {
+        let Change::ElectLeaders(ElectLeaders { partitions, election: Election::Unclean }) = asked
+        else {
+            return None;
+        };
+        let mut all = vec![vec![]];
+        for &(topic, partition_id) in partitions {
+            let Ok(it) = self.partition(topic, partition_id).map(|at| &self.partitions[at]) else {
+                continue;
+            };
+            for (id, is_proven) in it.replicas.iter().flat_map(|id| [(*id, false), (*id, true)]) {
+                let (partition_epoch, leader) = (it.epoch.try_into().ok()?, id.try_into().ok()?);
+                let revival =
+                    Revival { topic, partition_id, partition_epoch, leader, replicas: None };
+                all.push(vec![ChosenLeader { revival, logs: vec![], is_proven }]);
+            }
+        }
+        let command = |choices| {
+            let (cause, asked) =
+                (ElectionCause::Request(partitions.clone()), Timestamp::from_micros(self.now));
+            Proposed::Kafka(KafkaChange::InstallLeaders(ChosenLeaders { cause, asked, choices }))
+        };
+        self.compares_logs().then(|| all.into_iter().map(command).collect())
+    }
+
     fn install(&mut self, change: &ChosenLeaders, choice: &ChosenLeader) -> Option<usize> {
         let (at, mut next) = self.revived(&choice.revival)?;
         let before = &self.partitions[at];
-        let runs =
-            |id: &u32| self.is_active(*id) && self.is_online(before, *id) && !self.is_awaited(*id);
-        let regained =
-            self.former_place(before, choice.revival.leader.get()).filter(|_| choice.is_proven);
+        let runs = |id: &u32| {
+            self.is_electable(*id) && self.is_online(before, *id) && !self.is_awaited(*id)
+        };
+        let regained = self.former_place(before, choice.revival.leader.get()).filter(|_| {
+            choice.is_proven
+                && !self.rescue.witnesses.contains(&(before.key(), choice.revival.leader.get()))
+        });
         let is_last_hope =
             before.isr.is_empty() && before.elr.is_empty() && before.last_leader.iter().any(runs);
-        let is_allowed = change.cause != ElectionCause::Automatic
-            || is_last_hope
+        let is_usual = is_last_hope
             || (self.elects_uncleanly(before.topic, choice.revival.partition_id)
                 && before.replicas.iter().any(runs))
             || (regained > Some(FormerPlace::Behind) && before.replicas.iter().all(runs));
+        let is_allowed = change.cause != ElectionCause::Automatic
+            || self.may_settle(before, runs).unwrap_or(is_usual);
         let brokers = before.replicas.iter().filter_map(|id| self.latest(*id));
         let is_current = brokers
             .map(|it| it.stamp)

@@ -11,7 +11,9 @@ use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{Change, HistoryEntry, HistoryQuery, KafkaChange, State, Timestamp};
+use yakt::metadata::{
+    Change, ElectionCause, HistoryEntry, HistoryQuery, KafkaChange, State, Timestamp,
+};
 
 use super::{Checked, Claim, Logged, Oracle, items, parameter, same};
 use crate::metadata::model::{Model, change_in};
@@ -71,6 +73,8 @@ fn action_of(command: &Proposed) -> Option<&'static str> {
             Change::UpdateFeature(_) => "update_features",
         },
         (_, Proposed::Kafka(change)) => match change {
+            K::InstallLeaders(it) if it.cause == ElectionCause::Repair => "repair_partitions",
+            K::InstallLeaders(_) => "elect_leaders",
             K::Register { .. } => "register_broker",
             K::AlterConfigs { .. } | K::ForwardConfigs { .. } => "alter_configs",
             K::UpdateFeatures(_) => "update_features",

@@ -17,7 +17,7 @@ use super::{Checked, Claim, Logged, Oracle, history, intent, jobs, same};
 use crate::check::facts::Facts;
 use crate::check::linear::brief;
 use crate::check::operators::SLACK_NANOS;
-use crate::metadata::model::{Model, change_in};
+use crate::metadata::model::{Model, Placed, change_in, election_behind};
 use crate::record::Blame;
 use crate::record::exchanges::{Effect, Exchange};
 use crate::record::request::Answer;
@@ -82,11 +82,12 @@ impl Oracle {
             return Ok(Some(Claim::new(states, move |model| check_preview(model, &asked, answer))));
         }
         let logged = answering
-            .filter_map(|logged| change_in(&logged.command.content))
+            .map(|logged| &logged.command.content)
+            .filter_map(|it| change_in(it).cloned().or_else(|| election_behind(it)))
             .find(|logged| intent::is_meant(&asked, logged));
         match logged {
             Some(logged) if answer.status.is_success() => {
-                Ok(claim_of_placement(&asked, logged, states))
+                Ok(claim_of_placement(&asked, &logged, states))
             }
             Some(_) => Ok(None),
             None if answer.status.is_success() => {
@@ -131,7 +132,7 @@ pub(in crate::metadata) fn asks_for(exchange: &Exchange, logged: &Proposed) -> b
                         .iter()
                         .all(|(_, keys)| keys.is_some() == asked["password"].is_string())
             }
-            _ => false,
+            _ => election_behind(logged).is_some_and(|it| intent::of(exchange) == Some(it)),
         }
 }
 
@@ -217,6 +218,14 @@ pub(in crate::metadata) fn placement_by_proposer(
 }
 
 fn check_preview(model: &mut Model, asked: &Change, answer: &Answer) -> Checked {
+    if let Some(all) = model.possible_choices(asked) {
+        let fits = |content: &Proposed| match model.copy().run(content, &Placed::new()) {
+            Ok(record) => record.is_some_and(|it| it["fields"] == answer.body["fields"]),
+            Err(code) => answer.body["code"] == code,
+        };
+        let unexplained = || format!("no choice of leaders explains {}", brief(&answer.body));
+        return all.iter().any(fits).then_some(()).ok_or_else(unexplained);
+    }
     let Change::RegisterBroker(registration @ RegisterBroker { session: Some(session), .. }) =
         asked
     else {

@@ -64,6 +64,7 @@ impl Call {
             | "/alter_job"
             | "/cordon_brokers"
             | "/repair_partitions"
+            | "/elect_unclean_leaders"
             | "/reassign_partition" => writes,
             "/alter_configs" => writes && self.is_of_topic,
             "/register_producer" => writes || is_own,

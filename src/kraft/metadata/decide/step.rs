@@ -112,7 +112,8 @@ impl RowChange {
             }
             Self::LeaveAsFollower(broker) => {
                 decider.state.partitions.row(slot).lists().leader.filter(|id| *id != broker)?;
-                decider.partition_without(slot, broker)
+                // Within one leader epoch, a leader waits 30 s for a follower that was just in sync.
+                Some(decider.partition_without(slot, broker)?.with_epochs_raised(decider.now, 1))
             }
             Self::ForgetEligible => decider.partition_without_eligible(slot),
         }

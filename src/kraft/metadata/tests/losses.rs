@@ -7,10 +7,10 @@ use crate::kraft::metadata::{
 };
 
 /// The levels of `metadata.version` of a new cluster without and with eligible leader replicas.
-const LEVELS: [u16; 2] = [25, 33];
+pub(super) const LEVELS: [u16; 2] = [25, 33];
 
 #[derive(Clone, Copy, PartialEq)]
-enum Start {
+pub(super) enum Start {
     Clean,
     Unclean,
     NewDisk,
@@ -40,7 +40,7 @@ impl Cluster {
         self.run(Change::AlterConfigs(AlterConfigs { resource, changes })).unwrap();
     }
 
-    fn stop(&mut self, brokers: &[u32]) {
+    pub(super) fn stop(&mut self, brokers: &[u32]) {
         for broker in brokers {
             self.run(Change::FenceBroker(self.session(*broker))).unwrap();
         }
@@ -60,7 +60,7 @@ impl Cluster {
         RegisterBroker { session: Some(session), ..registration(broker, (self.clock + 1).into()) }
     }
 
-    fn enrol(&mut self, broker: u32, start: Start) {
+    pub(super) fn enrol(&mut self, broker: u32, start: Start) {
         let broker = self.enrolment(broker, start);
         let previous_epoch =
             broker.session.as_ref().unwrap().replaces.filter(|_| start == Start::Clean);
@@ -70,22 +70,22 @@ impl Cluster {
         };
     }
 
-    fn start(&mut self, broker: u32, start: Start) {
+    pub(super) fn start(&mut self, broker: u32, start: Start) {
         self.enrol(broker, start);
         self.run(Change::UnfenceBroker(self.session(broker))).unwrap();
     }
 
-    fn report_isr(&mut self, isr: &[u32]) {
+    pub(super) fn report_isr(&mut self, isr: &[u32]) {
         let change = Change::AlterPartition(self.alteration("t", isr));
         self.extend(&KafkaChange::Trusted(change)).unwrap();
     }
 
-    fn leader(&self) -> Option<u32> {
+    pub(super) fn leader(&self) -> Option<u32> {
         self.seen("t").1
     }
 
     /// The ISR, the ELR and the last known leader of `t`.
-    fn claims(&self) -> String {
+    pub(super) fn claims(&self) -> String {
         let eligible = self.state.eligible_leaders(&topic("t"), nth(0)).unwrap();
         format!(
             "{:?} {:?} {:?}",
@@ -95,7 +95,7 @@ impl Cluster {
         )
     }
 
-    fn restore(&mut self) {
+    pub(super) fn restore(&mut self) {
         self.clock += 1_000_000;
         self.state.resume_after_loss(Timestamp::from_micros(self.clock));
     }
@@ -116,6 +116,7 @@ fn a_replica_that_left_below_the_minimum_leads_after_a_clean_restart() {
     assert_eq!((cluster.leader(), cluster.first("t").recovering), (Some(2), false));
     assert_eq!(cluster.claims(), "[2] [] []");
     unlucky.enrol(2, Start::Unclean);
+    unlucky.guess();
     assert_eq!((unlucky.leader(), unlucky.first("t").recovering), (Some(1), true));
     assert_eq!([cluster, unlucky].map(|it| it.state.election_counts().unclean), [0, 1]);
 }
@@ -161,6 +162,7 @@ fn a_crash_ends_an_eligibility_that_has_outlasted_its_feature() {
         cluster.start(2, Start::Unclean);
         assert_eq!(cluster.claims(), "[] [1] [1]");
         cluster.start(1, start);
+        cluster.guess();
         assert_eq!(cluster.leader(), Some(1));
     }
 }
@@ -196,6 +198,7 @@ fn a_replica_on_a_new_disk_does_not_lead_while_others_exist() {
         // The old disk returns before the broker has created the replica again.
         repaired.stop(&[1]);
         repaired.start(1, Start::Unclean);
+        repaired.guess();
         assert_eq!(repaired.leader(), Some(1));
 
         let mut single = Cluster::founded(level, &[1]);
@@ -272,6 +275,7 @@ fn the_last_member_of_a_restored_isr_leads_although_unclean_elections_are_allowe
         }
         cluster.stop(&[3]);
         cluster.enrol(3, Start::Unclean);
+        cluster = cluster.at_version(4);
         assert_eq!(
             (cluster.leader(), cluster.state.unclean_candidates().flatten().count()),
             (None, 0)
@@ -286,6 +290,7 @@ fn the_last_member_of_a_restored_isr_leads_although_unclean_elections_are_allowe
         cluster.run(Change::UnfenceBroker(cluster.session(3))).unwrap();
         assert_eq!((cluster.leader(), cluster.state.election_counts().unclean), (Some(3), 0));
         cluster.stop(&[3]);
+        cluster.guess();
         assert_eq!(cluster.leader(), Some(1));
     }
 }

@@ -12,6 +12,7 @@ use super::{
 use crate::machine::Machine;
 
 mod brokers;
+mod comparisons;
 mod configs;
 mod history;
 mod jobs;

@@ -43,6 +43,8 @@ export interface Operation {
   change: Change | ((values: Values) => Change);
   /** Whether the request is repeated while its answer has `more`. */
   repeats?: boolean;
+  /** The reason in a successful answer why nothing was changed, if it has one. */
+  failure?: (answer: any) => string | undefined;
   onDone?: (values: Values) => void;
 }
 
@@ -81,7 +83,10 @@ function Dialog({ operation }: { operation: Operation }): JSX.Element {
     setState({ key, busy: !fault, fault });
     if (fault) return;
     try {
-      while ((await change(request, key))?.more && operation.repeats && dialog.current?.open) key = newKey();
+      let answer;
+      while ((answer = await change(request, key))?.more && operation.repeats && dialog.current?.open) key = newKey();
+      const failure = operation.failure?.(answer);
+      if (failure) return setState({ key: newKey(), busy: false, fault: failure });
       dialog.current?.close();
       operation.onDone?.(values);
       refresh();

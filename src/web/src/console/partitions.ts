@@ -20,7 +20,7 @@ export const runningReplicas = (partition: Partition): number[] => partition.rep
 export const completeReplicas = ({ ISR, eligibleLeaderReplicas = [] }: Partition): number[] => [...ISR, ...eligibleLeaderReplicas];
 /** The outlook of a partition without complete replicas. */
 export const lastHope = ({ lastKnownLeader }: Partition): string =>
-  `No replica is known to have all records.${lastKnownLeader === undefined ? "" : ` Broker ${lastKnownLeader} led last, and leads again when it returns.`}`;
+  `No replica is known to have all records.${lastKnownLeader === undefined ? "" : ` Broker ${lastKnownLeader} led last, and the partition gets a leader when it returns.`}`;
 export const isMoving = (partition: Partition): boolean => partition.addingReplicas.length + partition.removingReplicas.length > 0;
 /** As in Kafka, the replicas that a move adds do not count. */
 export const isUnderReplicated = ({ leader, ISR, replicas, addingReplicas }: Partition): boolean =>

@@ -174,7 +174,13 @@ export interface JobList {
   cordonedBrokers: number[];
 }
 
+export interface ElectionPlan {
+  offset: number;
+  partitions: { leader: number | null; guessed: boolean; detail: string }[];
+}
+
 export interface RepairPlan {
+  guessed?: number;
   offset: number;
   someLost: number;
   allLost: number;

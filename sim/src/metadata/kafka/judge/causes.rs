@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{Change, ConfigResource, Election, JobChange, KafkaChange};
+use yakt::metadata::{
+    Change, ChosenLeader, ConfigResource, Election, ElectionCause, JobChange, KafkaChange,
+};
 
 use super::super::security::SESSION_MILLIS;
 use super::case::{Call, Case, Memory, Step};
@@ -33,10 +35,9 @@ pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, n
                 it.text(&ConfigResource::Broker(None), "auto.leader.rebalance.enable") != "false"
                     || it.jobs.all.values().any(|job| job.state == "running")
             }),
-        Proposed::Plain(Change::ElectLeaders(it)) => it
-            .partitions
-            .iter()
-            .all(|(topic, id)| recent().any(|it| it.elects_uncleanly(*topic, *id))),
+        Proposed::Plain(Change::ElectLeaders(it)) => it.partitions.iter().all(|(topic, id)| {
+            recent().any(|it| !it.compares_logs() && it.elects_uncleanly(*topic, *id))
+        }),
         Proposed::Plain(change) => !matches!(
             change,
             Change::CreateTopic(_)
@@ -47,6 +48,13 @@ pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, n
         Proposed::Kafka(K::Repair(all)) => {
             all.iter().all(|it| memory.repairs.contains(&(it.topic, it.partition_id.get())))
         }
+        // The model has checked that the rules call for an automatic election.
+        Proposed::Kafka(K::InstallLeaders(it)) => {
+            let is_confirmed = |it: &ChosenLeader| {
+                memory.repairs.contains(&(it.revival.topic, it.revival.partition_id.get()))
+            };
+            it.cause == ElectionCause::Automatic || it.choices.iter().all(is_confirmed)
+        }
         Proposed::Kafka(change) => matches!(
             change,
             K::Enable { .. }
@@ -55,6 +63,7 @@ pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, n
                 | K::Retire(_)
                 | K::SweepTokens { .. }
                 | K::Idle
+                | K::NoteDivergence(..)
                 | K::Job(JobChange::Advance { .. } | JobChange::End { .. } | JobChange::Settle)
         ),
         Proposed::Tick | Proposed::Resume => true,

@@ -16,11 +16,11 @@ use yakt::metadata::{
 };
 
 use super::brokers::sender;
-use super::case::{Case, Checked, Read, Scene, ensure};
+use super::case::{Case, Checked, Read, Scene, Step, ensure};
 use super::points::error;
 use super::topics::replicas;
 use super::writes::{Items, Wish, Write, by_name, legal, require, trusted, whole};
-use crate::metadata::model::Model;
+use crate::metadata::model::{Model, change_in, election_behind};
 
 fn key(topic: impl std::fmt::Display, index: i32) -> String {
     format!("{topic}/{index}")
@@ -220,6 +220,25 @@ impl Write for ElectLeadersRequest {
 
     fn code(&self, outcome: Result<&Model, i16>, _: &str) -> i16 {
         by_name(outcome)
+    }
+
+    /// The node chooses the winner. A request that began before the upgrade keeps its plain command.
+    fn choices(
+        wish: &Proposed,
+        before: &Model,
+        next: Option<&Step>,
+        case: &Case<'_>,
+    ) -> Vec<Proposed> {
+        let is_new = case.steps[case.first].model.compares_logs();
+        match change_in(wish).and_then(|it| before.possible_choices(it)) {
+            Some(mut all) => {
+                let logged = next.map(|it| it.content.clone());
+                all.extend(logged.filter(|it| election_behind(it).as_ref() == change_in(wish)));
+                all.extend((!is_new).then(|| wish.clone()));
+                all
+            }
+            None => vec![wish.clone()],
+        }
     }
 
     /// An election in all topics lists each of them, even one without results.

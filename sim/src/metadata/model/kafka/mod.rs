@@ -87,6 +87,8 @@ impl Model {
         let is_range = |it| matches!(it, LogRecord::Acl(it) if it.host.contains('/'));
         let is_ignored = !self.has_level(32) && kafka.security.records().any(is_range);
         (awaited.map(|_| "awaited_broker"))
+            .chain(self.rescue.witnesses.first().map(|_| "disputed_partitions"))
+            .chain(live().filter(|it| self.has_diverged(it.id)).map(|_| "diverged_broker"))
             .chain(is_ignored.then_some("ignored_acl"))
             .chain(outdated.map(|_| "outdated_broker"))
             .chain(blocked)
@@ -149,7 +151,7 @@ impl Model {
             K::Repair(all) => self.repair(all),
             K::InstallLeaders(change) => self.install_leaders(change),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
-            K::NoteDivergence(..) => panic!("the model knows no rescue"),
+            K::NoteDivergence(broker, fetch) => self.note_divergence(*broker, *fetch),
             K::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
                 Ok(None)

@@ -135,7 +135,7 @@ impl Export {
         let second =
             "This replaces an earlier export. Delete that one: it would be a second quorum.";
         let lack = "This cluster was rescued. A broker that it refuses for its newer metadata will \
-                    delete the topics that the export lacks. Check that the leader's log names no such broker.";
+                    delete the topics that the export lacks. Check that `yakt health` names no such broker.";
         [is_second.then_some(second), may_lack.then_some(lack)].into_iter().flatten().collect()
     }
 

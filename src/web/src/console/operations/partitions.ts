@@ -2,12 +2,13 @@
 
 import { list, plural } from "../../shared/format";
 import { plain } from "../../shared/text";
-import type { Change } from "../api";
+import { change, newKey, type Change } from "../api";
 import { brokers, isActive, isCordoned } from "../brokers";
 import { brokersTitle, hasCordon } from "../jobs";
 import { propose } from "../operation";
 import { completeReplicas, lastHope, runningReplicas, type NamedPartition } from "../partitions";
-import type { RepairPlan } from "../types";
+import { lacking } from "../session";
+import type { ElectionPlan, RepairPlan } from "../types";
 
 /** The largest number of partitions in one request for elections. */
 export const ELECTIONS_MAX = 500;
@@ -36,23 +37,37 @@ export function electPreferred(partitions: NamedPartition[]): void {
   });
 }
 
+/** Shows the logs of the `running` replicas, and lets the user choose among several. */
+async function electUnclean(partition: NamedPartition, running: number[], safe: string): Promise<void> {
+  const { topicUUID, partitionId } = partition;
+  const request = (query: string, leader?: number, offset?: number): Change =>
+    ({ method: "POST", path: `/elect_unclean_leaders${query}`, body: { partitions: [{ topicUUID, partitionId, leader }], offset } });
+  // A cluster before machine version 4 refuses this. The dialog then says that it knows no log.
+  const plan: ElectionPlan | null = lacking("write") ? null : await change(request("?validateOnly=true"), newKey()).catch(() => null);
+  const choice = plan?.partitions[0];
+  const chooses = choice?.leader != null && running.length > 1;
+  const isGuess = running.length > 1 && (choice?.guessed ?? true);
+  propose({
+    title: `Hold an unclean election for ${name(partition)}?`,
+    warning: `Records may be lost for good, even acknowledged ones.${isGuess ? " The logs were not compared, so the leader is a guess." : ""}`,
+    effects: [`Broker ${choice?.leader ?? running.join(" or ")} becomes the leader, although it is not in sync. Every record that it lacks is lost.`,
+      ...(choice ? [`The logs: ${plain(choice.detail)}.`] : []), safe],
+    fields: chooses ? [{ name: "leader", label: "The new leader", initial: `${choice.leader}`, pattern: running.join("|") }] : [],
+    verb: "Elect and accept the loss",
+    danger: true,
+    needs: "write",
+    change: chooses ? ({ leader }) => request("", Number(leader), plan!.offset) : election("UNCLEAN", [partition]),
+    failure: (answer: Partial<ElectionPlan>) => answer.partitions?.find((it) => it.leader === null)?.detail,
+  });
+}
+
 /** Offers the next step for a partition without a leader. */
 export function repair(partition: NamedPartition): void {
   const running = runningReplicas(partition);
   const complete = completeReplicas(partition);
   const safe = !complete.length ? lastHope(partition)
     : `The safe repair is to bring back broker ${complete.join(" or ")}, which has all records. The partition then gets a leader by itself.`;
-  if (running.length) {
-    return propose({
-      title: `Hold an unclean election for ${name(partition)}?`,
-      warning: "Records may be lost for good, even acknowledged ones.",
-      effects: [`Broker ${running.join(" or ")} becomes the leader, although it is not in sync. Every record that it lacks is lost.`, safe],
-      verb: "Elect and accept the loss",
-      danger: true,
-      needs: "write",
-      change: election("UNCLEAN", [partition]),
-    });
-  }
+  if (running.length) return void electUnclean(partition, running, safe);
   move(partition, {
     title: `Begin ${name(partition)} again on other brokers?`,
     warning: "No replica is running. If you continue on other brokers, all records of the partition are lost.",
@@ -74,13 +89,14 @@ export function repairAll(ids: number[], plan: RepairPlan): void {
   propose({
     title: `Repair ${plural(repairable(plan), "partition")} of ${brokersTitle(ids)}?`,
     warning: lossOf(plan),
-    effects: ["Each partition gets a leader on a running broker: the one with the longest log, if the nodes can ask the brokers. This cannot be undone, even if a lost broker returns.",
+    effects: ["Each partition gets a leader on a running broker: the one with the newest log, if the nodes can ask the brokers. This cannot be undone, even if a lost broker returns.",
+      ...(plan.guessed ? [`The logs of ${plural(plan.guessed, "partition")} cannot be compared, so the leader is a guess. To name it, repair that partition by itself.`] : []),
       "A partition that has changed since this plan is left alone."],
     fields: [{ name: "word", label: "Type “repair” to confirm", expected: "repair" }],
     verb: "Repair and accept the loss",
     danger: true,
     needs: "write",
-    change: { method: "POST", path: "/repair_partitions", body: { brokers: ids, offset: plan.offset } },
+    change: { method: "POST", path: "/repair_partitions", body: { brokers: ids, offset: plan.offset, onlyCompared: plan.guessed === 0 || undefined } },
     repeats: true,
   });
 }

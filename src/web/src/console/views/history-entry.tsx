@@ -12,6 +12,7 @@ const predicates: Record<string, string> = {
   create_topic: "was created", delete_topic: "was deleted", create_partitions: "got more partitions", alter_configs: "was configured",
   reassign_partition: "had a partition reassigned", elect_leaders: "had leaders elected", alter_partition: "changed its in-sync replicas",
   register_broker: "registered", update_broker: "was updated", unregister_broker: "was unregistered",
+  refuse_broker: "had other metadata than the rescue",
   fence_broker: "was fenced", unfence_broker: "was unfenced", shut_down_broker: "began to shut down",
   cordon_brokers: "was cordoned", uncordon_brokers: "was uncordoned", drain_brokers: "began to drain", rebalance: "began to rebalance",
   replicate_topic: "began to change its replication factor", alter_job: "was changed", advance_job: "advanced", end_job: "ended",
