@@ -129,14 +129,14 @@ impl Transport {
         Self(options.map(|options| Arc::new(Tls::new(env, options, Some(host_of(addr)), None))))
     }
 
-    /// Like [`of_node`](Self::of_node), for a port whose peers are Java programs.
+    /// Like [`of_node`](Self::of_node), for a port whose peers are Java programs. A client has no `addr`.
     pub(crate) fn like_java<E: Env>(
         env: &E,
         options: TlsOptions,
-        addr: &str,
+        addr: Option<&str>,
         rules: JavaRules,
     ) -> Self {
-        Self(Some(Arc::new(Tls::new(env, options.required(), Some(host_of(addr)), Some(rules)))))
+        Self(Some(Arc::new(Tls::new(env, options.required(), addr.map(host_of), Some(rules)))))
     }
 
     /// The options for another transport with the same certificates, which uses only TLS.

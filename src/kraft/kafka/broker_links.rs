@@ -1,52 +1,124 @@
 //! Connections to brokers.
 //!
-//! A broker chooses the addresses that it registers. So the node shows its certificate and its
-//! password only to a listener that the operator has named, and never with less protection than its
-//! own port has.
+//! A broker chooses the addresses and the protocols that it registers. So the node shows a
+//! certificate or a password only to the listener that the operator's flag or file names, and never
+//! with less protection than the file states.
+//!
+//! | the listener is named by | the node uses | otherwise |
+//! |---|---|---|
+//! | the flag | the file's credentials for it | those of its own port, if the file has none |
+//! | only the file | the same | a `PLAINTEXT` listener, after any failure |
+//! | neither | a `PLAINTEXT` listener | |
 
 use futures_util::future::select_ok;
 
-use super::SecurityProtocol;
-use super::front::Front;
+use super::SecurityProtocol::{self, Plaintext, Ssl};
+use super::front::{Front, Trouble};
 use super::migration::link::Link;
+use super::{BrokerAccess, SaslLogin};
 use crate::env::Env;
-use crate::kraft::metadata::{BrokerId, Listener, State};
+use crate::kraft::metadata::{BrokerId, Listener, ListenerName, State};
+use crate::transport::Transport;
 
 /// Largest number of a broker's listeners that are tried. The first connection is used.
 const TRIED_MAX: usize = 4;
 
-impl<E: Env> Front<E> {
-    /// The addresses at which the node may ask a broker with these listeners, and their protocol.
-    fn doors(&self, all: &[Listener]) -> Result<(Vec<String>, SecurityProtocol), String> {
-        use SecurityProtocol::{Plaintext, Ssl};
-        let addr = |it: &Listener| it.host.with_port(it.port);
-        let Some(name) = &self.options.broker_listener else {
-            let open =
-                all.iter().filter(|it| it.security_protocol.as_str().parse() == Ok(Plaintext));
-            let addrs: Vec<_> = open.take(TRIED_MAX).map(addr).collect();
-            let lack = "it has no PLAINTEXT listener; name another with --kafka-broker-listener";
-            return if addrs.is_empty() { Err(lack.to_owned()) } else { Ok((addrs, Plaintext)) };
-        };
-        let named = all.iter().find(|it| it.name.as_str().eq_ignore_ascii_case(name.as_str()));
-        let named = named
-            .ok_or_else(|| format!("it has no listener {name}; see --kafka-broker-listener"))?;
-        let (theirs, own) = (named.security_protocol.as_str().parse()?, self.calling_protocol());
-        if theirs == Plaintext || theirs == own || (theirs == Ssl && own.has_tls()) {
-            return Ok((vec![addr(named)], theirs));
-        }
-        Err(format!("its listener {name} needs {theirs}, but this node calls with {own}"))
-    }
+/// The address and the protocol of the listener `name`.
+fn find(all: &[Listener], name: &ListenerName) -> Result<(String, SecurityProtocol), String> {
+    let named = all.iter().find(|it| it.name.as_str().eq_ignore_ascii_case(name.as_str()));
+    let named =
+        named.ok_or_else(|| format!("it has no listener {name}; see --kafka-broker-listener"))?;
+    Ok((named.host.with_port(named.port), named.security_protocol.as_str().parse()?))
+}
 
+impl<E: Env> Front<E> {
     /// Connects to `broker`, and signs in.
     pub(super) async fn link_to_broker(
         &self,
         state: &State,
         broker: BrokerId,
     ) -> Result<Link<E>, String> {
-        let broker = state.broker(&broker.into()).ok_or("it is not registered")?;
-        let (addrs, protocol) = self.doors(&broker.fields.listeners)?;
+        let all = &state.broker(&broker.into()).ok_or("it is not registered")?.fields.listeners;
+        if let Some(name) = &self.options.broker_listener {
+            return self.link_by_flag(all, name).await;
+        }
+        let Some(access) = &self.options.broker_access else {
+            return self.link_without_credentials(all).await;
+        };
+        let why = match self.link_by_file(all, access).await {
+            Ok(link) => return Ok(link),
+            Err(why) => why,
+        };
+        let Ok(link) = self.link_without_credentials(all).await else { return Err(why) };
+        self.warn(
+            Trouble::BrokerLink,
+            format_args!("broker {broker} is asked at a PLAINTEXT listener: {why}"),
+        );
+        Ok(link)
+    }
+
+    async fn link_without_credentials(&self, all: &[Listener]) -> Result<Link<E>, String> {
+        let open = all.iter().filter(|it| it.security_protocol.as_str().parse() == Ok(Plaintext));
+        let addrs: Vec<_> = open.take(TRIED_MAX).map(|it| it.host.with_port(it.port)).collect();
+        if addrs.is_empty() {
+            return Err(
+                "it has no PLAINTEXT listener; name another with --kafka-broker-listener".into()
+            );
+        }
         let attempts: Vec<_> =
-            addrs.iter().map(|it| Box::pin(self.connect_by(it, protocol))).collect();
+            addrs.iter().map(|it| Box::pin(self.connect_by(it, Plaintext))).collect();
         Ok(select_ok(attempts).await?.0)
+    }
+
+    async fn link_by_file(
+        &self,
+        all: &[Listener],
+        access: &BrokerAccess,
+    ) -> Result<Link<E>, String> {
+        let (addr, theirs) = find(all, &access.listener)?;
+        let (transport, login) = self.credentials_in_file(access, theirs).await?;
+        self.connect_with(&addr, &transport, login.as_ref()).await
+    }
+
+    async fn link_by_flag(&self, all: &[Listener], name: &ListenerName) -> Result<Link<E>, String> {
+        let ((addr, theirs), own) = (find(all, name)?, self.calling_protocol());
+        let fits_own = theirs == Plaintext || theirs == own || (theirs == Ssl && own.has_tls());
+        if let Some(access) = self.options.broker_access.as_ref().filter(|_| theirs != Plaintext) {
+            let is_weaker = access.protocol.has_tls() && !theirs.has_tls();
+            match self.credentials_in_file(access, theirs).await {
+                Ok((transport, login)) => {
+                    return self.connect_with(&addr, &transport, login.as_ref()).await;
+                }
+                Err(why) if is_weaker || !fits_own => return Err(why),
+                Err(why) => tracing::debug!(why, "a broker gets the credentials of the Kafka port"),
+            }
+        }
+        if !fits_own {
+            return Err(format!(
+                "its listener {name} needs {theirs}, but this node calls with {own}"
+            ));
+        }
+        self.connect_by(&addr, theirs).await
+    }
+
+    /// The stores and the login for a listener with the protocol `theirs`. Each connection reads the
+    /// stores again, so it has the current certificates.
+    async fn credentials_in_file(
+        &self,
+        access: &BrokerAccess,
+        theirs: SecurityProtocol,
+    ) -> Result<(Transport, Option<SaslLogin>), String> {
+        let BrokerAccess { listener, protocol, security } = access;
+        if theirs != *protocol {
+            return Err(format!(
+                "its listener {listener} has {theirs}, but --kafka-properties states {protocol}"
+            ));
+        }
+        let (env, security) = (self.service.node().env(), security.clone());
+        let clock = env.clone();
+        let reading = env
+            .blocking(move || security.and_then(|it| Ok((it.client_transport(&clock)?, it.login))));
+        let read = reading.await.map_err(|error| error.to_string())?;
+        read.map_err(|why| format!("this node cannot call its listener {listener}: {why}"))
     }
 }

@@ -36,6 +36,7 @@ const CALLER_CHARS_MAX: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Trouble {
     Accept,
+    BrokerLink,
     Frame,
     Mode,
     Leader,

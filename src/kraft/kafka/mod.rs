@@ -101,6 +101,7 @@ pub use self::migration::folder;
 pub(crate) use self::migration::folder;
 pub(crate) use self::properties::parse_properties;
 pub use self::release::KafkaRelease;
+pub(crate) use self::security::BrokerAccess;
 pub use self::security::{
     ClientAuth, ListenerSecurity, SaslLogin, SaslMechanism, SecurityProtocol,
 };
@@ -131,9 +132,11 @@ pub struct KafkaOptions {
     pub id_offset: u32,
     /// The first of the brokers' `controller.listener.names`. Case does not matter.
     pub listener_name: ListenerName,
-    /// The brokers' listener at which the node asks for sizes, with the certificate and the login of
+    /// The brokers' listener at which the node asks about logs, with the certificate and the login of
     /// this port. By default, it asks a `PLAINTEXT` listener, without credentials.
     pub broker_listener: Option<ListenerName>,
+    /// The settings of `--kafka-properties` for that listener, or for the one between the brokers.
+    pub(crate) broker_access: Option<BrokerAccess>,
     /// A broker that registers while this node leads is fenced after this time without a heartbeat.
     pub session_timeout: SessionTimeout,
     /// Largest number of connections. A broker opens up to six.
@@ -171,6 +174,7 @@ impl KafkaOptions {
             id_offset: ID_OFFSET,
             listener_name: "CONTROLLER".parse().expect("a legal name"),
             broker_listener: None,
+            broker_access: None,
             session_timeout: 9_000.try_into().expect("a legal timeout"),
             connections: CONNECTIONS_MAX,
             tls_mode: None,

@@ -127,6 +127,18 @@ impl ControllerFile {
         Ok(file)
     }
 
+    /// The listener at which the brokers call each other, if the file names one.
+    pub(super) fn inter_broker_listener(&self) -> Option<ListenerName> {
+        let keys = ["inter.broker.listener.name", "security.inter.broker.protocol"];
+        keys.iter().find_map(|key| trimmed(self.settings.get(*key)?).parse().ok())
+    }
+
+    /// The same file, read for another `listener`. Its refusals prevent no takeover.
+    pub(super) fn for_listener(&self, listener: ListenerName) -> Self {
+        let (path, settings) = (self.path.clone(), self.settings.clone());
+        Self { path, settings, listener: Some(listener), ..Self::default() }
+    }
+
     /// The message for a setting with which the node cannot start.
     pub(super) fn fault(&self, key: &str, reason: &str) -> String {
         format!("{}: {key}: {reason}", self.path.display())

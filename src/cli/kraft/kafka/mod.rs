@@ -49,7 +49,7 @@ pub(super) struct Flags {
     /// The first of the brokers' controller.listener.names [default: CONTROLLER]
     #[arg(long, value_name = "NAME", requires = "kafka")]
     kafka_listener_name: Option<ListenerName>,
-    /// The brokers' listener to ask for sizes, with the credentials of --kafka [default: a PLAINTEXT one]
+    /// The brokers' listener to ask about logs [default: inter.broker.listener.name, or a PLAINTEXT one]
     #[arg(long, value_name = "NAME", requires = "kafka")]
     kafka_broker_listener: Option<ListenerName>,
     /// Milliseconds without a heartbeat after which a broker is fenced [default: 9000]

@@ -53,12 +53,44 @@ pub(super) fn configure(
         file.refuse(key, UNKNOWN);
         return Ok(());
     };
-    own.login =
-        modules(file, jaas, mechanism)?.into_iter().find_map(|Module { mut options, .. }| {
-            let (user, password) = (options.remove("username")?, options.remove("password")?);
-            Some(SaslLogin::new(mechanism, user, Secret::new(password)))
-        });
+    own.login = login(file, jaas, mechanism)?;
     Ok(())
+}
+
+/// The login for a listener of the brokers. Between the brokers, only their own mechanism counts.
+pub(super) fn broker_login(
+    file: &ControllerFile,
+    jaas: Option<&Path>,
+) -> Result<SaslLogin, String> {
+    let between = file.inter_broker_listener();
+    let key = if between.is_some_and(|it| it.as_str().eq_ignore_ascii_case(&file.name())) {
+        "sasl.mechanism.inter.broker.protocol".to_owned()
+    } else {
+        file.of_listener("sasl.enabled.mechanisms")
+    };
+    let names = items(file.text(&key)?.unwrap_or(KERBEROS), ',');
+    let mut mechanisms: Vec<SaslMechanism> = names.filter_map(|it| it.parse().ok()).collect();
+    // SCRAM comes first, because it does not send the password.
+    mechanisms.sort_by_key(|it| *it == SaslMechanism::Plain);
+    let logins = mechanisms.into_iter().map(|mechanism| {
+        let key = key_of(file, mechanism, "sasl.jaas.config");
+        login(file, jaas, mechanism)?
+            .ok_or_else(|| file.fault(&key, "it lacks a username or a password"))
+    });
+    logins
+        .reduce(Result::or)
+        .ok_or_else(|| file.fault(&key, "YAKt signs in only with PLAIN or SCRAM"))?
+}
+
+fn login(
+    file: &ControllerFile,
+    jaas: Option<&Path>,
+    mechanism: SaslMechanism,
+) -> Result<Option<SaslLogin>, String> {
+    Ok(modules(file, jaas, mechanism)?.into_iter().find_map(|Module { mut options, .. }| {
+        let (user, password) = (options.remove("username")?, options.remove("password")?);
+        Some(SaslLogin::new(mechanism, user, Secret::new(password)))
+    }))
 }
 
 fn key_of(file: &ControllerFile, mechanism: SaslMechanism, key: &str) -> String {

@@ -11,8 +11,10 @@ use super::stores::Stores;
 use crate::access::Secret;
 use crate::config::{ConfigError, read_secret};
 use crate::kraft::kafka::{
-    Authorizer, ClientAuth, KafkaOptions, ListenerSecurity, PrincipalRules, SecurityProtocol,
+    Authorizer, BrokerAccess, ClientAuth, KafkaOptions, ListenerSecurity, PrincipalRules,
+    SecurityProtocol,
 };
+use crate::kraft::metadata::ListenerName;
 use crate::transport::TlsMode;
 
 /// The flags about the callers of the listener.
@@ -77,6 +79,7 @@ impl Security {
         let protocol = self.protocol(protocol, file)?;
         options.tls_mode = self.tls_mode;
         options.security = protocol.map(|it| self.listener(it, file)).transpose()?;
+        options.broker_access = self.broker_access(file, options.broker_listener.clone());
         options.authorizer = self.authorizer(file)?;
         let key = file.of_listener("ssl.principal.mapping.rules");
         options.principal_rules = match file.unless(self.principal_rules.clone(), &key, str::parse)
@@ -134,6 +137,31 @@ impl Security {
             sasl::configure(file, self.kafka_jaas_file.as_deref(), &mut own)?;
         }
         Ok(own)
+    }
+
+    /// `None` unless the file secures the `chosen` listener, or the one between the brokers. A
+    /// controller works without these settings, so a fault in them does not stop the node.
+    fn broker_access(
+        &self,
+        file: &ControllerFile,
+        chosen: Option<ListenerName>,
+    ) -> Option<BrokerAccess> {
+        let listener =
+            file.listener.as_ref().and(chosen.or_else(|| file.inter_broker_listener()))?;
+        let brokers = &file.for_listener(listener.clone());
+        let protocol = brokers.protocol().ok()?.filter(|it| *it != SecurityProtocol::Plaintext)?;
+        let security = || {
+            let mut theirs = ListenerSecurity::new(protocol);
+            if protocol.has_tls() {
+                theirs.tls = Some(self.stores.for_brokers(file, brokers)?);
+                configure_tls(brokers, &mut theirs)?;
+            }
+            if protocol.has_sasl() {
+                theirs.login = Some(sasl::broker_login(brokers, self.kafka_jaas_file.as_deref())?);
+            }
+            Ok(theirs)
+        };
+        Some(BrokerAccess { listener, protocol, security: security() })
     }
 
     fn authorizer(&self, file: &ControllerFile) -> Result<Option<Authorizer>, String> {

@@ -13,7 +13,7 @@ use crate::env::text_file::read_bytes;
 use crate::transport::{Pem, TlsOptions, read_pem};
 
 /// The flags about the certificates of the listener.
-#[derive(clap::Args)]
+#[derive(Default, clap::Args)]
 #[command(next_help_heading = "Kafka")]
 pub(super) struct Stores {
     /// The certificate for the port of --kafka, in PEM or PKCS#12 [default: --tls-cert]
@@ -33,6 +33,7 @@ pub(super) struct Stores {
     kafka_tls_password_file: Option<PathBuf>,
 }
 
+#[derive(PartialEq, Eq)]
 enum Place {
     File(PathBuf),
     /// The key and the value of a setting.
@@ -66,17 +67,39 @@ impl Stores {
         if let Some(lack) = lack {
             return Err(format!("the Kafka port needs {lack} in --kafka-properties"));
         }
-        let stores = Mutex::new([trusted, own]);
-        Ok(Some(TlsOptions::new(move || {
-            let mut stores = stores.lock().unwrap_or_else(PoisonError::into_inner);
-            let [trusted, own] = stores
-                .each_mut()
-                .map(|all| all.iter_mut().map(Store::read).collect::<io::Result<String>>());
-            Ok(Pem::new(trusted?, own?))
-        })))
+        Ok(Some(reading(trusted, own)))
     }
 
-    fn find(&self, file: &ControllerFile, purpose: Purpose) -> Result<Vec<Store>, String> {
+    /// The stores for calls to the listener of `brokers`, which need no keystore. A flag replaces a
+    /// store of the controllers' `file`, so it counts here if both listeners share that store.
+    pub(super) fn for_brokers(
+        &self,
+        file: &ControllerFile,
+        brokers: &ControllerFile,
+    ) -> Result<TlsOptions, String> {
+        let find = |purpose| {
+            let [ours, theirs] = [file, brokers].map(|it| Self::default().places(it, purpose));
+            if ours == theirs {
+                self.find(brokers, purpose)
+            } else {
+                Self::default().find(brokers, purpose)
+            }
+        };
+        let trusted = find(Purpose::Trust)?;
+        if trusted.is_empty() {
+            return Err(
+                brokers.fault(&brokers.prefixed("ssl.truststore.location"), "it is missing")
+            );
+        }
+        Ok(reading(trusted, find(Purpose::Identity)?))
+    }
+
+    /// The parts of a store, and whether flags name them.
+    fn places(
+        &self,
+        file: &ControllerFile,
+        purpose: Purpose,
+    ) -> Result<(Vec<Place>, bool), String> {
         let (store, flags, inline): (_, &[_], &[_]) = match purpose {
             Purpose::Identity => (
                 "keystore",
@@ -86,29 +109,36 @@ impl Stores {
             Purpose::Trust => ("truststore", &[&self.kafka_tls_ca], &["certificates"]),
         };
         let key = |name: &str| file.of_listener(&format!("ssl.{store}.{name}"));
-        let text =
-            |key: &str| file.text(key).map(|it| it.filter(|it| !it.is_empty()).map(str::to_owned));
         let mut places: Vec<_> =
             flags.iter().copied().flatten().cloned().map(Place::File).collect();
         let is_flag = !places.is_empty();
         if !is_flag {
             for key in inline.iter().map(|name| key(name)) {
-                places.extend(text(&key)?.map(|value| Place::Inline(key, value)));
+                places.extend(text(file, &key)?.map(|value| Place::Inline(key, value)));
             }
         }
         if places.is_empty() {
-            places.extend(text(&key("location"))?.map(|path| Place::File(path.into())));
+            places.extend(text(file, &key("location"))?.map(|path| Place::File(path.into())));
         }
+        Ok((places, is_flag))
+    }
+
+    fn find(&self, file: &ControllerFile, purpose: Purpose) -> Result<Vec<Store>, String> {
+        let (places, is_flag) = self.places(file, purpose)?;
+        let key = file.of_listener(match purpose {
+            Purpose::Identity => "ssl.keystore.password",
+            Purpose::Trust => "ssl.truststore.password",
+        });
         let given = self.kafka_tls_password_file.as_deref().map(read_secret).transpose();
         let given = given.map_err(|error| error.to_string())?.map(|it| it.expose().clone());
-        let opening = match (given, text(&key("password"))) {
+        let opening = match (given, text(file, &key)) {
             (Some(password), written) if is_flag || !matches!(written, Ok(Some(_))) => {
                 Opening { purpose, key_password: password.clone(), password }
             }
             (_, written) => {
                 let password = written?.unwrap_or_default();
                 let of_key = match purpose {
-                    Purpose::Identity => text(&file.of_listener("ssl.key.password"))?,
+                    Purpose::Identity => text(file, &file.of_listener("ssl.key.password"))?,
                     Purpose::Trust => None,
                 };
                 Opening {
@@ -123,6 +153,22 @@ impl Stores {
             .map(|place| Store { place, opening: opening.clone(), last: None })
             .collect())
     }
+}
+
+/// The value of `key`, unless it is empty.
+fn text(file: &ControllerFile, key: &str) -> Result<Option<String>, String> {
+    Ok(file.text(key)?.filter(|it| !it.is_empty()).map(str::to_owned))
+}
+
+fn reading(trusted: Vec<Store>, own: Vec<Store>) -> TlsOptions {
+    let stores = Mutex::new([trusted, own]);
+    TlsOptions::new(move || {
+        let mut stores = stores.lock().unwrap_or_else(PoisonError::into_inner);
+        let [trusted, own] = stores
+            .each_mut()
+            .map(|all| all.iter_mut().map(Store::read).collect::<io::Result<String>>());
+        Ok(Pem::new(trusted?, own?))
+    })
 }
 
 impl Store {

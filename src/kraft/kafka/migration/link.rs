@@ -58,25 +58,42 @@ impl<E: Env> Front<E> {
         addr: &str,
         protocol: SecurityProtocol,
     ) -> Result<Link<E>, String> {
+        let security = self.options.security.as_ref().filter(|_| protocol.has_sasl());
+        let lack = || format!("cannot sign in at {addr}: {NO_LOGIN}");
+        let login = security.map(|it| it.login.as_ref().ok_or_else(lack)).transpose()?;
+        let transport = self.calling_transport(protocol).await;
+        let transport = transport.map_err(|error| format!("cannot connect to {addr}: {error}"))?;
+        self.connect_with(addr, &transport, login).await
+    }
+
+    /// Connects over `transport`, and signs in if there is a `login`.
+    pub(in crate::kraft::kafka) async fn connect_with(
+        &self,
+        addr: &str,
+        transport: &Transport,
+        login: Option<&SaslLogin>,
+    ) -> Result<Link<E>, String> {
         let late = || format!("cannot connect to {addr} within {CONNECT_LIMIT:?}");
-        rt::timeout::<E, _>(CONNECT_LIMIT, Box::pin(self.open_link(addr, protocol)))
+        rt::timeout::<E, _>(CONNECT_LIMIT, Box::pin(self.open_link(addr, transport, login)))
             .await
             .ok_or_else(late)?
     }
 
-    async fn open_link(&self, addr: &str, protocol: SecurityProtocol) -> Result<Link<E>, String> {
+    async fn open_link(
+        &self,
+        addr: &str,
+        transport: &Transport,
+        login: Option<&SaslLogin>,
+    ) -> Result<Link<E>, String> {
         let env = self.service.node().env();
         let failed = |error| format!("cannot connect to {addr}: {error}");
-        let transport = self.calling_transport(protocol).await.map_err(failed)?;
         let stream = rt::dial(env, addr).await.map_err(failed)?;
         let stream = transport
             .open(stream, addr)
             .await
             .map_err(|error| format!("TLS with {addr} failed: {error}; {ADVICE}"))?;
         let mut link = Link { stream, addr: addr.to_owned(), correlation_id: 0 };
-        if let Some(security) = self.options.security.as_ref().filter(|_| protocol.has_sasl()) {
-            let lack = || format!("cannot sign in at {addr}: {NO_LOGIN}");
-            let login = security.login.as_ref().ok_or_else(lack)?;
+        if let Some(login) = login {
             link.sign_in(env, login).await.map_err(|why| {
                 format!("cannot sign in at {addr} as {}: {why}", quoted(&login.user))
             })?;

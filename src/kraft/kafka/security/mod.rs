@@ -10,4 +10,5 @@ pub(super) mod scram;
 mod settings;
 
 pub use self::names::{ClientAuth, SaslMechanism, SecurityProtocol};
+pub(crate) use self::settings::BrokerAccess;
 pub use self::settings::{ListenerSecurity, SaslLogin};

@@ -6,6 +6,7 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use super::names::{ClientAuth, SaslMechanism, SecurityProtocol};
 use crate::access::Secret;
 use crate::env::Env;
+use crate::kraft::metadata::ListenerName;
 use crate::transport::{JavaRules, TlsOptions, Transport};
 
 /// Makes the listener serve exactly one protocol, whatever the node's other ports do. The node calls
@@ -37,6 +38,16 @@ pub struct ListenerSecurity {
     pub passwords: Option<BTreeMap<String, Secret>>,
     /// The user as which the node signs in at Kafka's controllers.
     pub login: Option<SaslLogin>,
+}
+
+/// A listener of the brokers, as the file of one of Kafka's controllers describes it.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "cli"), allow(dead_code, reason = "only the program reads such files"))]
+pub(crate) struct BrokerAccess {
+    pub(crate) listener: ListenerName,
+    pub(crate) protocol: SecurityProtocol,
+    /// The stores and the login, or the reason why the file lacks them.
+    pub(crate) security: Result<ListenerSecurity, String>,
 }
 
 /// A user of SASL, with its password.
@@ -86,17 +97,33 @@ impl ListenerSecurity {
             return Ok(Transport::default());
         }
         let options = self.tls.clone().or_else(|| of_node.options());
-        let rules = JavaRules {
-            checks_host: self.checks_host,
-            allows_tls_1_2: self.allows_tls_1_2,
-            needs_certificate: (self.client_auth != ClientAuth::None)
-                .then_some(self.client_auth == ClientAuth::Required),
-        };
-        let transport = options.map(|it| Transport::like_java(env, it, addr, rules));
+        let transport = options.map(|it| Transport::like_java(env, it, Some(addr), self.rules()));
         let transport = transport.ok_or_else(|| "it has no certificate".to_owned());
         transport.and_then(|it| it.fault().map_or(Ok(it), Err)).map_err(|fault| {
             format!("the Kafka port cannot use {}: {fault}; see --kafka-tls-cert", self.protocol)
         })
+    }
+
+    /// Reads the certificates for calls to such a listener.
+    pub(in crate::kraft::kafka) fn client_transport<E: Env>(
+        &self,
+        env: &E,
+    ) -> Result<Transport, String> {
+        if !self.protocol.has_tls() {
+            return Ok(Transport::default());
+        }
+        let options = self.tls.clone().ok_or("there is no truststore")?;
+        let transport = Transport::like_java(env, options, None, self.rules());
+        transport.fault().map_or(Ok(transport), Err)
+    }
+
+    fn rules(&self) -> JavaRules {
+        JavaRules {
+            checks_host: self.checks_host,
+            allows_tls_1_2: self.allows_tls_1_2,
+            needs_certificate: (self.client_auth != ClientAuth::None)
+                .then_some(self.client_auth == ClientAuth::Required),
+        }
     }
 }
 
