@@ -10,6 +10,7 @@
 //! | `serve` | answers readers whose logs Kafka has written |
 //! | `checks` | the obstacles to each step of the operator |
 //! | `folder`, `fold` | import and export; a state from files |
+//! | `salvage`, `wide` | the records in those files that exceed YAKt's limits |
 //! | `pending`, `parse` | Kafka's batches, transactions and records |
 //! | `calls`, `link` | the requests to Kafka's controllers; their connection |
 
@@ -26,10 +27,12 @@ mod election;
 mod fold;
 mod parse;
 mod pending;
+mod salvage;
 mod serve;
 mod shadow;
 #[cfg(test)]
 mod tests;
 mod turn;
+mod wide;
 
 pub(super) use self::serve::{Fit, fit, is_rescued, tail_from};

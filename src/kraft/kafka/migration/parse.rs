@@ -2,7 +2,9 @@
 
 use std::fmt::Display;
 use std::str::FromStr;
+use std::sync::Arc;
 
+use super::salvage::Salvage;
 use crate::access::Secret;
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::brokers::{feature, listener};
@@ -19,6 +21,7 @@ use crate::kraft::metadata::{
     ScramMechanism, SecurityRecord, SessionTimeout, TopicRecord, Uuid, is_secret,
 };
 use crate::quote::quoted;
+use crate::sync::Mutex;
 
 type Parsed<T> = Result<T, String>;
 
@@ -27,6 +30,7 @@ type Parsed<T> = Result<T, String>;
 pub(super) struct Parser {
     listener_name: ListenerName,
     session_timeout: SessionTimeout,
+    salvage: Option<Arc<Mutex<Salvage>>>,
 }
 
 impl Parser {
@@ -34,10 +38,19 @@ impl Parser {
         Self {
             listener_name: options.listener_name.clone(),
             session_timeout: options.session_timeout,
+            salvage: None,
         }
     }
 
-    pub(super) fn fact(&self, record: LogRecord) -> Parsed<Fact> {
+    /// A parser that passes each record through `salvage`.
+    pub(super) fn salvaging(self, salvage: Arc<Mutex<Salvage>>) -> Self {
+        Self { salvage: Some(salvage), ..self }
+    }
+
+    pub(super) fn fact(&self, mut record: LogRecord) -> Parsed<Fact> {
+        if let Some(salvage) = &self.salvage {
+            record = salvage.lock().fit(self, record);
+        }
         let of = |id| number(id).map(|id| BrokerChange { id, ..BrokerChange::default() });
         Ok(match record {
             LogRecord::RegisterBroker(it) | LogRecord::BrokerWithCordons(it) => {
@@ -233,7 +246,7 @@ fn partition_change(record: records::PartitionChangeRecord) -> Parsed<PartitionC
     })
 }
 
-fn config(record: &records::ConfigRecord) -> Parsed<Fact> {
+pub(super) fn config(record: &records::ConfigRecord) -> Parsed<Fact> {
     let (owner, name): (_, ConfigName) = (record.resource.clone(), text(&record.name)?);
     let value =
         record.value.as_deref().map(str::parse).transpose().map_err(|_| "it is too long")?;

@@ -147,6 +147,7 @@ impl<'a> Sources<'a> {
                 ));
             }
         }
+        lines.extend_from_slice(&self.all[newest].omissions);
         let mut configs = self.all[newest].state.configs().map(|it| &it.fields);
         let throttle = configs.find(|it| {
             it.name.as_str().ends_with("replication.throttled.rate") && it.value.is_some()

@@ -133,8 +133,8 @@ impl<'a> Log<'a> {
         Ok(())
     }
 
-    /// The state after all records.
-    pub(super) fn fold(self, mut fold: Fold) -> Result<State, BadFile> {
+    /// The state after all records, and its omissions.
+    pub(super) fn fold(self, mut fold: Fold) -> Result<(State, Vec<String>), BadFile> {
         let mut last = "";
         if let Some((name, position, bytes)) = self.checkpoint {
             last = name;

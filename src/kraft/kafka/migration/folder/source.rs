@@ -29,6 +29,8 @@ pub struct Source {
     pub node: Option<BrokerId>,
     /// The file whose unfinished last batch was ignored.
     pub torn: Option<String>,
+    /// A sentence for each object of Kafka that the state holds only in part, or not at all.
+    pub omissions: Vec<String>,
     /// The latest epoch that its node has heard of.
     pub(super) epoch_seen: i32,
     /// The whole copy, if it is YAKt's.
@@ -52,13 +54,14 @@ impl Source {
         let cluster_id = named.or_else(|| options.chosen_cluster_id()).unwrap_or_default();
         let heard = parse_file(read, QUORUM_STATE, election_epoch)?;
         heard.map_or(Ok(()), |it| log.check_last_epoch(it))?;
-        let state = log.fold(Fold::new(&cluster_id, options, time.min(now)))?;
+        let (state, omissions) = log.fold(Fold::new(&cluster_id, options, time.min(now)))?;
         Ok(Self {
             epoch_seen: heard.unwrap_or(0).max(state.kafka_position().epoch),
             state,
             time,
             node,
             torn,
+            omissions,
             own: None,
         })
     }
@@ -78,7 +81,7 @@ impl Source {
         state.declare_rescue(led.max(kafka.succession.leader.map_or(0, |it| it.1)));
         let epoch_seen = if let Phase::Rescuing(epoch) = state.phase() { epoch } else { led };
         let (time, own) = (whole.last_change(), Some((whole, summary.clone())));
-        Ok(Self { state, time, node: None, torn: None, epoch_seen, own })
+        Ok(Self { state, time, node: None, torn: None, omissions: Vec::new(), epoch_seen, own })
     }
 
     /// The Kafka cluster id. Empty if it is unknown.

@@ -118,7 +118,11 @@ impl State {
         }
     }
 
-    pub(super) fn apply_aside(&mut self, now: Timestamp, mut entry: Entry) {
+    pub(in crate::kraft::metadata::state) fn apply_aside(
+        &mut self,
+        now: Timestamp,
+        mut entry: Entry,
+    ) {
         self.last_change = now;
         self.log.hide(now);
         self.apply_entry(now, &mut entry, true);
@@ -330,6 +334,27 @@ impl State {
             partition.moved = Some(directories.into());
         }
         Ok(entry)
+    }
+
+    /// The leader and the lists of a partition, as a change that names them all.
+    pub(crate) fn partition_lists(
+        &self,
+        (topic, id): (Uuid, PartitionId),
+    ) -> Option<PartitionChange> {
+        let slot = self.partitions.slot(self.topics.number(&topic)?, id)?;
+        let lists = self.partitions.row(slot).lists().to_replicas();
+        Some(PartitionChange {
+            topic,
+            id,
+            leader: Some(lists.leader),
+            replicas: Some(lists.all),
+            isr: Some(lists.isr),
+            removing: Some(lists.removing),
+            adding: Some(lists.adding),
+            elr: Some(lists.elr),
+            last_known_elr: Some(Vec::from_iter(lists.last_leader)),
+            ..PartitionChange::default()
+        })
     }
 
     fn clear_eligible(&mut self, now: Timestamp, name: &str) {
