@@ -6,6 +6,9 @@ import time
 
 DAY_MS = 86_400_000
 
+# The kinds of owners of configs.
+TOPIC, BROKER = 2, 4
+
 UNKNOWN_TOPIC_OR_PARTITION = 3
 NOT_LEADER_OR_FOLLOWER = 6
 NOT_ENOUGH_REPLICAS = 19
@@ -80,6 +83,13 @@ def move(addr, topic, broker):
     name = bytes([len(topic) + 1]) + topic.encode()
     answer = call(addr, 45, 0, struct.pack(">xib", 30_000, 2) + name + struct.pack(">bibi3x", 2, 0, 2, broker))
     assert answer.partition(name)[2][5:7] == bytes(2), answer
+
+
+def set_config(addr, kind, owner, name, value):
+    """Sets a config with exactly this text, which Kafka's tool would trim or refuse. None deletes it."""
+    change = text(name) + (struct.pack(">bh", 1, -1) if value is None else b"\0" + text(value))
+    answer = call(addr, 44, 0, struct.pack(">ib", 1, kind) + text(owner) + struct.pack(">i", 1) + change + b"\0")
+    assert answer[8:10] == bytes(2), answer
 
 
 def begin_quotas(addr, prefix, count):

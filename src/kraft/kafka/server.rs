@@ -16,7 +16,7 @@ use super::front::{Front, Trouble};
 use super::security::{ClientAuth, SecurityProtocol};
 use crate::env::{Env, Listener, rt};
 use crate::http::sharing::Sharing;
-use crate::kraft::metadata::ConfigResource;
+use crate::kraft::metadata::{ConfigResource, stored_number};
 use crate::transport::{HANDSHAKE_LIMIT, Scrutiny, is_exposed};
 
 /// Largest size of a request. An ISR change of 100,000 partitions takes 6 MB.
@@ -192,7 +192,7 @@ impl<E: Env> Front<E> {
         let (view, own) = (self.service.node().image()?, ConfigResource::Broker(Some(self.own.id)));
         let config =
             view.state.configs_of(&own).find(|(name, _)| name.as_str() == "max.connections");
-        config?.1.as_str().parse().ok()
+        stored_number(config?.1.as_str())
     }
 }
 

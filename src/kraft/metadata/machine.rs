@@ -261,6 +261,7 @@ impl Machine for State {
 
     fn upgrade_to(&mut self, now: Timestamp, version: u32) {
         let before = std::mem::replace(&mut self.rules, Rules(version));
+        self.reread_minimums(now, before);
         // A broker that has registered since the restore, but is still fenced, stays awaited.
         if !before.has(Rule::AwaitedBrokers) {
             self.await_brokers();

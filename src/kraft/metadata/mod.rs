@@ -99,7 +99,7 @@ pub use self::config::{
     ConfigDefinition, ConfigDescription, ConfigSource, ConfigType, config_definition,
     config_definitions,
 };
-pub(crate) use self::config::{check_metrics_request, is_secret};
+pub(crate) use self::config::{check_metrics_request, is_secret, stored_number};
 pub(crate) use self::feature::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, level};
 pub use self::feature::{FEATURES, Feature};
 pub(crate) use self::guard_rails::is_internal;

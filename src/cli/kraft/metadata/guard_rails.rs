@@ -8,7 +8,9 @@ use clap::Subcommand;
 use super::{Args, Failure, print};
 use crate::env::TokioEnv;
 use crate::kraft::client::Client;
-use crate::kraft::metadata::{ConfigResource, GuardRails, GuardRailsChange, TopicPattern};
+use crate::kraft::metadata::{
+    ConfigResource, GuardRails, GuardRailsChange, TopicPattern, stored_number,
+};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -91,7 +93,7 @@ async fn warnings(
         [("default.replication.factor", least, u32::MAX), ("num.partitions", 0, most)]
     {
         let config = configs.iter().find(|it| it["name"] == name);
-        let value = config.and_then(|it| it["value"].as_str()?.parse::<u32>().ok());
+        let value = config.and_then(|it| stored_number::<u32>(it["value"].as_str()?));
         warnings.extend(value.filter(|it| !(min..=max).contains(it)).map(|value| {
             format!(
                 "{name} is {value}, so a topic with the defaults is refused; run `yakt configs set \

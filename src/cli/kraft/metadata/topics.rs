@@ -10,7 +10,7 @@ use super::{Args, Common, Failure, counted, moves};
 use crate::env::TokioEnv;
 use crate::kraft::api::{CreatePartitionsRequest, CreateTopicRequest};
 use crate::kraft::client::{Client, TopicDescription};
-use crate::kraft::metadata::{ConfigName, ConfigValue, TopicName, Uuid};
+use crate::kraft::metadata::{ConfigName, ConfigValue, TopicName, Uuid, stored_number};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -156,7 +156,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
 async fn default_partitions(client: &Client<TokioEnv>) -> Result<u32, Failure> {
     let configs = client.describe_configs(super::configs::owner("brokers")?).await?;
     let config = configs.iter().find(|config| config["name"] == "num.partitions");
-    Ok(config.and_then(|config| config["value"].as_str()?.trim().parse().ok()).unwrap_or(1))
+    Ok(config.and_then(|config| stored_number(config["value"].as_str()?)).unwrap_or(1))
 }
 
 /// The partitions of one topic, in numbers.

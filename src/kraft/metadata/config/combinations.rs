@@ -4,6 +4,7 @@
 //! The rules judge the values in force after a command. Version 1 stored contradictions, so a rule
 //! that was already broken refuses only a command that sets one of the rule's own configs.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::controller::TIERED;
@@ -119,13 +120,13 @@ impl Combination {
         self.switches.iter().copied().chain(self.names)
     }
 
-    fn holds_for<'a>(&self, value: impl Fn(&str) -> &'a str) -> bool {
+    fn holds_for<'a>(&self, value: impl Fn(&str) -> Cow<'a, str>) -> bool {
         self.switches.iter().any(|name| value(name) != "true")
-            || (self.holds)(value(self.names[0]), value(self.names[1]))
+            || (self.holds)(&value(self.names[0]), &value(self.names[1]))
     }
 }
 
-/// A stored integer. Every version checks it when it is set.
+/// An integer in its plain spelling.
 fn number(value: &str) -> i64 {
     value.parse().unwrap_or_default()
 }
@@ -217,7 +218,10 @@ impl<'a> Proposed<'a> {
         let owners = [self.resource, &ConfigResource::Broker(None)];
         let before = owners.iter().find_map(|owner| self.state.configs.value(owner, name));
         let after = number(after.as_str());
-        after >= 0 && !before.is_some_and(|before| (0..=after).contains(&number(before)))
+        after >= 0
+            && !before.is_some_and(|before| {
+                (0..=after).contains(&number(&self.state.rules.plain(before)))
+            })
     }
 
     /// A broker without tiered storage ignores all configs of a topic that asks for it.
@@ -240,7 +244,7 @@ impl<'a> Proposed<'a> {
             .map(|it| &it.fields)
             .filter(|it| it.name.as_str() == REMOTE)
             .map(|it| &it.resource);
-        match users.find(|it| self.stored(it, REMOTE) == Some("true")) {
+        match users.find(|it| self.is_true(self.stored(it, REMOTE))) {
             Some(user) => Err(format!("{TIERED} must stay true while {user} has {REMOTE}=true")),
             None => Ok(()),
         }
@@ -299,7 +303,7 @@ impl<'a> Proposed<'a> {
     }
 
     fn check_end_of_remote_storage(&self) -> Result<(), String> {
-        let was_remote = self.state.configs.value(self.resource, REMOTE) == Some("true");
+        let was_remote = self.is_true(self.state.configs.value(self.resource, REMOTE));
         let is_on = |name| self.value(self.resource, name) == "true";
         if was_remote && !is_on(REMOTE) && !is_on(REMOTE_DELETE) {
             return Err(format!(
@@ -310,6 +314,10 @@ impl<'a> Proposed<'a> {
         Ok(())
     }
 
+    fn is_true(&self, stored: Option<&str>) -> bool {
+        stored.and_then(|text| self.state.rules.flag(text)) == Some(true)
+    }
+
     /// The resource's own value after the command.
     fn stored(&self, resource: &ConfigResource, name: &str) -> Option<&str> {
         match self.changes.get(name).filter(|_| resource == self.resource) {
@@ -318,14 +326,14 @@ impl<'a> Proposed<'a> {
         }
     }
 
-    /// The value in force after the command.
-    fn value(&self, resource: &ConfigResource, name: &str) -> &str {
+    /// The value in force after the command, in its plain spelling.
+    fn value(&self, resource: &ConfigResource, name: &str) -> Cow<'_, str> {
         let inherited = || {
             let definition = self.state.definition(resource.resource_type(), name)?;
             let name = definition.broker_name.unwrap_or(name);
             self.stored(&ConfigResource::Broker(None), name).or(definition.default)
         };
-        self.stored(resource, name).or_else(inherited).unwrap_or_default()
+        self.state.rules.plain(self.stored(resource, name).or_else(inherited).unwrap_or_default())
     }
 }
 

@@ -134,7 +134,8 @@ impl State {
     fn controller_setting(&self, name: &str) -> Option<String> {
         let definition = ConfigDefinition::find(DEFINITIONS, name)?;
         let stored = self.configs.value(&ConfigResource::Broker(None), name);
-        let stored = stored.and_then(|value| plain_value(definition, value).ok());
+        let stored =
+            stored.and_then(|value| plain_value(definition, &self.rules.plain(value)).ok());
         stored.or_else(|| self.fallbacks().get(name).or(definition.default).map(str::to_owned))
     }
 
@@ -151,7 +152,7 @@ impl State {
     /// Whether the brokers have tiered storage, if [`TIERED`] has the value `stored`.
     pub(super) fn is_tiered_with(&self, stored: Option<&str>) -> bool {
         match stored.or_else(|| self.fallbacks().get(TIERED)) {
-            Some(value) => value.trim().eq_ignore_ascii_case("true"),
+            Some(value) => self.rules.plain(value).trim().eq_ignore_ascii_case("true"),
             None => self.topics.named(TIERED_TOPIC).is_some(),
         }
     }

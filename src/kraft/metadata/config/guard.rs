@@ -132,7 +132,7 @@ impl State {
         let resource = ConfigResource::Broker(id);
         let value = self.configs.value(&resource, name).unwrap_or_default();
         let is_delicate = if counts_threads(name) {
-            distant_default(name, value).is_some()
+            distant_default(name, &self.rules.plain(value)).is_some()
                 && self
                     .configs
                     .get(&resource, name)

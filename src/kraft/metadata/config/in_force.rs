@@ -13,7 +13,7 @@ use crate::kraft::metadata::{ConfigResource, ResourceType, TopicName};
 /// The config that allows the deletion of topics.
 const DELETION: &str = "delete.topic.enable";
 
-const UNCLEAN: &str = "unclean.leader.election.enable";
+pub(super) const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// The source of a config's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -153,14 +153,15 @@ impl State {
         let resource = ConfigResource::Topic(topic.clone());
         let definition = config_definition(ResourceType::Topic, UNCLEAN);
         let value = definition.and_then(|d| self.value_in_force(&resource, d).0);
-        value == Some("true")
+        value.is_some_and(|value| self.rules.allows_unclean(value))
     }
 
     /// Whether topics may be deleted. Always true in version 1.
     pub(crate) fn deletes_topics(&self) -> bool {
         let value = self.configs.value(&ConfigResource::Broker(None), DELETION);
         !self.rules.has(Rule::KafkaConfigs)
-            || value.or_else(|| self.fallbacks().get(DELETION)) != Some("false")
+            || value.or_else(|| self.fallbacks().get(DELETION)).and_then(|it| self.rules.flag(it))
+                != Some(false)
     }
 
     /// The cluster-wide value of an integer config. Parsing it always succeeds, because a value is
@@ -169,6 +170,6 @@ impl State {
         let definition = config_definition(ResourceType::Broker, name);
         let resource = ConfigResource::Broker(None);
         let value = definition.and_then(|d| self.value_in_force(&resource, d).0);
-        value.and_then(|value| value.parse().ok()).unwrap_or(1)
+        value.and_then(|value| self.rules.number(value)).unwrap_or(1)
     }
 }

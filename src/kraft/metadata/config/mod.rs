@@ -15,6 +15,7 @@
 //! | `guard`, `safe_values` | the changes and the values that would harm a broker |
 //! | `fallback` | the settings from the files of Kafka's controllers |
 //! | `stored` | the harmful values that are stored already |
+//! | `typed` | reads stored values, which Kafka's controllers leave as they were typed |
 //!
 //! Commands are validated against the tables, and every node must reach the same decision. So
 //! changing a table needs a new [version](crate::machine::Machine::VERSION).
@@ -33,6 +34,7 @@ mod scope;
 mod stored;
 mod tables;
 mod topic;
+mod typed;
 mod values;
 
 pub(super) use self::combinations::Proposed;
@@ -45,6 +47,7 @@ pub(crate) use self::kafka::check_metrics_request;
 pub(crate) use self::kafka::is_secret;
 pub(super) use self::kafka::{check_client_configs, check_group_limits, check_readable, is_list};
 pub(super) use self::scope::{check_scope, is_in_file};
+pub(crate) use self::typed::stored_number;
 pub(super) use self::values::plain_value;
 use super::ResourceType;
 

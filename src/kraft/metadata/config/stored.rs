@@ -5,9 +5,11 @@
 
 use super::combinations::{REMOTE, REMOTE_DELETE};
 use super::controller::{TIERED, unenforced};
+use super::in_force::UNCLEAN;
 use super::releases::CORDONED;
 use super::scope::Scope;
 use super::tables::{distant_default, kafka_definition, without_listener};
+use super::typed::{stored_flag, stored_number};
 use super::{is_in_file, items};
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
@@ -45,9 +47,17 @@ impl State {
     fn harm_of_config(&self, config: &Stamped<ConfigRecord>) -> Option<String> {
         let ConfigRecord { resource, name, value } = &config.fields;
         let (name, value) = (name.as_str(), value.as_ref()?.as_str());
+        if name == UNCLEAN && stored_flag(value) == Some(true) && !self.rules.allows_unclean(value)
+        {
+            return Some(format!(
+                "config {name} of {resource} is {}, which counts as false; set it to true or false \
+                 with `yakt configs set`",
+                quoted(value)
+            ));
+        }
         let (harm, owner) = match resource {
             ConfigResource::Topic(topic) if name == REMOTE => {
-                return (value == "true" && !self.is_tiered()).then(|| format!(
+                return (stored_flag(value) == Some(true) && !self.is_tiered()).then(|| format!(
                     "topic {topic} has {REMOTE}=true, so a broker without tiered storage ignores \
                          its configs; run `yakt configs set topic:{topic} {REMOTE}=false \
                          {REMOTE_DELETE}=true` if they lack it, and otherwise `yakt configs set \
@@ -62,7 +72,7 @@ impl State {
                 if name == "max.connections" && self.is_controller(*id) =>
             {
                 let needed = CONNECTIONS_PER_BROKER * self.brokers().count();
-                value.parse().ok().filter(|max: &usize| *max < needed)?;
+                stored_number(value).filter(|max: &usize| *max < needed)?;
                 (format!("may lock out brokers, which open up to {needed}"), format!("broker:{id}"))
             }
             ConfigResource::Broker(id) => {
@@ -83,7 +93,9 @@ impl State {
         // A provider of TLS may know further values, and a config provider fills in `${…}`.
         let is_judged = !is_in_file(name) && !name.starts_with("ssl.") && !value.contains("${");
         let definition = kafka_definition(of, name).filter(|_| is_judged)?;
-        self.safe_value(definition, value).err().map(|allowed| format!("must be {allowed}"))
+        self.safe_value(definition, &self.rules.plain(value))
+            .err()
+            .map(|allowed| format!("must be {allowed}"))
     }
 
     fn ignored(&self, resource: &ConfigResource, name: &str, value: &str) -> Option<String> {

@@ -1,11 +1,12 @@
 //! The values of one config that Kafka 4.0 to 4.4 accept, and their plain spelling.
 //!
-//! Only the plain spelling is stored, so a reader needs to know no other. The spellings are those
-//! of Kafka's `ConfigDef`. Rules that the tables cannot express are here too.
+//! A command stores only the plain spelling. It accepts the spellings of Kafka's `ConfigDef`.
+//! Rules that the tables cannot express are here too.
 
 use std::collections::BTreeSet;
 
 use super::definition::{INT_MAX, int, long};
+use super::typed::trim;
 use super::{ConfigDefinition, ConfigType};
 
 /// The plain spelling of `value`, or a description of the allowed values.
@@ -101,11 +102,6 @@ fn connection_limits(value: &str) -> Result<String, String> {
 
 fn is_count(text: &str) -> bool {
     text.parse::<i32>().is_ok_and(|count| count >= 0)
-}
-
-/// Trims as Java does: control characters and spaces, but no other white space of Unicode.
-fn trim(text: &str) -> &str {
-    text.trim_matches(|c| c <= ' ')
 }
 
 /// The items of a list, including empty ones.

@@ -15,7 +15,7 @@ impl Decider<'_> {
         let (state, topic) = (self.state, row.topic());
         let own = ConfigResource::Topic(state.topics[topic].fields.name.clone());
         let owners = [own, ConfigResource::Broker(None)];
-        let set = owners.iter().find_map(|owner| state.configs.value(owner, MIN_ISR)?.parse().ok());
+        let set = owners.iter().find_map(|owner| state.read_min_isr(owner, state.rules));
         let set = set.or_else(|| state.fallbacks().get(MIN_ISR)?.parse().ok());
         let first = state.partitions.slot(topic, PartitionId::MIN);
         first.map_or(row, |slot| state.partitions.row(slot)).lists().all.len().min(set.unwrap_or(1))

@@ -5,7 +5,8 @@
 
 use super::partitions::{Lists, Minimum, Shortfalls, shortfall};
 use super::{Row, State, TopicNumber};
-use crate::kraft::metadata::{BrokerId, ConfigResource, PartitionRecord, TopicName};
+use crate::kraft::metadata::rules::{Rule, Rules};
+use crate::kraft::metadata::{BrokerId, ConfigResource, PartitionRecord, Timestamp, TopicName};
 
 pub(in crate::kraft::metadata) const MIN_ISR: &str = "min.insync.replicas";
 
@@ -62,7 +63,49 @@ impl State {
     }
 
     fn stored_min_isr(&self, owner: &ConfigResource) -> Option<usize> {
+        if self.rules.has(Rule::TypedValues) {
+            return self.read_min_isr(owner, self.rules);
+        }
         self.configs.value(owner, MIN_ISR)?.trim().parse().ok()
+    }
+
+    /// The own minimum of `owner`, as the elections read it under `rules`.
+    pub(in crate::kraft::metadata) fn read_min_isr(
+        &self,
+        owner: &ConfigResource,
+        rules: Rules,
+    ) -> Option<usize> {
+        rules.number(self.configs.value(owner, MIN_ISR)?)
+    }
+
+    /// Corrects the index and the ELRs after an upgrade from the rules `before`.
+    ///
+    /// Suppose that `"1 "` counted as the default of 2. Broker 2 then left the ISR `[1, 2]` as an
+    /// eligible leader, although broker 1 went on committing messages. Only the last leader is
+    /// known to have them all. An upgrade writes no record, so the epochs stay.
+    pub(in crate::kraft::metadata) fn reread_minimums(&mut self, now: Timestamp, before: Rules) {
+        if before.has(Rule::TypedValues) || !self.rules.has(Rule::TypedValues) {
+            return;
+        }
+        self.partitions.shortfalls = self.counted_shortfalls();
+        let fallback = self.fallbacks().get(MIN_ISR).and_then(|it| before.number(it)).unwrap_or(1);
+        for slot in self.partitions.with_eligible().collect::<Vec<_>>() {
+            let row = self.partitions.row(slot);
+            let topic = ConfigResource::Topic(self.topics[row.topic()].fields.name.clone());
+            let owners = [topic, ConfigResource::Broker(None)];
+            let [assumed, actual] = [before, self.rules].map(|rules| {
+                owners.iter().find_map(|owner| self.read_min_isr(owner, rules)).unwrap_or(fallback)
+            });
+            if assumed > actual {
+                let Lists { elr, last_leader, .. } = row.lists();
+                let mut next = row.with_epochs_raised(now, 0);
+                next.set_eligible(
+                    Vec::from_iter(last_leader.filter(|id| elr.contains(id))),
+                    last_leader,
+                );
+                self.apply_aside(now, self.partition_entry(next));
+            }
+        }
     }
 
     /// Follows the creation of the topic `name`, or a change of its minimum.
