@@ -18,6 +18,7 @@ import org.apache.kafka.common.message.FetchRequestData;
 import org.apache.kafka.common.message.FetchResponseData;
 import org.apache.kafka.common.message.FetchSnapshotRequestData;
 import org.apache.kafka.common.message.FetchSnapshotResponseData;
+import org.apache.kafka.common.metadata.BeginTransactionRecord;
 import org.apache.kafka.common.metadata.RemoveUserScramCredentialRecord;
 import org.apache.kafka.common.metadata.UserScramCredentialRecord;
 import org.apache.kafka.common.protocol.ApiKeys;
@@ -47,11 +48,11 @@ class Controller {
   int epoch;
   int lastEpoch;
 
-  /**
-   * The credentials, applied record by record. Kafka's ScramDelta may drop a new user if the same
-   * delta removes the last other one, so those of `image` depend on how records are grouped.
-   */
-  private ScramImage users = ScramImage.EMPTY;
+  /** The credentials as a starting broker reads them: in one delta up to each transaction. */
+  private ScramDelta users = new ScramDelta(ScramImage.EMPTY);
+
+  /** Applies each credential alone. A long delta of Kafka's own log may drop users. */
+  boolean separatesUsers;
 
   /** The result of `metadata`, until the next record arrives. */
   private TreeSet<String> lines;
@@ -149,9 +150,10 @@ class Controller {
               : ((UnalignedMemoryRecords) records).buffer());
     }
     image = MetadataImage.EMPTY;
-    users = ScramImage.EMPTY;
+    users = new ScramDelta(ScramImage.EMPTY);
     offset = 0;
     replay(MemoryRecords.readableRecords(all.flip()));
+    users = new ScramDelta(users.apply());
     offset = end;
     lastEpoch = snapshotEpoch;
   }
@@ -171,11 +173,11 @@ class Controller {
         if (!batch.isControlBatch()) {
           var value = new ByteBufferAccessor(record.value());
           var message = MetadataRecordSerde.INSTANCE.read(value, record.valueSize()).message();
-          // Kafka's controller writes its first records in a transaction.
+          // No transaction is aborted here.
           if (!message.getClass().getSimpleName().endsWith("TransactionRecord")) {
             delta.replay(message);
-            replayUser(message);
           }
+          replayUser(message);
         }
       }
       lastEpoch = batch.partitionLeaderEpoch();
@@ -184,13 +186,14 @@ class Controller {
   }
 
   private void replayUser(ApiMessage message) {
-    var delta = new ScramDelta(users);
-    if (message instanceof UserScramCredentialRecord it) {
-      delta.replay(it);
-    } else if (message instanceof RemoveUserScramCredentialRecord it) {
-      delta.replay(it);
+    if (separatesUsers || message instanceof BeginTransactionRecord) {
+      users = new ScramDelta(users.apply());
     }
-    users = delta.apply();
+    if (message instanceof UserScramCredentialRecord it) {
+      users.replay(it);
+    } else if (message instanceof RemoveUserScramCredentialRecord it) {
+      users.replay(it);
+    }
   }
 
   /** The metadata, without the values that each controller chooses freely. */
@@ -273,7 +276,7 @@ class Controller {
       var entity = new TreeMap<>(entry.getKey().entries());
       lines.add("quota " + entity + new TreeMap<>(entry.getValue().quotas()));
     }
-    for (var mechanism : users.mechanisms().entrySet()) {
+    for (var mechanism : users.apply().mechanisms().entrySet()) {
       mechanism
           .getValue()
           .forEach(

@@ -28,6 +28,7 @@ public class Oracle {
     var both =
         List.of(
             new Controller(Integer.parseInt(args[0])), new Controller(Integer.parseInt(args[1])));
+    both.get(0).separatesUsers = true;
     var seeds = new Random(Long.parseLong(args[3]));
     var reached = new TreeSet<String>();
     var differences = new Differences();

@@ -265,16 +265,17 @@ fn a_complete_watch_shows_users_without_keys_and_then_a_no_op() {
     let user = json!({ "name": "alice", "password": "secret", "mechanism": "SCRAM-SHA-256" });
     assert!(Request::post("/alter_scram_user", &user).ask(http).status < 300);
     let since = now();
-    let is_user = |batch: &Value| batch["records"][0]["name"] == "ScramRecord";
+    // An empty transaction precedes the first user.
+    let is_user = |batch: &Value| batch["records"][2]["name"] == "ScramRecord";
     let first = wait_for("the user", || Some(stream.next_batch()).filter(is_user));
     assert_eq!(
-        first["records"][0]["fields"],
+        first["records"][2]["fields"],
         json!({ "name": "alice", "mechanism": "SCRAM-SHA-256", "exists": true })
     );
 
     let second = stream.next_batch();
     assert_eq!(second["records"][0]["name"], "NoOpRecord");
-    assert_eq!(second["offset"].as_u64(), first["offset"].as_u64().map(|it| it + 1));
+    assert_eq!(second["offset"].as_u64(), first["offset"].as_u64().map(|it| it + 3));
     let diff = Request::get(&format!("/broker_mgmt/{since}?mode=diff")).ask(http).expect(200);
     assert_eq!(diff["upserted"], json!({}));
 }

@@ -123,7 +123,9 @@ fn complete(kafka: &KafkaMode, entry: &Entry, mut envelope: Value) -> Value {
         Entry::Registration(it, exists) => {
             ("RegisterControllerRecord", json!({ "controller": it, "exists": exists }))
         }
-        Entry::Idle | Entry::Voters(_) | Entry::Inherited(_) => (NO_OP, json!({})),
+        Entry::Idle | Entry::Begin | Entry::End | Entry::Voters(_) | Entry::Inherited(_) => {
+            (NO_OP, json!({}))
+        }
     };
     envelope["name"] = name.into();
     envelope["fields"] = fields;

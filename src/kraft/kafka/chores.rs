@@ -64,6 +64,9 @@ impl<E: Env> Front<E> {
                     swept = now;
                 }
             }
+            if view.state.kafka().is_some_and(|it| it.security.repeats_users) {
+                change = Some(KafkaChange::Idle);
+            }
             drop(view);
             // A failed change is still due at the next look.
             if let Some(change) = change

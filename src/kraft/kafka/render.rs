@@ -91,6 +91,8 @@ pub(super) fn record(state: &State, record: Entry) -> LogRecord {
         Entry::Partition(entry) => partition(state, &entry),
         Entry::Broker(record, cordoned) => broker(&record.fields, cordoned.as_deref()),
         Entry::Idle => LogRecord::NoOp(NoOpRecord {}),
+        Entry::Begin => LogRecord::BeginTransaction(records::TransactionRecord::default()),
+        Entry::End => LogRecord::EndTransaction(NoOpRecord {}),
         Entry::Voters(all) => kafka_voters(&all),
         Entry::Inherited(it) => self::record(state, it.0.clone()),
         Entry::Token(it, false) => {

@@ -1,4 +1,4 @@
-//! Ends a request in progress when its caller loses its certificate, password or permission.
+//! Ends a request in progress when its caller loses its certificate, user or permission.
 
 use std::sync::Arc;
 

@@ -9,8 +9,11 @@
 //!
 //! If the options name a protocol with SASL, only the last row gives a principal.
 //!
-//! A connection gets no further answer after its certificate or its credential became invalid.
+//! A connection gets no further answer after its certificate became invalid, or its credential was
+//! deleted. It outlasts a new password, as in Kafka: a running broker cannot learn one, and would be
+//! fenced.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::dead_end::DeadEnd;
@@ -19,7 +22,7 @@ use super::grants::Grants;
 use super::security::scram::Challenge;
 use super::security::{SaslMechanism, SecurityProtocol};
 use crate::env::Env;
-use crate::kraft::metadata::{ScramKeys, ScramMechanism};
+use crate::kraft::metadata::{ScramKeys, ScramMechanism, State};
 use crate::quote::quoted;
 use crate::sync::Mutex;
 use crate::transport::Caller;
@@ -60,11 +63,42 @@ impl<'a> Call<'a> {
 
 pub(super) type Credential = ((String, ScramMechanism), ScramKeys);
 
+/// A SCRAM user that has proven its password.
+pub(super) struct SignedIn {
+    credential: Credential,
+    /// Tells this user from a later one with the same name.
+    account: Option<Arc<()>>,
+}
+
+impl SignedIn {
+    /// `None` if `credential` was replaced while the caller proved it.
+    pub(super) fn new(credential: Credential, state: &State) -> Option<Self> {
+        let mut this = Self { credential, account: None };
+        this.follow(state).then_some(this)
+    }
+
+    /// Whether the user still exists. A new password replaces its keys, and a snapshot replaces its
+    /// marker. If both are new, it may have been deleted in between.
+    pub(super) fn follow(&mut self, state: &State) -> bool {
+        let (key, known) = &mut self.credential;
+        let security = state.kafka().map(|kafka| &kafka.security);
+        let now = security.and_then(|it| it.scram.get(key).zip(it.accounts.get(key)));
+        let Some((keys, account)) = now else { return false };
+        let has_account = self.account.as_ref().is_some_and(|own| Arc::ptr_eq(own, account));
+        match (keys == known, has_account) {
+            (false, false) => return false,
+            (false, true) => known.clone_from(keys),
+            (true, _) => self.account = Some(Arc::clone(account)),
+        }
+        true
+    }
+}
+
 pub(super) enum Sasl {
     Unused,
     Begun(SaslMechanism),
     Challenged(Credential, Challenge),
-    Done(Credential),
+    Done(SignedIn),
     /// This user has sent a password from the options, which never change.
     Listed(String),
     /// The connection ends after the present answer.
@@ -130,17 +164,18 @@ impl<E: Env> Front<E> {
     /// The principal of the next request, or the reason why there is none.
     pub(super) fn principal(&self, session: &Session) -> Result<String, String> {
         session.caller.certificate().map_err(|why| why.to_string())?;
-        match &*session.sasl.lock() {
+        match &mut *session.sasl.lock() {
             Sasl::Unused => session.own.clone(),
             Sasl::Listed(user) => Ok(format!("User:{user}")),
             Sasl::Begun(_) | Sasl::Challenged(..) | Sasl::Failed => {
                 Err("it has not finished SASL".to_owned())
             }
-            Sasl::Done((key @ (user, _), keys)) => {
-                let view = self.service.node().image();
-                let now = view.as_ref().and_then(|it| it.state.kafka()?.security.scram.get(key));
-                let changed = || format!("the password of {} was changed or deleted", quoted(user));
-                (now == Some(keys)).then(|| format!("User:{user}")).ok_or_else(changed)
+            Sasl::Done(signed_in) => {
+                let exists =
+                    self.service.node().image().is_some_and(|it| signed_in.follow(&it.state));
+                let ((user, _), _) = &signed_in.credential;
+                let deleted = || format!("the credential of {} was deleted", quoted(user));
+                exists.then(|| format!("User:{user}")).ok_or_else(deleted)
             }
         }
     }

@@ -10,7 +10,7 @@ use super::protocol::security::{
 };
 use super::security::SaslMechanism;
 use super::security::scram::{Greeting, WRONG_PASSWORD, is_same};
-use super::session::{Call, Credential, Sasl};
+use super::session::{Call, Credential, Sasl, SignedIn};
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{ScramMechanism, State};
 use crate::kraft::service::SCRAM_ITERATIONS;
@@ -97,10 +97,16 @@ impl<E: Env> Front<E> {
                 let ((user, mechanism), keys) = &credential;
                 *claimed = Some(user.clone());
                 let signature = challenge.check(*mechanism, keys, text).map_err(failed)?;
-                Ok((Sasl::Done(credential), signature))
+                Ok((self.signed_in(credential)?, signature))
             }
             _ => Err(Fault::new(code::ILLEGAL_SASL_STATE, "no handshake came before")),
         }
+    }
+
+    fn signed_in(&self, credential: Credential) -> Result<Sasl, Fault> {
+        let view =
+            self.service.node().image().ok_or_else(|| failed("the node stops; try again"))?;
+        SignedIn::new(credential, &view.state).map(Sasl::Done).ok_or_else(|| failed(WRONG_PASSWORD))
     }
 
     async fn challenge(
@@ -122,7 +128,7 @@ impl<E: Env> Front<E> {
 
     async fn check_password(&self, user: &str, password: &str) -> Result<Sasl, Fault> {
         let Some(all) = self.options.security.as_ref().and_then(|it| it.passwords.as_ref()) else {
-            return self.credential(user, password).await.map(Sasl::Done);
+            return self.signed_in(self.credential(user, password).await?);
         };
         // Kafka refuses an empty name or password, even if it is listed.
         let listed = all.get(user).filter(|_| !user.is_empty() && !password.is_empty());

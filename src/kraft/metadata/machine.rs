@@ -269,6 +269,9 @@ impl Machine for State {
         if self.rules.has(Rule::ComparedLogs) && !before.has(Rule::ComparedLogs) {
             self.mark_replicas_of_marked_brokers();
         }
+        if !before.has(Rule::SeparatedUsers) {
+            self.doubt_users();
+        }
         if self.guards_configs()
             && let Some(kafka) = &mut self.kafka
         {

@@ -57,6 +57,8 @@ pub(super) enum Rule {
     ComparedLogs,
     /// Stored config values are read by Kafka's rules.
     TypedValues,
+    /// The records of SCRAM users are grouped so that brokers drop none of them.
+    SeparatedUsers,
 }
 
 impl Rule {
@@ -83,7 +85,7 @@ impl Rule {
             | Self::Jobs
             | Self::KeptEpochs
             | Self::LeaderNotes => 3,
-            Self::ComparedLogs | Self::TypedValues => 4,
+            Self::ComparedLogs | Self::TypedValues | Self::SeparatedUsers => 4,
         }
     }
 }

@@ -204,7 +204,7 @@ impl Decider<'_> {
             }
             Op::Switch(turn, step) => self.switch(turn, step),
             Op::Job(change) => self.change_jobs(change),
-            Op::Idle => Ok(Decision::record(Entry::Idle)),
+            Op::Idle => Ok(self.idle()),
         }
     }
 }

@@ -59,6 +59,8 @@ pub(super) enum Step {
     /// Turns Kafka mode on.
     Enable(String),
     Note(Note),
+    /// Notes that all SCRAM users were written again.
+    UsersRepeated,
     /// Replaces the jobs.
     Jobs(Arc<Jobs>),
     /// A step between two quorums, with the tail of a seal.
@@ -223,6 +225,10 @@ impl Step {
             }
             Self::Note(note) => {
                 state.take_note(now, note);
+                true
+            }
+            Self::UsersRepeated => {
+                state.note_repeated_users();
                 true
             }
             Self::Jobs(jobs) => {

@@ -35,6 +35,10 @@ pub(crate) enum Entry {
     Registration(Arc<RegisteredController>, bool),
     /// Changes no object.
     Idle,
+    /// Begins an empty transaction (KIP-868). A broker first applies all earlier records.
+    Begin,
+    /// Ends it.
+    End,
     /// Makes Kafka's controllers the voters.
     Voters(Arc<[KafkaVoter]>),
     /// An entry with the record of Kafka from which it was made. Only the log has this form.
@@ -100,7 +104,12 @@ impl Entry {
                 Self::Token(token, _) => SecurityRecord::bytes_of(token),
                 Self::Registration(controller, _) => SecurityRecord::bytes_of(controller),
                 Self::Inherited(it) => FIELDS_BYTES + it.0.weight() + it.1.value.expose().len(),
-                Self::Plain(_) | Self::Controllers(_) | Self::Voters(_) | Self::Idle => 0,
+                Self::Plain(_)
+                | Self::Controllers(_)
+                | Self::Voters(_)
+                | Self::Idle
+                | Self::Begin
+                | Self::End => 0,
             }
     }
 }

@@ -234,7 +234,7 @@ impl State {
                 self.partitions.replay(partition.row.clone(), self.rules, is_inherited);
             }
             Entry::Broker(broker, _) => self.brokers.replay(broker, self.rules),
-            Entry::Idle => {}
+            Entry::Idle | Entry::Begin | Entry::End => {}
             // Readers of records get this one, and their copy must equal the state.
             _ => self.features.replay(kraft_version(now).into()),
         }

@@ -84,6 +84,8 @@ pub(super) struct WrittenKafkaMode {
     succession: Succession,
     #[serde(with = "Since::<4>")]
     diverged: Vec<(BrokerId, Divergence)>,
+    #[serde(with = "Since::<4>")]
+    repeats_users: bool,
 }
 
 impl KafkaMode {
@@ -196,6 +198,7 @@ impl KafkaMode {
             configs: self.configs.clone().into_iter().collect(),
             directories: self.directories.written(),
             security: self.security_records().collect(),
+            repeats_users: self.security.repeats_users,
             cordons: self.cordons.clone().into_iter().collect(),
             registered: self.registered.values().cloned().collect(),
             tokens: self.security.tokens.values().cloned().collect(),
@@ -207,7 +210,7 @@ impl KafkaMode {
     }
 
     pub(super) fn restore(written: WrittenKafkaMode) -> Self {
-        let mut security = Security::default();
+        let mut security = Security { repeats_users: written.repeats_users, ..Security::default() };
         written.security.into_iter().for_each(|record| security.replay(record));
         written.tokens.into_iter().for_each(|token| security.replay_token(token, true));
         Self {
@@ -271,7 +274,12 @@ impl State {
                     kafka.directories.remove_topic(number);
                 }
             }
-            Entry::Plain(_) | Entry::Idle | Entry::Voters(_) | Entry::Inherited(_) => {}
+            Entry::Plain(_)
+            | Entry::Idle
+            | Entry::Begin
+            | Entry::End
+            | Entry::Voters(_)
+            | Entry::Inherited(_) => {}
             Entry::Token(token, exists) => kafka.security.replay_token(Arc::clone(token), *exists),
             Entry::Registration(it, true) => _ = kafka.registered.insert(it.id, Arc::clone(it)),
             Entry::Registration(it, false) => _ = kafka.registered.remove(&it.id),

@@ -6,9 +6,10 @@ use imbl::OrdMap;
 use serde::Serialize;
 
 use crate::access::Secret;
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     Acl, BrokerId, ConfigName, ConfigValue, DelegationToken, QuotaEntity, ScramKeys,
-    ScramMechanism, SecurityRecord, Uuid,
+    ScramMechanism, SecurityRecord, State, Uuid,
 };
 
 #[derive(Clone, Debug, Default)]
@@ -18,6 +19,11 @@ pub(crate) struct Security {
     /// Inherited rules that `acls` has under another id. A takeover removes them.
     pub(crate) twins: OrdMap<Uuid, Acl>,
     pub(crate) scram: OrdMap<(String, ScramMechanism), ScramKeys>,
+    /// A marker for each key of `scram`. A new password keeps it, but a deletion does not. Not part
+    /// of snapshots and digests.
+    pub(crate) accounts: OrdMap<(String, ScramMechanism), Arc<()>>,
+    /// Whether the next no-op writes all of `scram` again.
+    pub(crate) repeats_users: bool,
     pub(crate) quotas: OrdMap<(QuotaEntity, String), u64>,
     pub(crate) passwords: OrdMap<(Option<BrokerId>, ConfigName), Secret<ConfigValue>>,
     pub(crate) tokens: OrdMap<String, Arc<DelegationToken>>,
@@ -37,9 +43,25 @@ where
     map.extend(value.map(|value| (key, value)));
 }
 
+impl State {
+    /// Notes that Kafka's controllers or an earlier version have written the log so far. Brokers
+    /// may drop SCRAM users when they replay it: see `decide/security.rs`.
+    pub(in crate::kraft::metadata) fn doubt_users(&mut self) {
+        if let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::SeparatedUsers)) {
+            kafka.security.repeats_users = !kafka.security.scram.is_empty();
+        }
+    }
+
+    pub(in crate::kraft::metadata) const fn note_repeated_users(&mut self) {
+        if let Some(kafka) = &mut self.kafka {
+            kafka.security.repeats_users = false;
+        }
+    }
+}
+
 impl Security {
     pub(super) fn replay(&mut self, record: SecurityRecord) {
-        let Self { acls, twins, scram, quotas, passwords, bytes, .. } = self;
+        let Self { acls, twins, scram, accounts, quotas, passwords, bytes, .. } = self;
         match record {
             SecurityRecord::Acl(acl, id, exists) => {
                 let (named, name) = (acls.entry(acl.resource_type).or_default(), acl.name.clone());
@@ -57,7 +79,10 @@ impl Security {
                 named.extend((!rules.is_empty()).then_some((name, rules)));
             }
             SecurityRecord::Scram(user, mechanism, keys) => {
-                put(scram, bytes, (user, mechanism), keys);
+                let key = (user, mechanism);
+                let account = accounts.remove(&key).unwrap_or_default();
+                accounts.extend(keys.is_some().then(|| (key.clone(), account)));
+                put(scram, bytes, key, keys);
             }
             SecurityRecord::Quota(entity, name, bits) => put(quotas, bytes, (entity, name), bits),
             SecurityRecord::Password(of, name, value) => put(passwords, bytes, (of, name), value),

@@ -251,7 +251,10 @@ impl State {
     ) {
         match step {
             Switch::Shadow => self.begin_shadow("", now),
-            Switch::Lead => self.apply_tail(now),
+            Switch::Lead => {
+                self.apply_tail(now);
+                self.doubt_users();
+            }
             Switch::Yield { .. } | Switch::Release { .. } => self.give_up_jobs(now),
             _ => {}
         }
