@@ -124,6 +124,8 @@ impl Image {
             LogRecord::RegisterController(it) => drop(self.controllers.insert(it.id)),
             LogRecord::UnregisterController(it) => drop(self.controllers.remove(&it.id)),
             LogRecord::NoOp(_)
+            | LogRecord::BeginTransaction(_)
+            | LogRecord::EndTransaction(_)
             | LogRecord::SnapshotHeader(_)
             | LogRecord::SnapshotFooter(_)
             | LogRecord::KRaftVersion(_) => {}

@@ -34,7 +34,9 @@ impl Model {
         let topic = self.topic_resource(topic);
         let at = |leader: &u32| {
             let brokers = [(*leader).try_into().ok(), None].map(ConfigResource::Broker);
-            topic.iter().chain(&brokers).find_map(|owner| self.value(owner, MINIMUM))?.parse().ok()
+            let stored =
+                topic.iter().chain(&brokers).find_map(|owner| self.value(owner, MINIMUM))?;
+            self.meaning(MINIMUM, stored).trim().parse().ok()
         };
         leaders.iter().filter_map(at).max().unwrap_or(1)
     }

@@ -40,6 +40,7 @@ mod partitions;
 mod placement;
 mod repair;
 mod settings;
+mod spelling;
 mod topics;
 
 /// A JSON record, nothing if no caller reads the answer, or the code of a rejection.
@@ -224,11 +225,15 @@ impl Model {
 
     /// Follows the active version of the machine.
     pub(crate) fn activate(&mut self, version: u32) {
+        let was_separating = self.separates_users();
         let former = std::mem::replace(&mut self.version, version);
         if former < GUARDED_SINCE {
             self.await_brokers();
         }
         self.convert_marks(former);
+        if !was_separating {
+            self.doubt_users();
+        }
     }
 
     pub(crate) fn is_guarded(&self) -> bool {

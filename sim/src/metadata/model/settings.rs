@@ -341,7 +341,7 @@ impl Model {
     /// The value of a numeric config, which is 1 by default.
     pub(crate) fn number(&self, name: &str) -> u32 {
         let value = self.value(&ConfigResource::Broker(None), name);
-        value.and_then(|value| value.parse().ok()).unwrap_or(1)
+        value.and_then(|value| self.meaning(name, value).parse().ok()).unwrap_or(1)
     }
 
     /// Whether a topic may have leaders that are not in sync.
@@ -355,10 +355,12 @@ impl Model {
         let name = name.and_then(|known| known.1.parse().ok());
         let own = name.and_then(|name| self.value(&ConfigResource::Topic(name), config));
         own.or_else(|| self.value(&ConfigResource::Broker(None), config))
+            .map(|it| self.meaning(config, it))
     }
 
     pub(crate) fn forbids_deletion(&self) -> bool {
         let enabled = self.value(&ConfigResource::Broker(None), "delete.topic.enable");
-        self.has_kafka_configs() && enabled.as_deref() == Some("false")
+        self.has_kafka_configs()
+            && enabled.is_some_and(|it| self.meaning("delete.topic.enable", it) == "false")
     }
 }

@@ -177,7 +177,7 @@ impl Model {
     /// The value in force of a config. Empty if there is none.
     pub(crate) fn text(&self, resource: &ConfigResource, name: &str) -> String {
         let value = self.definition(resource, name).and_then(|it| self.in_force(resource, &it).0);
-        value.unwrap_or_default()
+        self.meaning(name, value.unwrap_or_default())
     }
 
     /// The value in force of a numeric default of the cluster.

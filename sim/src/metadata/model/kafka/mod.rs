@@ -5,6 +5,7 @@
 //! | `records` | the records and the snapshot that brokers must get |
 //! | `configs`, `known_configs` | the rules for configs, and the configs for which the model knows them |
 //! | `security` | ACLs, SCRAM users, quotas and delegation tokens |
+//! | `users` | the transactions around the records of SCRAM users |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +17,7 @@ use yakt::metadata::{
 
 use self::security::Security;
 use super::brokers::Broker;
-use super::features::{ELR, Feature, KRAFT, first_level};
+use super::features::{ELR, KRAFT, first_level};
 use super::partitions::Partition;
 use super::{Answer, Model, NO_OP, Placed, Route};
 
@@ -24,6 +25,7 @@ pub(super) mod configs;
 pub(crate) mod known_configs;
 pub(crate) mod records;
 mod security;
+mod users;
 
 /// The name under which brokers fetch the metadata.
 const RESERVED: &str = "__cluster_metadata";
@@ -54,6 +56,8 @@ pub(crate) struct Kafka {
     /// The configs of brokers whose values a broker has checked, with the same keys.
     checked: BTreeSet<(i8, String, String)>,
     security: Security,
+    /// Whether the next no-op writes all SCRAM users again.
+    repeats_users: bool,
 }
 
 impl Model {
@@ -185,17 +189,11 @@ impl Model {
                 Ok(None)
             }
             K::UnregisterController(id) => self.unregister_controller(id.get()),
-            K::Idle => {
-                self.write(
-                    Feature { name: KRAFT.to_owned(), level: 1, stamp: self.now }.record(),
-                    NO_OP,
-                );
-                Ok(None)
-            }
+            K::Idle => self.idle(),
             K::AlterAcls { acls, exist } => {
                 self.secure(|it, now| Ok(it.alter_acls(acls, *exist, now)))
             }
-            K::AlterScram { user, changes } => self.secure(|it, _| it.alter_user(user, changes)),
+            K::AlterScram { user, changes } => self.alter_user(user, changes),
             K::AlterQuotas { entity, changes } => {
                 self.secure(|it, _| Ok(it.alter_quotas(entity, changes)))
             }

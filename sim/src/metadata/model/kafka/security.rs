@@ -29,6 +29,10 @@ impl Security {
             .chain(self.tokens.values().cloned().map(LogRecord::Token))
     }
 
+    pub(super) fn users(&self) -> impl Iterator<Item = &ScramRecord> {
+        self.users.values()
+    }
+
     /// The id of a new ACL consists of the command's `stamp` and the ACL's place in the command.
     pub(super) fn alter_acls(&mut self, acls: &[Acl], exist: bool, stamp: u64) -> Records {
         let mut records = vec![];

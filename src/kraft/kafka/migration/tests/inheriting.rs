@@ -14,15 +14,6 @@ fn abort() -> LogRecord {
     LogRecord::AbortTransaction(records::TransactionRecord::default())
 }
 
-fn config(kind: i8, resource: &str, name: &str, value: &str) -> LogRecord {
-    LogRecord::Config(records::ConfigRecord {
-        kind,
-        resource: resource.into(),
-        name: name.into(),
-        value: Some(value.into()),
-    })
-}
-
 fn rule(id: u128) -> LogRecord {
     LogRecord::Acl(records::AclRecord {
         id: Uuid::from_u128(id),

@@ -20,6 +20,9 @@ use crate::machine::{Extension, Machine, Progress, Snapshot};
 
 mod inheriting;
 mod phases;
+mod salvaging;
+mod spellings;
+mod users;
 
 const TOPIC: Uuid = Uuid::from_u128(500);
 
@@ -74,6 +77,15 @@ fn change(edit: impl FnOnce(&mut records::PartitionChangeRecord)) -> LogRecord {
     let mut record = records::PartitionChangeRecord { topic: TOPIC, ..Default::default() };
     edit(&mut record);
     LogRecord::PartitionChange(record)
+}
+
+fn config(kind: i8, resource: &str, name: &str, value: &str) -> LogRecord {
+    LogRecord::Config(records::ConfigRecord {
+        kind,
+        resource: resource.into(),
+        name: name.into(),
+        value: Some(value.into()),
+    })
 }
 
 fn no_op() -> LogRecord {
@@ -218,6 +230,12 @@ impl Shadow {
             .and_then(|()| self.seal(9))
             .and_then(|()| self.step(Switch::Lead))
             .unwrap();
+    }
+
+    fn activate(&mut self, version: u32) {
+        let now = self.tick();
+        self.state.upgrade_to(now, version);
+        self.state.check_invariants(now).unwrap();
     }
 
     fn restore(&mut self) {
