@@ -81,7 +81,7 @@ impl Salvage {
             }
             LogRecord::Scram(it) => self.note(Object::User(it.name.clone(), it.mechanism), None),
             LogRecord::RemoveScram(it) => {
-                self.note(Object::User(it.name.clone(), it.mechanism), None)
+                self.note(Object::User(it.name.clone(), it.mechanism), None);
             }
             // A rescue replaces all controllers, so these two need no note.
             LogRecord::RegisterController(it) => {
