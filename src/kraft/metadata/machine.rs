@@ -261,12 +261,16 @@ impl Machine for State {
 
     fn upgrade_to(&mut self, now: Timestamp, version: u32) {
         let before = std::mem::replace(&mut self.rules, Rules(version));
+        self.reread_minimums(now, before);
         // A broker that has registered since the restore, but is still fenced, stays awaited.
         if !before.has(Rule::AwaitedBrokers) {
             self.await_brokers();
         }
         if self.rules.has(Rule::ComparedLogs) && !before.has(Rule::ComparedLogs) {
             self.mark_replicas_of_marked_brokers();
+        }
+        if !before.has(Rule::SeparatedUsers) {
+            self.doubt_users();
         }
         if self.guards_configs()
             && let Some(kafka) = &mut self.kafka
