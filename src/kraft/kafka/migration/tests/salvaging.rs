@@ -75,7 +75,7 @@ fn odd_records_of_the_other_kinds_are_rescued() {
         }),
         odd_broker(9, |it| {
             (it.broker_id, it.incarnation, it.log_dirs) =
-                (2, Uuid::from_u64_pair(8, 2), vec![directory(2)])
+                (2, Uuid::from_u64_pair(8, 2), vec![directory(2)]);
         }),
         level(&text(), 0),
         topic("a.b", Uuid::from_u128(501)),
