@@ -19,8 +19,8 @@ import org.apache.kafka.metadata.PartitionRegistration;
 import org.apache.kafka.metadata.Replicas;
 
 /**
- * The changes of a partition in which YAKt differs on purpose: see docs/kafka/differences.md. It
- * looks only at Kafka's metadata.
+ * The changes of a partition in which YAKt differs on purpose: see docs/kafka/differences.md. Its
+ * reasons come only from Kafka's metadata.
  */
 class Differences {
   /** The brokers that have ever lost a directory. */
@@ -114,8 +114,12 @@ class Differences {
       return Optional.of("a move ends without a report of the elected leader");
     }
     boolean isUnclean = is.leader != was.leader && is.leaderRecoveryState.value() == 1;
-    if (isUnclean && damaged.contains(is.leader) && !Replicas.contains(was.isr, is.leader)) {
-      return Optional.of("a broker that lost a directory wins an unclean election");
+    boolean isComplete =
+        is.leader < 0
+            || Replicas.contains(was.isr, is.leader)
+            || Replicas.contains(was.elr, is.leader);
+    if (isUnclean && is.replicas.length > 1 && !isComplete) {
+      return Optional.of("an unclean election waits for no comparison of logs");
     }
     if (IntStream.of(was.replicas).anyMatch(id -> isEmptied(id, was, is))) {
       return Optional.of("a replica in a new directory keeps its place");
@@ -125,12 +129,14 @@ class Differences {
 
   /**
    * Turns Kafka's answer for a partition with a {@link #reason} into the one that YAKt must give.
-   * Kafka reports success for any change by an election, even if it has elected nobody.
+   * Kafka reports success for any change by an election, even if it has elected nobody. YAKt also
+   * elects nobody while it waits for logs, which its own metadata shows.
    */
-  void correctElection(ApiMessage request, ApiMessage answer, TopicPartition name) {
+  void correctElection(
+      ApiMessage request, ApiMessage answer, TopicPartition name, MetadataImage own) {
     if (request instanceof ElectLeadersRequestData election
         && answer instanceof ElectLeadersResponseData results
-        && find(before, name).leader == find(after, name).leader) {
+        && find(before, name).leader == find(own, name).leader) {
       var failure =
           election.electionType() == ElectionType.PREFERRED.value
               ? Errors.PREFERRED_LEADER_NOT_AVAILABLE

@@ -69,7 +69,7 @@ public class Oracle {
             Optional.ofNullable(partition)
                 .flatMap(differences::reason)
                 .orElseThrow(() -> new AssertionError(story + "\n" + String.join("\n", lines)));
-        differences.correctElection(next, answers.get(0), partition);
+        differences.correctElection(next, answers.get(0), partition, both.get(1).image);
         if (topics.add(partition.topic())) {
           excused.merge(reason, 1, Integer::sum);
         }

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 
 use serde_json::{Value, json};
 use yakt::kraft::kafka::protocol::brokers::{BrokerHeartbeatRequest, BrokerListener};
-use yakt::kraft::kafka::protocol::{Header, Request, code, logs, security};
+use yakt::kraft::kafka::protocol::{Header, Request, code, logs, quorum, security};
 
 use crate::cluster::wait_for;
 use crate::kafka_client::call;
@@ -24,6 +24,8 @@ struct Mock {
     stored: &'static [(&'static str, i64)],
     /// The end of every log.
     end: i64,
+    /// The leader epoch of every last batch.
+    epoch: u8,
     error: i16,
     /// The id of its security protocol. It never speaks TLS, and refuses every password.
     protocol: i16,
@@ -76,11 +78,30 @@ impl Mock {
             });
             let answer = logs::ListOffsetsResponse { throttle_ms: 0, topics: topics.collect() };
             header.respond::<logs::ListOffsetsRequest>(&answer, &mut bytes);
+        } else if header.key == logs::LogFetchRequest::API.key {
+            let answer = self.batches(header.body(body).expect("a request"));
+            header.respond::<logs::LogFetchRequest>(&answer, &mut bytes);
         } else {
             header.respond::<logs::DescribeLogDirsRequest>(&self.directories(), &mut bytes);
         }
         let size = u32::try_from(bytes.len()).expect("a short answer").to_be_bytes();
         stream.write_all(&[&size[..], &bytes].concat())
+    }
+
+    /// Only 100 batches fit into an answer.
+    fn batches(self, asked: logs::LogFetchRequest) -> logs::LogFetchResponse {
+        let mut left = std::iter::repeat_n([&[0; 15][..], &[self.epoch, 2]].concat(), 100);
+        let mut batch = |it: &quorum::FetchPartition| quorum::FetchedPartition {
+            index: it.index,
+            error: self.error,
+            records: Some(left.next().unwrap_or_default().into()),
+            ..Default::default()
+        };
+        let topics = asked.topics.into_iter().map(|it| logs::TopicBatches {
+            name: it.name,
+            partitions: it.partitions.iter().map(&mut batch).collect(),
+        });
+        logs::LogFetchResponse { topics: topics.collect(), ..Default::default() }
     }
 
     fn directories(self) -> logs::DescribeLogDirsResponse {
@@ -279,4 +300,60 @@ fn a_repair_awaits_an_eligible_replica_and_keeps_the_factor() {
     site.succeeds("brokers repair 2 3 --yes");
     assert_eq!(lists(&site, "t"), json!([[1, 2, 3], [1]]));
     assert_eq!(lists(&site, "u"), json!([[1, 2], [1]]));
+}
+
+/// Broker 3 has led `t` last, and has stopped. Broker 2 has a newer log than broker 1, but a shorter one.
+fn without_leaders(partitions: usize, error: i16) -> (Site, [BrokerHeartbeatRequest; 3]) {
+    let site = Site::new(&[]);
+    let mocks = [(1, 0, 100), (2, 1, 10), (3, 1, 10)];
+    let beats =
+        mocks.map(|(id, epoch, end)| Mock { end, epoch, error, ..Mock::default() }.join(&site, id));
+    site.post(
+        "/create_topic",
+        &json!({ "name": "t", "assignments": vec![[3, 1, 2]; partitions] }),
+        201,
+    );
+    beats[..2].iter().for_each(|beat| site.fence(beat));
+    stop(&site, &beats[2]);
+    (site, beats)
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn an_unclean_election_waits_for_a_starting_replica_and_takes_the_newest_logs() {
+    let (site, beats) = without_leaders(1_200, code::NONE);
+    call(site.addr(), &beats[0]);
+    site.succeeds("configs set topic:t unclean.leader.election.enable=true");
+    let all = || site.get("/describe_topic/t")["records"]["PartitionRecord"].clone();
+    let partitions = json!([{ "topicUUID": all()[0]["fields"]["topicUUID"], "partitionId": 0 }]);
+    wait_for("only broker 2 is awaited", || {
+        let answer = site.post("/elect_unclean_leaders", &json!({ "partitions": partitions }), 200);
+        answer.to_string().contains("broker 2 is starting").then_some(())
+    });
+    site.post(
+        "/elect_leaders",
+        &json!({ "electionType": "UNCLEAN", "partitions": partitions }),
+        409,
+    );
+    call(site.addr(), &beats[1]);
+    wait_for("all have leaders", || (site.get("/describe_health")["offline"] == 0).then_some(()));
+    assert!(all().as_array().expect("a list").iter().all(|it| it["fields"]["ISR"] == json!([2])));
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn an_operator_hears_of_a_guess_first_and_can_name_the_leader() {
+    let (site, beats) = without_leaders(1, code::TOPIC_AUTHORIZATION_FAILED);
+    assert!(beats[..2].iter().all(|beat| !call(site.addr(), beat).is_fenced));
+    for line in ["partitions elect t --unclean --dry-run", "brokers repair 3 --dry-run"] {
+        let said = site.succeeds(line);
+        assert!(said.contains("GUESS") && said.contains("allow the nodes Read"), "{said}");
+    }
+    let offset = &site.get("/plan_repair?brokers=3")["offset"];
+    let careful = json!({ "brokers": [3], "offset": offset, "onlyCompared": true });
+    assert_eq!(site.post("/repair_partitions", &careful, 200)["repaired"], 0);
+    site.refuses("partitions elect t --unclean --leader 3", "broker 3 is no active replica");
+    site.succeeds("partitions elect t --unclean --leader 2");
+    assert_eq!(lists(&site, "t"), json!([[3, 1, 2], [2]]));
+    assert!(site.succeeds("history --topic t").contains("broker 2 (no answer)"));
 }

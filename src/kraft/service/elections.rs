@@ -113,7 +113,7 @@ impl<E: Env> Service<E> {
         }
         let (view, keys) = (
             self.read_with_time(Consistency::Linearizable).await?,
-            Vec::from_iter(named.keys().copied()),
+            named.keys().copied().collect::<Vec<_>>(),
         );
         if !view.state.takes_chosen_leaders() {
             return Err(ProposeError::TooNew {

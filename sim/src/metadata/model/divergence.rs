@@ -66,7 +66,7 @@ impl Model {
                 .collect();
             self.rescue.witnesses.extend(all);
             let (isr, elr, leader, last_leader, recovering) = Default::default();
-            let next = Partition { isr, elr, leader, last_leader, recovering, ..it.clone() };
+            let next = Partition { isr, leader, recovering, elr, last_leader, ..it.clone() };
             if next != it {
                 self.replace(
                     at,

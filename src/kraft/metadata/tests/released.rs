@@ -10,7 +10,10 @@ use serde::de::DeserializeOwned;
 
 use crate::codec::Parts;
 use crate::env::TokioEnv;
-use crate::kraft::metadata::{KafkaChange, Signed, State};
+use crate::kraft::metadata::{
+    BrokerId, ChosenLeaders, DivergentFetch, ElectionCause, Incarnation, KafkaChange, RecordOffset,
+    Signed, State, Timestamp,
+};
 use crate::machine::command::{
     Instruction, Label, encode_command, encode_extension, encode_tokens,
 };
@@ -24,7 +27,16 @@ const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
 /// One example of each variant that the last release lacks.
 fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
-    (vec![], vec![])
+    let chosen =
+        ChosenLeaders { cause: ElectionCause::Automatic, asked: Timestamp::ZERO, choices: vec![] };
+    let broker = Incarnation { broker_id: BrokerId::MIN, broker_epoch: RecordOffset::ZERO };
+    (
+        vec![
+            KafkaChange::InstallLeaders(chosen),
+            KafkaChange::NoteDivergence(broker, DivergentFetch::Ahead),
+        ],
+        vec![],
+    )
 }
 
 /// The newest version and the frames of each recorded release, oldest first.

@@ -133,7 +133,7 @@ fn note_brokers(state: &mut State, sources: &[Source], newest: usize) {
         match sources.iter().filter(|it| it.node == Some(id)).map(Source::position).max() {
             None if !state.has_diverged(id) => state.set_divergence(id, Some(Divergence::Unseen)),
             Some(own) if own > sources[newest].position() => {
-                state.set_divergence(id, Some(Divergence::Refused))
+                state.set_divergence(id, Some(Divergence::Refused));
             }
             _ => {}
         }

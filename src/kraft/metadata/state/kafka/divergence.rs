@@ -84,8 +84,8 @@ impl State {
             let mark = Mark { is_displaced: false, claim: Some(LeadClaim::Disputed) };
             self.partitions.marks.add(slot, *id, mark);
         }
-        let Replicas { all, adding, removing, .. } = lists.to_replicas();
-        let next = Replicas { all, adding, removing, ..Replicas::default() };
+        let Replicas { all, removing, adding, .. } = lists.to_replicas();
+        let next = Replicas { all, removing, adding, ..Replicas::default() };
         (!lists.are(&next)).then(|| row.changed(now, row.leader_epoch().next(), &next))
     }
 
