@@ -41,7 +41,7 @@ use crate::world::trace::fnv1a;
 
 /// All faults, in runs that are short enough for `cargo test`.
 pub(super) const CHECK: Theme = Theme {
-    name: crate::play::CHECK,
+    name: "check",
     duration: (Duration::from_secs(8), Duration::from_secs(40)),
     duration_long: None,
     operations_max: 200,

@@ -81,6 +81,9 @@ pub trait Judge: Any + Debug + Send {
     /// Checks all answers to all clients at the end of a run. Returns how many writes took effect
     /// although their clients never learned the outcome.
     ///
+    /// If the history may fork, the call comes at that moment instead, while some clients still wait.
+    /// A judge that collects its violations must return them here.
+    ///
     /// # Errors
     ///
     /// The first contradiction. If there is none, a check that

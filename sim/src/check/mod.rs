@@ -50,6 +50,7 @@ use crate::world::trace::Trace;
 pub mod addresses;
 pub(crate) mod backups;
 pub mod errors;
+pub(crate) mod exemptions;
 pub mod facts;
 pub mod judge;
 pub mod linear;
@@ -186,17 +187,33 @@ impl Watch {
     fn observe(&self, node: NodeId, step: Step<'_>) {
         self.recorder.step(node, &step);
         self.steps.took(node, step);
+        let had_forked = self.has_forked();
+        self.check_step(node, step);
+        if !had_forked && self.has_forked() {
+            self.judge_before_fork();
+        }
+    }
+
+    /// Judges the answers so far, because the history can fork only after this step.
+    fn judge_before_fork(&self) {
+        if self.violation().is_some() {
+            return;
+        }
+        let exchanges = self.lock().spin.clients.all();
+        match self.judge(&exchanges, None) {
+            Ok(_) => self.recorder.fork(),
+            Err(violation) => self.lock().violation = Some(violation),
+        }
+    }
+
+    fn check_step(&self, node: NodeId, step: Step<'_>) {
         let mut guard = self.lock();
         let seen = &mut *guard;
         seen.observe(node, step);
         let checked = match step {
             Step::Recovered(found) => {
                 self.coverage.reach(Site::Recovery, !found.entries.is_empty());
-                let recovered = seen.raft.recovered(node, found);
-                if seen.raft.has_forked() {
-                    self.recorder.fork();
-                }
-                recovered
+                seen.raft.recovered(node, found)
             }
             Step::Appended(entries) => {
                 seen.removals.appended(nanos(), entries);

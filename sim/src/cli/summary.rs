@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::list::{align_numbers, sites, table};
 use super::text::{grouped, indented, rough};
-use crate::play::scenario::Sut;
+use crate::play::scenario::{Sut, exemptions_of};
 use crate::record::coverage::{Coverage, DECLARED_SEEDS, FAULT_POINT, Site};
 use crate::record::sites::LaterSite;
 use crate::runner::groups::{Case, Group};
@@ -23,6 +23,8 @@ pub(super) struct Summary<'a> {
     pub(super) jobs: usize,
     /// Empty without `--coverage`.
     pub(super) missing: Missing,
+    /// Whether the text has the table of exemptions.
+    pub(super) shows_exemptions: bool,
     /// The files that were written.
     pub(super) reports: Vec<PathBuf>,
     pub(super) exit: u8,
@@ -117,7 +119,7 @@ fn command(system: Sut, group: &Group) -> Option<String> {
 impl Summary<'_> {
     /// The summary as JSON.
     pub(super) fn json(&self) -> Json<'_> {
-        let Self { system, plan, sweep, jobs, missing, reports, exit } = self;
+        let Self { system, plan, sweep, jobs, missing, reports, exit, .. } = self;
         Json {
             scenarios: plan.pieces.iter().map(|piece| piece.name()).collect(),
             base_seed: plan.seeds.base,
@@ -170,6 +172,17 @@ impl Summary<'_> {
         align_numbers(&mut rows);
         rows
     }
+
+    fn exemptions(&self) -> Table {
+        let mut rows = table(&["exemption, and its reason", "runs", "uses"]);
+        for row in exemptions_of(self.system) {
+            let count = self.sweep.coverage.exemption(&row.name());
+            let text = format!("{}\n  {}", row.name(), row.reason);
+            rows.add_row([text, grouped(count.reached), grouped(count.fired)]);
+        }
+        align_numbers(&mut rows);
+        rows
+    }
 }
 
 /// The summary as text.
@@ -177,6 +190,9 @@ impl fmt::Display for Summary<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { system, plan, sweep, jobs, missing, reports, .. } = self;
         writeln!(f, "{}\n", self.coverage())?;
+        if self.shows_exemptions {
+            writeln!(f, "{}\n", self.exemptions())?;
+        }
         for (signature, group) in sweep.groups.iter() {
             write_group(f, *system, signature, group)?;
         }

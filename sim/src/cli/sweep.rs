@@ -51,7 +51,7 @@ pub(super) struct Sweep {
     #[arg(long, value_name = "N")]
     stop_after_failures: Option<u64>,
     /// Fails if a rare event never happened, although the sweep had enough seeds for it, or if a
-    /// run is undecided
+    /// run is undecided. Also counts the cases in which a checker did not judge
     #[arg(long)]
     coverage: bool,
     /// Prints the result as JSON
@@ -125,6 +125,7 @@ impl Sweep {
             sweep: &sweep,
             jobs: runner.jobs(),
             missing,
+            shows_exemptions: self.coverage,
             reports,
             exit,
         };

@@ -22,7 +22,7 @@ use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
 use crate::record::recorder::{Recorder, frame, verdict};
 use crate::record::recording::Recording;
-use crate::record::{Outcome, Summary, Verdict, Violation, probes};
+use crate::record::{Outcome, Summary, Verdict, Violation, exemptions, probes};
 use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
 use crate::world::runtime::{simulate, spawn};
@@ -49,10 +49,6 @@ macro_rules! scripted {
 const fn drawn(theme: Theme, about: &'static str) -> (&'static str, &'static str, Source) {
     (theme.name, about, Source::Drawn(theme))
 }
-
-/// The start of the names of the short scenarios of `check!`. They omit the quiet end of a run, which
-/// tests only the library.
-pub(crate) const CHECK: &str = "check";
 
 /// All faults. Most runs take less than two minutes of virtual time.
 const SWARM: Theme = Theme {
@@ -209,6 +205,7 @@ pub(crate) fn play_full(
     recorder: Recorder,
 ) -> Played {
     let (_, seed) = script.name();
+    let table = scenario::exemptions_of(system);
     let system = script.system(system);
     simulate(seed, move || async move {
         let (name, seed) = script.name();
@@ -221,6 +218,7 @@ pub(crate) fn play_full(
         let world = World::new(WorldConfig { net, trace_lines });
         let cluster = Cluster::new(system, world.clone(), recorder.clone()).with_size(nodes);
         probes::begin(cluster.watch().coverage().clone(), buggify);
+        exemptions::begin(cluster.watch().coverage().clone(), &name, table.into_iter());
         let _lines = lines::count(world.clone(), cluster.watch().clone());
         let outcome = play_script(Run::new(system, cluster.clone()), script, schedule).await;
         let recording = recorder.is_on().then(|| {
@@ -257,7 +255,7 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
             let cluster = run.cluster.knowing_founder_only(settings.founder_only);
             // Those checks would double the cost of a takeover's run, and meet no switch.
             let name = &schedule.released.scenario;
-            let ends_quietly = name != TAKEOVER && !name.starts_with(CHECK);
+            let ends_quietly = name != TAKEOVER;
             let run = Run { cluster, ends_quietly, ..run };
             play_schedule(run, schedule).await
         }

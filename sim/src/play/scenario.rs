@@ -16,6 +16,7 @@ use crate::faults::later::{FullSchedule, TAKEOVER, draw_takeover};
 use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
+use crate::record::exemptions::Exemption;
 
 /// The system under test. A process simulates only one system, so the system is never freed.
 pub type Sut = &'static dyn System;
@@ -34,6 +35,23 @@ pub trait System: Service + Clients {
     fn scenarios(&'static self) -> Vec<Scenario> {
         Vec::new()
     }
+
+    /// The cases in which a checker does not judge this system, in any of its scenarios.
+    fn exemptions(&self) -> &'static [Exemption] {
+        &[]
+    }
+}
+
+/// The whole table of exemptions: the common rows, and those of `system` and of its scenarios.
+pub(crate) fn exemptions_of(system: Sut) -> Vec<Exemption> {
+    let mut table = crate::check::exemptions::ALL.to_vec();
+    let systems = system.scenarios().into_iter().map(Scenario::system);
+    for row in [system].into_iter().chain(systems).flat_map(System::exemptions) {
+        if !table.contains(row) {
+            table.push(*row);
+        }
+    }
+    table
 }
 
 /// The command that runs `seed` of the scenario `name` again.

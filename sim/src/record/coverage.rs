@@ -45,6 +45,8 @@ struct Counts {
     points: BTreeMap<String, u64>,
     /// Sites that the code under test declares ([`yakt::probe`]), by name.
     declared: BTreeMap<String, Count>,
+    /// For each exemption by name, the runs that used it (`reached`) and its uses (`fired`).
+    exemptions: BTreeMap<String, Count>,
     /// The description of a check that gave up. It is not merged into the counters of a sweep.
     undecided: Option<String>,
 }
@@ -54,6 +56,9 @@ const POINT: &str = "contract: ";
 
 /// The key prefix of declared sites in serialized coverage.
 const DECLARED: &str = "declared: ";
+
+/// The key prefix of exemptions in serialized coverage.
+const EXEMPT: &str = "exempt: ";
 
 /// Every declared site should fire at least once within this number of seeds.
 pub const DECLARED_SEEDS: u64 = 100;
@@ -71,7 +76,9 @@ impl From<Coverage> for BTreeMap<String, Count> {
         let declared = declared.map(|(name, count)| (format!("{DECLARED}{name}"), count));
         let undecided = coverage.undecided().map(|what| (what, Count { reached: 1, fired: 1 }));
         let later = LaterSite::ALL.iter().map(|it| (it.name().to_owned(), coverage.later(*it)));
-        sites.chain(later).chain(points).chain(declared).chain(undecided).collect()
+        let exempt = coverage.lock().exemptions.clone().into_iter();
+        let exempt = exempt.map(|(name, count)| (format!("{EXEMPT}{name}"), count));
+        sites.chain(later).chain(points).chain(declared).chain(exempt).chain(undecided).collect()
     }
 }
 
@@ -87,6 +94,8 @@ impl From<BTreeMap<String, Count>> for Coverage {
                 coverage.lock().points.insert(point.to_owned(), count.fired);
             } else if let Some(site) = name.strip_prefix(DECLARED) {
                 coverage.lock().declared.insert(site.to_owned(), *count);
+            } else if let Some(row) = name.strip_prefix(EXEMPT) {
+                coverage.lock().exemptions.insert(row.to_owned(), *count);
             } else if let Some(site) = LaterSite::ALL.iter().find(|site| site.name() == name) {
                 coverage.lock().later.insert(*site, *count);
             } else if name.starts_with(super::UNDECIDED) {
@@ -141,6 +150,16 @@ impl Coverage {
         for point in points {
             *counts.points.entry(point).or_default() += 1;
         }
+    }
+
+    /// Counts a use of the exemption `name` in this run.
+    pub(crate) fn use_exemption(&self, name: String) {
+        self.lock().exemptions.entry(name).or_insert(Count { reached: 1, fired: 0 }).fired += 1;
+    }
+
+    /// The runs that used the exemption `name` (`reached`), and its uses (`fired`).
+    pub(crate) fn exemption(&self, name: &str) -> Count {
+        self.lock().exemptions.get(name).copied().unwrap_or_default()
     }
 
     /// Records that the check `what` gave up.
@@ -203,7 +222,11 @@ impl Coverage {
         let points = other.lock().points.clone();
         let declared = other.declared();
         let later = other.lock().later.clone();
+        let exemptions = other.lock().exemptions.clone();
         let mut counts = self.lock();
+        for (name, count) in exemptions {
+            counts.exemptions.entry(name).or_default().add(count);
+        }
         for (site, count) in later {
             counts.later.entry(site).or_default().add(count);
         }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`request`], [`exchanges`] | requests, answers, and the list of all exchanges |
 //! | [`coverage`] | rare events, and how often they happened |
+//! | [`exemptions`] | the cases in which a checker does not judge |
 //! | [`recorder`], [`recording`] | the contents of a report |
 //! | `logs` | the log, the vote and the members of each node, for a report |
 //! | [`steps`] | steps of nodes that faults wait for |
@@ -21,6 +22,7 @@ use self::coverage::Coverage;
 
 pub mod coverage;
 pub mod exchanges;
+pub mod exemptions;
 pub mod hosts;
 mod logs;
 pub(crate) mod probes;

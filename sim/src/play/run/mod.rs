@@ -8,14 +8,15 @@ use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::raft::config::RaftOptions;
 
+use crate::check::exemptions::{QUIET_END, ROT_AT_THE_END};
 use crate::cluster::Cluster;
 use crate::load::Clients;
 use crate::load::client::Client;
 use crate::load::workload::Workload;
-use crate::record::Violation;
 use crate::record::coverage::Site;
 use crate::record::hosts::http;
 use crate::record::request::Request;
+use crate::record::{Violation, exemptions};
 use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
@@ -111,15 +112,16 @@ impl Run {
             self.service.end(&self.cluster).await?;
             self.check_service().await?;
             self.cluster.settle(self.cluster.size()).await?;
-            // Skip these checks if a disk holds damaged data. Its node may stop and be replaced,
-            // which the checks would report as a failure.
-            if self.ends_quietly && !self.cluster.has_rotten() {
+            if self.ends_quietly
+                && exemptions::runs(QUIET_END)
+                && !ROT_AT_THE_END.excuses(self.cluster.has_rotten())
+            {
                 self.check_quiet_end().await?;
             }
         }
         self.cluster.watch().violation().map_or(Ok(()), Err)?;
         if self.cluster.watch().has_forked() {
-            // Acknowledged writes may be lost, so the answers to clients are not checked. The ready
+            // Acknowledged writes may be lost, so the answers were judged at the fork. The ready
             // nodes must still end with equal states. First give them time to compare their
             // histories with the leader's.
             rt::sleep::<SimEnv>(FORK_NOTICE_LIMIT).await;
