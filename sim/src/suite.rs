@@ -28,11 +28,7 @@ const SEEDS: u64 = 30;
 /// One in this many seeds is run twice.
 const TWICE_EVERY: u64 = 10;
 
-/// Scenarios with runs that take seconds of real time, because they simulate hours or a full load.
-const LONG: &[&str] =
-    &["hours", "standard", "ten_minutes", "watchers", "secured", "polling_fleet", "kafka_upgrade"];
-
-/// The number of seeds to run for each scenario in `LONG`.
+/// The number of seeds to run for each [long](is_long) scenario.
 const SEEDS_LONG: u64 = 6;
 
 /// The name of the test that runs all schedules. In a child process of the runner, this test
@@ -186,7 +182,7 @@ impl Suite {
 /// Whether a run of `piece` takes seconds of real time.
 #[must_use]
 pub fn is_long(piece: Piece) -> bool {
-    LONG.contains(&piece.name())
+    matches!(piece, Piece::Scenario(scenario) if scenario.is_long)
 }
 
 /// The paths of the schedules in `directory`. There are none if the directory does not exist.
@@ -312,6 +308,7 @@ mod tests {
             "kafka",
             "kafka_upgrade",
             "takeover",
+            "migration",
         ];
         names.retain(|name| !own.contains(name));
         assert_eq!(names, crate::tests!(@scenarios names));

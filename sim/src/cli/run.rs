@@ -43,6 +43,9 @@ pub(super) struct RunArgs {
 pub(super) struct Replay {
     /// The schedule: see the commands `schedule` and `shrink`
     file: PathBuf,
+    /// Writes the schedule with requests in place of the seeds of tools and jobs, and plays that one
+    #[arg(long, value_name = "FILE")]
+    store: Option<PathBuf>,
     #[command(flatten)]
     show: Show,
     #[command(flatten)]
@@ -84,8 +87,13 @@ impl RunArgs {
 
 impl Replay {
     pub(super) fn run(self, system: Sut) -> Done {
-        let Self { file, show, limits } = self;
-        let schedule = read_schedule(&file)?;
+        let Self { mut file, store, show, limits } = self;
+        let mut schedule = read_schedule(&file)?;
+        if let Some(out) = store {
+            schedule = super::shrink::with_requests(&limits.runner(system)?, &schedule, &out)?;
+            std::fs::write(&out, Build::stamp_full(&schedule)?)?;
+            file = out;
+        }
         let command = format!("{} replay {}", system.command(), file.display());
         let work = AnyWork::Full(&schedule);
         show.play(

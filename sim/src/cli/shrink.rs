@@ -76,6 +76,13 @@ impl Shrink {
                 .into()
         };
         let out = self.out.unwrap_or_else(named);
+        let stored = with_requests(&runner, &smallest, &out)?;
+        let fails_alike =
+            stored == smallest || self::signature(&runner, &stored)?.as_ref() == Some(&signature);
+        if !fails_alike {
+            eprintln!("warning: the file keeps seeds, because their requests alone do not fail");
+        }
+        let smallest = if fails_alike { stored } else { smallest };
         std::fs::write(&out, Build::stamp_full(&smallest)?)?;
         let took = started.elapsed();
         let shrunk = Shrunk {
@@ -142,6 +149,26 @@ impl fmt::Display for Size {
         let time = rough(Duration::from_millis(*duration_millis));
         write!(f, "faults: {faults}, operations: {operations}, time: {time}")
     }
+}
+
+/// `schedule` with requests in place of the operations that a run draws. It is meant for the file `out`.
+pub(super) fn with_requests(
+    runner: &Runner,
+    schedule: &FullSchedule,
+    out: &Path,
+) -> io::Result<FullSchedule> {
+    let (trace, mut stored) =
+        (out.with_extension(format!("{}.trace", std::process::id())), schedule.clone());
+    runner.run_any(AnyWork::Full(schedule), Wants { trace: Some(&trace), ..Wants::default() })?;
+    // A run that crashes leaves no trace.
+    if trace.exists() {
+        crate::load::operation::store(
+            &mut stored.released.clients,
+            &std::fs::read_to_string(&trace)?,
+        )?;
+        std::fs::remove_file(&trace)?;
+    }
+    Ok(stored)
 }
 
 /// The signature of the failure of `schedule`. `None` if it does not fail.

@@ -17,6 +17,12 @@ pub(crate) trait Dependents: Send + Sync {
     /// Takes a step of a schedule, within a few seconds.
     fn take_step(&self, step: Value) -> Pinned<'_, ()>;
 
+    /// The backup that an import makes of the hosts' own copies, `without` some. `None` if there is no
+    /// copy. Otherwise the next restore is that of an import.
+    fn import(&self, _without: &[i32]) -> Result<Option<yakt::recovery::Backup>, Violation> {
+        Ok(None)
+    }
+
     /// All nodes have lost their disks.
     fn lose_nodes(&self);
 

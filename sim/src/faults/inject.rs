@@ -34,7 +34,9 @@ impl Stage {
         let later = later.into_iter().map(|it| (it.at, Either::Right(it.fault)));
         let mut faults: Vec<_> = released.chain(later).collect();
         faults.sort_by_key(|(at, _)| *at);
-        let is_restore = |fault: &Either<_, _>| matches!(fault, Either::Right(LaterFault::Restore));
+        let is_restore = |fault: &Either<_, _>| {
+            matches!(fault, Either::Right(LaterFault::Restore | LaterFault::Import { .. }))
+        };
         let restores = faults.iter().filter(|(_, fault)| is_restore(fault));
         let mut restores: Vec<_> =
             restores.rev().map(|(at, _)| Duration::from_millis(*at)).collect();
@@ -49,7 +51,11 @@ impl Stage {
             }
             if is_restore(&fault) {
                 restores.pop();
-                self.restore_backup(|| {
+                let import = match &fault {
+                    Either::Right(LaterFault::Import { without }) => Some(&without[..]),
+                    _ => None,
+                };
+                self.restore_backup(import, || {
                     playing.iter().all(|(_, task): &Playing| task.is_finished())
                 })
                 .await;
@@ -215,7 +221,7 @@ impl Stage {
             LaterFault::NonVoter { node, length } => {
                 self.replace_by_non_voter(self.resolve(Target::Node(node)), length).await;
             }
-            LaterFault::Restore => {
+            LaterFault::Restore | LaterFault::Import { .. } => {
                 unreachable!("`start_faults` restores, because later faults wait")
             }
             LaterFault::SlowStorage { first, count, latency, length, kill } => {

@@ -11,7 +11,6 @@ use yakt::raft::NodeId;
 
 use super::draw::{Family, Theme};
 use super::{Fault, Loss, Schedule, Target};
-use crate::load::Clients;
 use crate::world::rng::{SeededRng, spread};
 
 /// One run in this many has slow storage.
@@ -26,14 +25,8 @@ const REPORT_MILLIS: u64 = 1_500;
 /// The name of the scenario whose nodes begin with the earlier program.
 pub(crate) const UPGRADE: &str = "upgrade";
 
-/// The name of the scenario whose nodes begin as a shadow of Kafka.
-pub(crate) const TAKEOVER: &str = "takeover";
-
-/// Its longest fault phase, and its largest number of independent faults of nodes.
-const TAKEOVER_MILLIS_MAX: u64 = 50_000;
-const TAKEOVER_FAULTS_MAX: usize = 8;
-
-/// Whether the scenario `name` is [`UPGRADE`], or a variant of it.
+/// Whether the scenario `name` is [`UPGRADE`], or a variant of it. Released themes and schedules have
+/// no other way to ask for an upgrade.
 pub(crate) fn is_upgrade(name: &str) -> bool {
     name.ends_with(UPGRADE)
 }
@@ -72,6 +65,12 @@ pub(crate) enum LaterFault {
     /// The earlier faults end, and all nodes lose their disks. The operator restores the last
     /// [`Step::Backup`] by the manual. Later faults wait for that.
     Restore,
+    /// Like `Restore`, but the operator imports the copies of the state that the service's own hosts
+    /// keep, such as Kafka's brokers. The hosts in `without` are left out.
+    Import {
+        #[serde(default)]
+        without: Vec<i32>,
+    },
 }
 
 /// One of several steps. Durations are in milliseconds.
@@ -132,6 +131,15 @@ impl FullSchedule {
         Ok(Self { released, later_faults, upgrade: upgrade.or(drawn) })
     }
 
+    /// The random numbers of the actor with this `salt`, and the end of the faults in milliseconds.
+    pub(crate) fn planner(&self, salt: u64) -> (SeededRng, u64) {
+        (SeededRng::new(self.released.seed ^ (salt << 32)), self.released.settings.duration_millis)
+    }
+
+    pub(crate) fn add(&mut self, at: u64, steps: Vec<Step>) {
+        self.later_faults.push(LaterPlanned { at, fault: LaterFault::Steps(steps) });
+    }
+
     /// Adds the later faults to `released`, which `theme` has generated.
     pub(crate) fn draw(theme: &Theme, released: Schedule) -> Self {
         let mut rng = SeededRng::new(released.seed ^ 0x1a7e_2fa0_1750_0000);
@@ -172,22 +180,6 @@ impl From<Schedule> for FullSchedule {
         let upgrade = is_upgrade(&released.scenario).then(|| draw_upgrade(&released));
         Self { released, later_faults: Vec::new(), upgrade }
     }
-}
-
-/// Generates the released part of a takeover's schedule. Heartbeats cause most of a run's cost, and
-/// a takeover begins only while all nodes run. So it has fewer heartbeats and faults.
-pub(crate) fn draw_takeover(theme: Theme, service: &dyn Clients, seed: u64) -> Schedule {
-    let rng = &mut SeededRng::new(seed);
-    let nodes = [1, 2, 3, 3, 3, 3, 3, 5][rng.random_range(0..8)];
-    let mut schedule = Theme { nodes, ..theme }.draw(service, seed);
-    let Schedule { settings, faults, .. } = &mut schedule;
-    settings.heartbeat_millis = settings.heartbeat_millis.max(100);
-    settings.duration_millis = settings.duration_millis.min(TAKEOVER_MILLIS_MAX);
-    faults.retain(|planned| planned.at < settings.duration_millis);
-    while faults.len() > TAKEOVER_FAULTS_MAX {
-        faults.remove(rng.random_range(0..faults.len()));
-    }
-    schedule
 }
 
 /// Generates the steps of an upgrade:

@@ -8,6 +8,27 @@ use yakt::raft::NodeId;
 /// This node id stands for the node that leads when the operation is sent.
 pub const LEADER: NodeId = 0;
 
+/// Begins a line of the trace with the requests of a drawn operation: see [`store`].
+pub(crate) const STORED: &str = "requests ";
+
+/// Replaces drawn operations by the requests in the `trace` of their run. A line has the numbers of
+/// the client and of its operation, and then each request with its node, if that is another one.
+pub(crate) fn store(clients: &mut [Vec<Operation>], trace: &str) -> serde_json::Result<()> {
+    type Line = ((usize, usize), Vec<(Option<NodeId>, Map<String, Value>)>);
+    for line in trace.lines().rev().filter_map(|it| it.split_once(' ')?.1.strip_prefix(STORED)) {
+        let ((client, number), requests): Line = serde_json::from_str(line)?;
+        let Operation { mut pause, not_before, node, .. } = clients[client - 1][number - 1];
+        let stored = requests.into_iter().map(|(other, request)| Operation {
+            pause: std::mem::take(&mut pause),
+            not_before,
+            node: other.unwrap_or(node),
+            request,
+        });
+        clients[client - 1].splice(number - 1..number, stored);
+    }
+    Ok(())
+}
+
 /// One step of a client's plan. Times are in microseconds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation {

@@ -1,31 +1,25 @@
-//! YAKt's metadata service as a system under test: its clients, its checkers, scenarios for the
-//! ten-minute rule and for watchers, a [`fleet`] of brokers, and brokers that speak Kafka's protocol.
+//! YAKt's metadata service as a system under test.
+//!
+//! A scenario is a list of actors. One `system` plays them, and one [judge](check) runs every checker,
+//! unless the table in `exemptions` has a reason against it.
 
-use std::sync::Arc;
+use yakt::machine::Replicated;
+use yakt::metadata::State;
 
-use serde_json::{Value, json};
-use yakt::kraft::kafka::inspect::Proposed;
-use yakt::machine::{Inspect, Replicated, Timestamp, Version};
-use yakt::metadata::{KafkaChange, State};
-use yakt::node::NodeOptions;
-use yakt::raft::{LogEntry, NodeId, Payload, Reply};
+use self::actor::Actor;
+use crate::record::exemptions::Exemption;
 
-use self::workload::Session;
-use crate::check::judge::{Judge, machine};
-use crate::cluster::Cluster;
-use crate::cluster::service::{self, Server, Service};
-use crate::load::client::Client;
-use crate::load::operation::Operation;
-use crate::load::{self, Clients, Demand};
-use crate::play::scenario::{Scenario, Sut, System};
-use crate::record::coverage::Site;
-use crate::record::exchanges::Exchange;
-use crate::record::request::Request;
+pub use self::system::MetadataService;
+use crate::cluster::service;
+use crate::faults::draw::Theme;
+use crate::play::scenario::{Scenario, Source, Sut, System};
+use crate::record::hosts::NODES;
 use crate::world::env::SimEnv;
-use crate::world::rng::SeededRng;
 
+mod actor;
 pub mod check;
 pub mod contract;
+mod exemptions;
 pub mod fleet;
 mod jobs;
 mod kafka;
@@ -36,6 +30,8 @@ mod retries;
 mod safety;
 mod secured;
 mod slow_disks;
+mod stored;
+mod system;
 mod ten_minutes;
 mod watchers;
 pub mod workload;
@@ -47,35 +43,78 @@ pub type Metadata = Replicated<State>;
 pub type Routes = service::Routes<State>;
 
 /// The metadata service with its usual routes.
-pub const SYSTEM: Sut = &MetadataService { routes: None };
+pub const SYSTEM: Sut = &MetadataService::of(NODES, &[Actor::Clients]);
 
-/// The metadata service.
-pub struct MetadataService {
-    routes: Option<Routes>,
+/// A scenario with these actors.
+macro_rules! scenario {
+    ($name:literal, $theme:expr, [$($actor:ident),*], $about:literal) => {{
+        const ACTORS: &[Actor] = &[$(Actor::$actor),*];
+        const THEME: Theme = Theme { name: $name, ..$theme };
+        const OWN: &MetadataService = &MetadataService::of(THEME.nodes, ACTORS);
+        let source = Source::Shaped(THEME, |it, seed| OWN.schedule(it, seed), |it| OWN.extend(it));
+        Scenario::new(OWN, $name, $about, source)
+    }};
 }
 
-impl MetadataService {
-    /// The metadata service with other routes, for tests of checkers. The memory of the service is
-    /// never freed.
-    #[must_use]
-    pub fn with_routes(routes: Routes) -> Sut {
-        Box::leak(Box::new(Self { routes: Some(routes) }))
-    }
-}
+const FLEET: Scenario = scenario!(
+    "fleet",
+    fleet::THEME,
+    [Fleet, Jobs],
+    "brokers that replicate records lose none, whatever happens to them and to the nodes"
+);
 
-/// A node of the metadata with `routes`.
-fn hosted(env: SimEnv, options: NodeOptions, routes: Routes) -> Arc<dyn Server> {
-    // Without this, the unit tests would compile a node's code a second time, which takes minutes.
-    #[cfg(test)]
-    {
-        drop((env, options, routes));
-        panic!("a test that starts a node belongs in sim/tests")
-    }
-    #[cfg(not(test))]
-    Arc::new(service::Hosted { node: yakt::node::Node::new(env, options), routes })
-}
+const POLLING_FLEET: Scenario = scenario!(
+    "polling_fleet",
+    fleet::THEME,
+    [Fleet, Pollers],
+    "like fleet, but some brokers follow the metadata by polling for diffs"
+)
+.long();
 
-/// The routes of the metadata's API. The unit tests do not compile them either.
+const DRAWN: [Scenario; 8] = [
+    scenario!(
+        "retries",
+        retries::THEME,
+        [Retriers],
+        "every retry with a key gets the first answer, also after its object is gone"
+    ),
+    FLEET,
+    POLLING_FLEET,
+    scenario!(
+        "mixed",
+        Theme { operations_max: 200, ..fleet::THEME },
+        [Fleet, Pollers, Clients],
+        "the clients of swarm and of polling_fleet together; the model judges every answer"
+    ),
+    scenario!(
+        "kafka",
+        kafka::theme(15..60, 150),
+        [Tools, Brokers, BrokerFaults, Jobs, Rescuer],
+        "brokers and tools speak Kafka's protocol, whatever happens to them and to the nodes"
+    ),
+    scenario!(
+        "kafka_upgrade",
+        kafka::theme(15..60, 150),
+        [Tools, Brokers, BrokerFaults, Jobs, Upgrader],
+        "like kafka, while the nodes change from the previous program, and the levels rise"
+    )
+    .long(),
+    scenario!(
+        "takeover",
+        kafka::theme(20..45, 60),
+        [Controllers, Brokers, Switcher],
+        "the nodes shadow Kafka's controllers, take over and hand back, while both sides fail"
+    ),
+    scenario!(
+        "migration",
+        kafka::theme(50..70, 60),
+        [Controllers, Tools, Brokers, BrokerFaults, Jobs, Migrator],
+        "producers, tools, a drain and lost disks, between a takeover and a handback"
+    )
+    .long(),
+];
+
+/// The routes of the metadata's API. The unit tests do not compile them.
 pub(crate) fn router(node: yakt::http::Node<SimEnv>) -> axum::Router {
     cfg_select! {
         test => axum::Router::new().with_state(node),
@@ -83,158 +122,27 @@ pub(crate) fn router(node: yakt::http::Node<SimEnv>) -> axum::Router {
     }
 }
 
-impl Service for MetadataService {
-    fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        let routes = self.routes.clone().unwrap_or_else(|| Arc::new(router));
-        hosted(env, options, routes)
-    }
-
-    fn has_previous(&self) -> bool {
-        true
-    }
-
-    /// This program, limited to the versions of release 0.2.0.
-    fn previous_node(&self, env: SimEnv, mut options: NodeOptions) -> Arc<dyn Server> {
-        options.newest_version = Some(Version::FIRST);
-        self.node(env, options)
-    }
-
-    fn judge(&self) -> Box<dyn Judge> {
-        Box::new(check::MetadataJudge::default())
-    }
-
-    fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
-        let change = match &entry.payload {
-            Payload::Normal(proposal) => match Proposed::of(&proposal.0) {
-                Ok(Proposed::Plain(change)) => Some(format!("{change:?}")),
-                Ok(Proposed::Kafka(KafkaChange::Job(change))) => Some(format!("{change:?}")),
-                _ => None,
-            },
-            _ => None,
-        };
-        let change = change.unwrap_or_else(|| entry.payload.to_string());
-        let output = reply.0.as_ref().and_then(|applied| applied.output::<State>().ok().flatten());
-        let output = output.map_or_else(|| reply.to_string(), |output| format!("{output:?}"));
-        format!("{change} → {output}")
-    }
-
-    fn written(&self, state: &dyn Inspect) -> Vec<Value> {
-        let state = machine::<State>(state);
-        // All records written by one command carry that command's timestamp.
-        let before = Timestamp::from_micros(state.last_stamp().micros().saturating_sub(1));
-        let batches = state.batches_from(state.offset_after(before));
-        let records = batches.into_iter().flatten().flat_map(yakt::metadata::Batch::into_records);
-        records.map(|record| json!(record)).collect()
-    }
-
-    fn write(&self, name: &str) -> Request {
-        Request::post("/create_topic", json!({ "name": name }))
-    }
-
-    fn read(&self, name: &str) -> Request {
-        Request::get(format!("/get_topic_by_name/{name}"))
-    }
-
-    fn probe(&self) -> Request {
-        Request::get("/get_active_brokers")
-    }
-
-    fn second_probe(&self) -> Option<Request> {
-        Some(Request::get("/broker_mgmt/0?mode=diff"))
-    }
-
-    fn last_reads(&self) -> Vec<Request> {
-        ["/broker_mgmt/0", "/client_mgmt/0", "/get_active_brokers", "/get_history"]
-            .map(Request::get)
-            .into()
-    }
-
-    fn stale_read(&self) -> Option<Request> {
-        Some(Request::get("/get_active_brokers?consistency=stale"))
-    }
-
-    fn cluster_time(&self) -> Option<Request> {
-        Some(Request::get("/client_mgmt/0?mode=diff"))
-    }
-}
-
-impl Clients for MetadataService {
-    fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        workload::draw(rng, demand)
-    }
-
-    fn draw_steady(
-        &self,
-        rng: &mut SeededRng,
-        clients: usize,
-        nodes: NodeId,
-    ) -> Vec<Vec<Operation>> {
-        workload::draw_steady(rng, clients, nodes)
-    }
-
-    fn enlarge(
-        &self,
-        rng: &mut SeededRng,
-        clients: &mut Vec<Vec<Operation>>,
-        nodes: NodeId,
-    ) -> bool {
-        workload::enlarge(rng, clients, nodes);
-        true
-    }
-
-    fn session(&self, number: usize, client: Client, cluster: &Cluster) -> Box<dyn load::Session> {
-        Box::new(Session::new(number, client, cluster.clone()))
-    }
-
-    fn points(&self, exchanges: &[Exchange]) -> Vec<String> {
-        contract::reached(exchanges).into_iter().collect()
-    }
-
-    fn points_due(&self, seeds: u64) -> Vec<String> {
-        contract::due_in_swarm(seeds)
-    }
-
-    fn reaches(&self, _site: Site) -> bool {
-        true
-    }
-}
-
 impl System for MetadataService {
+    fn exemptions(&self) -> &'static [Exemption] {
+        exemptions::ALL
+    }
+
     fn command(&self) -> String {
         "cargo sim".to_owned()
     }
 
     fn scenarios(&'static self) -> Vec<Scenario> {
-        let ten_minutes = Scenario::scripted(
-            self,
-            "ten_minutes",
-            "the ten-minute rule to the microsecond, across leader changes and clocks minutes apart",
-            |run| Box::pin(ten_minutes::play(run)),
-        );
-        let watchers = Scenario::scripted(
-            self,
-            "watchers",
-            "a hundred readers wait for changes at one node, and one stops reading",
-            |run| Box::pin(watchers::play(run)),
-        );
-        let secured = Scenario::scripted(
-            self,
-            "secured",
-            "TLS and authentication begin, the authority changes, and credentials are revoked",
-            |run| Box::pin(secured::play(run)),
-        );
-        let slow_disks = Scenario::scripted(
-            self,
-            "slow_disks",
-            "syncs take up to 500 ms, while a cluster forms, serves and loses leaders",
-            |run| Box::pin(slow_disks::play(run)),
-        );
-        let fleets = [fleet::SCENARIO, fleet::POLLING_SCENARIO, fleet::MIXED_SCENARIO];
-        [
-            &[ten_minutes, watchers, secured, slow_disks, retries::SCENARIO],
-            &fleets[..],
-            &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO, kafka::takeover::SCENARIO],
-        ]
-        .concat()
+        macro_rules! scripted {
+            ($name:ident, $about:literal) => {
+                Scenario::scripted(self, stringify!($name), $about, |it| Box::pin($name::play(it)))
+            };
+        }
+        let scripts = [
+scripted!(ten_minutes, "the ten-minute rule to the microsecond, across leader changes and clocks minutes apart").long(),
+scripted!(watchers, "a hundred readers wait for changes at one node, and one stops reading").long(),
+scripted!(secured, "TLS and authentication begin, the authority changes, and credentials are revoked").long(),
+scripted!(slow_disks, "syncs take up to 500 ms, while a cluster forms, serves and loses leaders"),
+];
+        [&scripts[..], &DRAWN].concat()
     }
 }

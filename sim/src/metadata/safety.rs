@@ -48,3 +48,10 @@ pub(super) fn question(rng: &mut SeededRng, brokers: &[i32]) -> Request {
         _ => format!("/can_stop_brokers?brokers={one}&acceptUnavoidable={}", rng.random::<bool>()),
     })
 }
+
+pub(super) fn configure(kind: &str, owner: &str, name: &str, edit: (&str, &str)) -> Request {
+    let value = (edit.0 != "DELETE").then_some(edit.1);
+    let configs = json!([{ "name": name, "operation": edit.0, "value": value }]);
+    let body = json!({ "resourceType": kind, "resourceName": owner, "configs": configs });
+    Request::post("/alter_configs", body)
+}

@@ -16,7 +16,7 @@ use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
 use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
-use crate::faults::later::{FullSchedule, TAKEOVER};
+use crate::faults::later::FullSchedule;
 use crate::faults::stage::{self, upgrade};
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
@@ -136,10 +136,8 @@ pub fn of(system: Sut) -> Vec<Scenario> {
             && (name != upgrade::NAME || system.has_previous())
     };
     let all = ALL.iter().filter(|(name, ..)| fits(name)).map(|&(name, about, source)| Scenario {
-        name,
-        about,
-        source,
-        system,
+        is_long: matches!(source, Source::Drawn(theme) if theme.duration.0 >= STANDARD.duration.0),
+        ..Scenario::new(system, name, about, source)
     });
     all.chain(system.scenarios()).collect()
 }
@@ -253,10 +251,7 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
             let settings = &schedule.released.settings;
             let run = run.with_options(settings.raft());
             let cluster = run.cluster.knowing_founder_only(settings.founder_only);
-            // Those checks would double the cost of a takeover's run, and meet no switch.
-            let name = &schedule.released.scenario;
-            let ends_quietly = name != TAKEOVER;
-            let run = Run { cluster, ends_quietly, ..run };
+            let run = Run { cluster, ends_quietly: true, ..run };
             play_schedule(run, schedule).await
         }
         (None, Script::Seed(Scenario { source: Source::Scripted(play), .. }, _)) => play(run).await,
@@ -294,7 +289,7 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
 
 /// Runs `schedule`, and then the checks at the end of a run.
 async fn play_schedule(run: Run, schedule: FullSchedule) -> Result<Run, Violation> {
-    let run = Run { upgrades: upgrade::is_upgrade(&schedule.released.scenario), ..run };
+    let run = Run { upgrades: schedule.upgrade.is_some(), ..run };
     let (workload, attendants) = stage::play_full(run.service, &run.cluster, schedule).await?;
     let finished = run.finish(workload).await;
     attendants.dismiss();

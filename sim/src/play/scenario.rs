@@ -12,7 +12,7 @@ use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
 use crate::faults::draw::Theme;
-use crate::faults::later::{FullSchedule, TAKEOVER, draw_takeover};
+use crate::faults::later::FullSchedule;
 use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
@@ -72,15 +72,19 @@ pub struct Scenario {
     pub about: &'static str,
     pub(super) source: Source,
     pub(super) system: Sut,
+    /// Whether a run takes seconds of real time.
+    pub(crate) is_long: bool,
 }
 
 /// The source of a scenario's events.
 #[derive(Clone, Copy)]
-pub(super) enum Source {
+pub(crate) enum Source {
     Scripted(fn(Run) -> Scripted),
     Drawn(Theme),
     /// Like `Drawn`. The function adds the steps of the service.
     Extended(Theme, fn(&mut FullSchedule)),
+    /// Like `Extended`. The first function draws the released part of the schedule.
+    Shaped(Theme, fn(Theme, u64) -> Schedule, fn(&mut FullSchedule)),
     /// A function draws the schedule of a seed.
     Custom(fn(u64) -> Schedule),
 }
@@ -92,11 +96,24 @@ impl std::fmt::Debug for Scenario {
 }
 
 impl Scenario {
+    pub(crate) const fn new(
+        system: Sut,
+        name: &'static str,
+        about: &'static str,
+        source: Source,
+    ) -> Self {
+        Self { name, about, source, system, is_long: false }
+    }
+
+    pub(crate) const fn long(self) -> Self {
+        Self { is_long: true, ..self }
+    }
+
     /// A *drawn* scenario of `system`: its faults and client operations are generated from the
     /// seed.
     #[must_use]
     pub const fn drawn(system: Sut, theme: Theme, about: &'static str) -> Self {
-        Self { name: theme.name, about, source: Source::Drawn(theme), system }
+        Self::new(system, theme.name, about, Source::Drawn(theme))
     }
 
     /// Like [`drawn`](Self::drawn), and `extend` adds later faults to each schedule.
@@ -106,7 +123,7 @@ impl Scenario {
         about: &'static str,
         extend: fn(&mut FullSchedule),
     ) -> Self {
-        Self { name: theme.name, about, source: Source::Extended(theme, extend), system }
+        Self::new(system, theme.name, about, Source::Extended(theme, extend))
     }
 
     /// A scripted scenario of `system`.
@@ -117,7 +134,7 @@ impl Scenario {
         about: &'static str,
         play: fn(Run) -> Scripted,
     ) -> Self {
-        Self { name, about, source: Source::Scripted(play), system }
+        Self::new(system, name, about, Source::Scripted(play))
     }
 
     /// A scenario of `system` whose schedules `draw` generates.
@@ -127,7 +144,7 @@ impl Scenario {
         about: &'static str,
         draw: fn(u64) -> Schedule,
     ) -> Self {
-        Self { name, about, source: Source::Custom(draw), system }
+        Self::new(system, name, about, Source::Custom(draw))
     }
 
     /// The system that it simulates.
@@ -139,23 +156,20 @@ impl Scenario {
     /// The schedule of `seed`, if this scenario is drawn.
     #[must_use]
     pub fn draw(self, seed: u64) -> Option<Schedule> {
-        match self.source {
-            Source::Scripted(_) => None,
-            Source::Extended(theme, _) if theme.name == TAKEOVER => {
-                Some(draw_takeover(theme, self.system, seed))
-            }
+        let mut schedule = match self.source {
+            Source::Scripted(_) => return None,
             Source::Drawn(theme) | Source::Extended(theme, _) => {
-                let theme = Theme { nodes: self.system.nodes(), ..theme };
-                let mut schedule = theme.draw(self.system, seed);
-                if upgrade::is_upgrade(theme.name) {
-                    upgrade::shorten_logs(&mut schedule);
-                }
-                Some(schedule)
+                Theme { nodes: self.system.nodes(), ..theme }.draw(self.system, seed)
             }
+            Source::Shaped(theme, draw, _) => draw(theme, seed),
             Source::Custom(draw) => {
-                Some(Schedule { scenario: self.name.to_owned(), seed, ..draw(seed) })
+                return Some(Schedule { scenario: self.name.to_owned(), seed, ..draw(seed) });
             }
+        };
+        if upgrade::is_upgrade(self.name) {
+            upgrade::shorten_logs(&mut schedule);
         }
+        Some(schedule)
     }
 
     /// Like [`draw`](Self::draw), with the later faults.
@@ -163,7 +177,7 @@ impl Scenario {
         let released = self.draw(seed)?;
         Some(match &self.source {
             Source::Drawn(theme) => FullSchedule::draw(theme, released),
-            Source::Extended(theme, extend) => {
+            Source::Extended(theme, extend) | Source::Shaped(theme, _, extend) => {
                 let mut schedule = FullSchedule::draw(theme, released);
                 extend(&mut schedule);
                 schedule

@@ -114,8 +114,8 @@ pub(crate) async fn play_full(
     cluster: &Cluster,
     schedule: FullSchedule,
 ) -> Result<(Workload, Attendants), Violation> {
-    let Schedule { settings, faults, clients, scenario, .. } = schedule.released;
-    let upgrades = upgrade::is_upgrade(&scenario);
+    let Schedule { settings, faults, clients, .. } = schedule.released;
+    let upgrades = schedule.upgrade.is_some();
     for id in 1..=cluster.size() {
         cluster.install(id, upgrades);
         cluster.world().disk(&host(id)).set_latency(micros(settings.disk_micros));

@@ -42,8 +42,12 @@ impl Stage {
     }
 
     /// Waits until the earlier faults `have_ended`. Then destroys all nodes, and restores the last
-    /// backup.
-    pub(in crate::faults) async fn restore_backup(&self, have_ended: impl Fn() -> bool) {
+    /// backup. With `import`, it restores the copies of all dependents except these.
+    pub(in crate::faults) async fn restore_backup(
+        &self,
+        import: Option<&[i32]>,
+        have_ended: impl Fn() -> bool,
+    ) {
         let cluster = &self.cluster;
         self.mend();
         let is_calm = || have_ended() && self.operator.is_idle() && !cluster.holds_any();
@@ -52,10 +56,8 @@ impl Stage {
         if calm.await.is_err() || cluster.watch().has_forked() {
             return;
         }
-        let backup = self.backup.lock().take();
-        yakt::sometimes!("a cluster is restored from a backup", backup.is_some());
-        if let Some((backup, dependents)) = backup.zip(cluster.dependents())
-            && let Err(violation) = self.follow_manual(backup, dependents.as_ref()).await
+        if let Some(dependents) = cluster.dependents()
+            && let Err(violation) = self.follow_manual(import, dependents.as_ref()).await
         {
             cluster.watch().report(violation);
         }
@@ -63,14 +65,24 @@ impl Stage {
 
     async fn follow_manual(
         &self,
-        backup: Backup,
+        import: Option<&[i32]>,
         dependents: &dyn Dependents,
     ) -> Result<(), Violation> {
-        let (cluster, last) = (&self.cluster, backup.summary().last);
+        let (cluster, saved) = (&self.cluster, self.backup.lock().take());
+        let copy = |otherwise| import.map_or(Ok(otherwise), |without| dependents.import(without));
+        let backup = copy(saved)?;
+        yakt::sometimes!("a cluster is restored from a backup", backup.is_some());
+        if backup.is_none() {
+            return Ok(());
+        }
         cluster.lose_all();
         dependents.lose_nodes();
         let before_loss = cluster.exchanges().all().len();
         rt::sleep::<SimEnv>(OUTAGE).await;
+        // The last answers of the nodes have changed the copies.
+        let backup =
+            copy(backup)?.ok_or_else(|| Violation::safety("backups: the copies are gone"))?;
+        let last = backup.summary().last;
         self.note("operator", Some(FOUNDER), || format!("restores entry {}", last.index));
         let restore =
             move |env| async move { backup.restore(&env, Path::new("/data"), FOUNDER).await };

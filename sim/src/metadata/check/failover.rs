@@ -7,6 +7,8 @@
 //!   The last member of an ISR stays in the ISR, even if this broker is fenced.
 //! - An ISR becomes empty only if its last member returns with other directories, and the
 //!   partition has another replica.
+//! - In Kafka mode, a replica in a failed directory is not active. An ISR may lose its last member if
+//!   that is not active, and an eligible leader replica may enter an empty one.
 //! - The epoch of a partition increases with every change.
 //! - The leader epoch increases by one if the leader changes or a replica is removed, and only
 //!   then. Followers compare their logs by leader epochs (KIP-101).
@@ -19,6 +21,9 @@
 use std::collections::BTreeMap;
 
 use uuid::Uuid;
+use yakt::kraft::kafka::inspect;
+use yakt::kraft::kafka::protocol::batch::Batch;
+use yakt::kraft::kafka::protocol::records::{self as wire, LogRecord};
 use yakt::metadata::{BrokerId, PartitionId, PartitionRecord, Stamped, State};
 
 type Key = (Uuid, PartitionId);
@@ -32,6 +37,9 @@ pub struct FailoverCheck {
     partitions: BTreeMap<Key, Stamped<PartitionRecord>>,
     /// The directories in the last registration of each broker.
     directories: BTreeMap<BrokerId, Vec<Uuid>>,
+    /// In Kafka mode, the partitions as brokers get them, and the next offset.
+    fetched: BTreeMap<(Uuid, i32), wire::PartitionRecord>,
+    end: u64,
 }
 
 type Checked = Result<(), String>;
@@ -56,6 +64,7 @@ impl FailoverCheck {
         // is nothing to compare.
         let follows = index == self.index + 1;
         self.index = index;
+        let replaced = self.fetch(state, follows);
         let mut emptied = Vec::new();
         for broker in state.brokers().map(|it| &it.fields) {
             let before = self.directories.insert(broker.broker_id, broker.log_dirs.clone());
@@ -69,15 +78,39 @@ impl FailoverCheck {
             if before.is_some_and(|before| before.timestamp == partition.timestamp) {
                 continue;
             }
-            if let Some(before) = before.filter(|_| follows) {
+            let place = (key.0, key.1.get().cast_signed());
+            let (old, new) = (replaced.get(&place), self.fetched.get(&place));
+            // The rules are those of one record, and a restore skips epochs.
+            let is_one_step = old
+                .zip(new)
+                .is_none_or(|(old, new)| new.partition_epoch <= old.partition_epoch + 1);
+            if let Some(before) = before.filter(|_| follows && is_one_step) {
                 let is_active = |id: &BrokerId| {
-                    state.broker(&(*id).into()).is_some_and(|broker| broker.fields.is_active())
+                    state.broker(&(*id).into()).is_some_and(|broker| {
+                        let mut places =
+                            new.iter().flat_map(|it| it.replicas.iter().zip(&it.directories));
+                        let is_failed = places.any(|(own, it)| {
+                            own.cast_unsigned() == id.get()
+                                && it.as_u128() > 1
+                                && !broker.fields.log_dirs.contains(it)
+                        });
+                        broker.fields.is_active() && !is_failed
+                    })
                 };
                 let is_led = before.fields.leader.is_some();
                 let may_grow = self.leaders_change_isrs && (is_led || partition.fields.recovering);
                 let mut intact = before.fields.clone();
                 if partition.fields.isr.is_empty() && intact.replicas.len() > 1 {
                     intact.isr.retain(|id| !emptied.contains(id));
+                }
+                if let Some(old) = old {
+                    let PartitionRecord { isr, replicas, .. } = &partition.fields;
+                    intact.isr.retain(|id| {
+                        !isr.is_empty() || (is_led && is_active(id) && replicas.contains(id))
+                    });
+                    intact.isr.extend(isr.iter().filter(|id| {
+                        old.elr.iter().flatten().any(|it| it.cast_unsigned() == id.get())
+                    }));
                 }
                 step(&intact, &partition.fields, may_grow, is_active)
                     .and_then(|()| check_leadership(&before.fields, &partition.fields, is_active))
@@ -86,6 +119,32 @@ impl FailoverCheck {
             self.partitions.insert(key, partition);
         }
         Ok(())
+    }
+
+    /// Reads the new records of Kafka mode, and returns those that they replace.
+    fn fetch(
+        &mut self,
+        state: &State,
+        follows: bool,
+    ) -> BTreeMap<(Uuid, i32), wire::PartitionRecord> {
+        let from = std::mem::replace(&mut self.end, state.next_offset().get());
+        let whole = || {
+            Batch::read_all(&inspect::snapshot(state))
+                .expect("a well-formed snapshot")
+                .into_iter()
+                .flat_map(|it| it.records)
+                .collect()
+        };
+        let new = || follows.then(|| inspect::records(state, from)).flatten().unwrap_or_else(whole);
+        let mut replaced = BTreeMap::new();
+        for record in state.kafka().into_iter().flat_map(|_| new()) {
+            if let LogRecord::Partition(it) | LogRecord::PartitionWithoutElr(it) = record
+                && let Some(old) = self.fetched.insert((it.topic, it.index), it)
+            {
+                replaced.entry((old.topic, old.index)).or_insert(old);
+            }
+        }
+        replaced
     }
 }
 

@@ -11,7 +11,9 @@
 //! | [`sessions`] | the answers of one process never go back |
 //! | [`introspection`], [`metrics`] | nodes report correct values about themselves |
 
+use std::any::Any;
 use std::collections::BTreeMap;
+use std::fmt::Debug;
 
 use yakt::machine::{Inspect, Timestamp};
 use yakt::metadata::State;
@@ -19,12 +21,16 @@ use yakt::raft::{LogEntry, Reply};
 
 use self::failover::FailoverCheck;
 use self::metrics::Amounts;
+use super::actor::Actor;
+use super::exemptions::OBJECTS;
 use super::oracle::Oracle;
 use super::{Metadata, contract};
 use crate::check::facts::Facts;
 use crate::check::judge::{Judge, machine};
+use crate::cluster::Cluster;
 use crate::record::Violation;
 use crate::record::exchanges::Exchange;
+use crate::record::exemptions::runs;
 
 pub mod changes;
 pub mod clients;
@@ -38,16 +44,69 @@ pub mod placement;
 pub mod producers;
 pub mod sessions;
 
+/// The checkers that need the disks and the requests of one kind of brokers.
+pub(super) trait BrokerJudge: Any + Debug + Send {
+    /// The first node has applied `entry`, and so has the `oracle`.
+    fn applied(
+        &mut self,
+        oracle: &mut Oracle,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &Metadata,
+    ) -> Result<(), String>;
+
+    /// See [`Judge::finish`].
+    fn finish(
+        &self,
+        oracle: &Oracle,
+        exchanges: &[Exchange],
+        facts: &Facts,
+    ) -> Result<usize, Violation>;
+}
+
+pub(super) fn with_judge<J: BrokerJudge, T>(
+    cluster: &Cluster,
+    work: impl FnOnce(&mut J) -> T,
+) -> T {
+    cluster.watch().with_judge(|judge: &mut MetadataJudge| {
+        let own =
+            judge.of_brokers.as_deref_mut().and_then(|it| (it as &mut dyn Any).downcast_mut());
+        work(own.expect("the run has these brokers"))
+    })
+}
+
+pub(super) fn with_oracle<T>(cluster: &Cluster, work: impl FnOnce(&mut Oracle) -> T) -> T {
+    cluster.watch().with_judge(|judge: &mut MetadataJudge| work(&mut judge.oracle))
+}
+
 /// Judges one run of the metadata service.
 #[derive(Debug, Default)]
 pub struct MetadataJudge {
     failover: FailoverCheck,
-    pub(super) oracle: Oracle,
+    oracle: Oracle,
+    pub(super) of_brokers: Option<Box<dyn BrokerJudge>>,
+    /// The last entry that any node has applied.
+    index: u64,
     /// The numbers of objects at each index.
     amounts: BTreeMap<u64, Amounts>,
 }
 
 impl MetadataJudge {
+    pub(super) fn of(actors: &[Actor]) -> Self {
+        if actors == [Actor::Clients] { Self::default() } else { Self::with_changing_isrs() }
+    }
+
+    /// The nodes are about to start from a backup, or from an import, that ends at `index`.
+    pub(super) fn start_over(&mut self, index: u64, is_import: bool) {
+        if is_import {
+            self.oracle = Oracle::imported(index)
+        } else {
+            self.oracle.restored(index)
+        }
+        (self.failover, self.index) = (FailoverCheck::with_changing_isrs(), index);
+        self.amounts.clear();
+    }
+
     /// For a scenario whose brokers change the ISRs of the partitions that they lead.
     #[must_use]
     pub fn with_changing_isrs() -> Self {
@@ -66,7 +125,7 @@ impl Judge for MetadataJudge {
 
     fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
         self.installed(index, state);
-        self.failover.applied(index, metadata(state))
+        Ok(())
     }
 
     fn answered(
@@ -76,7 +135,18 @@ impl Judge for MetadataJudge {
         reply: &Reply,
         state: &dyn Inspect,
     ) -> Result<(), String> {
-        self.oracle.applied(nanos, entry, reply, metadata(state))
+        let (index, state) = (entry.log_id.index, metadata(state));
+        self.oracle.applied(nanos, entry, reply, state)?;
+        if index <= self.index {
+            return Ok(());
+        }
+        self.index = index;
+        if !self.oracle.has_inherited_at(index) {
+            self.failover.applied(index, state)?;
+        }
+        self.of_brokers
+            .as_mut()
+            .map_or(Ok(()), |it| it.applied(&mut self.oracle, entry, reply, state))
     }
 
     fn installed(&mut self, index: u64, state: &dyn Inspect) {
@@ -95,13 +165,20 @@ impl Judge for MetadataJudge {
         contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
         metrics::check(exchanges, facts, &self.amounts)
             .map_err(|blame| Violation::blaming("reports of nodes", blame))?;
-        let judged = clients::check(exchanges).map_err(Violation::from);
+        let judged = if runs(OBJECTS) {
+            clients::check(exchanges).map(|it| it.unknown_effects)
+        } else {
+            clients::check_processes(exchanges).map(|()| 0)
+        };
+        let judged = judged.map_err(Violation::from);
         // An undecided search must not hide a violation that the model finds.
         if judged.as_ref().err().is_none_or(Violation::is_undecided) {
             self.oracle
                 .check(exchanges, &[], facts)
                 .map_err(|blame| Violation::blaming("model", blame))?;
         }
-        Ok(judged?.unknown_effects)
+        let of_brokers =
+            self.of_brokers.as_ref().map(|it| it.finish(&self.oracle, exchanges, facts));
+        Ok(of_brokers.unwrap_or(Ok(0))? + judged?)
     }
 }

@@ -29,6 +29,7 @@ use super::session::{RETENTION, name};
 use super::wire::Key;
 use super::{BROKERS, Fleet, Seen};
 use crate::check::judge::machine;
+use crate::metadata::check::with_judge;
 use crate::record::Violation;
 use crate::record::exchanges::Exchange;
 use crate::record::hosts::{host, http};
@@ -69,7 +70,7 @@ pub(super) async fn check(fleet: &Fleet) -> Checked {
     fleet.cluster.wait_for(RECOVERY, || in_sync(fleet, &partitions)).await?;
     check_logs(fleet)?;
     let committed = fleet.disks.iter().flat_map(|disk| disk.lock().committed.clone()).collect();
-    let agreed = fleet.cluster.watch().with_judge(|judge: &mut FleetJudge| {
+    let agreed = with_judge(&fleet.cluster, |judge: &mut FleetJudge| {
         check_agreement(&committed, |key, epoch| judge.promises.holds(key, epoch))
     });
     agreed.map_err(Violation::safety)?;
@@ -122,7 +123,7 @@ fn force_elections(fleet: &Fleet, state: &State) {
         return;
     }
     let keys = partitions.iter().map(|it| (it.topic, it.partition_id.get()));
-    fleet.cluster.watch().with_judge(|judge: &mut FleetJudge| judge.forced.extend(keys));
+    with_judge(&fleet.cluster, |judge: &mut FleetJudge| judge.forced.extend(keys));
     let nodes = (1..=fleet.cluster.size()).map(http);
     let request = ElectLeadersRequest { election_type: ElectionType::Unclean, partitions };
     // After an error, the next look asks again.
@@ -179,7 +180,7 @@ fn check_equal(key: Key, logs: &[Log]) -> Result<(), String> {
 fn check_logs(fleet: &Fleet) -> Checked {
     let topics: BTreeSet<Uuid> = fleet.topics.lock().values().map(|topic| topic.uuid).collect();
     let seen = fleet.seen.lock();
-    let due: Vec<_> = fleet.cluster.watch().with_judge(|judge: &mut FleetJudge| {
+    let due: Vec<_> = with_judge(&fleet.cluster, |judge: &mut FleetJudge| {
         let promises = &judge.promises;
         if promises.any_lost() {
             yakt::sometimes!(
@@ -250,7 +251,7 @@ fn check_processes(fleet: &Fleet) -> Result<(), String> {
         if let Some(complaint) = &disk.complaint {
             return Err(complaint.clone());
         }
-        fleet.cluster.watch().with_judge(|judge: &mut FleetJudge| {
+        with_judge(&fleet.cluster, |judge: &mut FleetJudge| {
             disk.copies
                 .iter()
                 .try_for_each(|(offset, copy)| judge.versions.check(*offset, copy))?;

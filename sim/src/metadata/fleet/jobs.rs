@@ -1,11 +1,9 @@
 //! The fleet as the brokers of [jobs](crate::metadata::jobs).
 
-use super::judge::FleetJudge;
 use super::{BROKERS, Fleet, broker, end};
 use crate::cluster::Cluster;
 use crate::cluster::service::Pinned;
 use crate::metadata::jobs::Brokers;
-use crate::metadata::model::Model;
 
 impl Brokers for Fleet {
     fn cluster(&self) -> &Cluster {
@@ -18,10 +16,6 @@ impl Brokers for Fleet {
 
     fn has_messages(&self, topic: &str) -> bool {
         topic.starts_with("fleet-")
-    }
-
-    fn model(&self) -> Model {
-        self.cluster.watch().with_judge(|judge: &mut FleetJudge| judge.metadata.oracle.model())
     }
 
     fn set_down(&self, id: u32, is_down: bool) {

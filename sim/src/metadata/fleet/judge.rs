@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use yakt::machine::{Inspect, Timestamp};
 use yakt::metadata::{BrokerStatus, State, Uuid};
 use yakt::raft::{LogEntry, Reply};
 use yakt::sync::Mutex;
@@ -16,19 +15,17 @@ use super::replay::ReplayCheck;
 use super::tap;
 use super::wire::Key;
 use crate::check::facts::Facts;
-use crate::check::judge::{Judge, machine};
-use crate::metadata::check::MetadataJudge;
-use crate::metadata::contract;
+use crate::check::judge::Judge;
+use crate::metadata::Metadata;
+use crate::metadata::check::BrokerJudge;
+use crate::metadata::oracle::Oracle;
 use crate::record::Violation;
 use crate::record::exchanges::Exchange;
 
 /// Checks the invariants of every metadata state. The answers to the fleet's clients are checked
 /// separately, at the end of the run.
-#[derive(Debug)]
-pub(super) struct FleetJudge {
-    pub(super) metadata: MetadataJudge,
-    /// The last index that any node has applied.
-    index: u64,
+#[derive(Debug, Default)]
+pub(in crate::metadata) struct FleetJudge {
     replay: ReplayCheck,
     topics: TopicIds,
     pub(super) versions: Versions,
@@ -38,70 +35,32 @@ pub(super) struct FleetJudge {
     pub(super) forced: BTreeSet<Key>,
 }
 
-impl Default for FleetJudge {
-    fn default() -> Self {
-        Self {
-            metadata: MetadataJudge::with_changing_isrs(),
-            index: 0,
-            replay: ReplayCheck::default(),
-            topics: TopicIds::default(),
-            versions: Versions::default(),
-            promises: Promises::default(),
-            departures: Departures::default(),
-            forced: BTreeSet::new(),
-        }
-    }
-}
-
-impl Judge for FleetJudge {
-    fn change(&self, state: &dyn Inspect, since: Timestamp) -> Option<u64> {
-        self.metadata.change(state, since)
-    }
-
-    fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
-        if index > self.index {
-            self.index = index;
-            let state = machine::<State>(state);
-            self.replay.applied(index, state)?;
-            check_clean(state, &self.forced)?;
-            self.topics.applied(state)?;
-            self.versions.applied(state);
-            self.promises.applied(state);
-            self.departures.applied(state);
-        }
-        self.metadata.applied(index, state)
-    }
-
-    fn answered(
+impl BrokerJudge for FleetJudge {
+    fn applied(
         &mut self,
-        nanos: u64,
+        _: &mut Oracle,
         entry: &LogEntry,
-        reply: &Reply,
-        state: &dyn Inspect,
+        _: &Reply,
+        state: &Metadata,
     ) -> Result<(), String> {
-        self.metadata.answered(nanos, entry, reply, state)
+        self.replay.applied(entry.log_id.index, state)?;
+        check_clean(state, &self.forced)?;
+        self.topics.applied(state)?;
+        self.versions.applied(state);
+        self.promises.applied(state);
+        self.departures.applied(state);
+        Ok(())
     }
 
-    fn installed(&mut self, index: u64, state: &dyn Inspect) {
-        self.metadata.installed(index, state);
-    }
-
-    fn command_behind(&self, line: &str) -> Option<u64> {
-        self.metadata.command_behind(line)
-    }
-
-    fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
-        contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
-        let oracle = &self.metadata.oracle;
-        oracle.check(exchanges, &[], facts).map_err(|blame| Violation::blaming("model", blame))?;
+    fn finish(
+        &self,
+        oracle: &Oracle,
+        exchanges: &[Exchange],
+        facts: &Facts,
+    ) -> Result<usize, Violation> {
         let (served, beliefs) = tap::take(exchanges);
         let checked = oracle.check(&served, &beliefs, facts);
-        checked.map_err(|(_, what)| Violation::safety(format!("model: {what}")))?;
-        Ok(0)
-    }
-
-    fn check(&self, state: &dyn Inspect) -> Result<(), String> {
-        self.metadata.check(state)
+        checked.map(|()| 0).map_err(|(_, what)| Violation::safety(format!("model: {what}")))
     }
 }
 

@@ -23,32 +23,22 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use serde_json::Value;
 use tokio::sync::watch;
-use yakt::machine::Inspect;
 use yakt::metadata::Uuid;
-use yakt::node::NodeOptions;
-use yakt::raft::{LogEntry, NodeId, Reply};
 use yakt::sync::Mutex;
 
 use self::broker::Disk;
 use self::judge::FleetJudge;
-use self::session::Player;
 use self::wire::Key;
-use super::{SYSTEM, contract};
-use crate::check::judge::Judge;
+use super::actor::Actor;
+use super::check::with_judge;
+use super::exemptions::FLEET_END;
 use crate::cluster::Cluster;
-use crate::cluster::service::{Pinned, Server, Service};
 use crate::faults::draw::{Family, Theme};
-use crate::load::client::Client;
-use crate::load::operation::Operation;
-use crate::load::{Clients, Demand, STEADY_OPERATIONS, Session};
-use crate::play::scenario::{Scenario, System};
+use crate::load::Clients;
+use crate::play::scenario::Scenario;
 use crate::record::Violation;
-use crate::record::coverage::Site;
-use crate::record::request::Request;
-use crate::world::env::SimEnv;
-use crate::world::rng::SeededRng;
+use crate::record::exemptions::runs;
 
 mod broker;
 mod calls;
@@ -57,25 +47,18 @@ mod end;
 #[cfg(test)]
 mod forged;
 mod jobs;
-mod judge;
+pub(super) mod judge;
 pub(super) mod log;
 mod manners;
 mod overview;
 pub(super) mod partition;
-mod plan;
+pub(super) mod plan;
 mod polls;
 mod promise;
 mod replay;
-mod session;
-mod tap;
+pub(super) mod session;
+pub(super) mod tap;
 pub(super) mod wire;
-
-/// The duration of a steady load, in milliseconds.
-const STEADY_MILLIS: u64 = 120_000;
-
-/// Largest number of operations of `swarm` in a run of [`MIXED_SCENARIO`]. The fleet's checks read
-/// the whole state after each command, so a large state makes a run slow.
-const MIXED_OPERATIONS_MAX: usize = 500;
 
 /// The number of brokers.
 const BROKERS: u32 = 5;
@@ -85,7 +68,7 @@ const BALANCE_EVERY: u64 = 6;
 
 /// The faults of the nodes. Only the last fault of a run may destroy the nodes' data. If a majority
 /// of the nodes lose their data, the cluster's guarantees to its brokers no longer hold.
-const THEME: Theme = Theme {
+pub(super) const THEME: Theme = Theme {
     name: "fleet",
     duration: (Duration::from_secs(20), Duration::from_secs(90)),
     duration_long: None,
@@ -109,34 +92,10 @@ const THEME: Theme = Theme {
 };
 
 /// The scenario in which all brokers watch the metadata.
-pub const SCENARIO: Scenario = Scenario::extended(
-    &FleetService { has_pollers: false, is_mixed: false },
-    THEME,
-    "brokers that replicate records lose none, whatever happens to them and to the nodes",
-    super::jobs::extend,
-);
+pub const SCENARIO: Scenario = super::FLEET;
 
 /// The scenario in which three of the five brokers poll for diffs instead.
-pub const POLLING_SCENARIO: Scenario = Scenario::drawn(
-    &FleetService { has_pollers: true, is_mixed: false },
-    Theme { name: "polling_fleet", ..THEME },
-    "like fleet, but some brokers follow the metadata by polling for diffs",
-);
-
-/// The scenario in which the clients of `swarm` work on the same cluster, and on the same brokers.
-pub(super) const MIXED_SCENARIO: Scenario = Scenario::drawn(
-    &FleetService { has_pollers: true, is_mixed: true },
-    Theme { name: "mixed", operations_max: 200, ..THEME },
-    "the clients of swarm and of polling_fleet together; the model judges every answer",
-);
-
-/// The metadata service with a fleet of brokers.
-struct FleetService {
-    has_pollers: bool,
-    /// Whether the clients of `swarm` take part. They unregister brokers, and register some that
-    /// never replicate. So the partitions need not recover.
-    is_mixed: bool,
-}
+pub const POLLING_SCENARIO: Scenario = super::POLLING_FLEET;
 
 /// A record that a producer or consumer has seen.
 #[derive(Clone, Copy, Debug)]
@@ -157,9 +116,9 @@ struct Topic {
 }
 
 /// The brokers of one run, and the records that they have acknowledged.
-struct Fleet {
+pub(super) struct Fleet {
     cluster: Cluster,
-    /// See [`FleetService::is_mixed`].
+    /// Whether the clients of `swarm` work on the same brokers.
     is_mixed: bool,
     /// By broker id, counted from 1.
     disks: Vec<Arc<Mutex<Disk>>>,
@@ -183,15 +142,36 @@ fn directory(number: u32) -> Uuid {
 }
 
 impl Fleet {
-    fn new(cluster: Cluster, service: &FleetService) -> Self {
-        let FleetService { has_pollers, is_mixed } = *service;
+    pub(super) fn begin(cluster: &Cluster, actors: &[Actor]) {
+        let fleet = Arc::new(Self::new(cluster.clone(), actors));
+        (1..=BROKERS).for_each(|id| fleet.start(id));
+        cluster.attach(fleet);
+    }
+
+    pub(super) async fn end(self: Arc<Self>, actors: &[Actor]) -> Result<(), Violation> {
+        let world = self.cluster.world();
+        if runs(FLEET_END) {
+            super::jobs::finish(self.as_ref()).await?;
+            end::check(&self).await?;
+            // This check takes several times as long as the rest of the run.
+            if actors.contains(&Actor::Pollers) && world.draw().is_multiple_of(BALANCE_EVERY) {
+                end::check_balance(&self).await?;
+            }
+        }
+        (1..=BROKERS).for_each(|id| world.kill(&broker::host(id)));
+        Ok(())
+    }
+
+    fn new(cluster: Cluster, actors: &[Actor]) -> Self {
+        let [has_pollers, is_mixed] =
+            [Actor::Pollers, Actor::Clients].map(|it| actors.contains(&it));
         let disk = |id: u32| {
             let is_poller = has_pollers && id % 2 == 1;
             Arc::new(Mutex::new(Disk { directory: directory(id), is_poller, ..Disk::default() }))
         };
         let disks: Vec<_> = (1..=BROKERS).map(disk).collect();
-        let (watch, shared) = (cluster.watch().clone(), disks.clone());
-        watch.with_judge(|judge: &mut FleetJudge| judge.departures.disks = shared);
+        let shared = disks.clone();
+        with_judge(&cluster, |judge: &mut FleetJudge| judge.departures.disks = shared);
         Self {
             cluster,
             is_mixed,
@@ -214,8 +194,7 @@ impl Fleet {
     fn lose_disk(&self, id: u32) {
         let new = directory(self.next_directory.fetch_add(1, Ordering::Relaxed));
         let lost = self.disk(id).lock().lose(new);
-        let watch = self.cluster.watch();
-        watch.with_judge(|judge: &mut FleetJudge| judge.promises.disk_lost(lost));
+        with_judge(&self.cluster, |judge: &mut FleetJudge| judge.promises.disk_lost(lost));
     }
 
     /// Breaks or heals the links between broker `id` and other hosts.
@@ -241,115 +220,5 @@ impl Fleet {
         drop(
             self.cluster.world().start(&host, move |env| broker::run(env, id, nodes, disk, stops)),
         );
-    }
-}
-
-impl Service for FleetService {
-    fn nodes(&self) -> NodeId {
-        3
-    }
-
-    fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        super::hosted(env, options, Arc::new(|node| tap::recorded(super::router(node))))
-    }
-
-    fn judge(&self) -> Box<dyn Judge> {
-        Box::new(FleetJudge::default())
-    }
-
-    fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
-        SYSTEM.describe(entry, reply)
-    }
-
-    fn written(&self, state: &dyn Inspect) -> Vec<Value> {
-        SYSTEM.written(state)
-    }
-
-    fn write(&self, name: &str) -> Request {
-        SYSTEM.write(name)
-    }
-
-    fn read(&self, name: &str) -> Request {
-        SYSTEM.read(name)
-    }
-
-    fn probe(&self) -> Request {
-        SYSTEM.probe()
-    }
-
-    fn cluster_time(&self) -> Option<Request> {
-        SYSTEM.cluster_time()
-    }
-}
-
-impl Clients for FleetService {
-    fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        let mut plans = plan::draw(rng, demand);
-        if self.is_mixed {
-            let mut swarm = SYSTEM.draw(rng, demand);
-            let each = MIXED_OPERATIONS_MAX / swarm.len();
-            for plan in &mut swarm {
-                plan.truncate(each);
-            }
-            plans.extend(swarm);
-        }
-        plans
-    }
-
-    fn draw_steady(
-        &self,
-        rng: &mut SeededRng,
-        _clients: usize,
-        nodes: NodeId,
-    ) -> Vec<Vec<Operation>> {
-        let duration = STEADY_MILLIS;
-        plan::draw(rng, &Demand { duration, rushes: &[], operations_max: STEADY_OPERATIONS, nodes })
-    }
-
-    fn begin(&self, cluster: &Cluster) {
-        let fleet = Arc::new(Fleet::new(cluster.clone(), self));
-        (1..=BROKERS).for_each(|id| fleet.start(id));
-        cluster.attach(fleet);
-    }
-
-    fn end<'a>(&'a self, cluster: &'a Cluster) -> Pinned<'a, Result<(), Violation>> {
-        Box::pin(async {
-            let fleet = cluster.attached::<Fleet>();
-            if !self.is_mixed {
-                super::jobs::finish(fleet.as_ref()).await?;
-                end::check(&fleet).await?;
-                // This check takes several times as long as the rest of the run.
-                if self.has_pollers && cluster.world().draw().is_multiple_of(BALANCE_EVERY) {
-                    end::check_balance(&fleet).await?;
-                }
-            }
-            (1..=BROKERS).for_each(|id| cluster.world().kill(&broker::host(id)));
-            Ok(())
-        })
-    }
-
-    fn session(&self, number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
-        let own = Client::new(client.env().clone()).noting(cluster.exchanges().clone());
-        let swarm = SYSTEM.session(number, own, cluster);
-        Box::new(Player::new(client, swarm, cluster.attached()))
-    }
-
-    fn points_due(&self, seeds: u64) -> Vec<String> {
-        let mut due = if self.is_mixed { Vec::new() } else { contract::due_in_fleet(seeds) };
-        if !self.has_pollers {
-            due.extend(super::jobs::points_due(seeds));
-        }
-        due
-    }
-
-    /// This scenario need not reach any coverage site. The `swarm` scenario covers node faults.
-    fn reaches(&self, _site: Site) -> bool {
-        false
-    }
-}
-
-impl System for FleetService {
-    fn command(&self) -> String {
-        SYSTEM.command()
     }
 }

@@ -86,7 +86,7 @@ pub(super) struct Planned {
 
 /// Generates each client's operations. One client acts as an operator, and one as a tool. The
 /// others produce and consume, or inject faults.
-pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
+pub(in crate::metadata) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
     let micros = demand.duration * 1_000;
     let mut plans = vec![
         draw_client(rng, micros, (300_000, 5_000_000), demand, operate),

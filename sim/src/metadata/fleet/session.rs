@@ -21,7 +21,6 @@ use crate::check::judge::machine;
 use crate::cluster::service::Pinned;
 use crate::load::operation::Operation;
 use crate::load::{self, Session};
-use crate::metadata::jobs::Operator;
 use crate::metadata::oracle::Belief;
 use crate::record::Violation;
 use crate::record::hosts::{host, http};
@@ -55,14 +54,11 @@ const KINDS: [&str; 4] = [
 pub(super) const RETENTION: &str = "retention.ms";
 
 /// One client.
-pub(super) struct Player {
+pub(in crate::metadata) struct Player {
     env: SimEnv,
     client: Client<SimEnv>,
     /// Sends requests that the library's client never sends.
     raw: load::client::Client,
-    /// Executes the operations of `swarm`. The lock only makes the player `Sync`.
-    swarm: tokio::sync::Mutex<Box<dyn Session>>,
-    jobs: Operator,
     fleet: Arc<Fleet>,
 }
 
@@ -71,16 +67,12 @@ pub(super) fn name(topic: u32) -> TopicName {
 }
 
 impl Player {
-    pub(super) fn new(
-        raw: load::client::Client,
-        swarm: Box<dyn Session>,
-        fleet: Arc<Fleet>,
-    ) -> Self {
+    pub(in crate::metadata) fn new(raw: load::client::Client, fleet: Arc<Fleet>) -> Self {
         let nodes = (1..=fleet.cluster.size()).map(http);
         let env = raw.env().clone();
         let client = Client::new(env.clone(), nodes).with_limit(LIMIT);
-        let jobs = Operator::new(env.clone(), fleet.clone());
-        Self { env, client, raw, swarm: swarm.into(), jobs, fleet }
+
+        Self { env, client, raw, fleet }
     }
 
     fn key(&self, topic: u32, partition: u32) -> Option<Key> {
@@ -357,12 +349,6 @@ impl Player {
 impl Session for Player {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
         Box::pin(async move {
-            if Operator::knows(operation) {
-                return self.jobs.play(operation).await;
-            }
-            if !operation.request.contains_key("fleet") {
-                return self.swarm.get_mut().play(operation).await;
-            }
             let Planned { fleet: action } = operation.request();
             match action {
                 Action::Produce { topic, partition } => {

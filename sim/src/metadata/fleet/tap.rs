@@ -64,7 +64,7 @@ impl Served {
 }
 
 /// Wraps `routes` in a layer that records all requests.
-pub(super) fn recorded(routes: Router) -> Router {
+pub(in crate::metadata) fn recorded(routes: Router) -> Router {
     routes.layer(from_fn(note))
 }
 

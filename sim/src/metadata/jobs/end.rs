@@ -11,10 +11,11 @@ use yakt::env::rt;
 use yakt::metadata::{JobGoal, Uuid};
 
 use super::Brokers;
-use super::requests::{configure, cordon, set_minimum, steer};
+use super::requests::{cordon, set_minimum, steer};
 use crate::load::client::Client;
 use crate::metadata::model::Model;
 use crate::metadata::model::jobs::{Job, Move};
+use crate::metadata::safety::configure;
 use crate::record::Violation;
 use crate::record::hosts::http;
 use crate::record::request::Request;
@@ -63,7 +64,7 @@ async fn ask(brokers: &dyn Brokers, request: Request) -> Value {
 }
 
 /// Waits until all jobs have ended, and all replicas are in sync.
-async fn wind_up(brokers: &dyn Brokers) -> Checked {
+pub(in crate::metadata) async fn wind_up(brokers: &dyn Brokers) -> Checked {
     let (cluster, deadline) = (brokers.cluster(), rt::now::<SimEnv>() + END_LIMIT);
     loop {
         let (repaired, model) = (brokers.repair().await, brokers.model());
@@ -180,6 +181,10 @@ async fn drain(brokers: &dyn Brokers) -> Checked {
         let leader = cluster.wait_for_leader().await?;
         brokers.set_down(target, true);
         cluster.kill(leader);
+        // A smaller cluster has no majority without it.
+        if cluster.size() < 3 {
+            cluster.start(leader);
+        }
         let is_given_up = || match targets() {
             Some(all) if all.contains(&target) => Err("a job keeps a dead target".to_owned()),
             _ => Ok(()),

@@ -10,10 +10,12 @@
 
 use std::time::Duration;
 
-pub(super) use self::end::finish;
+pub(super) use self::end::{finish, wind_up};
 pub(super) use self::operator::{Operator, extend};
+use super::check::with_oracle;
 use super::model::Model;
 use super::model::jobs::Promises;
+use super::oracle::Oracle;
 use crate::check::nanos;
 use crate::cluster::Cluster;
 use crate::cluster::service::Pinned;
@@ -41,7 +43,9 @@ pub(super) trait Brokers: Send + Sync {
     fn has_messages(&self, topic: &str) -> bool;
 
     /// The model after the last command.
-    fn model(&self) -> Model;
+    fn model(&self) -> Model {
+        with_oracle(self.cluster(), Oracle::model)
+    }
 
     /// Kills broker `id`, or ends that fault.
     fn set_down(&self, id: u32, is_down: bool);

@@ -12,7 +12,9 @@ use yakt::raft::NodeId;
 
 use super::Brokers;
 use super::requests::{Draw, Kind};
+use crate::cluster::service::Pinned;
 use crate::faults::later::FullSchedule;
+use crate::load::Session;
 use crate::load::client::Client;
 use crate::load::operation::Operation;
 use crate::metadata::retries::Sent;
@@ -77,21 +79,8 @@ pub(in crate::metadata) struct Operator {
 }
 
 impl Operator {
-    pub(in crate::metadata) fn new(env: SimEnv, brokers: Arc<dyn Brokers>) -> Self {
-        let client = Client::new(env).noting(brokers.cluster().exchanges().clone());
+    pub(in crate::metadata) fn new(client: Client, brokers: Arc<dyn Brokers>) -> Self {
         Self { brokers, client, sent: Sent::default() }
-    }
-
-    /// Whether `operation` is one for [`play`](Self::play).
-    pub(in crate::metadata) fn knows(operation: &Operation) -> bool {
-        ["job", "kill-mover"].iter().any(|key| operation.request.contains_key(*key))
-    }
-
-    pub(in crate::metadata) async fn play(&mut self, operation: &Operation) {
-        match operation.request() {
-            Action::Job(kind, number) => self.ask(operation.node, kind, number).await,
-            Action::KillMover(number) => self.kill(number).await,
-        }
     }
 
     /// The client records each exchange, with or without an answer.
@@ -120,5 +109,14 @@ impl Operator {
         self.brokers.set_down(id, true);
         rt::sleep::<SimEnv>(Duration::from_millis(rng.random_range(DOWN_MILLIS))).await;
         self.brokers.set_down(id, false);
+    }
+}
+
+impl Session for Operator {
+    fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
+        match operation.request() {
+            Action::Job(kind, number) => Box::pin(self.ask(operation.node, kind, number)),
+            Action::KillMover(number) => Box::pin(self.kill(number)),
+        }
     }
 }

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::Brokers;
 use crate::metadata::model::Model;
 use crate::metadata::model::jobs::{Job, LISTS, RATES};
+use crate::metadata::safety::configure;
 use crate::record::request::Request;
 use crate::world::rng::SeededRng;
 
@@ -46,13 +47,6 @@ pub(super) fn cordon(brokers: impl Serialize, is_cordoned: bool) -> Request {
 
 pub(super) fn steer(id: u64, action: &str) -> Request {
     Request::post("/alter_job", json!({ "id": id, "action": action }))
-}
-
-pub(super) fn configure(kind: &str, owner: &str, name: &str, edit: (&str, &str)) -> Request {
-    let value = (edit.0 != "DELETE").then_some(edit.1);
-    let configs = json!([{ "name": name, "operation": edit.0, "value": value }]);
-    let body = json!({ "resourceType": kind, "resourceName": owner, "configs": configs });
-    Request::post("/alter_configs", body)
 }
 
 pub(super) fn set_minimum(topic: &str, value: &str) -> Request {

@@ -1,4 +1,4 @@
-//! A broker's process. It asks its controller what a real one asks.
+//! A broker's requests. It asks the controller of either quorum what a real one asks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use yakt::kraft::kafka::protocol::quorum::PartitionIndex;
 use yakt::kraft::kafka::protocol::{Request, code};
 
 use super::disk::{Disk, Process, stated_directory};
-use super::follower::Follower;
+use super::kraft::{Replica, now};
 use super::ledger::key;
 use super::link::Link;
 use super::release::Release;
@@ -29,30 +29,17 @@ const TRANSIENT: [i16; 2] = [code::NOT_CONTROLLER, code::REQUEST_TIMED_OUT];
 /// The first level of `metadata.version` with cordoned directories.
 const CORDON_LEVEL: i16 = 30;
 
-/// Starts broker `id`, unless it runs.
-pub(super) fn start(site: &Arc<Site>, id: i32) {
-    let (world, site) = (site.cluster.world().clone(), Arc::clone(site));
-    if world.is_running(&host(id)) {
-        return;
-    }
-    // The operator has repaired a failed directory.
+/// Runs broker `id` beside its copy of the metadata's log, until it may stop.
+pub(super) async fn run(env: SimEnv, site: &Arc<Site>, id: i32) {
+    Broker { site, id, link: Link::new(env.clone(), Arc::clone(site)), env }.run().await;
     site.disk(id).lock().process = Process::default();
-    site.disk(id).lock().configs.begin_process();
-    drop(world.start(&host(id), move |env| async move {
-        let link = || Link::new(env.clone(), Arc::clone(&site));
-        let follower = Follower { site: &site, id, link: link(), installs: None };
-        let broker = Broker { site: &site, id, link: link() };
-        let working = rt::race::<SimEnv, _, _>(follower.run(), broker.run());
-        rt::race::<SimEnv, _, _>(working, volumes::listen(env.clone(), Arc::clone(&site), id))
-            .await;
-        site.disk(id).lock().process = Process::default();
-    }));
 }
 
 struct Broker<'a> {
     site: &'a Site,
     id: i32,
     link: Link,
+    env: SimEnv,
 }
 
 impl Broker<'_> {
@@ -84,7 +71,7 @@ impl Broker<'_> {
     }
 
     async fn call_in<R: Request>(&mut self, version: i16, request: &R) -> Option<R::Response> {
-        let addr = self.site.disk(self.id).lock().controller()?;
+        let addr = self.site.replica(self.id, Replica::controller)?;
         self.link.call_in(version, &addr, request).await
     }
 
@@ -153,12 +140,11 @@ impl Broker<'_> {
         let version = self.site.disk(self.id).lock().release.heartbeat_version();
         let request = {
             let disk = self.site.disk(self.id).lock();
-            let may_cordon = disk.process.is_serving
-                && disk.image.features.get("metadata.version") >= Some(&CORDON_LEVEL);
+            let may_cordon = disk.process.is_serving && disk.image.has_level(CORDON_LEVEL);
             BrokerHeartbeatRequest {
                 broker_id: self.id,
                 broker_epoch,
-                last_offset: disk.end.0 - 1,
+                last_offset: disk.applied - 1,
                 want_fence: false,
                 want_shut_down: disk.process.wants_to_stop,
                 offline_dirs: disk.process.failed.into_iter().collect(),
@@ -166,15 +152,31 @@ impl Broker<'_> {
             }
         };
         let Some(answer) = self.call_in(version, &request).await else { return true };
-        self.expect("heartbeat", answer.error, &[code::NONE, code::STALE_BROKER_EPOCH]);
         if answer.error != code::NONE {
-            return answer.error != code::STALE_BROKER_EPOCH
-                || self.site.disk(self.id).lock().process.is_outdated;
+            let is_outdated = self.site.disk(self.id).lock().is_outdated;
+            let known = self.site.look(|image| Some(image.brokers.get(&self.id)?.broker_epoch));
+            let may_be_stale = is_outdated || known != Some(broker_epoch);
+            self.expect(
+                "heartbeat",
+                answer.error,
+                may_be_stale.then_some(code::STALE_BROKER_EPOCH).as_slice(),
+            );
+            return answer.error != code::STALE_BROKER_EPOCH || is_outdated;
         }
         self.site.judged(|judge| {
             let is_asked = request.want_shut_down || !answer.should_shut_down;
             judge.demand(is_asked, || format!("{request:?} gets {answer:?}"));
         });
+        // A broker opens its port when it is first unfenced.
+        if !answer.is_fenced
+            && self.site.disk(self.id).lock().process.unfenced.replace(now()).is_none()
+        {
+            rt::detach::<SimEnv>(volumes::listen(
+                self.env.clone(),
+                Arc::clone(&self.link.site),
+                self.id,
+            ));
+        }
         if answer.should_shut_down {
             self.site.disk(self.id).lock().stop_cleanly();
         }
@@ -217,12 +219,7 @@ impl Broker<'_> {
     async fn change_isrs(&mut self, broker_epoch: i64) {
         let topics: Vec<_> = {
             let Disk { image, replicas, process, .. } = &mut *self.site.disk(self.id).lock();
-            let is_active = |id: u32| {
-                image
-                    .brokers
-                    .get(&id.cast_signed())
-                    .is_some_and(|it| !it.is_fenced && !it.in_controlled_shutdown)
-            };
+            let is_active = |id: u32| image.is_active(id.cast_signed());
             let changes = process.roles.leading.iter_mut().filter_map(|(key, leading)| {
                 let replica =
                     replicas.get(key).filter(|it| Some(it.directory) != process.failed)?;

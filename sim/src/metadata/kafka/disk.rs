@@ -18,17 +18,18 @@ use crate::metadata::fleet::wire::Key;
 use crate::world::env::SimEnv;
 
 /// The directory of a replica whose broker has not chosen one.
-const UNASSIGNED: Uuid = Uuid::from_u128(1);
+pub(super) const UNASSIGNED: Uuid = Uuid::from_u128(1);
+
+/// The number of brokers.
+pub(super) const BROKERS: i32 = 4;
 
 #[derive(Debug)]
 pub(super) struct Disk {
     pub(super) id: i32,
     pub(super) release: Release,
     pub(super) image: Image,
-    /// The end of its log of the metadata, and the epoch of the last record.
-    pub(super) end: (i64, i32),
-    /// The latest epoch that it knows, and the leader of that epoch.
-    pub(super) epoch: (i32, Option<i32>),
+    /// The offset after the records in `image`.
+    pub(super) applied: i64,
     pub(super) configs: Configs,
     /// Brokers with an even id have two.
     pub(super) directories: Vec<Uuid>,
@@ -37,10 +38,8 @@ pub(super) struct Disk {
     pub(super) free: BTreeMap<Uuid, u64>,
     /// The broker epoch that a clean stop has left in every directory.
     pub(super) clean_epoch: Option<i64>,
-    /// The number of faults that the operator has not mended.
-    pub(super) faults: u32,
-    /// Whether it is cut off from the nodes.
-    pub(super) is_cut: bool,
+    /// Whether its metadata has records that a restore or an import has lost.
+    pub(super) is_outdated: bool,
     pub(super) process: Process,
 }
 
@@ -69,8 +68,10 @@ pub(super) struct Process {
     pub(super) is_paused: bool,
     /// Whether it is cut off from the other brokers.
     pub(super) is_alone: bool,
-    /// Whether its metadata is from before a restore.
-    pub(super) is_outdated: bool,
+    /// The time of its last heartbeat that found it unfenced, in milliseconds.
+    pub(super) unfenced: Option<i64>,
+    /// The number of snapshots that had passed between nodes when it was last up to date.
+    pub(super) installs: Option<u64>,
 }
 
 /// A random number below `bound`.
@@ -103,28 +104,21 @@ pub(super) fn stated_directory(record: &PartitionRecord, id: i32) -> Option<Uuid
 }
 
 impl Disk {
-    pub(super) fn new(id: i32) -> Self {
+    pub(super) fn new(id: i32, release: Release) -> Self {
         let directory = |number| Uuid::from_u64_pair(id.unsigned_abs().into(), number);
         Self {
             id,
-            release: Release::of_brokers(),
+            release,
             image: Image::default(),
-            end: (0, 0),
-            epoch: (0, None),
+            applied: 0,
             configs: Configs::default(),
             directories: (0..=u64::from(id % 2 == 0)).map(directory).collect(),
             replicas: BTreeMap::new(),
             free: BTreeMap::new(),
             clean_epoch: None,
-            faults: 0,
-            is_cut: false,
+            is_outdated: false,
             process: Process::default(),
         }
-    }
-
-    /// The address of the active controller. A broker finds it in its own metadata.
-    pub(super) fn controller(&self) -> Option<String> {
-        self.image.voters.get(&self.epoch.1?).cloned()
     }
 
     /// Whether its metadata shows the registration of this process.
@@ -212,9 +206,11 @@ impl Disk {
         self.clean_epoch = self.process.broker_epoch.filter(|_| self.process.failed.is_none());
     }
 
-    /// Removes the folder `__cluster_metadata-0`.
-    pub(super) fn lose_metadata(&mut self) {
-        (self.image, self.end, self.epoch, self.configs) = Default::default();
+    /// Moves the folders of all replicas to the first directory. If they are there, it takes the last.
+    pub(super) fn move_folders(&mut self) {
+        let are_first = self.replicas.values().all(|it| it.directory == self.directories[0]);
+        let target = self.directories[if are_first { self.directories.len() - 1 } else { 0 }];
+        self.replicas.values_mut().for_each(|it| it.directory = target);
     }
 
     pub(super) fn lose_unsynced(&mut self, ledger: &mut Ledger) {
@@ -224,7 +220,7 @@ impl Disk {
         }
     }
 
-    /// Replaces the last `count` directories by empty ones. The first one has the metadata.
+    /// Replaces the last `count` directories by empty ones.
     pub(super) fn lose_directories(&mut self, count: usize, ledger: &mut Ledger) {
         for directory in self.directories.iter_mut().rev().take(count) {
             *directory = Uuid::from_u128(directory.as_u128() + 2);
@@ -235,8 +231,5 @@ impl Disk {
             ledger.damaged(key, self.id, Loss::Directory, &self.directories);
         }
         self.clean_epoch = None;
-        if count >= self.directories.len() {
-            self.lose_metadata();
-        }
     }
 }

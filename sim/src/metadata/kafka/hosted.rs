@@ -1,39 +1,43 @@
 //! A simulated node with its listener for brokers.
 
-use std::sync::Arc;
-
 use yakt::env::Env;
 use yakt::kraft::kafka::{self, KafkaOptions};
 use yakt::metadata::State;
-use yakt::node::{ClusterStatus, Node, NodeOptions, RunError};
+use yakt::node::{ClusterStatus, NodeOptions, RunError};
 use yakt::raft::NodeId;
 
+use super::kraft;
 use super::release::Release;
 use super::security::{Setup, tls};
 use super::site::{CLUSTER_ID, listener};
 use crate::cluster::service::{Applied, Hosted, Metrics, Pinned, Server, ServerMetrics};
-use crate::world::env::SimEnv;
+use crate::metadata::actor::Actor;
 use crate::world::net::SimListener;
 
-pub(super) struct WithKafka(Hosted<State>, KafkaOptions);
+pub(in crate::metadata) struct WithKafka(Hosted<State>, KafkaOptions);
 
 impl WithKafka {
-    pub(super) fn new(env: SimEnv, mut options: NodeOptions, release: Option<Release>) -> Self {
+    pub(in crate::metadata) fn new(
+        actors: &[Actor],
+        mut options: NodeOptions,
+        host: impl FnOnce(NodeOptions) -> Hosted<State>,
+    ) -> Self {
+        let setup = Setup::of_run(actors);
         let addrs = [&options.raft_addr, &options.http_addr, &listener(options.id)];
         let hosts = addrs.map(|addr| addr.split(':').next().unwrap_or_default().to_owned());
-        options.tls = Setup::of_run().has_tls.then(|| tls(Some("node"), &hosts));
+        options.tls = setup.has_tls.then(|| tls(Some("node"), &hosts));
         let mut kafka = KafkaOptions::new(listener(options.id));
-        kafka.cluster_id = CLUSTER_ID.parse().ok();
-        kafka.release = release.map(|it| it.name.parse().expect("a known release"));
-        Setup::of_run().configure(&mut kafka);
-        Self::with(env, options, kafka)
-    }
-
-    pub(super) fn with(env: SimEnv, options: NodeOptions, kafka: KafkaOptions) -> Self {
-        Self(
-            Hosted { node: Node::new(env, options), routes: Arc::new(crate::metadata::router) },
-            kafka,
-        )
+        if actors.contains(&Actor::Controllers) {
+            kafka.shadow.extend(kraft::Setup::of_run(true).controllers.map(kraft::addr));
+            // The nodes must ask Kafka for its defaults.
+            kafka.properties.extend(setup.file().filter(|(name, _)| name != "num.partitions"));
+        } else {
+            let release = Release::of_run().filter(|_| !actors.contains(&Actor::Upgrader));
+            kafka.cluster_id = CLUSTER_ID.parse().ok();
+            kafka.release = release.map(|it| it.name.parse().expect("a known release"));
+        }
+        setup.configure(&mut kafka);
+        Self(host(options), kafka)
     }
 }
 

@@ -1,4 +1,4 @@
-//! A connection in Kafka's protocol. The judge sees every request and every answer.
+//! A connection to a controller of either quorum. The judge sees every exchange with a node.
 
 use std::io;
 use std::sync::Arc;
@@ -6,18 +6,36 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use yakt::env::{Env, rt};
-use yakt::kraft::kafka::protocol::{Request, decode_response, encode_request};
+use yakt::kraft::kafka::protocol::brokers::BrokerHeartbeatRequest;
+use yakt::kraft::kafka::protocol::{Header, Request, decode_response, encode_request};
 use yakt::transport::{Transport, Wire};
 
 use super::judge::{Caller, Sasl};
 use super::security::{ANONYMOUS, tls};
 use super::site::Site;
+use crate::check::nanos;
+use crate::metadata::check::with_oracle;
+use crate::metadata::stored::Frame;
 use crate::record::hosts::node_of;
 
 use crate::world::env::SimEnv;
 
 /// A broker's timeout for a request to a controller.
 const REQUEST_LIMIT: Duration = Duration::from_secs(2);
+
+pub(super) async fn read_frame(stream: &mut (impl AsyncReadExt + Unpin)) -> io::Result<Vec<u8>> {
+    let mut frame = vec![0; stream.read_u32().await? as usize];
+    stream.read_exact(&mut frame).await.map(|_| frame)
+}
+
+pub(super) async fn write_frame(
+    stream: &mut (impl AsyncWriteExt + Unpin),
+    frame: &[u8],
+) -> io::Result<()> {
+    let size = u32::try_from(frame.len()).map_err(io::Error::other)?;
+    stream.write_all(&[&size.to_be_bytes(), frame].concat()).await?;
+    stream.flush().await
+}
 
 /// At most one connection, to the address of the last call.
 pub(super) struct Link {
@@ -29,13 +47,24 @@ pub(super) struct Link {
     patience: Duration,
     open: Option<(String, Wire<<SimEnv as Env>::Stream>, Caller)>,
     calls: i32,
+    /// See [`Frame::tls`].
+    tls: Option<(u64, Option<String>)>,
 }
 
 impl Link {
     pub(super) fn new(env: SimEnv, site: Arc<Site>) -> Self {
         let caller = Caller { principal: ANONYMOUS.to_owned(), ..Caller::default() };
         let transport = Transport::of_client(&env, None);
-        Self { env, site, transport, caller, patience: REQUEST_LIMIT, open: None, calls: 0 }
+        Self {
+            env,
+            site,
+            transport,
+            caller,
+            patience: REQUEST_LIMIT,
+            open: None,
+            calls: 0,
+            tls: None,
+        }
     }
 
     /// This link with another timeout.
@@ -52,6 +81,7 @@ impl Link {
             transport,
             caller,
             patience: self.patience,
+            tls: Some((nanos(), user.map(str::to_owned))),
             ..Self::new(self.env.clone(), Arc::clone(&self.site))
         }
     }
@@ -92,6 +122,7 @@ impl Link {
 
     /// Sends a frame without its size, and returns that of the answer.
     pub(super) async fn send(&mut self, addr: &str, frame: &[u8]) -> Option<Vec<u8>> {
+        Frame::note(self.env.host(), addr, frame, self.tls.clone());
         rt::timeout::<SimEnv, _>(self.patience, self.exchange(addr, frame)).await?.ok()
     }
 
@@ -101,19 +132,33 @@ impl Link {
             Some((open, stream, caller)) if open == addr => (stream, caller),
             _ => (self.transport.dial(&self.env, addr).await?, self.caller.clone()),
         };
-        let (cluster, node) = (&self.site.cluster, node_of(addr).expect("the address of a node"));
-        let applied =
-            cluster.node(node).and_then(|node| node.applied()?.last).map_or(0, |last| last.index);
-        let number = self.site.judged(|judge| judge.sent(&caller, node, applied, frame));
-        cluster.watch().expect_audit(node);
-        let size = u32::try_from(frame.len()).map_err(io::Error::other)?;
-        stream.write_all(&[&size.to_be_bytes(), frame].concat()).await?;
-        stream.flush().await?;
-        let mut answer = vec![0; stream.read_u32().await? as usize];
-        stream.read_exact(&mut answer).await?;
-        let points = self.site.judged(|judge| judge.received(number, &mut caller, &answer));
-        cluster.watch().coverage().reach_points(points);
+        let cluster = &self.site.cluster;
+        let number = node_of(addr).map(|node| {
+            let applied = cluster
+                .node(node)
+                .and_then(|node| node.applied()?.last)
+                .map_or(0, |last| last.index);
+            cluster.watch().expect_audit(node);
+            self.site.judged(|judge| judge.sent(&caller, node, applied, frame))
+        });
+        let beat = number.and(sender_of_heartbeat(frame)).map(|id| (id, nanos(), None));
+        with_oracle(cluster, |it| it.heartbeats.extend(beat));
+        write_frame(&mut stream, frame).await?;
+        let answer = read_frame(&mut stream).await?;
+        with_oracle(cluster, |oracle| {
+            beat.and_then(|beat| oracle.heartbeats.iter_mut().rfind(|it| **it == beat))
+                .map(|it| it.2 = Some(nanos()))
+        });
+        let points =
+            number.map(|it| self.site.judged(|judge| judge.received(it, &mut caller, &answer)));
+        cluster.watch().coverage().reach_points(points.unwrap_or_default());
         self.open = Some((addr.to_owned(), stream, caller));
         Ok(answer)
     }
+}
+
+fn sender_of_heartbeat(frame: &[u8]) -> Option<i32> {
+    let (header, body) =
+        Header::read(frame).ok().filter(|it| it.0.key == BrokerHeartbeatRequest::API.key)?;
+    Some(header.body::<BrokerHeartbeatRequest>(body).ok()?.broker_id)
 }

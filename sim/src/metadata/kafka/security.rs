@@ -10,6 +10,8 @@ use yakt::kraft::kafka::{Authorizer, KafkaOptions};
 use yakt::transport::authority::{Authority, Key, Validity};
 use yakt::transport::{NODE_UNIT, Pem, TlsMode, TlsOptions};
 
+use crate::metadata::actor::Actor;
+
 /// The user of connections without TLS, such as those of the brokers.
 pub(super) const ANONYMOUS: &str = "User:ANONYMOUS";
 
@@ -17,9 +19,6 @@ pub(super) const SUPER_USERS: [&str; 2] = [ANONYMOUS, "User:root"];
 
 /// The only password that a tool knows.
 pub(super) const PASSWORD: &str = "sesame";
-
-/// The session timeout of brokers. It is short, so that most faults outlast it.
-pub(super) const SESSION_MILLIS: u32 = 3_000;
 
 const TOKEN_SECRET: &str = "the key of the delegation tokens";
 
@@ -30,22 +29,40 @@ pub(super) struct Setup {
     pub(super) has_tokens: bool,
     /// Whether the nodes also accept TLS.
     pub(super) has_tls: bool,
+    /// The session timeout of brokers. Without Kafka's controllers it is short, so that most faults
+    /// outlast it.
+    pub(super) session_millis: u32,
 }
 
 impl Setup {
     /// A schedule contains the seed, so it keeps its settings when it shrinks.
-    pub(super) fn of_run() -> Self {
+    pub(super) fn of_run(actors: &[Actor]) -> Self {
+        let has_controllers = actors.contains(&Actor::Controllers);
         let seed = madsim::runtime::Handle::try_current().map_or(0, |it| it.seed());
         Self {
             allows_without_acl: (seed % 8 != 5).then_some(seed % 4 == 2),
             has_tokens: seed % 11 != 3,
-            has_tls: seed % 5 < 3,
+            has_tls: seed % 5 < 3 && !has_controllers,
+            session_millis: if has_controllers { 9_000 } else { 3_000 },
         }
     }
 
-    #[cfg_attr(test, expect(dead_code, reason = "unit tests start no node"))]
+    /// The file of Kafka's controllers. It also has one default of topics.
+    pub(super) fn file(self) -> impl Iterator<Item = (String, String)> {
+        let mut all = vec![("num.partitions", "2".to_owned())];
+        all.extend(
+            self.has_tokens.then(|| ("delegation.token.secret.key", TOKEN_SECRET.to_owned())),
+        );
+        if let Some(allows) = self.allows_without_acl {
+            let class = "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned();
+            all.extend([("authorizer.class.name", class), ("super.users", SUPER_USERS.join(";"))]);
+            all.push(("allow.everyone.if.no.acl.found", allows.to_string()));
+        }
+        all.into_iter().map(|(name, value)| (name.to_owned(), value))
+    }
+
     pub(super) fn configure(self, options: &mut KafkaOptions) {
-        options.session_timeout = SESSION_MILLIS.try_into().expect("a legal timeout");
+        options.session_timeout = self.session_millis.try_into().expect("a legal timeout");
         options.token_secret = self.has_tokens.then(|| Secret::new(TOKEN_SECRET.to_owned()));
         options.principal_rules =
             "RULE:^CN=(?<name>[^,]+),.*$/${name}/L".parse().expect("a legal rule");

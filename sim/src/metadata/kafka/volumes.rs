@@ -4,6 +4,9 @@ use std::io;
 use std::sync::Arc;
 
 use yakt::env::{Env, Listener, rt};
+use yakt::kraft::kafka::protocol::admin::{
+    DescribeConfigsRequest, DescribeConfigsResponse, DescribedResource,
+};
 use yakt::kraft::kafka::protocol::logs::{
     DescribeLogDirsRequest, DescribeLogDirsResponse, FoundOffset, FoundTopic, ListOffsetsRequest,
     ListOffsetsResponse, LogDir, StoredLog, StoredTopic,
@@ -12,8 +15,8 @@ use yakt::kraft::kafka::protocol::{Header, Request, code};
 use yakt::metadata::Uuid;
 
 use super::disk::Disk;
+use super::link::{read_frame, write_frame};
 use super::site::{Site, host};
-use super::takeover::line::{read_frame, write_frame};
 use crate::metadata::fleet::wire::Key;
 use crate::world::env::SimEnv;
 use crate::world::net::SimStream;
@@ -57,6 +60,13 @@ impl Disk {
         if header.key == ListOffsetsRequest::API.key {
             let request = header.body(body).expect("a well-formed request");
             header.respond::<ListOffsetsRequest>(&self.log_ends(&request), &mut bytes);
+        } else if header.key == DescribeConfigsRequest::API.key {
+            // Before a takeover, the nodes look for settings in the broker's file.
+            let response = DescribeConfigsResponse {
+                throttle_ms: 0,
+                resources: vec![DescribedResource::default()],
+            };
+            header.respond::<DescribeConfigsRequest>(&response, &mut bytes);
         } else {
             assert_eq!(header.key, DescribeLogDirsRequest::API.key, "nodes only read from brokers");
             let directories = self.directories.iter().map(|it| self.describe(*it)).collect();

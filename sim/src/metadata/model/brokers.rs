@@ -162,7 +162,7 @@ impl Model {
         Ok(Some(record))
     }
 
-    fn new_broker(&self, change: &RegisterBroker) -> Broker {
+    pub(super) fn new_broker(&self, change: &RegisterBroker) -> Broker {
         let session = change.session.clone().map(|session| Session { replaces: None, ..session });
         Broker {
             uuid: change.uuid,

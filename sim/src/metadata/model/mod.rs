@@ -146,18 +146,23 @@ impl Model {
     /// Applies a command. The model does not place replicas itself. It takes the replicas of new
     /// partitions from `placed`, and judges them.
     pub(crate) fn apply(&mut self, command: &Command, placed: &Placed) -> Answer {
+        self.once(command, |model| model.run_and_judge(&command.content, placed))
+    }
+
+    /// Calls `run` at the time of `command`, unless its key has an answer.
+    fn once(&mut self, command: &Command, run: impl FnOnce(&mut Self) -> Answer) -> Answer {
         let clock = command.clock.micros();
         self.now = if clock > self.now && clock <= CLOCK_MAX { clock } else { self.now + 1 };
         (self.batch, self.fetched, self.misplaced) = (vec![], vec![], None);
         let Some(key) = command.key.as_ref().filter(|_| command.content != Proposed::Tick) else {
-            return self.run_and_judge(&command.content, placed);
+            return run(self);
         };
         match self.answers.get(key.key()).cloned() {
             Some((stamp, print, answer)) if self.now - stamp <= RETENTION => {
                 if print == key.fingerprint() { answer } else { Err("idempotency_key_reused") }
             }
             _ => {
-                let answer = self.run_and_judge(&command.content, placed);
+                let answer = run(self);
                 let entry = (self.now, key.fingerprint(), answer.clone());
                 self.answers.insert(key.key().to_owned(), entry);
                 answer
@@ -198,6 +203,7 @@ impl Model {
     pub(crate) fn run(&mut self, content: &Proposed, placed: &Placed) -> Answer {
         match content {
             Proposed::Tick => Ok(None),
+            _ if self.lacks_control_for(content) => Err("not_in_control"),
             Proposed::Plain(change) if self.would_harm_kafka(change) => Err("harms_kafka"),
             Proposed::Plain(change) => self.change(change, placed),
             Proposed::Kafka(change) => self.change_for_kafka(change, placed),

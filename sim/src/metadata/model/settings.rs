@@ -257,6 +257,12 @@ impl Model {
             _ if is_in_files(definition.name) => (None, "BUILT_IN"),
             (Some(value), _) => (Some(value), own),
             (None, Some(value)) => (Some(value), "CLUSTER_DEFAULT"),
+            (None, None)
+                if (own != "BROKER" || self.is_controller(resource))
+                    && let Some(value) = self.fallback(definition.name) =>
+            {
+                (Some(value), "BUILT_IN")
+            }
             (None, None) => (definition.default.map(str::to_owned), "BUILT_IN"),
         }
     }
@@ -340,7 +346,7 @@ impl Model {
 
     /// The value of a numeric config, which is 1 by default.
     pub(crate) fn number(&self, name: &str) -> u32 {
-        let value = self.value(&ConfigResource::Broker(None), name);
+        let value = self.value(&ConfigResource::Broker(None), name).or_else(|| self.fallback(name));
         value.and_then(|value| value.parse().ok()).unwrap_or(1)
     }
 

@@ -88,7 +88,8 @@ fn action_of(command: &Proposed) -> Option<&'static str> {
 
 /// The fields of the last record in `log` that has the name of `record`, and its values for `keys`.
 fn previous<'a>(log: &'a [Logged], record: &Value, keys: &[&str]) -> Option<&'a Value> {
-    let (mut all, fields) = (log.iter().flat_map(|it| &it.records), &record["fields"]);
+    let (mut all, fields) =
+        (log.iter().flat_map(|it| it.baseline.iter().chain(&it.records)), &record["fields"]);
     let found = all.rfind(|it| match it["name"].as_str() {
         Some("RemoveTopicRecord") => {
             fields["resourceType"] == "TOPIC" && it["fields"]["name"] == fields["resourceName"]
@@ -112,7 +113,7 @@ fn unclean_among<'a>(records: impl Iterator<Item = &'a Value>, log: &'a [Logged]
         leaders.entry(key(record)).or_default().push(&record["fields"]["ISR"][0]);
     }
     let mut unclean = 0;
-    for record in log.iter().flat_map(|it| &it.records).rev() {
+    for record in log.iter().flat_map(|it| it.baseline.iter().chain(&it.records)).rev() {
         if leaders.is_empty() {
             break;
         }

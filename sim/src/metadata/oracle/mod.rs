@@ -13,6 +13,7 @@
 //! | `jobs` | the answers about jobs and cordons |
 //! | `kafka` | the fields and kinds that only Kafka mode shows |
 //! | `safety` | stops of brokers, the minimum ISR, and guard rails |
+//! | `switches` | the commands and answers beside Kafka's own controllers |
 //! | `history` | the entry of each command, and the pages of the history |
 //! | `beliefs` | the statements of the library's client |
 
@@ -31,6 +32,7 @@ pub(super) use self::beliefs::Belief;
 pub(super) use self::intent::is_meant;
 pub(super) use self::writes::{asks_for, placement_by_proposer};
 use super::Metadata;
+use super::model::kafka::inherit::Inheritance;
 use super::model::kafka::records::same_records;
 use super::model::{Answer, Command, Model, Placed, change_in, placed};
 use crate::check::facts::Facts;
@@ -47,6 +49,7 @@ mod kafka;
 mod reads;
 mod retries;
 mod safety;
+mod switches;
 #[cfg(test)]
 mod tests;
 mod watches;
@@ -73,6 +76,10 @@ pub(super) struct Oracle {
     /// Whether the cluster continued from a state that no observed log explains, such as a
     /// directory from before the run.
     is_blind: bool,
+    /// Whether the state is that of an import, which has not resumed yet.
+    is_imported: bool,
+    /// The broker, the start and the end of each heartbeat in Kafka's protocol.
+    pub(super) heartbeats: Vec<(i32, u64, Option<u64>)>,
 }
 
 /// A committed command, and its results in the model.
@@ -96,12 +103,19 @@ pub(super) struct Logged {
     pub(super) entry: Option<HistoryEntry>,
     /// How the audit log names the partitions that it has left recovering, and their leaders.
     recovering: BTreeSet<String>,
+    pub(super) inheritance: Option<Inheritance>,
+    /// The records of all objects, if the nodes lead after an inheritance.
+    baseline: Vec<Value>,
+    is_passive: bool,
 }
 
 impl Logged {
     fn repeat(&self, model: &mut Model) {
         model.activate(self.version);
-        drop(model.apply(&self.command, &self.placed));
+        drop(match &self.inheritance {
+            Some(it) => model.inherit(&self.command, it),
+            None => model.apply(&self.command, &self.placed),
+        });
     }
 }
 
@@ -144,7 +158,7 @@ impl Oracle {
             None if applied.outcome == Outcome::KeyReused => Err("idempotency_key_reused"),
             None => Ok(None),
         };
-        self.note(nanos, entry.log_id.leader_id.term, command, state);
+        self.note(nanos, entry.log_id.leader_id.term, command, &output, state);
         self.compare(&output, state).map_err(|what| {
             let change = self.log.last().map(|last| &last.command.content);
             format!("model: {what}\nat index {index}: {}", brief(format!("{change:?}")))
@@ -170,11 +184,17 @@ impl Oracle {
     }
 
     /// Applies `command` to the model. `state` is the nodes' state after it.
-    fn note(&mut self, nanos: u64, term: u64, command: Command, state: &Metadata) {
+    fn note(&mut self, nanos: u64, term: u64, command: Command, output: &Answer, state: &Metadata) {
         let (version, index) = (state.active_version().machine, self.index.unwrap_or_default());
         let placed = placed(&command, state);
         self.model.activate(version);
-        let answer = self.model.apply(&command, &placed);
+        let inheritance = self.inheritance(&command, output, state);
+        let answer = match &inheritance {
+            Some(it) => self.model.inherit(&command, it),
+            None => self.model.apply(&command, &placed),
+        };
+        let is_passive = self.model.is_passive();
+        let objects = (inheritance.is_some() && !is_passive).then(|| self.model.image(false));
         for event in self.model.promises.iter_mut().flat_map(|it| it.events.drain(..)) {
             probes::reach_event(event);
         }
@@ -195,6 +215,9 @@ impl Oracle {
             records,
             fetched,
             entry: history::entry_in(state, stamp),
+            inheritance,
+            baseline: flatten(&objects.unwrap_or_default()),
+            is_passive,
         };
         self.log.push(logged);
     }
@@ -204,6 +227,9 @@ impl Oracle {
         let (Some((last, earlier)), model) = (self.log.split_last_mut(), &self.model) else {
             return Ok(());
         };
+        if last.inheritance.is_some() {
+            return Ok(());
+        }
         // An election answers with its first record, and the model does not know their order.
         if let (Some(Change::ElectLeaders(_)), Ok(Some(record))) =
             (change_in(&last.command.content), output)
@@ -233,7 +259,7 @@ impl Oracle {
         if let Some(promise) = &model.broken_promise {
             return Err(format!("jobs: {promise}"));
         }
-        if model.kafka.is_some() {
+        if model.kafka.is_some() && !model.is_passive() {
             let fetched = inspect::records(state, last.offset)
                 .ok_or("the records for brokers are missing")?;
             same_records(&fetched, &last.fetched)?;
@@ -248,14 +274,15 @@ impl Oracle {
         }
         let ends = json!([state.last_stamp().micros(), state.next_offset()]);
         same("the stamp and the next offset", &ends, &json!([model.now, model.records]))?;
-        history::check_entry(last, earlier)?;
+        let first = earlier.iter().rposition(|it| it.inheritance.is_some()).unwrap_or(0);
+        history::check_entry(last, &earlier[first..])?;
         history::check_search(last, model, state)?;
         let interval = model.object_count().max(COMPARISON_INTERVAL_MIN);
         if !is_kept || self.log.len() >= self.compared + interval {
             self.compared = self.log.len();
             let image = json!(state.image(SnapshotKind::Complete, Audience::Broker));
             same("the state", &image, &model.image(true))?;
-            if model.kafka.is_some() {
+            if model.kafka.is_some() && !model.is_passive() {
                 model.check_snapshot(&inspect::snapshot(state))?;
             }
         }
@@ -303,7 +330,9 @@ impl Oracle {
             return Ok(Vec::new());
         }
         let states = self.states(begun, exchange.ended.unwrap_or(u64::MAX));
-        if exchange.path().starts_with("/watch/") {
+        if self.is_left_to_switch(exchange, answer, &states) {
+            Ok(Vec::new())
+        } else if exchange.path().starts_with("/watch/") {
             self.claims_of_watch(exchange, answer)
         } else if exchange.path() == "/get_jobs" {
             Ok(vec![Claim::new(states, |model| jobs::check_list(model, exchange, &answer.body))])

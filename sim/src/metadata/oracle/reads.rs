@@ -125,7 +125,7 @@ fn check_read(endpoint: &str, answer: &Answer, expected: Expected) -> Checked {
         return same("the problems", &kinds, &expected["problems"]);
     }
     let mut found = answer.body.clone();
-    forget(&mut found, &["offset", "obstacles"]);
+    forget(&mut found, &["offset", "obstacles", "migration"]);
     kafka::forget_unknown_configs(&mut found);
     // The model knows no heartbeats, and does not repeat the table of configs.
     for list in ["brokers", "configs"] {

@@ -40,7 +40,8 @@ pub(super) fn key_of(exchange: &Exchange) -> Option<&str> {
     let is_ignored = exchange.request.method == Method::GET
         || exchange.only_validates()
         || exchange.path() == "/broker_heartbeat"
-        || exchange.path().starts_with("/cluster/");
+        || exchange.path().starts_with("/cluster/")
+        || super::switches::is_step(exchange);
     exchange.request.key.as_deref().filter(|_| !is_ignored)
 }
 

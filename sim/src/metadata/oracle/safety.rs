@@ -58,24 +58,29 @@ pub(super) fn with_minimum(model: &Model, mut body: Value) -> Value {
 }
 
 impl Oracle {
-    /// A yes counts only on brokers whose heartbeats can have arrived during the question. Heartbeats
-    /// in Kafka's protocol are not among the `exchanges`.
+    /// A yes counts only on brokers whose heartbeats can have arrived during the question.
     pub(super) fn claim_of_roll_call<'a>(
-        &self,
+        &'a self,
         asked: &'a Exchange,
         exchanges: &'a [Exchange],
     ) -> Option<Claim<'a>> {
         let Effect::Decided(Answer { body, .. }) = asked.effect() else { return None };
         let state = self.state_at(micros(&body["offset"]).filter(|_| body["canStop"] == true)?)?;
         let is_heard = move |id: &Value| {
-            exchanges.iter().any(|it| {
-                let is_over = matches!(it.effect(), Effect::Decided(_))
-                    && it.ended.is_some_and(|ended| ended + SLACK_NANOS < asked.begun);
-                it.path() == "/broker_heartbeat"
-                    && intent::fields(it)["brokerId"] == *id
-                    && Some(it.begun) <= asked.ended
-                    && !is_over
-            })
+            let is_during = |(broker, begun, ended): &(i32, u64, Option<u64>)| {
+                id == broker
+                    && Some(*begun) <= asked.ended
+                    && ended.is_none_or(|it| it + SLACK_NANOS >= asked.begun)
+            };
+            self.heartbeats.iter().any(is_during)
+                || exchanges.iter().any(|it| {
+                    let is_over = matches!(it.effect(), Effect::Decided(_))
+                        && it.ended.is_some_and(|ended| ended + SLACK_NANOS < asked.begun);
+                    it.path() == "/broker_heartbeat"
+                        && intent::fields(it)["brokerId"] == *id
+                        && Some(it.begun) <= asked.ended
+                        && !is_over
+                })
         };
         Some(Claim::new(state..=state, move |model| {
             let is_unproven = |it: &&Value| {
@@ -88,7 +93,7 @@ impl Oracle {
                     && !is_heard(id)
             };
             match model.live_brokers().iter().map(|it| &it["fields"]).find(is_unproven) {
-                Some(it) if model.kafka.is_none() && model.is_guarded() => {
+                Some(it) if model.is_guarded() => {
                     Err(format!("a yes counts on broker {}, which is silent", it["brokerId"]))
                 }
                 _ => Ok(()),

@@ -4,48 +4,34 @@
 //! deleted or created again. The [oracle](super::oracle) judges the answers.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use yakt::machine::Inspect;
 use yakt::metadata::State;
-use yakt::node::NodeOptions;
-use yakt::raft::{LogEntry, NodeId, Reply};
 
-use super::oracle::Oracle;
-use super::{SYSTEM, contract, safety};
-use crate::check::facts::Facts;
-use crate::check::judge::{Judge, machine};
+use super::safety;
+use crate::check::judge::machine;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Pinned, Server, Service};
 use crate::faults::draw::{Family, Theme};
 use crate::load::client::Client;
 use crate::load::operation::Operation;
-use crate::load::{Clients, Demand, STEADY_OPERATIONS, Session};
-use crate::play::scenario::{Scenario, System};
-use crate::record::Violation;
-use crate::record::coverage::Site;
+use crate::load::{Demand, Session};
 use crate::record::exchanges::{Effect, Exchange};
 use crate::record::hosts::http;
 use crate::record::request::Request;
-use crate::world::env::SimEnv;
 use crate::world::rng::{SeededRng, spread};
 
 mod writes;
 
 const CLIENTS: usize = 3;
 
-/// The duration of a steady load, in milliseconds.
-const STEADY_MILLIS: u64 = 120_000;
-
 /// Within this number of seeds, each route has a retry of a success, and one of a refusal.
 const COVERAGE_SEEDS: u64 = 50;
 
-const THEME: Theme = Theme {
+pub(super) const THEME: Theme = Theme {
     name: "retries",
     duration: (Duration::from_secs(10), Duration::from_mins(1)),
     // Keys expire in these runs.
@@ -57,13 +43,9 @@ const THEME: Theme = Theme {
     is_varied: false,
 };
 
-pub(super) const SCENARIO: Scenario = Scenario::drawn(
-    &RetryService,
-    THEME,
-    "every retry with a key gets the first answer, also after its object is gone",
-);
-
-struct RetryService;
+/// The keys of [`Action`] in a schedule.
+pub(super) const KEYS: [&str; 7] =
+    ["write", "retry", "race", "reuse", "validate", "precaution", "ask"];
 
 /// An operation. Its number seeds its choices.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -104,7 +86,7 @@ impl Sent {
     }
 }
 
-struct Player {
+pub(super) struct Player {
     client: Client,
     /// Sends the second request of a race.
     twin: Client,
@@ -113,6 +95,11 @@ struct Player {
 }
 
 impl Player {
+    pub(super) fn new(client: Client, cluster: &Cluster) -> Self {
+        let twin = Client::new(client.env().clone()).noting(cluster.exchanges().clone());
+        Self { client, twin, cluster: cluster.clone(), sent: Sent::default() }
+    }
+
     fn write(&self, rng: &mut SeededRng) -> Option<Request> {
         Some(writes::draw(rng, machine::<State>(self.cluster.latest_state()?.as_ref())))
     }
@@ -162,131 +149,45 @@ impl Session for Player {
     }
 }
 
-#[derive(Debug, Default)]
-struct RetryJudge(Oracle);
-
-impl Judge for RetryJudge {
-    fn answered(
-        &mut self,
-        nanos: u64,
-        entry: &LogEntry,
-        reply: &Reply,
-        state: &dyn Inspect,
-    ) -> Result<(), String> {
-        self.0.applied(nanos, entry, reply, machine::<State>(state))
-    }
-
-    fn command_behind(&self, line: &str) -> Option<u64> {
-        self.0.command_behind(line)
-    }
-
-    fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
-        contract::check(exchanges).map_err(|blame| Violation::blaming("contract", blame))?;
-        self.0.check(exchanges, &[], facts).map_err(|blame| Violation::blaming("model", blame))?;
-        Ok(0)
-    }
-}
-
-impl Service for RetryService {
-    fn nodes(&self) -> NodeId {
-        THEME.nodes
-    }
-
-    fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        SYSTEM.node(env, options)
-    }
-
-    fn judge(&self) -> Box<dyn Judge> {
-        Box::new(RetryJudge::default())
-    }
-
-    fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
-        SYSTEM.describe(entry, reply)
-    }
-
-    fn written(&self, state: &dyn Inspect) -> Vec<Value> {
-        SYSTEM.written(state)
-    }
-
-    fn write(&self, name: &str) -> Request {
-        SYSTEM.write(name)
-    }
-
-    fn read(&self, name: &str) -> Request {
-        SYSTEM.read(name)
-    }
-
-    fn probe(&self) -> Request {
-        SYSTEM.probe()
-    }
-
-    fn cluster_time(&self) -> Option<Request> {
-        SYSTEM.cluster_time()
-    }
-}
-
 fn point(route: &str, is_success: bool) -> String {
     format!("/{route} repeats a {}", if is_success { "success" } else { "refusal" })
 }
 
-impl Clients for RetryService {
-    fn draw(&self, rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
-        let pause = demand.duration * 1_000 / demand.operations_max.max(1) as u64;
-        let mut operation = |_| {
-            let kind = match rng.random_range(0..23) {
-                0..8 => Action::Write,
-                8 => Action::Race,
-                9 => Action::Reuse,
-                10 => Action::Validate,
-                11 => Action::Precaution,
-                12 | 13 => Action::Ask,
-                _ => Action::Retry,
-            };
-            // Most pauses are short, so that the clients' requests overlap.
-            let (pause, node) =
-                (spread(rng, 1_000, 1_001 + 7 * pause), rng.random_range(1..=demand.nodes));
-            Operation::new(pause, node, &kind(rng.random()))
+pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
+    let pause = demand.duration * 1_000 / demand.operations_max.max(1) as u64;
+    let mut operation = |_| {
+        let kind = match rng.random_range(0..23) {
+            0..8 => Action::Write,
+            8 => Action::Race,
+            9 => Action::Reuse,
+            10 => Action::Validate,
+            11 => Action::Precaution,
+            12 | 13 => Action::Ask,
+            _ => Action::Retry,
         };
-        (0..CLIENTS).map(|_| (0..demand.operations_max).map(&mut operation).collect()).collect()
-    }
-
-    fn draw_steady(&self, rng: &mut SeededRng, _: usize, nodes: NodeId) -> Vec<Vec<Operation>> {
-        let duration = STEADY_MILLIS;
-        self.draw(rng, &Demand { duration, rushes: &[], operations_max: STEADY_OPERATIONS, nodes })
-    }
-
-    fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
-        let twin = Client::new(client.env().clone()).noting(cluster.exchanges().clone());
-        Box::new(Player { client, twin, cluster: cluster.clone(), sent: Sent::default() })
-    }
-
-    fn points(&self, exchanges: &[Exchange]) -> Vec<String> {
-        let (mut answered, mut points) = (BTreeSet::new(), BTreeSet::new());
-        for exchange in exchanges.iter().filter(|it| !it.only_validates()) {
-            if let (Some(key), Effect::Decided(answer)) = (&exchange.request.key, exchange.effect())
-                && answer.body["code"] != "idempotency_key_reused"
-                && !answered.insert(key)
-            {
-                let route = exchange.path().split('/').nth(1).unwrap_or_default();
-                points.insert(point(route, answer.status.is_success()));
-            }
-        }
-        points.into_iter().collect()
-    }
-
-    fn points_due(&self, seeds: u64) -> Vec<String> {
-        let routes = writes::ROUTES.iter().filter(|_| seeds >= COVERAGE_SEEDS);
-        routes.flat_map(|(route, _)| [point(route, true), point(route, false)]).collect()
-    }
-
-    /// The scenario `swarm` covers the sites of faults.
-    fn reaches(&self, _site: Site) -> bool {
-        false
-    }
+        // Most pauses are short, so that the clients' requests overlap.
+        let (pause, node) =
+            (spread(rng, 1_000, 1_001 + 7 * pause), rng.random_range(1..=demand.nodes));
+        Operation::new(pause, node, &kind(rng.random()))
+    };
+    (0..CLIENTS).map(|_| (0..demand.operations_max).map(&mut operation).collect()).collect()
 }
 
-impl System for RetryService {
-    fn command(&self) -> String {
-        SYSTEM.command()
+pub(super) fn points(exchanges: &[Exchange]) -> Vec<String> {
+    let (mut answered, mut points) = (BTreeSet::new(), BTreeSet::new());
+    for exchange in exchanges.iter().filter(|it| !it.only_validates()) {
+        if let (Some(key), Effect::Decided(answer)) = (&exchange.request.key, exchange.effect())
+            && answer.body["code"] != "idempotency_key_reused"
+            && !answered.insert(key)
+        {
+            let route = exchange.path().split('/').nth(1).unwrap_or_default();
+            points.insert(point(route, answer.status.is_success()));
+        }
     }
+    points.into_iter().collect()
+}
+
+pub(super) fn points_due(seeds: u64) -> Vec<String> {
+    let routes = writes::ROUTES.iter().filter(|_| seeds >= COVERAGE_SEEDS);
+    routes.flat_map(|(route, _)| [point(route, true), point(route, false)]).collect()
 }

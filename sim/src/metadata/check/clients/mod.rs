@@ -68,15 +68,7 @@ pub fn check(exchanges: &[Exchange]) -> Result<Judged, Contradiction> {
             None => histories.add(number, exchange, exchange.effect(), exchange.ended),
         }
     }
-    let blame = |promise: &str| {
-        let promise = promise.to_owned();
-        move |(number, what): (usize, String)| Contradiction {
-            what: format!("{promise}: {what}"),
-            exchanges: vec![number],
-        }
-    };
-    introspection::check(exchanges).map_err(blame("a node about itself"))?;
-    sessions::check(exchanges).map_err(blame("monotonic reads"))?;
+    check_processes(exchanges)?;
     // Start times of keyed operations, by exchange number. The exchange that received the first
     // answer maps to the start of the first attempt. All other attempts map to `None`.
     let mut begun: BTreeMap<usize, Option<u64>> = BTreeMap::new();
@@ -130,6 +122,19 @@ pub fn check(exchanges: &[Exchange]) -> Result<Judged, Contradiction> {
     placement::check(exchanges, &histories).map_err(blame("placement"))?;
     searches.finish()?;
     Ok(judged)
+}
+
+fn blame(promise: &str) -> impl Fn((usize, String)) -> Contradiction {
+    move |(number, what)| Contradiction {
+        what: format!("{promise}: {what}"),
+        exchanges: vec![number],
+    }
+}
+
+/// The rules that hold whoever else changes the objects.
+pub(super) fn check_processes(exchanges: &[Exchange]) -> Result<(), Contradiction> {
+    introspection::check(exchanges).map_err(blame("a node about itself"))?;
+    sessions::check(exchanges).map_err(blame("monotonic reads"))
 }
 
 /// The exchange number and the records of the last complete poll. Only `broker_mgmt` polls count,

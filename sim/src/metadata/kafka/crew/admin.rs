@@ -2,24 +2,25 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use yakt::env::rt;
 use yakt::kraft::kafka::protocol::admin::{
-    AlterPartitionReassignmentsRequest, Assignment, ConfigEdit, CreateTopicsRequest,
-    DeleteTopicsRequest, EditedResource, ElectLeadersRequest, FeatureUpdate,
-    IncrementalAlterConfigsRequest, Move, MovedTopic, NamedValue, NewTopic, TopicPartitions,
-    TopicRef, UnregisterBrokerRequest, UpdateFeaturesRequest,
+    ElectLeadersRequest, FeatureUpdate, TopicPartitions, UnregisterBrokerRequest,
+    UpdateFeaturesRequest,
 };
 use yakt::kraft::kafka::protocol::wire::Field;
 use yakt::kraft::kafka::protocol::{Request, code, resource};
 
+use super::super::kraft::addr;
 use super::super::link::Link;
 use super::super::release::Release;
+use super::super::requests::{self, modern_controller};
 use super::super::site::{BROKERS, listener};
-use super::super::tools::{PUPPETS, modern_controller};
+use super::super::tools::PUPPETS;
 use super::Crew;
+use crate::load::client::Client;
+use crate::record::{hosts, request};
 use crate::world::env::SimEnv;
 
 /// Longest time that a step waits for a controller, or for brokers.
@@ -29,27 +30,36 @@ const PATIENCE: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Crew {
-    /// Sends `request` to the leader. `None` if none has answered.
-    async fn ask<R>(&self, request: R) -> Option<R::Response>
+    /// Sends `request` to the leader of the quorum in control. `None` if none has answered.
+    pub(super) async fn ask<R>(&self, request: R) -> Option<R::Response>
     where
         R: Request<Response: Send> + Send + Sync + 'static,
     {
-        let (site, number) = (Arc::clone(&self.site), self.clients.fetch_add(1, Ordering::Relaxed));
-        let deadline = rt::now::<SimEnv>() + PATIENCE;
-        let asked =
-            self.site.cluster.world().start(&format!("admin{number}"), move |env| async move {
-                let (mut link, mut answer) = (Link::new(env, Arc::clone(&site)), None);
-                while answer.is_none() && rt::now::<SimEnv>() < deadline {
-                    let addr = listener(site.cluster.leader().unwrap_or(1));
-                    answer = link
-                        .call(&addr, &request)
-                        .await
-                        .filter(|it| !it.has_error(code::NOT_CONTROLLER));
-                    rt::sleep::<SimEnv>(PAUSE).await;
-                }
-                answer
-            });
-        asked.await.ok().flatten()
+        let (site, deadline) = (Arc::clone(&self.site), rt::now::<SimEnv>() + PATIENCE);
+        let asked = self.on_host(move |env| async move {
+            let (mut link, mut answer) = (Link::new(env, Arc::clone(&site)), None);
+            while answer.is_none() && rt::now::<SimEnv>() < deadline {
+                let own = || listener(site.cluster.leader().unwrap_or(1));
+                answer = link
+                    .call(&site.active_controllers().pop().map_or_else(own, addr), &request)
+                    .await;
+                answer.take_if(|it| it.has_error(code::NOT_CONTROLLER));
+                rt::sleep::<SimEnv>(PAUSE).await;
+            }
+            answer
+        });
+        asked.await
+    }
+
+    /// Sends `request` over HTTP. The oracle judges the answer.
+    pub(super) async fn send(&self, request: request::Request) {
+        let cluster = &self.site.cluster;
+        let (addr, exchanges) =
+            (hosts::http(cluster.leader().unwrap_or(1)), cluster.exchanges().clone());
+        self.on_host(|env| async move {
+            drop(Client::new(env).noting(exchanges).send(&addr, &request).await)
+        })
+        .await;
     }
 
     /// Waits a while for the `brokers`. They may have a fault that lasts longer.
@@ -65,34 +75,12 @@ impl Crew {
         configs: BTreeMap<String, String>,
     ) {
         self.await_brokers(&replicas.concat()).await;
-        let assignments = (0..).zip(replicas).map(|(index, brokers)| Assignment { index, brokers });
-        let configs =
-            configs.into_iter().map(|(name, value)| NamedValue { name, value: Some(value) });
-        let topic = NewTopic {
-            name,
-            partitions: -1,
-            replication_factor: -1,
-            assignments: assignments.collect(),
-            configs: configs.collect(),
-        };
-        self.ask(CreateTopicsRequest { topics: vec![topic], ..Default::default() }).await;
-    }
-
-    pub(super) async fn delete(&self, name: String) {
-        let topics = vec![TopicRef { name: Some(name), ..Default::default() }];
-        self.ask(DeleteTopicsRequest { topics, ..Default::default() }).await;
-    }
-
-    pub(super) async fn reassign(&self, name: String, index: i32, replicas: Option<Vec<i32>>) {
-        let topics = vec![MovedTopic { name, partitions: vec![Move { index, replicas }] }];
-        self.ask(AlterPartitionReassignmentsRequest { topics, ..Default::default() }).await;
+        self.ask(requests::create(name, replicas, configs)).await;
     }
 
     pub(super) async fn configure(&self, topic: Option<String>, name: String, value: String) {
         let kind = if topic.is_some() { resource::TOPIC } else { resource::BROKER };
-        let configs = vec![ConfigEdit { name, operation: 0, value: Some(value) }];
-        let resources = vec![EditedResource { kind, name: topic.unwrap_or_default(), configs }];
-        self.ask(IncrementalAlterConfigsRequest { resources, validate_only: false }).await;
+        self.ask(requests::configure(kind, &topic.unwrap_or_default(), &name, Some(&value))).await;
     }
 
     pub(super) async fn elect_unclean(&self, name: String, index: i32) {
@@ -101,7 +89,7 @@ impl Crew {
     }
 
     /// Removes the puppets of the tools. They could hold up a shutdown, or a higher level.
-    pub(super) async fn dismiss_puppets(&self) {
+    pub(in super::super) async fn dismiss_puppets(&self) {
         for broker_id in PUPPETS {
             if self.site.look(|image| image.brokers.get(&broker_id).map(drop)).is_some() {
                 self.ask(UnregisterBrokerRequest { broker_id }).await;
@@ -123,7 +111,9 @@ impl Crew {
 
     pub(super) async fn raise_levels(&self) -> Result<(), String> {
         self.upgrade_brokers().await;
-        for id in self.site.look(|image| Some(image.controllers.clone())).unwrap_or_default() {
+        for id in
+            self.site.look(|image| Some(image.controllers.clone())).unwrap_or_default().into_keys()
+        {
             self.ask(modern_controller(id)).await;
         }
         let levels = Release::NEWEST.features().into_iter();

@@ -15,24 +15,28 @@ use yakt::kraft::kafka::protocol::records::PartitionRecord;
 use super::super::ledger::{DATA, key};
 use super::super::site::BROKERS;
 use super::{Crew, RETURN_LIMIT};
+use crate::metadata::actor::Actor;
 use crate::metadata::jobs;
 use crate::record::Violation;
 use crate::world::env::SimEnv;
 
 impl Crew {
-    pub(in super::super) async fn check_end(&self, upgrades: bool) -> Result<(), Violation> {
-        (1..=BROKERS).for_each(|id| self.mend(id, u32::MAX));
-        if let Err(violation) = jobs::finish(self).await {
-            return self.verdict().and(Err(violation));
-        }
+    pub(in super::super) async fn check_end(&self) -> Result<(), Violation> {
+        let upgrades = self.site.actors.contains(&Actor::Upgrader);
+        self.mend_all();
+        jobs::finish(self).await?;
         let (cluster, deadline) = (&self.site.cluster, rt::now::<SimEnv>() + RETURN_LIMIT);
         // Nodes that have lost acknowledged entries owe their brokers nothing.
         while !cluster.is_unrecoverable() {
             let recovered = self.recover(upgrades).await;
-            self.verdict()?;
+            cluster.watch().violation().map_or(Ok(()), Err)?;
             let Err(lack) = recovered else { break };
             if rt::now::<SimEnv>() > deadline {
-                return Err(Violation::liveness(format!("kafka: {lack}{}", cluster.beliefs())));
+                return Err(Violation::liveness(format!(
+                    "kafka: {lack}{}{}",
+                    self.site.beliefs(),
+                    cluster.beliefs()
+                )));
             }
             rt::sleep::<SimEnv>(Duration::from_millis(200)).await;
         }
@@ -40,17 +44,11 @@ impl Crew {
         if !cluster.is_unrecoverable() {
             self.check_plans().await?;
         }
-        (1..=BROKERS).for_each(|id| self.kill(id));
+        self.site.ids().into_iter().for_each(|id| self.site.kill(id));
         if !cluster.is_unrecoverable() && cluster.world().draw().is_multiple_of(4) {
             cluster.wait_for(RETURN_LIMIT, || self.site.judged(|judge| judge.check_idle())).await?;
         }
         Ok(())
-    }
-
-    /// A violation of the oracle comes first, because every later answer then seems wrong.
-    fn verdict(&self) -> Result<(), Violation> {
-        self.site.cluster.watch().violation().map_or(Ok(()), Err)?;
-        self.site.with_judges(|judges| judges.verdict())
     }
 
     /// Does the next repair. The error is the first thing that is still missing.
@@ -90,16 +88,23 @@ impl Crew {
         Ok(partitions.into_iter().map(|(_, it)| it).collect())
     }
 
-    fn check_brokers(&self) -> Result<(), String> {
+    pub(in super::super) fn check_brokers(&self) -> Result<(), String> {
         let site = &self.site;
         let voters = site.look(|image| Some(image.voters.clone())).ok_or("Kafka mode is off")?;
-        if voters.len() as u64 != site.cluster.size() {
+        let leads = site.judged(|it| !it.model().is_passive());
+        if leads && voters.len() as u64 != site.cluster.size() {
             return Err(format!("the controllers are {voters:?}"));
         }
         (1..=BROKERS).try_for_each(|id| {
-            site.is_active(id, site.end())?;
+            if site.disk(id).lock().is_outdated {
+                site.kill(id);
+                site.lose_metadata(id);
+            }
+            // Kafka 3.9 tells of a commit only with its next record.
+            site.is_active(id, if leads { site.end() } else { 0 })?;
             let process = &mut site.disk(id).lock().process;
-            process.wants_to_stop |= process.failed.is_some() || !process.missed.is_empty();
+            process.wants_to_stop |=
+                process.failed.is_some() || process.needs_restart || !process.missed.is_empty();
             if process.wants_to_stop { Err(format!("broker {id} does not stop")) } else { Ok(()) }
         })
     }

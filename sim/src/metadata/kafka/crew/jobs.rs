@@ -1,6 +1,5 @@
 //! Kafka's brokers as those of [jobs](crate::metadata::jobs).
 
-use super::super::judge::KafkaJudge;
 use super::super::ledger::DATA;
 use super::super::plan::Fault;
 use super::super::site::BROKERS;
@@ -8,7 +7,6 @@ use super::Crew;
 use crate::cluster::Cluster;
 use crate::cluster::service::Pinned;
 use crate::metadata::jobs::Brokers;
-use crate::metadata::model::Model;
 
 impl Brokers for Crew {
     fn cluster(&self) -> &Cluster {
@@ -23,15 +21,11 @@ impl Brokers for Crew {
         topic.starts_with(DATA)
     }
 
-    fn model(&self) -> Model {
-        self.site.judged(KafkaJudge::model)
-    }
-
     fn set_down(&self, id: u32, is_down: bool) {
         match is_down {
             _ if self.is_reserved() => {}
             true => self.begin(id.cast_signed(), Fault::Kill),
-            false => self.mend(id.cast_signed(), 1),
+            false => self.mend(id.cast_signed(), Some(Fault::Kill)),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Judges plans and a repair against the disks of the brokers, once the cluster is at rest.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::Duration;
 
 use yakt::api::{MovePlan, RecordLoss, RepairRequest};
@@ -9,17 +9,20 @@ use yakt::client::{Client, ClientError};
 use yakt::env::rt;
 use yakt::metadata::{BrokerId, Uuid};
 
-use super::super::broker;
 use super::super::disk::below;
 use super::super::ledger::DATA;
 use super::super::site::BROKERS;
 use super::super::volumes::{MESSAGE_BYTES, VOLUME_BYTES};
+use super::super::{process, requests};
 use super::{Crew, RETURN_LIMIT};
 use crate::record::{Violation, hosts};
 use crate::world::env::SimEnv;
 
 /// The part of a volume that no plan may use.
 const HEADROOM: u64 = VOLUME_BYTES / 10;
+
+/// Longest time for each request of a repair among faults.
+const REPAIR_LIMIT: Duration = Duration::from_secs(15);
 
 fn broker_id(id: i32) -> BrokerId {
     id.cast_unsigned().try_into().expect("a legal id")
@@ -68,12 +71,22 @@ impl Crew {
     where
         F: Future<Output = Result<T, ClientError>> + Send + 'static,
     {
-        let host = format!("admin{}", self.clients.fetch_add(1, Ordering::Relaxed));
         let nodes = (1..=self.site.cluster.size()).map(hosts::http);
-        let asked =
-            self.site.cluster.world().start(&host, move |env| work(Client::new(env, nodes)));
-        let answer = asked.await.map_err(|_| Violation::liveness("plans: the client has died"))?;
+        let answer = self.on_host(move |env| work(Client::new(env, nodes))).await;
         answer.map_err(|error| Violation::liveness(format!("plans: {error}")))
+    }
+
+    /// The step of a schedule. Faults may prevent it, and the ledger judges its result.
+    pub(super) async fn repair_broker(&self, id: i32) {
+        let (site, lost) = (Arc::clone(&self.site), [broker_id(id)]);
+        let repair = self.call(move |client| async move {
+            let client = client.with_limit(REPAIR_LIMIT);
+            let plan = client.plan_repair(&lost).await?;
+            site.judged(|judge| judge.confirm_repair(&plan));
+            client.repair_partitions(&RepairRequest::new(&lost, &plan)).await
+        });
+        let is_done = repair.await.is_ok();
+        yakt::sometimes!("a broker is repaired among faults", is_done);
     }
 
     async fn check_full_disks(&self) -> Result<(), Violation> {
@@ -131,19 +144,19 @@ impl Crew {
         let configs = [("min.insync.replicas", "1"), ("unclean.leader.election.enable", "false")];
         let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned()));
         self.create(name.to_owned(), vec![vec![3, 1, 2]; 2], configs.into()).await;
-        self.reassign(name.to_owned(), 1, Some(vec![3])).await;
+        self.ask(requests::reassign(name.to_owned(), 1, Some(vec![3]))).await;
         // The tools may have left a rule that refuses the topic.
-        let topic = site.look(|image| Some(*image.topics.iter().find(|it| it.1 == name)?.0));
+        let topic = site.look(|image| image.topic_id(name));
         let Some(topic) = topic else { return Ok(None) };
         for id in 1..=3 {
             site.produce((topic, 0)).await;
-            self.kill(id);
+            site.kill(id);
             let is_fenced = || site.look(|image| image.brokers.get(&id)?.is_fenced.then_some(()));
             cluster
                 .wait_for(RETURN_LIMIT, || is_fenced().ok_or(format!("broker {id} is not fenced")))
                 .await?;
         }
-        (1..=2).for_each(|id| broker::start(site, id));
+        (1..=2).for_each(|id| process::start(site, id));
         cluster
             .wait_for(RETURN_LIMIT, || (1..=2).try_for_each(|id| site.is_active(id, site.end())))
             .await?;

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use yakt::env::rt;
 
-use super::super::broker;
 use super::super::configs::RETENTION;
+use super::super::epochs::Epochs;
 use super::super::ledger::DATA;
+use super::super::process;
 use super::super::site::BROKERS;
 use super::{Crew, RETURN_LIMIT};
+use crate::metadata::check::MetadataJudge;
 use crate::record::Violation;
 use crate::world::env::SimEnv;
 
@@ -17,20 +19,60 @@ use crate::world::env::SimEnv;
 const OVERLAP: Duration = Duration::from_secs(1);
 
 impl Crew {
+    pub(in super::super) fn lose_nodes(&self) {
+        assert!(
+            !self.site.has_controllers(),
+            "no judge follows a restore beside Kafka's controllers"
+        );
+        self.reserve(true);
+        *self.lost_configs.lock() =
+            self.site.look(|image| Some(image.configs.clone())).unwrap_or_default();
+        for id in 1..=BROKERS {
+            // A broker that is still starting gives up without its controllers.
+            if !self.site.disk(id).lock().process.is_serving {
+                self.site.kill(id);
+            }
+            self.site.disk(id).lock().is_outdated = self.imported.lock().is_none();
+        }
+        self.mend_all();
+    }
+
+    /// The nodes are about to start from a backup, or from an import, that ends at `index`.
+    pub(in super::super) fn restored(&self, index: u64) {
+        let imported = *self.imported.lock();
+        self.site
+            .cluster
+            .watch()
+            .with_judge(|it: &mut MetadataJudge| it.start_over(index, imported.is_some()));
+        self.site.with_judges(|it| {
+            it.answers.restored(if imported.is_some() { 0 } else { index });
+            it.ledger.restored();
+            it.epochs = Epochs::default();
+        });
+        if let Some(newest) = imported {
+            self.expect_import(newest);
+        }
+    }
+
     /// Kills all brokers, takes their metadata away, and corrects the retentions. Then starts one
     /// broker after the other, those that are behind first.
-    pub(super) async fn follow_manual(&self) -> Result<(), Violation> {
+    pub(in super::super) async fn follow_manual(&self) -> Result<(), Violation> {
         let site = &self.site;
+        // After an import, the brokers keep running.
+        if self.imported.lock().take().is_some() {
+            self.reserve(false);
+            return Ok(());
+        }
         rt::sleep::<SimEnv>(OVERLAP).await;
         let mut order: Vec<_> = (1..=BROKERS).collect();
         for id in &order {
-            self.kill(*id);
-            site.disk(*id).lock().lose_metadata();
+            site.kill(*id);
+            site.lose_metadata(*id);
         }
         site.with_judges(|judges| {
             judges.ledger.await_heirs(|key, id, directory| {
                 // A broker that a tool has registered has no disk.
-                let disk = (1..=BROKERS).contains(&id).then(|| site.disk(id).lock())?;
+                let disk = site.broker(id)?.lock();
                 disk.replicas
                     .get(&key)
                     .filter(|it| it.directory == directory)
@@ -59,11 +101,10 @@ impl Crew {
     /// Keeps broker `id` running until it is active, and has read the records before `end`.
     async fn start_and_wait(&self, id: i32, end: i64) -> Result<(), Violation> {
         let is_back = || {
-            broker::start(&self.site, id);
+            process::start(&self.site, id);
             self.site.is_active(id, end)
         };
-        let returned = self.site.cluster.wait_for(RETURN_LIMIT, is_back).await;
-        self.site.with_judges(|judges| judges.verdict()).and(returned)
+        self.site.cluster.wait_for(RETURN_LIMIT, is_back).await
     }
 
     /// The number of partitions of which another broker has a newer log than broker `id`.

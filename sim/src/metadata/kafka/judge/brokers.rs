@@ -19,7 +19,6 @@ use yakt::metadata::{
     Listener, RegisterBroker, Session, UnregisterBroker, Uuid,
 };
 
-use super::super::security::SESSION_MILLIS;
 use super::case::{Case, Checked, Scene, Step, ensure};
 use super::points::error::{self, INVALID_REGISTRATION as INVALID};
 use super::writes::{Items, Wish, Write, legal, require, trusted, whole};
@@ -68,7 +67,7 @@ fn registration(it: &BrokerRegistrationRequest, at: &Scene<'_>) -> Wish {
     require(!it.is_migrating, error::BROKER_ID_NOT_REGISTERED)?;
     let (listeners, features) = (listeners(&it.listeners)?, features(&it.features)?);
     let Listener { host, port, security_protocol, .. } = listeners.first().ok_or(INVALID)?.clone();
-    let (timeout, log_dirs) = (legal(SESSION_MILLIS, INVALID)?, it.log_dirs.clone());
+    let (timeout, log_dirs) = (legal(at.setup.session_millis, INVALID)?, it.log_dirs.clone());
     let broker = RegisterBroker {
         uuid: it.incarnation,
         broker_id: legal(it.broker_id, INVALID)?,

@@ -112,6 +112,7 @@ impl Step {
 /// A request on its way.
 #[derive(Debug)]
 pub(super) struct Call {
+    pub(super) setup: Setup,
     pub(super) caller: Caller,
     pub(super) node: NodeId,
     pub(super) frame: Vec<u8>,
@@ -177,7 +178,7 @@ impl<'a> Case<'a> {
             version: 0,
             node: 3_000 + i32::try_from(call.node).unwrap_or_default(),
             nanos: call.nanos,
-            setup: Setup::of_run(),
+            setup: call.setup,
             memory,
             seeks_cause: false,
             was_turned_away: false,
@@ -345,8 +346,7 @@ impl Scene<'_> {
     }
 
     pub(super) fn topic(&self, name: &str) -> Result<Uuid, i16> {
-        let found = self.image.topics.iter().find(|(_, known)| *known == name);
-        found.map(|(id, _)| *id).ok_or(error::UNKNOWN_TOPIC_OR_PARTITION)
+        self.image.topic_id(name).ok_or(error::UNKNOWN_TOPIC_OR_PARTITION)
     }
 
     pub(super) fn first_offset(&self) -> i64 {

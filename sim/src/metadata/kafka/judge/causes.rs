@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::metadata::{Change, ConfigResource, Election, JobChange, KafkaChange};
 
-use super::super::security::SESSION_MILLIS;
 use super::case::{Call, Case, Memory, Step};
 use super::dispatch;
 use crate::metadata::oracle::asks_for;
@@ -16,9 +15,15 @@ use crate::record::exchanges::Exchange;
 /// one request under way, with a few items.
 const LAG_STEPS_MAX: usize = 20;
 
-/// Whether the nodes may take `step` by themselves at the time `nanos`, after the `earlier` steps.
+/// Whether the nodes may take `step` by themselves after the `earlier` steps. A heartbeat up to the
+/// time `expired` keeps no session alive.
 /// Also true for the commands that only HTTP can ask for: the oracle judges those.
-pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, nanos: u64) -> bool {
+pub(super) fn needs_no_request(
+    step: &Step,
+    earlier: &[Step],
+    memory: &Memory,
+    expired: Option<u64>,
+) -> bool {
     use KafkaChange as K;
     let recent = || earlier.iter().rev().take(LAG_STEPS_MAX).map(|it| &it.model);
     match &step.content {
@@ -26,7 +31,7 @@ pub(super) fn needs_no_request(step: &Step, earlier: &[Step], memory: &Memory, n
             let epoch = broker.broker_epoch.get();
             let heard = memory.heard.get(&epoch.cast_signed());
             step.model.kafka.as_ref().is_some_and(|it| it.first_offset <= epoch)
-                && heard.is_none_or(|heard| heard + u64::from(SESSION_MILLIS) * 1_000_000 <= nanos)
+                && heard.is_none_or(|heard| Some(*heard) <= expired)
         }
         Proposed::Plain(Change::ElectLeaders(it)) if it.election == Election::Preferred => recent()
             .any(|it| {

@@ -14,26 +14,22 @@
 //! | `topics`, `partitions`, `brokers`, `settings`, `access`, `tokens`, `log`, `cluster` | the rules of the requests |
 //! | `causes` | the second rule |
 //! | `points` | the requests and errors that a sweep must reach |
-//!
-//! The first contradiction is reported at the end of the run, unless the nodes have lost
-//! acknowledged entries by then.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::machine::Inspect;
 use yakt::metadata::{KafkaChange, State};
-use yakt::raft::{LogEntry, NodeId, Reply};
+use yakt::raft::NodeId;
 
 use self::case::{Call, Case, Memory, Step};
 pub(super) use self::case::{Caller, Sasl};
 pub(super) use self::dispatch::{CLIENT_ID_AT, is_forwardable};
-pub(super) use self::points::due as points_due;
+pub(in crate::metadata) use self::points::due as points_due;
 use super::image::Image;
-use crate::check::facts::Facts;
-use crate::check::judge::{Judge, machine};
+use super::security::Setup;
 use crate::check::nanos;
+use crate::metadata::exemptions;
 use crate::metadata::model::Model;
 use crate::metadata::oracle::Oracle;
 use crate::record::Violation;
@@ -57,46 +53,36 @@ mod writes;
 
 #[derive(Debug)]
 pub(super) struct KafkaJudge {
-    oracle: Oracle,
+    setup: Setup,
     /// The model at the start, and after each change of its records, jobs, guard rails or version.
     steps: Vec<Step>,
-    /// The nodes' newest state, and the index of its last entry.
-    latest: Option<(u64, State)>,
+    /// The nodes' newest state.
+    latest: Option<State>,
     /// The requests that may still take effect, by their numbers.
     open: BTreeMap<u64, Call>,
     calls: u64,
     memory: Memory,
     producer_ids: Vec<Range<i64>>,
     points: BTreeSet<String>,
-    contradiction: Option<String>,
-}
-
-impl Default for KafkaJudge {
-    fn default() -> Self {
-        let (oracle, latest, open, calls, memory, producer_ids, points, contradiction) =
-            Default::default();
-        Self {
-            oracle,
-            steps: vec![Step::first()],
-            latest,
-            open,
-            calls,
-            memory,
-            producer_ids,
-            points,
-            contradiction,
-        }
-    }
+    /// The first one that the run has not reported yet.
+    pub(super) contradiction: Option<String>,
 }
 
 impl KafkaJudge {
+    pub(super) fn new(setup: Setup) -> Self {
+        let (latest, open, calls, memory, producer_ids, points, contradiction) = Default::default();
+        let steps = vec![Step::first()];
+        Self { setup, steps, latest, open, calls, memory, producer_ids, points, contradiction }
+    }
+
     /// Allows the repair of the partitions for which `plan` shows a loss.
     pub(super) fn confirm_repair(&mut self, plan: &yakt::api::RepairPlan) {
         let confirmed = plan.partitions.iter().filter(|it| it.loss.is_some()).filter_map(|it| {
             let topic = self.image()?.topics.iter().find(|(_, name)| *name == it.topic.as_str())?;
             Some((*topic.0, it.partition_id.get()))
         });
-        self.memory.repairs = confirmed.collect();
+        let confirmed: Vec<_> = confirmed.collect();
+        self.memory.repairs.extend(confirmed);
     }
 
     /// Notes a contradiction unless `holds`.
@@ -106,26 +92,23 @@ impl KafkaJudge {
         }
     }
 
-    pub(super) fn verdict(&self) -> Result<(), Violation> {
-        self.contradiction
-            .as_ref()
-            .map_or(Ok(()), |what| Err(Violation::safety(format!("kafka: {what}"))))
-    }
-
     /// The nodes' newest state in Kafka mode, and its next offset.
     pub(super) fn latest(&self) -> Option<(i64, &State)> {
-        let (_, state) = self.latest.as_ref().filter(|(_, state)| state.kafka().is_some())?;
+        let state = self.latest.as_ref().filter(|state| state.kafka().is_some())?;
         Some((state.next_offset().get().cast_signed(), state))
     }
 
     /// The model's newest metadata in Kafka mode.
     pub(super) fn image(&self) -> Option<&Image> {
-        self.latest().and(self.steps.last()).map(|step| &step.image)
+        self.latest()
+            .and(self.steps.last())
+            .filter(|step| step.model.kafka.is_some())
+            .map(|step| &step.image)
     }
 
-    /// A copy of the model after the last command.
-    pub(super) fn model(&mut self) -> Model {
-        self.oracle.model()
+    /// The model after its last change.
+    pub(super) fn model(&self) -> &Model {
+        &self.steps[self.steps.len() - 1].model
     }
 
     /// The model's first offset since the last restore, and its next offset.
@@ -139,7 +122,7 @@ impl KafkaJudge {
 
     /// A broker has replayed the records before `offset`, and now has `image`.
     pub(super) fn replayed(&mut self, offset: i64, image: &Image) {
-        let step = self.steps.iter().rfind(|step| step.end() == offset);
+        let step = self.steps.iter().rfind(|step| step.end() == offset && !step.model.is_passive());
         if let Some(Step { image: expected, .. }) = step.filter(|step| step.image != *image) {
             let what = format!(
                 "a broker has other metadata than the model\nat {offset}: {image:?}\nnot {expected:?}"
@@ -164,7 +147,6 @@ impl KafkaJudge {
 
     /// The nodes are about to start from a backup that ends at `index`.
     pub(super) fn restored(&mut self, index: u64) {
-        self.oracle.restored(index);
         self.steps.retain(|step| step.index <= index);
         self.steps.iter().for_each(|step| step.has_cause.set(true));
         (self.latest, self.open, self.memory) = Default::default();
@@ -191,7 +173,16 @@ impl KafkaJudge {
         let (caller, frame, first) = (caller.clone(), frame.to_vec(), self.steps.len() - 1);
         self.open.insert(
             self.calls,
-            Call { caller, node, frame, nanos: nanos(), own, first, answer: None },
+            Call {
+                setup: self.setup,
+                caller,
+                node,
+                frame,
+                nanos: nanos(),
+                own,
+                first,
+                answer: None,
+            },
         );
         self.calls
     }
@@ -205,6 +196,16 @@ impl KafkaJudge {
         answer: &[u8],
     ) -> Vec<String> {
         let Some(mut call) = self.open.remove(&number) else { return vec![] };
+        let is_fetch = matches!(call.frame[..], [0, 1 | 59, ..]);
+        if exemptions::INHERITED_FETCH.excuses(is_fetch && self.model().has_inherited()) {
+            return vec![];
+        }
+        let during = &self.steps[call.own..];
+        if exemptions::PASSIVE.excuses(during.iter().any(|it| it.model.is_passive())) {
+            // It may still be the cause of a command.
+            self.open.insert(number, call);
+            return vec![];
+        }
         call.answer = Some(answer.to_vec());
         let mut case = Case::new(&call, &self.steps, &mut self.memory);
         let judged = dispatch::judge(&mut case, &call.frame, Some(answer));
@@ -218,53 +219,38 @@ impl KafkaJudge {
         points
     }
 
-    /// Keeps the model's state, if the oracle's last command has changed it.
-    fn note_step(&mut self, nanos: u64) -> Result<(), String> {
+    /// The first node has applied the entry at `index`. Keeps the model's state, if that has changed.
+    pub(super) fn applied(
+        &mut self,
+        oracle: &mut Oracle,
+        nanos: u64,
+        index: u64,
+        state: &State,
+    ) -> Result<(), String> {
+        self.latest = Some(state.clone());
         let unwritten = self
             .steps
             .last()
             .map(|step| (step.model.version, &step.model.jobs, step.model.guard_rails()));
-        let Some((logged, model)) = self.oracle.newest() else { return Ok(()) };
-        let is_known = self.steps.last().is_some_and(|step| step.index >= logged.index);
-        if is_known
+        let Some((logged, model)) = oracle.newest() else { return Ok(()) };
+        if logged.index != index
             || (logged.fetched.is_empty()
+                && logged.inheritance.is_none()
                 && unwritten == Some((model.version, &model.jobs, model.guard_rails())))
         {
             return Ok(());
         }
         let step = Step::after(logged, model.copy())?;
-        step.has_cause.set(causes::needs_no_request(&step, &self.steps, &self.memory, nanos));
+        let expired = nanos.checked_sub(u64::from(self.setup.session_millis) * 1_000_000);
+        step.has_cause.set(
+            logged.inheritance.is_some()
+                || causes::needs_no_request(&step, &self.steps, &self.memory, expired),
+        );
         self.steps.push(step);
         Ok(())
     }
-}
 
-impl Judge for KafkaJudge {
-    fn answered(
-        &mut self,
-        nanos: u64,
-        entry: &LogEntry,
-        reply: &Reply,
-        state: &dyn Inspect,
-    ) -> Result<(), String> {
-        let (index, state) = (entry.log_id.index, machine::<State>(state));
-        if self.latest.as_ref().is_some_and(|(latest, _)| *latest >= index) {
-            return Ok(());
-        }
-        self.latest = Some((index, State::clone(state)));
-        self.oracle.applied(nanos, entry, reply, state)?;
-        self.note_step(nanos)
-    }
-
-    fn command_behind(&self, line: &str) -> Option<u64> {
-        self.oracle.command_behind(line)
-    }
-
-    fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<usize, Violation> {
-        self.verdict()?;
-        self.oracle
-            .check(exchanges, &[], facts)
-            .map_err(|blame| Violation::blaming("model", blame))?;
+    pub(super) fn finish(&self, exchanges: &[Exchange]) -> Result<usize, Violation> {
         causes::check(&self.steps, &self.open, exchanges)
             .map_err(|what| Violation::safety(format!("kafka: {what}")))
     }

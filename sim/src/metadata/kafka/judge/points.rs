@@ -115,7 +115,7 @@ pub(super) fn reached(api: &Api, version: i16, is_forwarded: bool, codes: &[i16]
     points
 }
 
-pub(in super::super) fn due(seeds: u64) -> Vec<String> {
+pub(in crate::metadata) fn due(seeds: u64) -> Vec<String> {
     let mut points: Vec<_> = error::DUE.iter().map(|it| of_error(it.0)).collect();
     for api in APIS {
         points.extend(api.versions.clone().map(|version| of_version(api, version)));

@@ -10,15 +10,15 @@ use yakt::machine::{Proposal, Timestamp};
 use yakt::metadata::{
     Change, FeatureRange, Incarnation, KafkaChange, Session, UpdateFeature, Uuid,
 };
-use yakt::raft::{EntryId, Payload, SharedProposal};
+use yakt::raft::{EntryId, LogEntry, Payload, Reply, SharedProposal};
 
 use super::*;
 use crate::metadata::Metadata;
 use crate::metadata::model::kafka::records::same_records;
 
 /// A node without faults, whose commands and answers the test chooses.
-#[derive(Default)]
 struct History {
+    oracle: Oracle,
     judge: KafkaJudge,
     state: Metadata,
     index: u64,
@@ -38,7 +38,9 @@ fn frames<R: Request>(request: &R, answer: &R::Response) -> [Vec<u8>; 2] {
 impl History {
     fn new() -> Self {
         let voter = json!({ "node": 1, "id": 3001, "listenerName": "C", "host": "h", "port": "1" });
-        let mut history = Self::default();
+        let (oracle, state, index, nanos) = Default::default();
+        let mut history =
+            Self { oracle, judge: KafkaJudge::new(Setup::of_run(&[])), state, index, nanos };
         // No log has a command at index 0.
         history.commit(&Proposed::Tick);
         history.given(KafkaChange::Found {
@@ -58,7 +60,8 @@ impl History {
             log_id: EntryId::new_term_index(1, self.index),
             payload: Payload::Normal(SharedProposal(proposal.into())),
         };
-        self.judge.answered(self.nanos, &entry, &reply, &self.state).unwrap();
+        self.oracle.applied(self.nanos, &entry, &reply, &self.state).unwrap();
+        self.judge.applied(&mut self.oracle, self.nanos, self.index, &self.state).unwrap();
         self.index += 1;
     }
 
@@ -78,7 +81,7 @@ impl History {
     }
 
     fn is_right(&self) -> bool {
-        self.judge.finish(&[], &Facts::default()).is_ok()
+        self.judge.contradiction.is_none() && self.judge.finish(&[]).is_ok()
     }
 }
 
@@ -212,6 +215,7 @@ fn a_record_or_a_snapshot_of_a_lost_history_is_caught() {
     history.given(lowering(1));
     let (lost, snapshot) = (last(&history), inspect::snapshot(&history.state));
     history.judge.restored(index - 1);
+    history.oracle.restored(index - 1);
     (history.state, history.index) = (backup, index);
     history.commit(&Proposed::Resume);
     let model = &history.judge.steps.last().unwrap().model;
@@ -279,10 +283,10 @@ fn the_fencing_of_a_living_broker_is_caught() {
 
 #[test]
 fn producer_ids_that_were_issued_before_are_caught() {
-    let mut judge = KafkaJudge::default();
+    let mut judge = History::new().judge;
     judge.issued(0..10);
     judge.issued(10..20);
-    assert!(judge.verdict().is_ok());
+    assert!(judge.contradiction.is_none());
     judge.issued(19..30);
-    assert!(judge.verdict().is_err());
+    assert!(judge.contradiction.is_some());
 }

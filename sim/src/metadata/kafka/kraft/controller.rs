@@ -1,49 +1,44 @@
-//! The records that Kafka's active controller writes. The rules are reduced to those that give the
-//! log its usual shapes: changes in place of whole objects, transactions, and no-ops.
+//! The chores of Kafka's active controller, and its records about brokers and controllers.
 //!
 //! A decision reads the end of the log. The caller holds its answer back until that is committed.
 
-use yakt::env::rt;
-use yakt::kraft::kafka::protocol::brokers::{BrokerHeartbeatRequest, BrokerRegistrationRequest};
+use yakt::kraft::kafka::protocol::brokers::{
+    AllocateProducerIdsRequest, AllocateProducerIdsResponse, BrokerHeartbeatRequest,
+    BrokerHeartbeatResponse, BrokerRegistrationRequest, BrokerRegistrationResponse,
+};
 use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
 use yakt::kraft::kafka::protocol::records::{
-    BrokerChangeRecord, ConfigRecord, FeatureLevelRecord, LogRecord, NoOpRecord,
-    PartitionChangeRecord, PartitionRecord, ProducerIdsRecord, RegisterBrokerRecord,
-    RegisterControllerRecord, RemoveTopicRecord, SAME_LEADER, TopicRecord, TransactionRecord,
+    self as wire, BrokerChangeRecord, LogRecord, NoOpRecord, TransactionRecord,
 };
 use yakt::kraft::kafka::protocol::{code, resource};
 
-use super::content::{Content, Key};
+use super::super::configs::ISR_MIN;
+use super::super::requests;
+use super::partitions::{config, without_broker};
 use super::replica::{Replica, Role, now};
-use super::setup::{BROKERS, directory};
-use crate::world::env::SimEnv;
 
 /// A broker is fenced after this time without a heartbeat, in milliseconds.
 const SESSION_TIMEOUT: i64 = 9_000;
 
 const PRODUCER_BLOCK: i32 = 1_000;
 
-impl Replica {
-    fn latest(&self) -> &Content {
-        &self.log.last().content
-    }
+/// This broker is fenced by the records that the log of an upgraded cluster may still have.
+const OLD_BROKER: i32 = 3;
 
+impl Replica {
     /// Whether it takes requests for changes.
     pub(crate) fn is_active(&self) -> bool {
         self.role == Role::Leader
             && self.high_watermark.is_some()
-            && !self.latest().is_in_transaction()
-            && self.latest().get(&Key::MetadataVersion).is_some()
+            && !self.log.last().is_in_transaction
+            && self.log.latest.has_level(1)
     }
 
     pub(super) fn do_chores(&mut self) {
-        if self.latest().is_in_transaction() {
-            let is_inherited = self
-                .log
-                .batches_from(self.tenure.start)
-                .iter()
-                .all(|it| it.content.is_in_transaction())
-                && self.log.content_at(self.tenure.start).is_in_transaction();
+        if self.log.last().is_in_transaction {
+            let is_inherited =
+                self.log.batches_from(self.tenure.start).iter().all(|it| it.is_in_transaction)
+                    && self.log.snapshot.position.end <= self.tenure.start;
             let abort = LogRecord::AbortTransaction(TransactionRecord::default());
             return self.write(&[if is_inherited {
                 abort
@@ -54,8 +49,10 @@ impl Replica {
         if !self.is_active() {
             return self.bootstrap();
         }
-        for id in BROKERS {
-            if !self.has_session(id) {
+        for id in self.log.latest.brokers.keys().copied().collect::<Vec<_>>() {
+            if now() - self.tenure.heartbeats.get(&id).unwrap_or(&self.tenure.since)
+                >= SESSION_TIMEOUT
+            {
                 self.fence(id, true);
             }
         }
@@ -66,190 +63,162 @@ impl Replica {
         self.write(&[LogRecord::BeginTransaction(TransactionRecord::default())]);
         let features =
             self.setup.release.features().into_iter().filter(|it| it.name != "kraft.version");
-        let mut records: Vec<_> = features
-            .map(|it| LogRecord::FeatureLevel(FeatureLevelRecord { name: it.name, level: it.max }))
-            .collect();
-        let (name, value) = ("min.insync.replicas".to_owned(), Some("1".to_owned()));
-        records.push(LogRecord::Config(ConfigRecord {
-            kind: resource::BROKER,
-            resource: String::new(),
-            name,
-            value,
-        }));
+        let levels = features.map(|it| wire::FeatureLevelRecord { name: it.name, level: it.max });
+        let mut records: Vec<_> = levels.map(LogRecord::FeatureLevel).collect();
+        records.push(config(resource::BROKER, "", ISR_MIN, Some("1")));
+        records.push(LogRecord::ZkState(wire::ZkStateRecord::default()));
         self.write(&records);
     }
 
     /// Creates a topic in a transaction, which stays open until the next chores.
     pub(crate) fn begin_transaction(&mut self) {
-        if self.is_active() {
-            self.write(&[LogRecord::BeginTransaction(TransactionRecord::default())]);
-            // Without an active broker, the transaction stays empty.
-            _ = self.create_topic(&format!("transaction-{}", self.log.position().end));
-        }
+        self.write(&[LogRecord::BeginTransaction(TransactionRecord::default())]);
+        let name = format!("transaction-{}", self.log.position().end);
+        // Without an active broker, the transaction stays empty.
+        _ = self.create_topic(&requests::create(name, vec![vec![1, 2]], []).topics[0]);
     }
 
     /// Appends `count` records at the same time, as a busy leader does.
     pub(crate) fn burst(&mut self, count: usize) {
-        if self.is_active() {
-            self.write(&vec![LogRecord::NoOp(NoOpRecord {}); count]);
-        }
+        self.write(&vec![LogRecord::NoOp(NoOpRecord {}); count]);
     }
 
-    fn is_unfenced(&self, id: i32) -> bool {
-        self.latest().broker(id).is_some_and(|it| !it.is_fenced)
-    }
-
-    fn has_session(&self, id: i32) -> bool {
-        now() - self.tenure.heartbeats.get(&id).unwrap_or(&self.tenure.since) < SESSION_TIMEOUT
-    }
-
-    fn fence(&mut self, broker_id: i32, fences: bool) {
-        let Some(known) = self.latest().broker(broker_id).filter(|it| it.is_fenced != fences)
-        else {
-            return;
-        };
-        let change = BrokerChangeRecord {
-            broker_id,
-            broker_epoch: known.broker_epoch,
-            fenced: if fences { 1 } else { -1 },
-            ..Default::default()
-        };
-        let partitions = self
-            .latest()
-            .partitions()
-            .filter_map(|it| if fences { without(it, broker_id) } else { led_by(it, broker_id) });
-        let records: Vec<_> = partitions
-            .map(LogRecord::PartitionChange)
-            .chain([LogRecord::BrokerChange(change)])
-            .collect();
+    /// Writes a `record` about broker `id`, with the changes of its partitions. A broker leaves its
+    /// partitions before its record, and takes them after it.
+    fn alter_broker(&mut self, id: i32, record: LogRecord, is_suspect: bool) {
+        let mut after = self.log.latest.clone();
+        after.replay(record.clone()).expect("the record fits the broker");
+        let mut records = without_broker(&after, id, is_suspect);
+        records.insert(if after.is_active(id) { 0 } else { records.len() }, record);
         self.write(&records);
     }
 
-    /// Returns the broker's epoch.
+    fn change_broker(&mut self, broker_id: i32, edit: impl FnOnce(&mut BrokerChangeRecord)) {
+        let broker_epoch = self.log.latest.brokers[&broker_id].broker_epoch;
+        let mut change = BrokerChangeRecord { broker_id, broker_epoch, ..Default::default() };
+        edit(&mut change);
+        let old = wire::FencingRecord { broker_id, broker_epoch };
+        let record = match (broker_id, change.fenced) {
+            (OLD_BROKER, 1) => LogRecord::FenceBroker(old),
+            (OLD_BROKER, -1) => LogRecord::UnfenceBroker(old),
+            _ => LogRecord::BrokerChange(change),
+        };
+        self.alter_broker(broker_id, record, false);
+    }
+
+    fn fence(&mut self, id: i32, fences: bool) {
+        if self.log.latest.brokers[&id].is_fenced != fences {
+            self.change_broker(id, |it| it.fenced = if fences { 1 } else { -1 });
+        }
+    }
+
     pub(crate) fn register_broker(
         &mut self,
-        request: BrokerRegistrationRequest,
-    ) -> Result<i64, i16> {
+        asked: BrokerRegistrationRequest,
+    ) -> Result<BrokerRegistrationResponse, i16> {
         let BrokerRegistrationRequest {
-            broker_id, incarnation, listeners, features, log_dirs, ..
-        } = request;
-        match self.latest().broker(broker_id) {
-            Some(known) if known.incarnation == incarnation => return Ok(known.broker_epoch),
-            Some(known) if !known.is_fenced => return Err(code::DUPLICATE_BROKER_REGISTRATION),
-            _ => {}
-        }
-        let broker_epoch = self.log.position().end;
-        self.write(&[LogRecord::RegisterBroker(RegisterBrokerRecord {
             broker_id,
             incarnation,
-            broker_epoch,
             listeners,
             features,
+            rack,
             log_dirs,
-            is_fenced: true,
-            ..Default::default()
-        })]);
-        Ok(broker_epoch)
-    }
-
-    pub(crate) fn beat(&mut self, request: &BrokerHeartbeatRequest) -> Result<(), i16> {
-        self.latest()
-            .broker(request.broker_id)
-            .filter(|it| it.broker_epoch == request.broker_epoch)
-            .ok_or(code::STALE_BROKER_EPOCH)?;
-        self.tenure.heartbeats.insert(request.broker_id, now());
-        if request.last_offset >= request.broker_epoch {
-            self.fence(request.broker_id, false);
+            ..
+        } = asked;
+        let (known, broker_epoch) =
+            (self.log.latest.brokers.get(&broker_id), self.log.position().end);
+        if known.is_none_or(|it| it.incarnation != incarnation) {
+            if known.is_some_and(|it| !it.is_fenced) {
+                return Err(code::DUPLICATE_BROKER_REGISTRATION);
+            }
+            let is_suspect = known.is_none_or(|it| it.broker_epoch != asked.previous_epoch);
+            let record = wire::RegisterBrokerRecord {
+                broker_id,
+                incarnation,
+                broker_epoch,
+                listeners,
+                features,
+                rack,
+                log_dirs,
+                is_fenced: true,
+                ..Default::default()
+            };
+            self.alter_broker(broker_id, LogRecord::RegisterBroker(record), is_suspect);
         }
-        Ok(())
+        let broker_epoch = self.log.latest.brokers[&broker_id].broker_epoch;
+        Ok(BrokerRegistrationResponse { broker_epoch, ..Default::default() })
     }
 
-    pub(crate) fn register_controller(&mut self, request: ControllerRegistrationRequest) {
-        let ControllerRegistrationRequest { id, incarnation, can_migrate, listeners, features } =
-            request;
-        self.write(&[LogRecord::RegisterController(RegisterControllerRecord {
-            id,
-            incarnation,
-            can_migrate,
-            listeners,
-            features,
-        })]);
+    pub(crate) fn unregister_broker(&mut self, broker_id: i32) {
+        if let Some(broker_epoch) =
+            self.log.latest.brokers.get(&broker_id).map(|it| it.broker_epoch)
+        {
+            let record = wire::UnregisterBrokerRecord { broker_id, broker_epoch };
+            self.alter_broker(broker_id, LogRecord::UnregisterBroker(record), false);
+        }
     }
 
-    /// Returns the first id, and the number of ids.
-    pub(crate) fn allocate_producer_ids(
+    /// A controlled shutdown takes two heartbeats.
+    pub(crate) fn beat(
         &mut self,
-        broker_id: i32,
-        broker_epoch: i64,
-    ) -> (i64, i32) {
-        let first = match self.latest().get(&Key::ProducerIds) {
-            Some(LogRecord::ProducerIds(it)) => it.next_id,
-            _ => 0,
-        };
-        let next_id = first + i64::from(PRODUCER_BLOCK);
-        self.write(&[LogRecord::ProducerIds(ProducerIdsRecord {
+        asked: &BrokerHeartbeatRequest,
+    ) -> Result<BrokerHeartbeatResponse, i16> {
+        let (id, is_caught_up) = (asked.broker_id, asked.last_offset >= asked.broker_epoch);
+        let known = self.sender(id, asked.broker_epoch)?.clone();
+        self.tenure.heartbeats.insert(id, now());
+        let mut working = known.log_dirs.clone();
+        working.retain(|it| !asked.offline_dirs.contains(it));
+        if working != known.log_dirs {
+            self.change_broker(id, |it| it.log_dirs = working);
+        }
+        if asked.cordoned_dirs.is_some() && asked.cordoned_dirs != known.cordoned_dirs {
+            self.change_broker(id, |it| it.cordoned_dirs.clone_from(&asked.cordoned_dirs));
+        }
+        if asked.want_shut_down && self.log.latest.is_active(id) {
+            self.change_broker(id, |it| it.in_controlled_shutdown = 1);
+        } else if asked.want_shut_down || is_caught_up {
+            self.fence(id, asked.want_shut_down);
+        }
+        let is_fenced = self.log.latest.brokers[&id].is_fenced;
+        let should_shut_down = is_fenced && asked.want_shut_down;
+        Ok(BrokerHeartbeatResponse {
+            is_caught_up,
+            is_fenced,
+            should_shut_down,
+            ..Default::default()
+        })
+    }
+
+    pub(crate) fn register_controller(&mut self, asked: ControllerRegistrationRequest) {
+        let ControllerRegistrationRequest { id, incarnation, can_migrate, listeners, features } =
+            asked;
+        let record =
+            wire::RegisterControllerRecord { id, incarnation, can_migrate, listeners, features };
+        self.write(&[LogRecord::RegisterController(record)]);
+    }
+
+    pub(crate) fn allocate(
+        &mut self,
+        asked: &AllocateProducerIdsRequest,
+    ) -> Result<AllocateProducerIdsResponse, i16> {
+        let &wire::RegisterBrokerRecord { broker_id, broker_epoch, .. } =
+            self.sender(asked.broker_id, asked.broker_epoch)?;
+        let first = self.log.latest.next_producer_id;
+        let record = wire::ProducerIdsRecord {
             broker_id,
             broker_epoch,
-            next_id,
-        })]);
-        (first, PRODUCER_BLOCK)
-    }
-
-    /// Creates a topic with one partition on all active brokers.
-    pub(crate) fn create_topic(&mut self, name: &str) -> Result<(), i16> {
-        if self.latest().get(&Key::Topic(name.into())).is_some() {
-            return Err(code::TOPIC_ALREADY_EXISTS);
-        }
-        let replicas: Vec<_> = BROKERS.into_iter().filter(|id| self.is_unfenced(*id)).collect();
-        let partition = PartitionRecord {
-            topic: rt::random_uuid::<SimEnv>(),
-            leader: *replicas.first().ok_or(code::INVALID_REPLICATION_FACTOR)?,
-            isr: replicas.clone(),
-            directories: replicas.iter().copied().map(directory).collect(),
-            replicas,
-            ..Default::default()
+            next_id: first + i64::from(PRODUCER_BLOCK),
         };
-        let topic = TopicRecord { name: name.to_owned(), id: partition.topic };
-        self.write(&[LogRecord::Topic(topic), LogRecord::PartitionWithoutElr(partition)]);
-        Ok(())
+        self.write(&[LogRecord::ProducerIds(record)]);
+        Ok(AllocateProducerIdsResponse { first, count: PRODUCER_BLOCK, ..Default::default() })
     }
 
-    pub(crate) fn delete_topic(&mut self, name: &str) -> Result<(), i16> {
-        let Some(LogRecord::Topic(topic)) = self.latest().get(&Key::Topic(name.into())) else {
-            return Err(code::UNKNOWN_TOPIC_OR_PARTITION);
-        };
-        self.write(&[LogRecord::RemoveTopic(RemoveTopicRecord { id: topic.id })]);
-        Ok(())
+    pub(super) fn sender(&self, id: i32, epoch: i64) -> Result<&wire::RegisterBrokerRecord, i16> {
+        self.log
+            .latest
+            .brokers
+            .get(&id)
+            .filter(|it| it.broker_epoch == epoch)
+            .ok_or(code::STALE_BROKER_EPOCH)
     }
-}
-
-/// The change of a partition when `broker` is fenced. The last member stays in the ISR.
-fn without(partition: &PartitionRecord, broker: i32) -> Option<PartitionChangeRecord> {
-    let rest: Vec<_> = partition.isr.iter().copied().filter(|id| *id != broker).collect();
-    partition.isr.contains(&broker).then(|| PartitionChangeRecord {
-        index: partition.index,
-        topic: partition.topic,
-        leader: if partition.leader == broker {
-            rest.first().copied().unwrap_or(-1)
-        } else {
-            SAME_LEADER
-        },
-        isr: (!rest.is_empty()).then_some(rest),
-        ..Default::default()
-    })
-}
-
-/// The change of a partition when `broker` is unfenced.
-fn led_by(partition: &PartitionRecord, broker: i32) -> Option<PartitionChangeRecord> {
-    let lists = [Some(&partition.isr), partition.elr.as_ref(), partition.last_known_elr.as_ref()];
-    let candidates = lists.into_iter().flatten().find(|it| !it.is_empty())?;
-    (partition.leader < 0 && candidates.contains(&broker)).then(|| PartitionChangeRecord {
-        index: partition.index,
-        topic: partition.topic,
-        leader: broker,
-        isr: Some(vec![broker]),
-        elr: Some(Vec::new()),
-        last_known_elr: Some(Vec::new()),
-        ..Default::default()
-    })
 }

@@ -66,6 +66,9 @@ impl Replica {
         }
         if let SnapshotId { end_offset: end @ 0.., epoch } = answer.snapshot {
             sometimes!("a voter of Kafka gets a snapshot from YAKt", is_of_yakt && self.is_voter());
+            if epoch > self.epoch {
+                return Err(format!("in epoch {}, it gets a snapshot of a later one", self.epoch));
+            }
             self.tenure.download = Some((Position { epoch, end }, Vec::new()));
             return Ok(());
         }

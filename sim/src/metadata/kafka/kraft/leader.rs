@@ -10,8 +10,7 @@ use yakt::kraft::kafka::protocol::quorum::{
 use yakt::kraft::kafka::protocol::records::{LeaderChangeRecord, LogRecord, Voter};
 use yakt::sometimes;
 
-use super::content::quorum_records;
-use super::log::Position;
+use super::log::{Position, quorum_records};
 use super::replica::{FETCH_TIMEOUT, Replica, Role, now};
 use super::setup::is_node;
 
@@ -27,7 +26,7 @@ impl Replica {
             leader: self.id,
             ..Default::default()
         })];
-        if self.setup.is_dynamic && self.log.last().content.voters.is_none() {
+        if self.setup.is_dynamic && self.log.last().voters.is_none() {
             records.extend(quorum_records(self.voters()));
         }
         self.write(&records);

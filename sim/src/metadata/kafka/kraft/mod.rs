@@ -6,20 +6,21 @@
 //! | module | content |
 //! |---|---|
 //! | `setup` | the settings of a run's Kafka cluster |
-//! | `content`, `log` | the metadata at one offset; the snapshot and the batches on a disk |
+//! | `log` | the snapshot and the batches on a disk |
 //! | `replica` | the roles and the votes |
 //! | `leader`, `follower` | the two sides of a fetch |
-//! | `controller` | the records that a leader writes |
+//! | `controller`, `partitions`, `objects` | the records that a leader writes |
 
-mod content;
 mod controller;
 mod follower;
 mod leader;
 mod log;
+mod objects;
+mod partitions;
 mod replica;
 mod setup;
 
-pub(super) use self::content::{Content, Key};
 pub(super) use self::log::{Position, Stored};
+pub(super) use self::objects::Object;
 pub(super) use self::replica::{Replica, Role, now};
-pub(super) use self::setup::{BROKERS, Setup, addr, directory, endpoint, host, is_node};
+pub(super) use self::setup::{Setup, addr, address, directory, endpoint, host, is_node};

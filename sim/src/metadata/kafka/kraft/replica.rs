@@ -10,9 +10,8 @@ use yakt::kraft::kafka::protocol::quorum::{Endpoint, Leader, QuorumReplica};
 use yakt::kraft::kafka::protocol::records::Voter;
 use yakt::metadata::Uuid;
 
-use super::content::Content;
 use super::log::{Log, Position};
-use super::setup::{Setup, directory, endpoint};
+use super::setup::{Setup, address, directory, endpoint};
 use crate::world::env::SimEnv;
 
 pub(super) const FETCH_TIMEOUT: i64 = 2_000;
@@ -56,7 +55,7 @@ pub(super) struct Tenure {
 #[derive(Debug)]
 pub(crate) struct Replica {
     pub(crate) id: i32,
-    pub(super) setup: Setup,
+    pub(crate) setup: Setup,
     first_voters: Arc<[Voter]>,
     pub(crate) log: Log,
     pub(crate) epoch: i32,
@@ -126,12 +125,24 @@ impl Replica {
         self.voters().iter().find(|it| it.id == voter)?.endpoints.first().cloned()
     }
 
+    /// The address for other requests than fetches. Kafka takes it from the voters in its log.
+    pub(crate) fn controller(&self) -> Option<String> {
+        self.endpoint_of(self.leader?).as_ref().map(address)
+    }
+
     pub(crate) fn current(&self) -> Leader {
         Leader { id: self.leader.unwrap_or(-1), epoch: self.epoch }
     }
 
-    pub(crate) fn committed(&self) -> &Content {
-        self.log.content_at(self.high_watermark.unwrap_or(0))
+    /// Replaces its folder by that of an export.
+    pub(crate) fn replace_folder(
+        &mut self,
+        end: Position,
+        snapshot: bytes::Bytes,
+        epoch: i32,
+    ) -> Result<(), String> {
+        *self = Self { epoch, ..Self::new(self.id, self.setup.clone()) };
+        self.log.install(end, snapshot)
     }
 
     /// Without the file `quorum-state`, the next process begins in the last epoch of its log.

@@ -11,9 +11,6 @@ use yakt::metadata::Uuid;
 use super::super::release::{RELEASES, Release};
 use crate::world::rng::SeededRng;
 
-/// The ids of the brokers.
-pub(crate) const BROKERS: [i32; 2] = [11, 12];
-
 const PORT: u16 = 9093;
 
 pub(crate) fn host(id: i32) -> String {
@@ -26,6 +23,10 @@ pub(crate) fn addr(id: i32) -> String {
 
 pub(crate) fn endpoint(id: i32) -> Endpoint {
     Endpoint { name: "CONTROLLER".to_owned(), host: host(id), port: PORT }
+}
+
+pub(crate) fn address(it: &Endpoint) -> String {
+    format!("{}:{}", it.host, it.port)
 }
 
 pub(crate) fn directory(id: i32) -> Uuid {
@@ -49,12 +50,14 @@ pub(crate) struct Setup {
 
 impl Setup {
     /// A schedule contains the seed, so it keeps its settings when it shrinks.
-    pub(crate) fn of_run() -> Self {
+    pub(crate) fn of_run(has_controllers: bool) -> Self {
         let seed = madsim::runtime::Handle::try_current().map_or(0, |it| it.seed());
         let mut rng = SeededRng::new(seed ^ 0x4b2a_f700_0000_0000);
-        let first = [0, 1, 100][rng.random_range(0..3)];
+        let (first, count) = (rng.random_range(0..3), [1, 3, 3, 3, 5][rng.random_range(0..5)]);
+        // The brokers have the ids after 0.
+        let first = [if count == 1 { 0 } else { 20 }, 21, 200][first];
         Self {
-            controllers: first..first + [1, 3, 3, 3, 5][rng.random_range(0..5)],
+            controllers: first..first + if has_controllers { count } else { 0 },
             release: RELEASES[[0, 0, 2, 4, 5][rng.random_range(0..5)]],
             is_dynamic: rng.random(),
             answer_bytes: [300, 2_000, 1 << 20][rng.random_range(0..3)],

@@ -1,16 +1,8 @@
 //! The acknowledged messages, and the reasons for which they may be lost.
 //!
 //! A broker that begins to lead must have every acknowledged message. So must every replica at the
-//! end of a run. Only these events excuse a loss:
-//!
-//! - The retention that the metadata states has passed.
-//! - An unclean election that the topic allows, or that an operator causes.
-//! - The last known leader returns, and neither the ISR nor the ELR has an intact member.
-//! - Without eligible leader replicas: the last member of the ISR has lost unsynced messages.
-//! - The only replica has lost its directory. Before version 3: the last member of the ISR has.
-//! - A restore. But the member of the restored ISR that returns last must keep its messages.
-//!
-//! After such an event, the messages that the next leader has must still survive.
+//! end of a run. Only the events in the table of [`exemptions`] excuse a loss. After such an event, the
+//! messages that the next leader has must still survive.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,6 +12,7 @@ use yakt::metadata::Uuid;
 
 use super::configs::allows_unclean;
 use super::image::Image;
+use crate::metadata::exemptions;
 use crate::metadata::fleet::log::{Entry, Log};
 use crate::metadata::fleet::wire::Key;
 
@@ -28,8 +21,6 @@ mod tests;
 
 /// The names of the topics with messages begin with this text.
 pub(super) const DATA: &str = "data-";
-
-const ELR: &str = "eligible.leader.replicas.version";
 
 pub(super) fn key(partition: &PartitionRecord) -> Key {
     (partition.topic, partition.index.cast_unsigned())
@@ -47,7 +38,11 @@ pub(super) struct Ledger {
     accounts: BTreeMap<Key, Account>,
     brokers: BTreeMap<i32, RegisterBrokerRecord>,
     /// The next offset of the metadata.
-    end: i64,
+    pub(super) end: i64,
+    /// The highest offset up to which a broker has acted on the metadata.
+    pub(super) published: i64,
+    /// Whether Kafka's controller has decided the present change.
+    is_by_kafka: bool,
     /// The first offset of machine version 3.
     activation: Option<i64>,
     has_elr: bool,
@@ -94,6 +89,7 @@ struct Occasion<'a> {
     /// Whether the command has changed no broker.
     is_by_operator: bool,
     allows_unclean: bool,
+    is_by_kafka: bool,
 }
 
 impl Ledger {
@@ -108,7 +104,7 @@ impl Ledger {
         if std::mem::replace(&mut self.end, end) == end && !self.is_restored {
             return;
         }
-        self.has_elr = image.features.contains_key(ELR);
+        self.has_elr = image.keeps_elr();
         let before = std::mem::replace(&mut self.brokers, image.brokers.clone());
         let epoch = |id: &i32| image.brokers.get(id).map(|it| it.broker_epoch);
         let replaced = before.iter().filter(|(id, it)| epoch(id) != Some(it.broker_epoch));
@@ -129,13 +125,25 @@ impl Ledger {
             if self.is_restored {
                 let last = account.leaders.last_key_value().map_or(0, |(epoch, _)| *epoch);
                 account.excuses.insert(last + 1, None);
+                exemptions::RESTORE.count();
                 account.record = record.clone();
                 account.damaged.clear();
                 continue;
             }
             account.tolerate(record, self.has_elr, self.activation.is_some());
+            for (id, damage) in &mut account.damaged {
+                damage.may_lead |= self.is_by_kafka && epoch(id) >= Some(damage.offset);
+            }
             let allows_unclean = allows_unclean(&image.configs, name);
-            account.change(record, &Occasion { replaced, is_by_operator, allows_unclean });
+            account.change(
+                record,
+                &Occasion {
+                    replaced,
+                    is_by_operator,
+                    allows_unclean,
+                    is_by_kafka: self.is_by_kafka,
+                },
+            );
             let is_back = |id: &i32, since: i64| {
                 record.isr.len() > 1 && record.isr.contains(id) && epoch(id) >= Some(since)
             };
@@ -149,6 +157,25 @@ impl Ledger {
             }
         }
         self.is_restored = false;
+    }
+
+    /// Like [`applied`](Self::applied), for the records of Kafka's controller.
+    pub(super) fn inherited(&mut self, image: &Image, end: i64) {
+        self.is_by_kafka = true;
+        self.applied(image, end, 3);
+        self.is_by_kafka = false;
+    }
+
+    /// The nodes are about to start from an import of `image`. The later records are lost, which excuses
+    /// nothing unless they `were_used` by a broker, and no copy has them.
+    pub(super) fn imported(&mut self, image: &Image, were_used: bool) {
+        (self.is_restored, self.brokers) = (were_used, image.brokers.clone());
+        for record in image.partitions.values().filter(|_| !were_used) {
+            if let Some(account) = self.accounts.get_mut(&key(record)) {
+                account.leaders.retain(|epoch, _| epoch.cast_signed() <= record.leader_epoch);
+                account.record = record.clone();
+            }
+        }
     }
 
     /// The nodes are about to start from a backup.
@@ -206,7 +233,7 @@ impl Ledger {
     pub(super) fn deleted(&mut self, key: Key, newest: u64, allowed: u64) -> Result<(), String> {
         let Some(account) = self.accounts.get_mut(&key) else { return Ok(()) };
         account.expired = account.expired.max(allowed);
-        if newest < allowed {
+        if exemptions::RETENTION.excuses(newest < allowed) {
             return Ok(());
         }
         Err(format!(
@@ -280,10 +307,14 @@ impl Account {
         let is_last_resort = self.leaders.values().next_back() == Some(&leader)
             && damage.is_none_or(|it| it.loss == Loss::Unsynced)
             && complete().all(|id| occasion.replaced.contains(id) || self.damaged.contains_key(id));
-        let is_allowed = occasion.is_by_operator || occasion.allows_unclean || is_last_resort;
+        let is_allowed = || {
+            exemptions::BY_KAFKA.excuses(occasion.is_by_kafka)
+                || exemptions::UNCLEAN.excuses(occasion.is_by_operator || occasion.allows_unclean)
+                || exemptions::LAST_LEADER.excuses(is_last_resort)
+        };
         let is_last_member =
             is_elected && record.isr == [leader] && damage.is_some_and(|it| it.may_lead);
-        if (is_unclean && is_allowed) || is_last_member {
+        if (is_unclean && is_allowed()) || exemptions::LAST_MEMBER.excuses(is_last_member) {
             self.excuses.entry(epoch).or_default();
         }
         if is_elected {

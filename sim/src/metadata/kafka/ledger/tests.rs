@@ -22,7 +22,7 @@ fn full() -> Log {
 impl History {
     fn new(version: u32, has_elr: bool, allows_unclean: bool) -> Self {
         let mut image = Image::default();
-        image.features.extend(has_elr.then(|| (ELR.to_owned(), 1)));
+        image.features.extend(has_elr.then(|| ("eligible.leader.replicas.version".to_owned(), 1)));
         image
             .configs
             .insert((BROKER, String::new(), UNCLEAN.to_owned()), allows_unclean.to_string());

@@ -8,13 +8,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::kraft::{BROKERS, Key, now};
-use super::estate::pause;
+use super::super::kraft::now;
+use super::super::site::{BROKERS, pause};
+use super::driver::SwitchDriver;
 use super::operator::{ATTEMPT_INTERVAL, Operator};
-use super::plan::Fault;
-use super::saboteur::Saboteur;
 use super::writer::Writer;
 use crate::check::nanos;
+use crate::metadata::jobs;
 use crate::record::Violation;
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
@@ -38,66 +38,66 @@ macro_rules! eventually {
     }};
 }
 
-pub(super) async fn check(saboteur: Saboteur) -> Result<(), Violation> {
-    let cluster = saboteur.estate.cluster.clone();
-    let checking = cluster.world().start("last", |env| End::new(env, saboteur).check());
-    let checked = checking.await.expect("no fault ends the last operator");
+pub(in super::super) async fn check(driver: &Arc<SwitchDriver>) -> Result<(), Violation> {
+    let (cluster, own) = (&driver.crew.site.cluster, Arc::clone(driver));
+    let checked = driver.crew.on_host(|env| End::new(env, own).check()).await;
     // Nodes that have lost acknowledged entries owe Kafka nothing.
     if cluster.is_unrecoverable() { Ok(()) } else { checked }
 }
 
 struct End {
-    saboteur: Saboteur,
+    driver: Arc<SwitchDriver>,
     operator: Operator,
     writer: Writer,
 }
 
 impl End {
-    fn new(env: SimEnv, saboteur: Saboteur) -> Self {
-        let estate = || Arc::clone(&saboteur.estate);
-        Self {
-            writer: Writer::new(&env, estate()),
-            operator: Operator::new(env, estate()),
-            saboteur,
-        }
+    fn new(env: SimEnv, driver: Arc<SwitchDriver>) -> Self {
+        let site = Arc::clone(&driver.crew.site);
+        Self { writer: Writer::new(&env, &site), operator: Operator::new(env, site), driver }
     }
 
     async fn go_on(&mut self, deadline: i64, promise: &str, lack: &str) -> Result<(), Violation> {
-        let estate = &self.saboteur.estate;
-        estate.cluster.watch().violation().map_or(Ok(()), Err)?;
+        let site = &self.driver.crew.site;
+        site.cluster.watch().violation().map_or(Ok(()), Err)?;
         if now() > deadline {
             return Err(Violation::liveness(format!(
                 "{promise}: {lack}{}{}",
-                estate.beliefs(),
-                estate.cluster.beliefs()
+                site.beliefs(),
+                site.cluster.beliefs()
             )));
         }
         // A handback under way may need the buried controller.
-        self.saboteur.mend_all();
+        self.driver.mend_all();
         pause(ATTEMPT_INTERVAL).await;
         Ok(())
     }
 
     async fn check(mut self) -> Result<(), Violation> {
-        let estate = Arc::clone(&self.saboteur.estate);
-        self.saboteur.mend_all();
+        let site = Arc::clone(&self.driver.crew.site);
+        self.driver.mend_all();
         let mut phase = eventually!(self, "a switch ends", self.operator.phase().await);
         if phase == "frozen" {
             self.switch(phase, "leading").await?;
             phase = "leading";
         }
+        let crew = Arc::clone(&self.driver.crew);
+        if phase == "leading" {
+            jobs::wind_up(crew.as_ref()).await?;
+        }
+        eventually!(self, "brokers return", crew.check_brokers());
         self.check_service().await?;
-        let buried = self.saboteur.mend_all();
+        let buried = self.driver.mend_all();
         yakt::sometimes!("a controller of Kafka stays down", buried.is_some());
         // Each request to a host without power costs a replica 2 s, so sessions can expire.
-        estate.history(|it| it.is_calm = buried.is_none());
+        site.history(|it| it.is_calm = buried.is_none());
         if phase == "leading" {
             self.switch(phase, "shadow").await?;
             self.check_service().await?;
-            estate.history(|it| it.switching_until = Duration::from_nanos(nanos()));
+            site.history(|it| it.switching_until = Duration::from_nanos(nanos()));
             pause(WATCH_MILLIS).await;
         }
-        let change = estate.cluster.service().write("shadowed");
+        let change = site.cluster.service().write("shadowed");
         eventually!(
             self,
             "a shadow refuses changes",
@@ -108,15 +108,15 @@ impl End {
         );
         self.switch("shadow", "leading").await?;
         self.check_service().await?;
-        // The remaining checks of a run concern only the nodes.
-        estate.history(|it| it.is_calm = false);
-        estate.ids().into_iter().for_each(|id| self.saboteur.begin(id, Fault::Kill));
+
+        site.history(|it| it.is_calm = false);
+
         Ok(())
     }
 
     async fn switch(&mut self, from: &str, to: &str) -> Result<(), Violation> {
         let (mut voters, buried) =
-            (self.saboteur.estate.history(|it| it.voters().to_vec()), self.saboteur.mend_all());
+            (self.driver.crew.site.history(|it| it.voters().to_vec()), self.driver.mend_all());
         voters.retain(|id| Some(*id) != buried);
         eventually!(self, "a switch begins", self.operator.leave(from, &voters).await);
         let is_reached =
@@ -130,13 +130,12 @@ impl End {
     }
 
     async fn check_service(&mut self) -> Result<(), Violation> {
-        let name =
-            eventually!(self, "a quorum takes changes", self.writer.create(BROKERS[0]).await);
+        let name = eventually!(self, "a quorum takes changes", self.writer.create(1).await);
         let since = now();
         eventually!(
             self,
             "brokers follow",
-            BROKERS.into_iter().try_for_each(|id| self.check_broker(id, &name, since))
+            (1..=BROKERS).try_for_each(|id| self.check_broker(id, &name, since))
         );
         let read = Request::get(format!("/get_topic_by_name/{name}"));
         eventually!(self, "the nodes follow", self.operator.send(&read).await);
@@ -144,12 +143,10 @@ impl End {
     }
 
     fn check_broker(&self, id: i32, topic: &str, since: i64) -> Result<(), String> {
-        let estate = &self.saboteur.estate;
-        if estate.look(id, |it| it.committed().get(&Key::Topic(topic.into())).is_none()) {
-            return Err(format!("broker {id} lacks the last topic"));
-        }
-        let is_active = estate.heartbeats.lock().get(&id) > Some(&since)
-            && estate.history(|it| it.latest().broker(id).is_some_and(|it| !it.is_fenced));
+        let site = &self.driver.crew.site;
+        let disk = site.disk(id).lock();
+        disk.image.topic_id(topic).ok_or_else(|| format!("broker {id} lacks the last topic"))?;
+        let is_active = disk.process.unfenced > Some(since);
         if is_active { Ok(()) } else { Err(format!("broker {id} has no session")) }
     }
 }

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::super::disk::below;
 use super::super::kraft::{directory, endpoint, host, now};
-use super::estate::{Estate, pause};
+use super::super::site::{Site, pause};
+use super::export;
 use super::plan::Action;
 use crate::load::client::Client;
 use crate::record::exchanges::Effect;
@@ -23,24 +24,37 @@ pub(super) const ATTEMPT_INTERVAL: u64 = 400;
 
 pub(super) struct Operator {
     client: Client,
-    estate: Arc<Estate>,
+    site: Arc<Site>,
 }
 
 impl Operator {
-    pub(super) fn new(env: SimEnv, estate: Arc<Estate>) -> Self {
-        Self { client: Client::new(env).noting_changes(estate.cluster.exchanges().clone()), estate }
+    pub(super) fn new(env: SimEnv, site: Arc<Site>) -> Self {
+        Self { client: Client::new(env).noting_changes(site.cluster.exchanges().clone()), site }
     }
 
     /// Sends `request` to any running node, and returns the body of a success.
     pub(super) async fn send(&mut self, request: &Request) -> Result<Value, String> {
-        let request = &self.estate.history(|it| it.keys.keyed(request.clone()));
-        let running = self.estate.cluster.running();
+        let request = &self.site.history(|it| it.keys.keyed(request.clone()));
+        let running = self.site.cluster.running();
         let node = running.get(below(running.len().max(1))).ok_or("no node runs")?;
-        match self.client.send(&http(*node), request).await {
+        let is_thaw = request.path == "/thaw_kafka";
+        if is_thaw && self.is_exported() {
+            return Err("controllers run on the export".to_owned());
+        }
+        self.site.history(|it| it.open_thaws += u32::from(is_thaw));
+        let answer = self.client.send(&http(*node), request).await;
+        let is_over = answer.as_ref().is_ok_and(|it| Effect::of(it) != Effect::Unknown);
+        self.site.history(|it| it.open_thaws -= u32::from(is_thaw && is_over));
+        match answer {
             Ok(answer) if answer.status.is_success() => Ok(answer.body),
             Ok(answer) => Err(format!("{} gets {}", request.path, answer.body)),
             Err(lost) => Err(format!("{} gets no answer: {lost:?}", request.path)),
         }
+    }
+
+    /// Whether the log goes on beyond the nodes' records. During a freeze, only an export causes that.
+    fn is_exported(&self) -> bool {
+        self.site.with_judges(|it| it.history.end() > it.answers.offsets().1)
     }
 
     /// The phase, unless a switch is under way.
@@ -49,13 +63,13 @@ impl Operator {
         yakt::sometimes!("a takeover falls back", status["setback"].is_string());
         ["shadow", "leading", "frozen"]
             .into_iter()
-            .find(|it| status["phase"] == *it)
+            .find(|it| status["phase"] == *it && !(*it == "frozen" && self.is_exported()))
             .ok_or_else(|| format!("the status is {status}"))
     }
 
     /// Begins the step out of `phase`. Without `controllers`, the cluster chooses them.
     pub(super) async fn leave(&mut self, phase: &str, controllers: &[i32]) -> Result<(), String> {
-        self.estate.history(|it| it.switching_until = Duration::MAX);
+        self.site.history(|it| it.switching_until = Duration::MAX);
         let request = match phase {
             "shadow" => Request::post("/take_over_kafka", json!({})),
             "frozen" => Request::post("/thaw_kafka", json!({})),
@@ -64,9 +78,10 @@ impl Operator {
         self.send(&request).await.map(drop)
     }
 
-    pub(super) async fn command(&mut self, action: &Action) {
-        let deadline = now() + PATIENCE;
-        while self.attempt(action).await.is_err() && now() < deadline {
+    pub(super) async fn command(mut self, action: Action) {
+        let insists = matches!(action, Action::TakeOver | Action::HandBack);
+        let deadline = now() + if insists { 5 * PATIENCE } else { PATIENCE };
+        while self.attempt(&action).await.is_err() && now() < deadline {
             pause(ATTEMPT_INTERVAL).await;
         }
         self.repeat_steps().await;
@@ -74,33 +89,48 @@ impl Operator {
 
     /// Repeats the last steps with their keys, as long as nodes answer.
     async fn repeat_steps(&mut self) -> Option<()> {
-        for request in self.estate.history(|it| it.keys.retries()) {
-            let running = self.estate.cluster.running();
+        for request in self.site.history(|it| it.keys.retries()) {
+            let running = self.site.cluster.running();
             let node = running.get(below(running.len().max(1)))?;
             let answer = self.client.send(&http(*node), &request).await.ok()?;
             let Effect::Decided(answer) = Effect::of(&answer) else { return None };
-            if !answer.status.is_success() && self.estate.history(|it| it.keys.remembers(&request))
-            {
+            if !answer.status.is_success() && self.site.history(|it| it.keys.remembers(&request)) {
                 let what =
                     format!("retries: {} was made, and now gets {}", request.path, answer.body);
-                self.estate.judge(|_| Err(what));
+                self.site.judge(|_| Err(what));
             }
         }
         Some(())
     }
 
     async fn attempt(&mut self, action: &Action) -> Result<(), String> {
-        let controllers = self.estate.setup.controllers.clone();
+        let controllers = self.site.setup.controllers.clone();
         let running: Vec<_> = controllers
             .clone()
-            .filter(|id| self.estate.cluster.world().is_running(&host(*id)))
+            .filter(|id| self.site.cluster.world().is_running(&host(*id)))
             .collect();
         match (self.phase().await?, action) {
-            ("leading", Action::Freeze) => {
+            ("leading", Action::TakeOver) | ("shadow", Action::HandBack) => Ok(()),
+            (phase, Action::TakeOver | Action::HandBack) => {
+                // An open job is an obstacle.
+                let jobs = self.site.judged(|it| it.model().jobs.all.clone());
+                for (id, _) in jobs.iter().filter(|(_, job)| job.is_open()) {
+                    self.send(&Request::post(
+                        "/alter_job",
+                        json!({ "id": id, "action": "cancel" }),
+                    ))
+                    .await?;
+                }
+                self.leave(phase, &running).await.and(Err("the switch has only begun".to_owned()))
+            }
+            ("leading", Action::Freeze | Action::Export) => {
                 let voter = |id| json!({ "id": id, "directory": directory(id), "host": endpoint(id).host, "port": endpoint(id).port });
                 let body = json!({ "controllers": controllers.map(voter).collect::<Vec<_>>() });
                 let frozen = self.send(&Request::post("/freeze_kafka", body)).await;
                 yakt::sometimes!("the operator freezes the cluster", frozen.is_ok());
+                if *action == Action::Export {
+                    export::start_controllers(&self.site);
+                }
                 frozen.map(drop)
             }
             (phase, Action::SwitchTo(count)) => {

@@ -7,20 +7,27 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::super::plan::pick;
-use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
-use crate::faults::{self, Cut, Loss, Target};
+use super::super::kraft::Object;
+use super::super::plan::{
+    self as brokers, Fault, START_MILLIS, begin, mend, pick, produce, shuffled,
+};
+use super::super::site::Moment;
+use crate::faults::draw::Theme;
+use crate::faults::later::{FullSchedule, Step};
+use crate::faults::{self, Cut, Loss, Schedule, Target};
+use crate::load::operation::{LEADER, Operation};
+use crate::load::{Clients, Demand};
 
 use crate::world::rng::{SeededRng, spread};
-
-/// The time in which Kafka starts and the shadow catches up, in milliseconds.
-const START_MILLIS: u64 = 4_000;
 
 /// The time between two commands of the operator, in milliseconds.
 const COMMAND_MILLIS: std::ops::Range<u64> = 2_000..9_000;
 
 /// Longest time that a fault lasts, in milliseconds. It outlasts a broker's session.
 const FAULT_MILLIS_MAX: u64 = 12_000;
+
+/// Largest number of independent faults of nodes.
+const NODE_FAULTS_MAX: usize = 8;
 
 /// One change. The replica with this number names the leader, which may be a deposed one.
 #[derive(Serialize, Deserialize)]
@@ -31,12 +38,19 @@ pub(super) struct Write {
 /// A step of a schedule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Action {
+pub(in super::super) enum Action {
     /// The operator takes over, hands back or thaws, whichever the phase allows.
     Switch,
     /// Like `Switch`, but a handback names at most this number of controllers.
     SwitchTo(usize),
+    /// Like `Switch`, but the operator insists on this direction, and waits for the result.
+    TakeOver,
+    HandBack,
     Freeze,
+    /// Like `Freeze`. Then Kafka's controllers start on the export.
+    Export,
+    /// Kafka's leader creates this object of a user, or removes it.
+    Toggle(Object, String),
     /// From now on, the operator sends idempotency keys, and repeats earlier steps.
     UseKeys,
     /// Waits a few seconds at most. The replica that reaches the moment becomes the *witness*.
@@ -64,24 +78,10 @@ pub(super) enum Action {
     },
 }
 
-/// A step of a switch, as Kafka's controllers see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-pub(super) enum Moment {
-    /// One votes for a node.
-    Vote,
-    /// One begins to follow a node.
-    Announcement,
-    /// One stores the seal, or the record of a handback.
-    Record,
-    /// A majority has the seal, or has elected one of them.
-    Decision,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Victims {
-    /// The controllers count from 0, and the brokers follow. Larger numbers wrap around.
+pub(in super::super) enum Victims {
+    /// The controllers count from 0, and the brokers 1 and 2 follow. Larger numbers wrap around.
     Replica(usize),
     Leader,
     Witness,
@@ -90,37 +90,71 @@ pub(super) enum Victims {
     Controllers,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Fault {
-    Kill,
-    /// A broker also loses its last batches. Only controllers sync each one.
-    LosePower,
-    Pause,
-    /// The victim is cut off from the nodes.
-    Cut,
-    /// It receives nothing from the nodes.
-    Deaf,
-    /// The nodes refuse its connections, but can call it.
-    Refused,
-    /// It is cut off from Kafka's other replicas.
-    Isolate,
-    /// All its links are slow.
-    Slow,
-}
-
 impl From<Action> for Step {
     fn from(action: Action) -> Self {
         Self::Service(json!(action))
     }
 }
 
-pub(super) fn extend(schedule: &mut FullSchedule) {
-    let rng = &mut SeededRng::new(schedule.released.seed ^ 0x7a4e_0fe2_0000_0000);
-    let faults::Settings { nodes, duration_millis: end, .. } = schedule.released.settings;
-    let mut add = |at, steps| {
-        schedule.later_faults.push(LaterPlanned { at, fault: LaterFault::Steps(steps) });
-    };
+/// Generates the released part of the schedule. Heartbeats cause most of a run's cost, and
+/// a takeover begins only while all nodes run. So it has fewer heartbeats and faults.
+pub(in crate::metadata) fn schedule(theme: Theme, service: &dyn Clients, seed: u64) -> Schedule {
+    let rng = &mut SeededRng::new(seed);
+    let nodes = [1, 2, 3, 3, 3, 3, 3, 5][rng.random_range(0..8)];
+    let mut schedule = Theme { nodes, ..theme }.draw(service, seed);
+    let Schedule { settings, faults, .. } = &mut schedule;
+    let longest = theme.duration.1.as_secs() * 1_000 + 5_000;
+    settings.heartbeat_millis = settings.heartbeat_millis.max(100);
+    settings.duration_millis = settings.duration_millis.min(longest);
+    faults.retain(|planned| planned.at < settings.duration_millis);
+    while faults.len() > NODE_FAULTS_MAX {
+        faults.remove(rng.random_range(0..faults.len()));
+    }
+    schedule
+}
+
+pub(in crate::metadata) fn draw_writer(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Operation> {
+    let gap = 2_000 * demand.duration / demand.operations_max as u64;
+    let write =
+        |_| Operation::new(rng.random_range(0..gap), LEADER, &Write { via: draw_replica(rng) });
+    (0..demand.operations_max).map(write).collect()
+}
+
+/// Adds the work of Kafka's administrators.
+pub(in crate::metadata) fn add_objects(schedule: &mut FullSchedule) {
+    use Object::{Acl, Controller, GroupConfig, Password, Quota, Token, User};
+    let (rng, end) = &mut schedule.planner(0x7a4e_0fe3);
+    for _ in 0..*end / 1_000 {
+        let object = pick(rng, &[Acl, Acl, Quota, User, Token, GroupConfig, Password, Controller]);
+        let step = Action::Toggle(object, pick(rng, &["alice", "guest"]).to_owned());
+        schedule.add(spread(rng, START_MILLIS / 2, *end), vec![step.into()]);
+    }
+}
+
+pub(in crate::metadata) fn add_round_trip(schedule: &mut FullSchedule) {
+    let (rng, end) = &mut schedule.planner(0x7a4e_0fe4);
+    let (ids, back) =
+        (shuffled(rng), if rng.random_ratio(1, 4) { Action::Export } else { Action::HandBack });
+    let mut steps =
+        vec![Action::Toggle(Object::Acl, "bob".to_owned()).into(), Action::TakeOver.into()];
+    steps.extend([
+        produce(0),
+        brokers::Action::Drain { broker: ids[0] }.into(),
+        Step::Wait(spread(rng, 100, 8_000)),
+    ]);
+    steps.extend([
+        begin(ids[1], Fault::LoseDisk),
+        mend(ids[1]),
+        Step::Wait(rng.random_range(5_000..20_000)),
+    ]);
+    steps.extend([produce(0), back.into(), produce(0)]);
+    schedule.add(START_MILLIS + rng.random_range(2_000..*end / 3), steps);
+}
+
+pub(in crate::metadata) fn add_switches(schedule: &mut FullSchedule) {
+    let ((ref mut rng, end), nodes) =
+        (schedule.planner(0x7a4e_0fe2), schedule.released.settings.nodes);
+    let mut add = |at, steps| schedule.add(at, steps);
     for _ in 0..end / spread(rng, 3_000, 30_000) {
         let any = Victims::Replica(draw_replica(rng));
         let victims = pick(rng, &[any, any, any, Victims::Leader]);
@@ -145,6 +179,7 @@ pub(super) fn extend(schedule: &mut FullSchedule) {
             add(at, draw_ambush(rng, nodes));
         }
         let command = match rng.random_range(0..10) {
+            0 if at % 2 == 0 => Action::Export,
             0 => Action::Freeze,
             1 => Action::SwitchTo(pick(rng, &[1, 2, 3, 5])),
             _ => Action::Switch,

@@ -96,7 +96,7 @@ impl Draw {
     }
 
     pub(super) fn topic_id(&self, name: &str) -> Uuid {
-        self.image.topics.iter().find(|(_, it)| *it == name).map_or(Uuid::max(), |(id, _)| *id)
+        self.image.topic_id(name).unwrap_or(Uuid::max())
     }
 
     /// A partition of the tools with its topic's name. It mostly exists, and `suits` the request.

@@ -4,7 +4,7 @@
 //! and a client at the border of its range.
 
 use yakt::kraft::kafka::protocol::admin::{
-    ConfigEdit, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, EditedResource,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, EditedResource,
     FeatureUpdate, Growth, IncrementalAlterConfigsRequest, NewTopic, UpdateFeaturesRequest,
 };
 use yakt::kraft::kafka::protocol::brokers::BrokerRegistrationRequest;
@@ -17,9 +17,10 @@ use yakt::kraft::kafka::protocol::{Request, encode_request, resource};
 
 use super::super::judge::CLIENT_ID_AT;
 use super::super::release::Release;
+use super::super::requests::{configure, modern_controller};
 use super::access::{HOSTS, TINY_RATE, USERS};
 use super::draw::{Draw, TOPICS};
-use super::puppets::{PUPPETS, modern_controller};
+use super::puppets::PUPPETS;
 
 type Frame = Vec<u8>;
 
@@ -29,7 +30,7 @@ const TRAINEE: &str = "trainee";
 /// The client id that has quotas only during a drill.
 const CLIENT_ID: &str = "drill";
 
-fn newest<R: Request>(request: &R) -> Frame {
+pub(super) fn newest<R: Request>(request: &R) -> Frame {
     encode_request(request, *R::API.versions.end(), 0)
 }
 
@@ -77,35 +78,13 @@ impl Draw {
                 configs: vec![],
             })
         });
+        let (topics, names) = (created.skip(3).collect(), names().map(|it| it + "3").collect());
         [
-            encode_request(
-                &CreateTopicsRequest {
-                    topics: created.skip(3).collect(),
-                    timeout_ms,
-                    validate_only,
-                },
-                7,
-                0,
-            ),
-            encode_request(
-                &CreatePartitionsRequest { topics: grown.collect(), timeout_ms, validate_only },
-                3,
-                0,
-            ),
-            encode_request(
-                &IncrementalAlterConfigsRequest { resources: edited.collect(), validate_only },
-                1,
-                0,
-            ),
-            encode_request(
-                &DeleteTopicsRequest {
-                    names: names().map(|it| it + "3").collect(),
-                    ..Default::default()
-                },
-                5,
-                0,
-            ),
-            encode_request(&self.list_moves(), 0, 0),
+            newest(&CreateTopicsRequest { topics, timeout_ms, validate_only }),
+            newest(&CreatePartitionsRequest { topics: grown.collect(), timeout_ms, validate_only }),
+            newest(&IncrementalAlterConfigsRequest { resources: edited.collect(), validate_only }),
+            encode_request(&DeleteTopicsRequest { names, ..Default::default() }, 5, 0),
+            newest(&self.list_moves()),
         ]
     }
 
@@ -162,11 +141,8 @@ impl Draw {
         let (forbids, entities) = (self.one_in(3), self.some(&entities, 1..=2));
         let restriction = |removes: bool| {
             if forbids {
-                let (name, value) = ("delete.topic.enable".to_owned(), Some("false".to_owned()));
-                let configs = vec![ConfigEdit { name, operation: removes.into(), value }];
-                let resources =
-                    vec![EditedResource { kind: resource::BROKER, name: String::new(), configs }];
-                return newest(&IncrementalAlterConfigsRequest { resources, validate_only: false });
+                let value = (!removes).then_some("false");
+                return newest(&configure(resource::BROKER, "", "delete.topic.enable", value));
             }
             let entries = entities.iter().zip([TINY_RATE, 1_000.0]).map(|(parts, rate)| {
                 let (name, value_bits) =

@@ -11,8 +11,10 @@
 //! | `access` | ACLs, quotas, SCRAM users, delegation tokens, SASL and envelopes |
 //! | `puppets` | those of brokers and controllers that have no process |
 //! | `drills` | several that try one rule |
+//! | `released` | those in the schedules of release 0.3.0 |
 //! | `http` | HTTP in Kafka mode |
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,16 +26,16 @@ use yakt::kraft::kafka::protocol::{APIS, Request, code, controllers, encode_requ
 use yakt::raft::NodeId;
 
 use self::draw::Draw;
-pub(super) use self::puppets::{PUPPETS, modern_controller};
+pub(super) use self::puppets::PUPPETS;
 use super::judge::is_forwardable;
 use super::link::Link;
-use super::security::Setup;
 use super::site::{Site, listener};
 use crate::cluster::service::Pinned;
 use crate::load::client::Client;
 use crate::load::operation::{LEADER, Operation};
 use crate::load::{Demand, Session};
 use crate::metadata::retries::Sent;
+use crate::metadata::stored::Frame;
 use crate::world::rng::SeededRng;
 
 mod access;
@@ -42,6 +44,7 @@ mod draw;
 mod drills;
 mod http;
 mod puppets;
+mod released;
 
 /// The kinds that operators send beside one of each request, and how many of them.
 #[rustfmt::skip]
@@ -64,21 +67,12 @@ const OF_PUPPETS: &[(&str, u32)] = &[
     ("cordon", 1),
 ];
 
-/// The operations in the schedules of release 0.3.0, and their kinds.
-#[rustfmt::skip]
-const RELEASED: [(&str, &str); 9] = [
-    ("create", "CreateTopics"), ("delete", "DeleteTopics"), ("grow", "CreatePartitions"),
-    ("move", "AlterPartitionReassignments"), ("elect", "ElectLeaders"), ("secure", "CreateAcls"),
-    ("configure", "IncrementalAlterConfigs"), ("set-feature", "UpdateFeatures"),
-    ("unregister", "UnregisterBroker"),
-];
-
 /// A tool waits longer than a broker, so that it also gets the answers after a node's deadline.
 const PATIENCE: Duration = Duration::from_secs(4);
 
 /// The plans of three operators, and of the client that plays the puppets. Each client favours other
 /// kinds, so that rare orders of requests occur.
-pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
+pub(in crate::metadata) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operation>> {
     let requests = APIS.iter().map(|api| (api.name.trim_end_matches("Request"), 1));
     let of_operators: Vec<_> = requests.chain(OF_OPERATORS.iter().copied()).collect();
     let (count, millis) = (demand.operations_max as u64, demand.duration);
@@ -102,29 +96,52 @@ pub(super) fn draw(rng: &mut SeededRng, demand: &Demand<'_>) -> Vec<Vec<Operatio
 }
 
 /// One client.
-pub(super) struct Tool {
+pub(in crate::metadata) struct Tool {
     site: Arc<Site>,
     link: Link,
     /// A connection that has signed in with a password. It stays open, to outlast that password.
     signed: Link,
     client: Client,
     sent: Sent,
+    /// The connections of stored requests with TLS.
+    stored: BTreeMap<u64, Link>,
 }
 
 impl Session for Tool {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
+        let addr = listener(operation.node);
+        if operation.request.contains_key("frame") {
+            let stored: Frame = operation.request();
+            let link = match &stored.tls {
+                Some((number, user)) => self
+                    .stored
+                    .entry(*number)
+                    .or_insert_with(|| self.link.encrypted(user.as_deref())),
+                None => &mut self.link,
+            };
+            return Box::pin(async move { drop(link.send(&addr, &stored.bytes()).await) });
+        }
         let (key, value) = operation.request.iter().next().expect("an operation has a request");
-        let released = RELEASED.iter().find(|it| it.0 == key).map_or(key.as_str(), |it| it.1);
-        let (kind, number) =
-            (value[0].as_str().unwrap_or(released), value[1].as_u64().unwrap_or(operation.pause));
-        Box::pin(self.act(operation.node, kind, number))
+        if let Some(frame) = released::frame(key, value) {
+            return Box::pin(async move { drop(self.link.send(&addr, &frame).await) });
+        }
+        // The other operations of release 0.3.0 have only a seed.
+        let kind = value[0].as_str().unwrap_or(if key == "secure" { "CreateAcls" } else { key });
+        Box::pin(self.act(operation.node, kind, value[1].as_u64().unwrap_or(operation.pause)))
     }
 }
 
 impl Tool {
-    pub(super) fn new(client: Client, site: Arc<Site>) -> Self {
+    pub(in crate::metadata) fn new(client: Client, site: Arc<Site>) -> Self {
         let link = || Link::new(client.env().clone(), Arc::clone(&site)).waiting(PATIENCE);
-        Self { link: link(), signed: link(), site, client, sent: Sent::default() }
+        Self {
+            link: link(),
+            signed: link(),
+            site,
+            client,
+            sent: Sent::default(),
+            stored: BTreeMap::new(),
+        }
     }
 
     async fn act(&mut self, node: NodeId, kind: &str, number: u64) {
@@ -176,7 +193,7 @@ impl Tool {
         let is_forwarded = if is_forwardable(key) { !draw.one_in(3) } else { draw.one_in(12) };
         let frame =
             if is_forwarded { encode_request(&draw.envelope(frame), 0, 1) } else { frame.to_vec() };
-        if !Setup::of_run().has_tls || !draw.one_in(if is_forwarded { 16 } else { 4 }) {
+        if !self.site.security.has_tls || !draw.one_in(if is_forwarded { 16 } else { 4 }) {
             self.link.send(addr, &frame).await;
         } else if self.signed.is_signed_in(addr) && draw.one_in(2) {
             self.signed.send(addr, &frame).await;
@@ -187,7 +204,7 @@ impl Tool {
     }
 
     async fn sign_in(&mut self, addr: &str, draw: &mut Draw) {
-        if !Setup::of_run().has_tls {
+        if !self.site.security.has_tls {
             return;
         }
         self.signed = self.link.encrypted(draw.slips().then(|| draw.user()));
@@ -213,7 +230,7 @@ impl Tool {
             && before.is_some()
             && before == absent();
         let what = || "a broker gets a snapshot without a wait for an absent member".to_owned();
-        self.site.judged(|judge| judge.demand(!is_hasty, what));
+        self.site.judged(|judge| judge.demand(!is_hasty || judge.model().has_inherited(), what));
     }
 
     /// Makes a puppet active, and registers it if that is needed.

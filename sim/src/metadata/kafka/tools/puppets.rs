@@ -23,19 +23,12 @@ use yakt::metadata::Uuid;
 use super::super::release::Release;
 use super::super::site::CLUSTER_ID;
 use super::draw::Draw;
+use crate::metadata::stored::LEAD_OFFSETS;
 
 pub(in super::super) const PUPPETS: [i32; 3] = [11, 12, 13];
 
 /// The id under which a tool only fetches.
 const OBSERVER: i32 = 99;
-
-/// A puppet mostly claims to be this far ahead, so that it holds up no controlled shutdown.
-const LEAD_OFFSETS: i64 = 1_000_000;
-
-/// The registration of a controller that supports every level.
-pub(in super::super) fn modern_controller(id: i32) -> ControllerRegistrationRequest {
-    ControllerRegistrationRequest { id, features: Release::NEWEST.features(), ..Default::default() }
-}
 
 /// All log directories that a puppet can have.
 fn disks(id: i32) -> [Uuid; 3] {

@@ -295,6 +295,17 @@ impl Model {
         }
     }
 
+    /// Kafka's controllers know neither jobs nor their cordons.
+    pub(super) fn give_up_jobs(&mut self) {
+        (self.jobs.cordons, self.promises) = Default::default();
+        for job in self.jobs.all.values_mut() {
+            (job.moves, job.outlook.is_blocked) = Default::default();
+            if !job.has_ended() {
+                job.enter("cancelled", self.now, false);
+            }
+        }
+    }
+
     /// Whether neither its directories nor an operator keep new replicas from broker `id`.
     pub(super) fn takes_replicas(&self, id: u32) -> bool {
         !self.is_cordoned(id) && !self.jobs.cordons.contains(&id)

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `records` | the records and the snapshot that brokers must get |
 //! | `configs`, `known_configs` | the rules for configs, and the configs for which the model knows them |
+//! | `inherit` | the records of Kafka's controllers, and of an import |
 //! | `security` | ACLs, SCRAM users, quotas and delegation tokens |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,6 +22,7 @@ use super::partitions::Partition;
 use super::{Answer, Model, NO_OP, Placed, Route};
 
 pub(super) mod configs;
+pub(crate) mod inherit;
 pub(crate) mod known_configs;
 pub(crate) mod records;
 mod security;
@@ -54,6 +56,8 @@ pub(crate) struct Kafka {
     /// The configs of brokers whose values a broker has checked, with the same keys.
     checked: BTreeSet<(i8, String, String)>,
     security: Security,
+    /// `None` if the cluster has written all its records itself.
+    heritage: Option<inherit::Heritage>,
 }
 
 impl Model {
@@ -68,7 +72,14 @@ impl Model {
 
     /// The epoch that a record gets in `term`. `None` if the active version does not keep it.
     pub(crate) fn log_epoch(&self, term: u64) -> Option<i32> {
-        (term + self.kafka.as_ref().filter(|_| self.is_guarded())?.epoch_base).try_into().ok()
+        (term
+            + self
+                .kafka
+                .as_ref()
+                .filter(|_| self.is_guarded() && !self.has_inherited())?
+                .epoch_base)
+            .try_into()
+            .ok()
     }
 
     /// The kind of each problem that `yakt health` must name, apart from harmful configs.
@@ -144,7 +155,7 @@ impl Model {
             K::Plain(_) => unreachable!("`Proposed` has its own variant for it"),
             K::AlterGuardRails(change) => self.alter_guard_rails(change),
             K::Switch { .. } | K::NoteSettings(_) => {
-                panic!("only the scenario takeover can judge a switch")
+                panic!("a switch needs `Model::inherit`")
             }
             K::Repair(all) => self.repair(all),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),

@@ -29,6 +29,17 @@ impl Security {
             .chain(self.tokens.values().cloned().map(LogRecord::Token))
     }
 
+    /// Adds the object of a snapshot's `record`, if it is of one of these kinds.
+    pub(super) fn inherit(&mut self, record: LogRecord) {
+        match record {
+            LogRecord::Acl(it) => self.acls.push(it),
+            LogRecord::Scram(it) => _ = self.users.insert((it.name.clone(), it.mechanism), it),
+            LogRecord::Quota(it) => self.quotas.push(it),
+            LogRecord::Token(it) => _ = self.tokens.insert(it.id.clone(), it),
+            _ => {}
+        }
+    }
+
     /// The id of a new ACL consists of the command's `stamp` and the ACL's place in the command.
     pub(super) fn alter_acls(&mut self, acls: &[Acl], exist: bool, stamp: u64) -> Records {
         let mut records = vec![];

@@ -4,21 +4,21 @@
 //! record has committed it, whatever its phase says. The disks of the model decide whether it may.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use yakt::kraft::kafka::inspect;
 use yakt::kraft::kafka::protocol::batch::Batch;
 use yakt::kraft::kafka::protocol::quorum::Leader;
 use yakt::kraft::kafka::protocol::records::Voter;
-use yakt::machine::Inspect;
-use yakt::metadata::State;
-use yakt::raft::{LogEntry, Reply};
 
-use super::super::kraft::{BROKERS, Content, Key, Position, Replica, Role, Stored, is_node};
-use super::keys::Keys;
-use crate::check::judge::{Judge, machine};
+use self::keys::Keys;
+use super::disk::BROKERS;
+use super::image::Image;
+use super::kraft::{Position, Replica, Role, Stored, is_node};
+
+mod keys;
+#[cfg(test)]
+mod tests;
 
 /// The end of a replica's log, and the voters there.
 #[derive(Debug, Default)]
@@ -45,17 +45,17 @@ pub(super) struct History {
     /// The committed batches, by their ends.
     batches: BTreeMap<i64, Arc<Batch>>,
     /// The committed metadata, by its next offset.
-    contents: BTreeMap<i64, Content>,
+    pub(super) contents: BTreeMap<i64, Image>,
     /// The last epoch and the voters at these offsets, as replicas have them.
     marks: BTreeMap<i64, (i32, Option<Arc<[Voter]>>)>,
-    /// The last entry that any node has applied, and the next offset after it.
-    applied: (u64, i64),
     /// The topics that must exist, and those that must not.
-    pub(super) present: BTreeSet<Key>,
-    pub(super) absent: BTreeSet<Key>,
-    producer_ids: Vec<Range<i64>>,
+    pub(super) present: BTreeSet<String>,
+    pub(super) absent: BTreeSet<String>,
+
     /// Until this time of the run, the operator has given the nodes a reason to send more than reads.
     pub(super) switching_until: Duration,
+    /// The number of thaws that may still take effect.
+    pub(super) open_thaws: u32,
     /// Whether all brokers are active, and no fault excuses a fencing.
     pub(super) is_calm: bool,
 }
@@ -66,8 +66,8 @@ impl History {
         self.contents.last_key_value().map_or(0, |(end, _)| *end)
     }
 
-    pub(super) fn latest(&self) -> Content {
-        self.contents.values().next_back().cloned().unwrap_or_default()
+    pub(super) fn latest(&self) -> Option<&Image> {
+        self.contents.values().next_back()
     }
 
     /// The controllers that vote, or have voted last.
@@ -89,8 +89,7 @@ impl History {
         let until = replica.high_watermark.unwrap_or(disk.judged.min(disk.position.end));
         let from = std::mem::replace(&mut disk.judged, until);
         // A voter that has overlooked the seal can stand with its whole log.
-        let has_seal =
-            log.last().content.voters.iter().flat_map(|it| &**it).any(|it| is_node(it.id));
+        let has_seal = log.last().voters.iter().flat_map(|it| &**it).any(|it| is_node(it.id));
         if !disk.is_sealed() && (replica.is_voter() || !has_seal) && disk.position >= self.quorum.0
         {
             self.quorum = (disk.position, disk.voters.iter().map(|it| it.id).collect());
@@ -108,7 +107,7 @@ impl History {
             .into_iter()
             .chain(log.batches_from(from))
             .take_while(|it| it.position.end <= until);
-        new.try_for_each(|stored| self.committed(replica.id, stored))
+        new.try_for_each(|stored| self.committed(replica, stored))
     }
 
     /// A message or a replica names `leader`.
@@ -121,7 +120,8 @@ impl History {
         }
     }
 
-    fn committed(&mut self, id: i32, stored: &Stored) -> Result<(), String> {
+    fn committed(&mut self, replica: &Replica, stored: &Stored) -> Result<(), String> {
+        let id = replica.id;
         let Position { epoch, end } = stored.position;
         if let Some(batch) = &stored.batch {
             match self
@@ -139,18 +139,28 @@ impl History {
                 None => self.batches.insert(end, Arc::clone(batch)),
             };
         }
-        let mark = (epoch, stored.content.voters.clone());
+        let mark = (epoch, stored.voters.clone());
         let known = self.marks.entry(end).or_insert_with(|| mark.clone());
         if *known != mark {
             return Err(format!(
                 "one log: before offset {end}, replica {id} has {mark:?} in place of {known:?}"
             ));
         }
-        self.compare(&format!("replica {id}"), end, stored.content.clone())
+        let before = stored
+            .batch
+            .as_ref()
+            .map_or(Some(&replica.log.base), |it| self.contents.get(&it.offset));
+        let mut content = before.cloned().unwrap_or_default();
+        stored
+            .batch
+            .iter()
+            .flat_map(|it| it.records.clone())
+            .try_for_each(|it| content.replay(it))?;
+        self.compare(&format!("replica {id}"), end, content)
     }
 
     /// A node shows `content` as the metadata before the offset `end`.
-    pub(super) fn shown(&mut self, end: i64, content: Content) -> Result<(), String> {
+    pub(super) fn shown(&mut self, end: i64, content: Image) -> Result<(), String> {
         if end > self.end() && !self.is_sealed() {
             return Err(format!(
                 "one quorum: a node applies offset {}, which Kafka has not committed, while Kafka can still elect",
@@ -160,11 +170,11 @@ impl History {
         self.compare("a node", end, content)
     }
 
-    fn compare(&mut self, owner: &str, end: i64, content: Content) -> Result<(), String> {
+    fn compare(&mut self, owner: &str, end: i64, content: Image) -> Result<(), String> {
         if let Some(known) = self.contents.get(&end) {
-            return content.difference(known).map_or(Ok(()), |it| {
-                Err(format!("one log: before offset {end}, {owner} has {it}"))
-            });
+            return content
+                .compare(known)
+                .map_err(|it| format!("one log: before offset {end}, {owner} has {it}"));
         }
         self.contents.insert(end, content);
         self.check_promises()
@@ -172,30 +182,21 @@ impl History {
 
     /// Compares the newest metadata with the answers to the writers.
     pub(super) fn check_promises(&self) -> Result<(), String> {
-        let (latest, end) = (self.latest(), self.end());
-        if let Some(lost) = self.present.iter().find(|it| latest.get(it).is_none()) {
+        let Some((end, latest)) = self.contents.last_key_value() else { return Ok(()) };
+        if let Some(lost) = self.present.iter().find(|it| latest.topic_id(it).is_none()) {
             return Err(format!("acknowledged changes: {lost:?} is missing before offset {end}"));
         }
-        if let Some(back) = self.absent.iter().find(|it| latest.get(it).is_some()) {
+        if let Some(back) = self.absent.iter().find(|it| latest.topic_id(it).is_some()) {
             return Err(format!(
                 "acknowledged changes: the deleted {back:?} exists before offset {end}"
             ));
         }
-        match BROKERS
-            .into_iter()
-            .find(|id| self.is_calm && latest.broker(*id).is_none_or(|it| it.is_fenced))
+        match (1..=BROKERS)
+            .find(|id| self.is_calm && latest.brokers.get(id).is_none_or(|it| it.is_fenced))
         {
             Some(id) => Err(format!("sessions: a leader has fenced the healthy broker {id}")),
             None => Ok(()),
         }
-    }
-
-    pub(super) fn issued(&mut self, ids: Range<i64>) -> Result<(), String> {
-        if self.producer_ids.iter().any(|it| it.start < ids.end && ids.start < it.end) {
-            return Err(format!("acknowledged changes: the producer ids {ids:?} are issued twice"));
-        }
-        self.producer_ids.push(ids);
-        Ok(())
     }
 
     /// A node has sent Kafka the request `name`, which is no read. After a cut, it may arrive many
@@ -206,27 +207,5 @@ impl History {
         } else {
             Err(format!("only reads: a shadow sends a {name}"))
         }
-    }
-}
-
-impl Judge for History {
-    fn answered(
-        &mut self,
-        _nanos: u64,
-        entry: &LogEntry,
-        reply: &Reply,
-        _state: &dyn Inspect,
-    ) -> Result<(), String> {
-        self.keys.applied(entry, reply);
-        Ok(())
-    }
-
-    fn applied(&mut self, index: u64, state: &dyn Inspect) -> Result<(), String> {
-        let state = machine::<State>(state);
-        let end = state.next_offset().get().cast_signed();
-        if index <= self.applied.0 || std::mem::replace(&mut self.applied, (index, end)).1 == end {
-            return Ok(());
-        }
-        self.shown(end, Content::of_snapshot(&inspect::snapshot(state))?)
     }
 }

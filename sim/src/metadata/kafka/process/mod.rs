@@ -1,10 +1,12 @@
-//! The process of one of Kafka's replicas: the requests of each role.
+//! The process of a broker or of one of Kafka's controllers: the requests that keep its log.
 
 use std::future::pending;
 use std::sync::Arc;
 
 use futures_util::future::{join, join_all};
 use yakt::env::rt;
+use yakt::kraft::kafka::protocol::brokers::BrokerListener;
+use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
 use yakt::kraft::kafka::protocol::election::{
     Begin, BeginQuorumEpochRequest, BeginTopic, VoteRequest, VoteTopic,
 };
@@ -15,16 +17,16 @@ use yakt::kraft::kafka::protocol::quorum::{
 use yakt::kraft::kafka::protocol::records::Voter;
 use yakt::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, code};
 
-use super::super::disk::below;
-use super::super::kraft::{BROKERS, Replica, Role, endpoint, host, now};
-use super::super::site::CLUSTER_ID;
-use super::estate::{Estate, pause};
-use super::line::Line;
+use super::broker;
+use super::disk::{self, below};
+use super::kraft::{Replica, Role, addr, address, endpoint, host, now};
+use super::link::Link;
+use super::site::{self, CLUSTER_ID, Site, pause};
+use crate::metadata::exemptions;
 use crate::record::hosts::node_of;
 use crate::world::env::SimEnv;
 
 mod listener;
-mod registration;
 
 /// Pause after a request without a result, in milliseconds. Kafka's 20 ms would slow the runs down.
 const BACKOFF: u64 = 100;
@@ -32,18 +34,28 @@ const BACKOFF: u64 = 100;
 /// Pause between two announcements of a leader, in milliseconds.
 const ANNOUNCEMENT_INTERVAL: u64 = 1_000;
 
+/// Pause between two registrations of a controller, in milliseconds.
+const REGISTRATION_INTERVAL: u64 = 600;
+
 /// Starts replica `id`, unless it runs.
-pub(super) fn start(estate: &Arc<Estate>, id: i32) {
-    let (world, estate) = (estate.cluster.world(), Arc::clone(estate));
+pub(super) fn start(site: &Arc<Site>, id: i32) {
+    let (world, site) = (site.cluster.world(), Arc::clone(site));
     if world.is_running(&host(id)) {
         return;
     }
+    let mut release = site.setup.release;
+    if let Some(mut disk) = site.broker(id).map(|it| it.lock()) {
+        // The operator has repaired a failed directory.
+        (disk.process, release) = (disk::Process::default(), disk.release);
+        disk.configs.begin_process();
+    }
+    site.step(id, |it| it.setup.release = release);
     drop(world.start(&host(id), move |env| async move {
-        estate.step(id, Replica::start);
-        let process = Process { estate, env, id };
+        site.step(id, Replica::start);
+        let process = Process { site, env, id };
         rt::detach::<SimEnv>(process.clone().replicate());
-        if BROKERS.contains(&id) {
-            process.be_broker().await;
+        if process.site.broker(id).is_some() {
+            broker::run(process.env, &process.site, id).await;
         } else {
             join(process.listen(), process.register_controller()).await;
         }
@@ -57,14 +69,44 @@ const fn is_answer(error: i16) -> bool {
 
 #[derive(Clone)]
 struct Process {
-    estate: Arc<Estate>,
+    site: Arc<Site>,
     env: SimEnv,
     id: i32,
 }
 
 impl Process {
     fn look<T>(&self, see: impl FnOnce(&Replica) -> T) -> T {
-        self.estate.look(self.id, see)
+        self.site.replica(self.id, see)
+    }
+
+    fn link(&self) -> Link {
+        Link::new(self.env.clone(), Arc::clone(&self.site))
+    }
+
+    /// The addresses in its file: those of Kafka's controllers, if there are any.
+    fn file(&self) -> Vec<String> {
+        let nodes = (1..=self.site.cluster.size()).filter(|_| !self.site.has_controllers());
+        self.site.setup.controllers.clone().map(addr).chain(nodes.map(site::listener)).collect()
+    }
+
+    /// Registers until the committed log shows this process.
+    async fn register_controller(&self) {
+        let (Endpoint { name, host, port }, mut link) = (endpoint(self.id), self.link());
+        let request = ControllerRegistrationRequest {
+            id: self.id,
+            incarnation: rt::random_uuid::<SimEnv>(),
+            can_migrate: false,
+            listeners: vec![BrokerListener { name, host, port, protocol: 0 }],
+            features: self.site.setup.release.features(),
+        };
+        while self.site.look(|it| Some(it.controllers.get(&self.id)?.incarnation))
+            != Some(request.incarnation)
+        {
+            if let Some(addr) = self.look(Replica::controller) {
+                link.call(&addr, &request).await;
+            }
+            pause(REGISTRATION_INTERVAL).await;
+        }
     }
 
     /// Like Kafka, this drops its open requests at each change of the role.
@@ -84,16 +126,16 @@ impl Process {
                     Role::Resigned => {}
                 }
             };
-            let ended = self.estate.until(self.id, |it| it.turn != turn);
+            let ended = self.site.until(self.id, |it| it.turn != turn);
             rt::race::<SimEnv, _, _>(ended, join(acting, self.keep_time())).await;
         }
     }
 
     async fn keep_time(&self) {
         loop {
-            self.estate.until(self.id, Replica::is_voter).await;
+            self.site.until(self.id, Replica::is_voter).await;
             pause(self.look(|it| it.deadline - now()).max(1).unsigned_abs()).await;
-            self.estate.step(self.id, Replica::tick);
+            self.site.step(self.id, Replica::tick);
         }
     }
 
@@ -102,37 +144,41 @@ impl Process {
     async fn hear(
         &self,
         turn: u64,
-        from: &Endpoint,
+        from: &str,
         (error, named): (i16, Leader),
         endpoints: Vec<NodeEndpoint>,
         rest: impl FnOnce(&mut Replica) -> Result<(), String>,
     ) -> bool {
-        self.estate.judge(|history| history.named(&named));
+        if self.site.has_controllers() {
+            self.site.judge(|history| history.named(&named));
+        }
         let told = endpoints.into_iter().find(|it| it.id == named.id);
         let told = told.map(|it| Endpoint { host: it.host, port: it.port, ..endpoint(self.id) });
         // A controller that restarts before it has the seal names its leader without an address. No
         // node can prevent the exit that follows, so it counts as a fault.
         if told.is_none()
-            && node_of(&from.host).is_none()
+            && node_of(from).is_none()
             && self.look(|it| it.turn == turn && it.needs_endpoint(&named))
         {
-            self.estate.cluster.world().kill(&host(self.id));
+            exemptions::EXIT.count();
+            self.site.kill(self.id);
             return pending().await;
         }
-        // Nor can a node prevent the exit of a replica that lacks the record of a handback, and
-        // then asks Kafka's leader first. The operator follows the manual.
+        // Nor can a node prevent the exit of a replica whose log lacks its stored leader, and which
+        // then asks that leader first. The operator follows the manual.
         if error == code::NONE
-            && node_of(&from.host).is_none()
+            && self.file().iter().any(|it| it == from)
             && self
                 .look(|it| it.turn == turn && it.role == Role::Unattached && it.current() == named)
         {
-            if BROKERS.contains(&self.id) {
-                self.estate.step(self.id, Replica::delete_quorum_state);
+            if self.site.broker(self.id).is_some() {
+                self.site.step(self.id, Replica::delete_quorum_state);
             }
-            self.estate.cluster.world().kill(&host(self.id));
+            exemptions::EXIT.count();
+            self.site.kill(self.id);
             return pending().await;
         }
-        let counts = self.estate.try_step(self.id, |it| {
+        let counts = self.site.try_step(self.id, |it| {
             if it.turn == turn && it.hear(error, &named, told)? {
                 rest(it).map(|()| true)
             } else {
@@ -146,29 +192,19 @@ impl Process {
     }
 
     async fn canvass(&self, turn: u64, voter: &Voter) {
+        let to = &address(&voter.endpoints[0]);
         let partitions = vec![self.look(|it| it.candidacy(voter))];
         let topics = vec![VoteTopic { name: METADATA_TOPIC.to_owned(), partitions }];
         let request = VoteRequest { cluster_id: None, voter_id: voter.id, topics };
         loop {
-            if let Some(response) =
-                Line::new(&self.env).call(&voter.endpoints[0], &request, 2).await
-            {
+            if let Some(response) = self.link().call_in(2, to, &request).await {
                 let answer = &response.topics[0].partitions[0];
                 let named = Leader { id: answer.leader_id, epoch: answer.leader_epoch };
                 let count = |it: &mut Replica| {
                     it.count_vote(voter.id, answer.is_granted);
                     Ok(())
                 };
-                if self
-                    .hear(
-                        turn,
-                        &voter.endpoints[0],
-                        (answer.error, named),
-                        response.endpoints,
-                        count,
-                    )
-                    .await
-                {
+                if self.hear(turn, to, (answer.error, named), response.endpoints, count).await {
                     return;
                 }
             }
@@ -177,6 +213,7 @@ impl Process {
     }
 
     async fn announce(&self, turn: u64, voter: &Voter) {
+        let to = &address(&voter.endpoints[0]);
         let begin = Begin {
             index: 0,
             voter_directory: voter.directory,
@@ -190,38 +227,32 @@ impl Process {
             topics,
             endpoints: vec![endpoint(self.id)],
         };
-        let mut line = Line::new(&self.env);
+        let mut line = self.link();
         loop {
-            if let Some(response) = line.call(&voter.endpoints[0], &request, 1).await {
+            if let Some(response) = line.call_in(1, to, &request).await {
                 let answer = &response.topics[0].partitions[0];
                 let named = Leader { id: answer.leader_id, epoch: answer.leader_epoch };
-                self.hear(
-                    turn,
-                    &voter.endpoints[0],
-                    (answer.error, named),
-                    response.endpoints,
-                    |_| Ok(()),
-                )
-                .await;
+                self.hear(turn, to, (answer.error, named), response.endpoints, |_| Ok(())).await;
             }
             pause(ANNOUNCEMENT_INTERVAL).await;
         }
     }
 
     /// Fetches from the leader. Only a leader that gives no answer makes it ask an address of its
-    /// file, and the file names only Kafka's controllers.
+    /// file.
     async fn follow(&self, turn: u64) {
-        let file: Vec<_> = self.estate.setup.controllers.clone().map(endpoint).collect();
-        let (mut to_leader, mut to_file) = (Line::new(&self.env), Line::new(&self.env));
+        let file = self.file();
+        let (mut to_leader, mut to_file) = (self.link(), self.link());
         loop {
             let was_voter = self.look(Replica::is_voter);
-            let mut is_served = match self.look(|it| (it.source(), it.next_chunk())) {
-                (Some(leader), Some(chunk)) => {
-                    self.download(turn, &mut to_leader, &leader, chunk).await
-                }
-                (Some(leader), None) => self.fetch(turn, &mut to_leader, &leader).await,
-                (None, _) => None,
-            };
+            let mut is_served =
+                match self.look(|it| (it.source().as_ref().map(address), it.next_chunk())) {
+                    (Some(leader), Some(chunk)) => {
+                        self.download(turn, &mut to_leader, &leader, chunk).await
+                    }
+                    (Some(leader), None) => self.fetch(turn, &mut to_leader, &leader).await,
+                    (None, _) => None,
+                };
             if is_served.is_none() {
                 is_served = self.fetch(turn, &mut to_file, &file[below(file.len())]).await;
             }
@@ -234,21 +265,23 @@ impl Process {
         }
     }
 
-    async fn fetch(&self, turn: u64, line: &mut Line, from: &Endpoint) -> Option<bool> {
+    async fn fetch(&self, turn: u64, line: &mut Link, from: &str) -> Option<bool> {
         let request = FetchRequest {
             cluster_id: Some(CLUSTER_ID.to_owned()),
             replica: ReplicaState { id: self.id, epoch: -1 },
             max_wait_ms: 500,
-            max_bytes: if self.id % 2 == 0 { 300 } else { 8 << 20 },
+            max_bytes: [300, 8 << 20, 300, 6_400][self.id.unsigned_abs() as usize % 4],
             topics: vec![FetchTopic {
                 id: METADATA_TOPIC_ID,
                 partitions: vec![self.look(Replica::next_fetch)],
             }],
             ..Default::default()
         };
+        let (disk, installs) = (self.site.broker(self.id), self.site.cluster.watch().installs());
+        let was_outdated = disk.is_some_and(|it| it.lock().is_outdated);
         let mut response =
-            line.call(from, &request, self.estate.setup.release.fetch_version()).await?;
-        self.estate.try_step(self.id, |_| match response.error {
+            line.call_in(self.look(|it| it.setup.release.fetch_version()), from, &request).await?;
+        self.site.try_step(self.id, |_| match response.error {
             code::NONE => Ok(()),
             error => Err(format!("a fetch fails with the error {error}")),
         })?;
@@ -256,29 +289,41 @@ impl Process {
         let endpoints = response.endpoints.into_iter().filter_map(|it| {
             Some(NodeEndpoint { id: it.id, host: it.host, port: it.port.try_into().ok()? })
         });
-        Some(
-            self.hear(
-                turn,
-                from,
-                (answer.error, answer.leader.clone()),
-                endpoints.collect(),
-                |it| it.take_records(answer),
-            )
-            .await,
-        )
+        if let Some(disk) = disk.map(|it| it.lock()) {
+            if answer.error == if was_outdated { code::NONE } else { code::OFFSET_OUT_OF_RANGE } {
+                let kind = if was_outdated { "lost" } else { "sound" };
+                self.site.report(format!(
+                    "kafka: broker {} has {kind} metadata, and gets {answer:?}",
+                    self.id
+                ));
+            }
+            if was_outdated {
+                return None;
+            }
+            if answer.snapshot.end_offset >= 0 {
+                self.site.check_offer(&disk, from);
+            }
+        }
+        let (named, committed) = ((answer.error, answer.leader.clone()), answer.high_watermark);
+        let counts =
+            self.hear(turn, from, named, endpoints.collect(), |it| it.take_records(answer)).await;
+        if let Some(mut disk) = disk.map(|it| it.lock()).filter(|it| it.applied == committed) {
+            disk.process.installs = Some(installs);
+        }
+        Some(counts)
     }
 
     async fn download(
         &self,
         turn: u64,
-        line: &mut Line,
-        from: &Endpoint,
+        line: &mut Link,
+        from: &str,
         asked: SnapshotPartition,
     ) -> Option<bool> {
         let topics =
             vec![SnapshotTopic { name: METADATA_TOPIC.to_owned(), partitions: vec![asked] }];
         let request = FetchSnapshotRequest { replica_id: self.id, topics, ..Default::default() };
-        let mut response = line.call(from, &request, 1).await?;
+        let mut response = line.call(from, &request).await?;
         let chunk = response.topics.pop()?.partitions.pop_if(|it| is_answer(it.error))?;
         Some(
             self.hear(turn, from, (chunk.error, chunk.leader.clone()), response.endpoints, |it| {

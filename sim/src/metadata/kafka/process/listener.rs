@@ -12,8 +12,9 @@ use yakt::kraft::kafka::protocol::{
 use super::Process;
 use crate::check::nanos;
 use crate::metadata::kafka::kraft::{Replica, addr};
+use crate::metadata::kafka::link::{read_frame, write_frame};
+use crate::metadata::kafka::security::Setup;
 use crate::metadata::kafka::site::CLUSTER_ID;
-use crate::metadata::kafka::takeover::line::{read_frame, write_frame};
 use crate::record::hosts::node_of;
 use crate::world::env::SimEnv;
 use crate::world::net::SimStream;
@@ -45,39 +46,58 @@ impl Process {
             let frame = read_frame(&mut stream).await?;
             let sent = Duration::from_nanos(nanos())
                 .saturating_sub(stream.age_of_data().unwrap_or_default());
-            write_frame(&mut stream, &self.answer(&frame, is_node, sent).await).await?;
+            write_frame(
+                &mut stream,
+                &self.answer(&frame, is_node, sent).await.ok_or(io::ErrorKind::Other)?,
+            )
+            .await?;
         }
     }
 
-    async fn answer(&self, frame: &[u8], is_node: bool, sent: Duration) -> Vec<u8> {
+    /// `None` ends the connection. It stands for `NOT_CONTROLLER` where the caller reads no other answer.
+    async fn answer(&self, frame: &[u8], is_node: bool, sent: Duration) -> Option<Vec<u8>> {
         let ((header, body), mut bytes) =
             (Header::read(frame).expect("a well-formed header"), Vec::new());
         macro_rules! serve {
             ($is_read:literal: $($kind:ty, $request:pat => $answer:expr;)*) => {$(
                 if header.key == <$kind>::API.key {
                     if is_node && !$is_read {
-                        self.estate.judge(|history| history.disturbed(<$kind>::API.name, sent));
+                        self.site.judge(|history| history.disturbed(<$kind>::API.name, sent));
                     }
                     let $request = header.body::<$kind>(body).expect("a well-formed request");
                     header.respond::<$kind>(&$answer, &mut bytes);
-                    return bytes;
+                    return Some(bytes);
                 }
             )*};
+        }
+        macro_rules! decided {
+            ($decide:expr) => {{
+                let decision = self.decide($decide).await;
+                let mut answer = decision.clone().unwrap_or_default();
+                answer.error = error_of(decision);
+                answer
+            }};
         }
         serve! { true:
             quorum::FetchRequest, it => self.serve_fetch(&it).await;
             quorum::FetchSnapshotRequest, it => self.serve_snapshot(&it);
             quorum::DescribeQuorumRequest, _ => self.look(describe_quorum);
             quorum::DescribeClusterRequest, _ => describe_cluster();
-            admin::DescribeConfigsRequest, it => describe_configs(it);
+            admin::DescribeConfigsRequest, it => describe_configs(it, self.site.security);
         }
         serve! { false:
             election::VoteRequest, it => self.vote(&it);
             election::BeginQuorumEpochRequest, it => self.begin_epoch(it);
-            brokers::BrokerRegistrationRequest, it => self.admit_broker(it).await;
-            brokers::BrokerHeartbeatRequest, it => self.beat(&it).await;
-            brokers::AllocateProducerIdsRequest, it => self.allocate(&it).await;
-            controllers::ControllerRegistrationRequest, it => self.admit_controller(it).await;
+            brokers::BrokerRegistrationRequest, it => decided!(|own| own.register_broker(it));
+            brokers::BrokerHeartbeatRequest, it => decided!(|own| own.beat(&it));
+            brokers::AllocateProducerIdsRequest, it => decided!(|own| own.allocate(&it));
+            brokers::AlterPartitionRequest, it => self.obey(|own| own.alter_isrs(&it)).await?;
+            brokers::AssignReplicasToDirsRequest, it => self.obey(|own| own.assign_directories(&it)).await?;
+            controllers::ControllerRegistrationRequest, it => self.obey(|own| own.register_controller(it)).await?;
+            admin::AlterPartitionReassignmentsRequest, it => self.obey(|own| own.reassign(&it)).await?;
+            admin::ElectLeadersRequest, it => self.obey(|own| own.elect_uncleanly(&it)).await?;
+            admin::IncrementalAlterConfigsRequest, it => self.obey(|own| own.configure(&it.resources[0])).await?;
+            admin::UnregisterBrokerRequest, it => self.obey(|own| own.unregister_broker(it.broker_id)).await?;
             admin::CreateTopicsRequest, it => self.create(&it).await;
             admin::DeleteTopicsRequest, it => self.delete(&it).await;
         }
@@ -93,7 +113,7 @@ impl Process {
         }
         let asked = &request.topics[0].partitions[0];
         let serve =
-            || self.estate.step(self.id, |it| (it.serve(request.replica.id, asked), endpoints(it)));
+            || self.site.step(self.id, |it| (it.serve(request.replica.id, asked), endpoints(it)));
         let (mut served, turn) = (serve(), self.look(|it| it.turn));
         let has_news = |it: &Replica| {
             it.turn != turn
@@ -102,8 +122,7 @@ impl Process {
         };
         if served.0.error == code::NONE && served.0.diverging.epoch < 0 && !self.look(has_news) {
             let wait = Duration::from_millis(request.max_wait_ms.unsigned_abs().into());
-            if rt::timeout::<SimEnv, _>(wait, self.estate.until(self.id, has_news)).await.is_some()
-            {
+            if rt::timeout::<SimEnv, _>(wait, self.site.until(self.id, has_news)).await.is_some() {
                 served = serve();
             }
         }
@@ -122,7 +141,7 @@ impl Process {
         &self,
         request: &quorum::FetchSnapshotRequest,
     ) -> quorum::FetchSnapshotResponse {
-        let chunk = self.estate.step(self.id, |it| {
+        let chunk = self.site.step(self.id, |it| {
             it.serve_snapshot(request.replica_id, &request.topics[0].partitions[0])
         });
         let topics =
@@ -136,7 +155,7 @@ impl Process {
 
     fn vote(&self, request: &election::VoteRequest) -> election::VoteResponse {
         let (error, is_granted) = self
-            .estate
+            .site
             .step(self.id, |it| it.vote(request.voter_id, &request.topics[0].partitions[0]));
         let quorum::Leader { id: leader_id, epoch: leader_epoch } = self.look(Replica::current);
         let partitions =
@@ -150,10 +169,10 @@ impl Process {
         mut request: election::BeginQuorumEpochRequest,
     ) -> election::BeginQuorumEpochResponse {
         let asked = &request.topics[0].partitions[0];
-        self.estate.judge(|it| {
+        self.site.judge(|it| {
             it.named(&quorum::Leader { id: asked.leader_id, epoch: asked.leader_epoch })
         });
-        let error = self.estate.try_step(self.id, |it| {
+        let error = self.site.try_step(self.id, |it| {
             it.begin_epoch(request.voter_id, asked, request.endpoints.pop())
         });
         let (error, leader) =
@@ -181,63 +200,21 @@ impl Process {
             return Err(code::NOT_CONTROLLER);
         }
         let (decision, turn, end) =
-            self.estate.step(self.id, |it| (decide(it), it.turn, it.log.position().end));
-        self.estate.until(self.id, |it| it.turn != turn || it.high_watermark >= Some(end)).await;
+            self.site.step(self.id, |it| (decide(it), it.turn, it.log.position().end));
+        self.site.until(self.id, |it| it.turn != turn || it.high_watermark >= Some(end)).await;
         if self.look(|it| it.turn) == turn { decision } else { Err(code::NOT_CONTROLLER) }
     }
 
-    async fn admit_broker(
-        &self,
-        request: brokers::BrokerRegistrationRequest,
-    ) -> brokers::BrokerRegistrationResponse {
-        let epoch = self.decide(|it| it.register_broker(request)).await;
-        brokers::BrokerRegistrationResponse {
-            throttle_ms: 0,
-            error: error_of(epoch),
-            broker_epoch: epoch.unwrap_or(-1),
-        }
-    }
-
-    async fn beat(
-        &self,
-        request: &brokers::BrokerHeartbeatRequest,
-    ) -> brokers::BrokerHeartbeatResponse {
-        let error = error_of(self.decide(|it| it.beat(request)).await);
-        brokers::BrokerHeartbeatResponse { error, ..Default::default() }
-    }
-
-    async fn allocate(
-        &self,
-        request: &brokers::AllocateProducerIdsRequest,
-    ) -> brokers::AllocateProducerIdsResponse {
-        let block = self
-            .decide(|it| Ok(it.allocate_producer_ids(request.broker_id, request.broker_epoch)))
-            .await;
-        let (first, count) = block.unwrap_or_default();
-        brokers::AllocateProducerIdsResponse {
-            throttle_ms: 0,
-            error: error_of(block),
-            first,
-            count,
-        }
-    }
-
-    async fn admit_controller(
-        &self,
-        request: controllers::ControllerRegistrationRequest,
-    ) -> controllers::ControllerResponse {
-        let admit = |it: &mut Replica| {
-            it.register_controller(request);
-            Ok(())
+    async fn obey<T: Default>(&self, change: impl FnOnce(&mut Replica)) -> Option<T> {
+        let decide = |it: &mut Replica| {
+            change(it);
+            Ok(T::default())
         };
-        controllers::ControllerResponse {
-            error: error_of(self.decide(admit).await),
-            ..Default::default()
-        }
+        self.decide(decide).await.ok()
     }
 
     async fn create(&self, request: &admin::CreateTopicsRequest) -> admin::CreateTopicsResponse {
-        let error = error_of(self.decide(|it| it.create_topic(&request.topics[0].name)).await);
+        let error = error_of(self.decide(|it| it.create_topic(&request.topics[0])).await);
         admin::CreateTopicsResponse {
             throttle_ms: 0,
             topics: vec![admin::CreatedTopic { error, ..Default::default() }],
@@ -245,7 +222,8 @@ impl Process {
     }
 
     async fn delete(&self, request: &admin::DeleteTopicsRequest) -> admin::DeleteTopicsResponse {
-        let error = error_of(self.decide(|it| it.delete_topic(&request.names[0])).await);
+        let error =
+            error_of(self.decide(|it| it.delete_topic(request.topics[0].name.as_deref())).await);
         admin::DeleteTopicsResponse {
             throttle_ms: 0,
             topics: vec![admin::DeletedTopic { error, ..Default::default() }],
@@ -273,19 +251,21 @@ fn describe_cluster() -> quorum::DescribeClusterResponse {
     }
 }
 
-/// The controllers' files set one default of topics.
-fn describe_configs(request: admin::DescribeConfigsRequest) -> admin::DescribeConfigsResponse {
+fn describe_configs(
+    request: admin::DescribeConfigsRequest,
+    setup: Setup,
+) -> admin::DescribeConfigsResponse {
     const STATIC: i8 = 4;
-    let config = admin::DescribedConfig {
-        name: "num.partitions".to_owned(),
-        value: Some("2".to_owned()),
+    let config = |(name, value)| admin::DescribedConfig {
+        name,
+        value: Some(value),
         source: STATIC,
         ..Default::default()
     };
     let resources = request.resources.into_iter().map(|it| admin::DescribedResource {
         kind: it.kind,
         name: it.name,
-        configs: vec![config.clone()],
+        configs: setup.file().map(config).collect(),
         ..Default::default()
     });
     admin::DescribeConfigsResponse { throttle_ms: 0, resources: resources.collect() }

@@ -17,8 +17,8 @@ const AGE_MAX: Duration = Duration::from_secs(30);
 const RETRIES_MAX: usize = 3;
 
 #[derive(Debug, Default)]
-pub(super) struct Keys {
-    pub(super) are_used: bool,
+pub(crate) struct Keys {
+    pub(crate) are_used: bool,
     /// The requests that have taken no step, by key.
     open: BTreeMap<String, Request>,
     taken: Vec<(Timestamp, Request)>,
@@ -27,8 +27,8 @@ pub(super) struct Keys {
 
 impl Keys {
     /// Gives a step a new key, if keys are used.
-    pub(super) fn keyed(&mut self, request: Request) -> Request {
-        if !self.are_used || request.method.is_safe() {
+    pub(crate) fn keyed(&mut self, request: Request) -> Request {
+        if !self.are_used || request.method.is_safe() || !request.path.ends_with("_kafka") {
             return request;
         }
         let key = format!("step-{}", self.open.len() + self.taken.len());
@@ -36,7 +36,7 @@ impl Keys {
     }
 
     /// A node has applied `entry`, and answered `reply`.
-    pub(super) fn applied(&mut self, entry: &LogEntry, reply: &Reply) {
+    pub(crate) fn applied(&mut self, entry: &LogEntry, reply: &Reply) {
         let (Payload::Normal(proposal), Some(applied)) = (&entry.payload, &reply.0) else { return };
         self.now = self.now.max(applied.stamp);
         if let Some(key) = &proposal.0.key
@@ -47,14 +47,14 @@ impl Keys {
     }
 
     /// Whether the key of `request` has not expired. A wrong clock can make it expire at any time.
-    pub(super) fn remembers(&self, request: &Request) -> bool {
+    pub(crate) fn remembers(&self, request: &Request) -> bool {
         self.taken.iter().any(|(at, it)| {
             it == request && self.now.saturating_since(*at) <= IDEMPOTENCY_RETENTION
         })
     }
 
     /// The requests of the last steps, whether the operator got their answers or not.
-    pub(super) fn retries(&self) -> Vec<Request> {
+    pub(crate) fn retries(&self) -> Vec<Request> {
         let recent = self.taken.iter().filter(|(at, _)| self.now.saturating_since(*at) < AGE_MAX);
         recent.rev().take(RETRIES_MAX).map(|(_, request)| request.clone()).collect()
     }

@@ -5,10 +5,13 @@ use std::time::Duration;
 use yakt::kraft::kafka::protocol::batch::BatchWriter;
 use yakt::kraft::kafka::protocol::code;
 use yakt::kraft::kafka::protocol::quorum::{EpochEnd, FetchedPartition, Leader};
-use yakt::kraft::kafka::protocol::records::{LogRecord, TopicRecord, Voter, VotersRecord};
+use yakt::kraft::kafka::protocol::records::{
+    FeatureLevelRecord, LogRecord, TopicRecord, Voter, VotersRecord,
+};
 
-use super::super::kraft::{Content, Key, Replica, Role, Setup, endpoint};
-use super::history::History;
+use super::super::image::Image;
+use super::super::kraft::{Replica, Role, Setup, endpoint};
+use super::History;
 
 const NODE: i32 = 3_001;
 
@@ -16,14 +19,21 @@ fn topic(name: &str) -> LogRecord {
     LogRecord::Topic(TopicRecord { name: name.to_owned(), ..Default::default() })
 }
 
+fn level(level: i16) -> LogRecord {
+    LogRecord::FeatureLevel(FeatureLevelRecord { name: "metadata.version".to_owned(), level })
+}
+
 fn voters(ids: &[i32]) -> LogRecord {
-    let voters = ids.iter().map(|id| Voter { id: *id, ..Default::default() }).collect();
+    let voters = ids
+        .iter()
+        .map(|id| Voter { id: *id, endpoints: vec![endpoint(*id)], ..Default::default() })
+        .collect();
     LogRecord::Voters(VotersRecord { version: 0, voters })
 }
 
 /// One of three voters, with uncommitted `records` of epoch 1.
 fn replica(id: i32, records: &[LogRecord]) -> Replica {
-    let mut setup = Setup::of_run();
+    let mut setup = Setup::of_run(true);
     setup.controllers = 1..4;
     let mut replica = Replica::new(id, setup);
     replica.log.write(1, records);
@@ -51,49 +61,47 @@ fn assert_breaks<T: std::fmt::Debug>(verdict: Result<T, String>, rule: &str) {
 #[test]
 fn a_node_commits_only_between_a_sealed_majority_and_a_handback() {
     let mut history = history(&[replica(3, &[]), replica(1, &[voters(&[NODE])])]);
-    assert_breaks(history.shown(1, Content::default()), "one quorum");
+    assert_breaks(history.shown(1, Image::default()), "one quorum");
     assert_eq!(history.observe(&replica(2, &[voters(&[NODE])])), Ok(()));
-    assert_eq!(history.shown(2, Content::default()), Ok(()));
+    assert_eq!(history.shown(2, Image::default()), Ok(()));
     assert_eq!(history.observe(&replica(3, &[voters(&[NODE]), voters(&[1, 2, 3])])), Ok(()));
-    assert_breaks(history.shown(3, Content::default()), "one quorum");
+    assert_breaks(history.shown(3, Image::default()), "one quorum");
 }
 
 #[test]
 fn a_seal_within_a_truncated_log_does_not_count() {
-    let mut cut = replica(3, &[topic("a")]);
+    let mut cut = replica(3, &[level(21)]);
     cut.log.truncate(0);
     cut.log.write(1, &[voters(&[NODE])]);
     let mut history =
         history(&[replica(1, &[voters(&[NODE])]), replica(2, &[voters(&[NODE])]), cut]);
-    assert_breaks(history.shown(1, Content::default()), "one quorum");
+    assert_breaks(history.shown(1, Image::default()), "one quorum");
 }
 
 #[test]
 fn a_committed_offset_has_one_record_and_one_batch() {
-    let mut history = history(&[committing(1, &[topic("a")])]);
-    assert_breaks(history.observe(&committing(2, &[topic("b")])), "one log");
-    assert_breaks(history.observe(&committing(3, &[topic("a"), topic("b")])), "one log");
-    assert_breaks(history.shown(1, Content::default()), "one log");
+    let mut history = history(&[committing(1, &[level(21)])]);
+    assert_breaks(history.observe(&committing(2, &[level(22)])), "one log");
+    assert_breaks(history.observe(&committing(3, &[level(21), level(22)])), "one log");
+    assert_breaks(history.shown(1, Image::default()), "one log");
 }
 
 #[test]
 fn a_follower_commits_nothing_before_its_leader() {
-    let mut follower = committing(1, &[topic("a")]);
+    let mut follower = committing(1, &[level(21)]);
     follower.role = Role::Follower;
     assert_breaks(history(&[]).observe(&follower), "uncommitted");
 }
 
 #[test]
 fn acknowledged_changes_stay() {
-    let mut history = history(&[committing(1, &[topic("a")])]);
+    let mut history = history(&[committing(1, &[level(21), topic("a")])]);
     history.is_calm = true;
     assert_breaks(history.check_promises(), "has fenced");
-    history.absent.insert(Key::Topic("a".into()));
+    history.absent.insert("a".into());
     assert_breaks(history.check_promises(), "the deleted");
-    history.present.insert(Key::Topic("b".into()));
+    history.present.insert("b".into());
     assert_breaks(history.check_promises(), "is missing");
-    assert_eq!(history.issued(0..10), Ok(()));
-    assert_breaks(history.issued(9..20), "twice");
 }
 
 #[test]
@@ -113,7 +121,7 @@ fn a_replica_stops_where_kafka_does() {
         it.hear(code::FENCED_LEADER_EPOCH, &Leader { id, epoch }, (id < NODE).then(|| endpoint(id)))
     };
     let follower = || {
-        let mut it = committing(1, &[topic("a"), topic("b")]);
+        let mut it = committing(1, &[level(21), level(22)]);
         assert_eq!(hear(&mut it, 2, 2), Ok(false));
         it
     };
@@ -121,7 +129,7 @@ fn a_replica_stops_where_kafka_does() {
     assert_breaks(hear(&mut follower(), 1, 3), "wrongly named");
     assert_breaks(hear(&mut follower(), NODE, 3), "no endpoint");
     let (empty, mut overlap) = (FetchedPartition::default, BatchWriter::new(1, 1));
-    overlap.push(&topic("b"), 0);
+    overlap.push(&level(22), 0);
     for (answer, rule) in [
         (FetchedPartition { high_watermark: 1, ..empty() }, "falls"),
         (

@@ -1,31 +1,32 @@
 //! Kafka's replicas in one run. The judge sees each of their steps.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tokio::sync::{Notify, oneshot};
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
 use yakt::env::rt;
-use yakt::sync::Mutex;
 
-use super::super::kraft::{BROKERS, Replica, Role, Setup, host, is_node};
-use super::history::History;
-use super::plan::Moment;
-use crate::cluster::Cluster;
-use crate::record::Violation;
+use super::super::history::History;
+use super::super::kraft::{Replica, Role, host, is_node};
+use super::{BROKERS, Site};
 use crate::world::env::SimEnv;
 
-pub(super) async fn pause(millis: u64) {
+pub(in super::super) async fn pause(millis: u64) {
     rt::sleep::<SimEnv>(Duration::from_millis(millis)).await;
 }
 
-pub(super) struct Estate {
-    pub(super) cluster: Cluster,
-    pub(super) setup: Setup,
-    replicas: BTreeMap<i32, (Mutex<Replica>, Notify)>,
-    /// The time of each broker's last accepted heartbeat.
-    pub(super) heartbeats: Mutex<BTreeMap<i32, i64>>,
-    /// The faults that wait for a moment. They receive the replica that has reached it.
-    ambushes: Mutex<Vec<(Moment, oneshot::Sender<i32>)>>,
+/// A step of a switch, as Kafka's controllers see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(in super::super) enum Moment {
+    /// One votes for a node.
+    Vote,
+    /// One begins to follow a node.
+    Announcement,
+    /// One stores the seal, or the record of a handback.
+    Record,
+    /// A majority has the seal, or has elected one of them.
+    Decision,
 }
 
 /// The part of a replica that others wait for.
@@ -53,46 +54,39 @@ fn describe(it: &Replica) -> String {
     )
 }
 
-impl Estate {
-    pub(super) fn new(cluster: Cluster) -> Self {
-        let setup = Setup::of_run();
-        let ids = setup.controllers.clone().chain(BROKERS);
-        let replicas = ids
-            .map(|id| (id, (Mutex::new(Replica::new(id, setup.clone())), Notify::new())))
-            .collect();
-        Self { cluster, setup, replicas, heartbeats: Mutex::default(), ambushes: Mutex::default() }
-    }
-
+impl Site {
     /// The controllers, and then the brokers.
-    pub(super) fn ids(&self) -> Vec<i32> {
-        self.setup.controllers.clone().chain(BROKERS).collect()
+    pub(in super::super) fn ids(&self) -> Vec<i32> {
+        self.setup.controllers.clone().chain(1..=BROKERS).collect()
     }
 
-    pub(super) fn history<T>(&self, work: impl FnOnce(&mut History) -> T) -> T {
-        self.cluster.watch().with_judge(work)
+    pub(in super::super) fn history<T>(&self, work: impl FnOnce(&mut History) -> T) -> T {
+        self.with_judges(|it| work(&mut it.history))
     }
 
     /// Fails the run if `rule` returns an error.
-    pub(super) fn judge(&self, rule: impl FnOnce(&mut History) -> Result<(), String>) {
+    pub(in super::super) fn judge(&self, rule: impl FnOnce(&mut History) -> Result<(), String>) {
         if let Err(what) = self.history(rule) {
-            self.cluster.watch().report(Violation::safety(format!("{what}{}", self.beliefs())));
+            self.report(format!("{what}{}", self.beliefs()));
         }
     }
 
-    pub(super) fn look<T>(&self, id: i32, see: impl FnOnce(&Replica) -> T) -> T {
+    pub(in super::super) fn replica<T>(&self, id: i32, see: impl FnOnce(&Replica) -> T) -> T {
         see(&self.replicas[&id].0.lock())
     }
 
     /// Takes a step of replica `id`.
-    pub(super) fn step<T>(&self, id: i32, step: impl FnOnce(&mut Replica) -> T) -> T {
+    pub(in super::super) fn step<T>(&self, id: i32, step: impl FnOnce(&mut Replica) -> T) -> T {
         let (replica, changed) = &self.replicas[&id];
         let mut replica = replica.lock();
         let (before, output, after) = (outline(&replica), step(&mut replica), outline(&replica));
         if before == after {
             return output;
         }
-        let (was_sealed, verdict, is_sealed) =
-            self.history(|it| (it.is_sealed(), it.observe(&replica), it.is_sealed()));
+        let (was_sealed, verdict, is_sealed) = self.with_judges(|it| {
+            (it.history.is_sealed(), it.observe(&replica), it.history.is_sealed())
+        });
+        let verdict = verdict.and_then(|()| self.catch_up(&replica));
         let is_new = before.turn != after.turn;
         if is_new || before.is_voter != after.is_voter {
             self.cluster.watch().recorder().note(Some(host(id)), "note", || describe(&replica));
@@ -102,7 +96,7 @@ impl Estate {
                 is_new && replica.leader.is_none() && replica.voted.is_some_and(is_node)
             }
             Moment::Announcement => {
-                is_new && replica.leader.is_some_and(is_node) && !BROKERS.contains(&id)
+                is_new && replica.leader.is_some_and(is_node) && self.broker(id).is_none()
             }
             Moment::Record => before.is_voter != after.is_voter,
             Moment::Decision => {
@@ -120,7 +114,7 @@ impl Estate {
     }
 
     /// Like [`step`](Self::step). An error fails the run.
-    pub(super) fn try_step<T>(
+    pub(in super::super) fn try_step<T>(
         &self,
         id: i32,
         step: impl FnOnce(&mut Replica) -> Result<T, String>,
@@ -133,27 +127,41 @@ impl Estate {
     }
 
     /// Waits until the role or the offsets of replica `id` meet `condition`.
-    pub(super) async fn until(&self, id: i32, condition: impl Fn(&Replica) -> bool) {
-        while !self.look(id, &condition) {
+    pub(in super::super) async fn until(&self, id: i32, condition: impl Fn(&Replica) -> bool) {
+        while !self.replica(id, &condition) {
             self.replicas[&id].1.notified().await;
         }
     }
 
-    pub(super) fn ambush(&self, moment: Moment) -> oneshot::Receiver<i32> {
+    pub(in super::super) fn ambush(&self, moment: Moment) -> oneshot::Receiver<i32> {
         let (sender, receiver) = oneshot::channel();
         self.ambushes.lock().push((moment, sender));
         receiver
     }
 
+    pub(in super::super) fn kill(&self, id: i32) {
+        self.cluster.world().kill(&host(id));
+        if let Some(disk) = self.broker(id) {
+            disk.lock().process = super::super::disk::Process::default();
+        }
+    }
+
+    /// The running controllers of Kafka that take changes. A deposed one may not know better.
+    pub(in super::super) fn active_controllers(&self) -> Vec<i32> {
+        let running =
+            self.setup.controllers.clone().filter(|id| self.cluster.world().is_running(&host(*id)));
+        running.filter(|id| self.replica(*id, Replica::is_active)).collect()
+    }
+
     /// The status of each replica, one per line.
-    pub(super) fn beliefs(&self) -> String {
+    pub(in super::super) fn beliefs(&self) -> String {
         let line = |id| {
             let state = if self.cluster.world().is_running(&host(id)) { "" } else { " (down)" };
-            format!("\n  {}{state}: {}", host(id), self.look(id, describe))
+            format!("\n  {}{state}: {}", host(id), self.replica(id, describe))
         };
         format!(
             "\n  Kafka {}{}",
-            self.setup.release.name,
+            self.replica(1, |it| it.setup.release.name),
             self.ids().into_iter().map(line).collect::<String>()
         )
     }

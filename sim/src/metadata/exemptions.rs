@@ -1,0 +1,42 @@
+//! The one table of everything that a checker of the metadata leaves unjudged.
+
+use crate::check::exemptions::QUIET_END;
+use crate::record::exemptions::table;
+
+pub(super) const OBJECTS: &str = "orders of objects";
+pub(super) const FLEET_END: &str = "recovery of the fleet";
+pub(super) const ONE_LOG: &str = "two quorums";
+
+table! {
+    NO_OBJECTS = skip(OBJECTS,
+        &["retries", "fleet", "polling_fleet", "mixed", "kafka", "kafka_upgrade", "takeover", "migration"],
+        "the search knows only the writes of swarm's clients; the model judges all");
+    NO_FLEET_END = skip(FLEET_END, &["mixed"], "swarm's clients register brokers that never replicate");
+    NO_QUIET_END = skip(QUIET_END, &["takeover", "migration"],
+        "it would double the cost of a run, and meet no switch");
+    NO_ONE_LOG = skip(ONE_LOG, &["kafka", "kafka_upgrade"],
+        "there is one quorum, and the model judges each fetched record");
+
+    INHERITED = excuse("model", "a command of a switch or an import",
+        "its result is compared with Kafka's records, and is not predicted");
+    PASSIVE = excuse("model", "a request meets nodes that do not lead",
+        "the model has no phases; the nodes must still write no record");
+    INHERITED_FETCH = excuse("model", "a fetch from a log that others have begun",
+        "the replica that fetches judges the answer");
+    EXIT = excuse("Kafka would stop", "a restart without the leader's address",
+        "no answer of a node can prevent these two exits");
+    KAFKAS_SNAPSHOT = excuse("messages", "a snapshot from Kafka's controller",
+        "the nodes cannot ask for the restart of its broker");
+    RETENTION = excuse("messages", "the retention has passed",
+        "the metadata allows the deletion");
+    BY_KAFKA = excuse("messages", "an unclean election by Kafka's controller",
+        "it compares no logs");
+    UNCLEAN = excuse("messages", "an allowed unclean election",
+        "a topic or an operator has chosen availability");
+    LAST_LEADER = excuse("messages", "the last known leader returns",
+        "neither the ISR nor the ELR has an intact member");
+    LAST_MEMBER = excuse("messages", "the last replica in sync has lost data",
+        "it is the only one, or the controller of that time could not know");
+    RESTORE = excuse("messages", "a restore, or an import that lacks used records",
+        "the ISRs are outdated; the member that returns last must keep its messages");
+}

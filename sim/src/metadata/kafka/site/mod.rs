@@ -1,0 +1,219 @@
+//! Kafka's brokers and controllers in one run, and its judges.
+
+use std::collections::BTreeMap;
+
+use tokio::sync::{Notify, oneshot};
+use yakt::machine::Inspect;
+use yakt::raft::{LogEntry, NodeId, Reply};
+use yakt::sync::Mutex;
+
+pub(super) use self::replicas::{Moment, pause};
+pub(super) use super::disk::BROKERS;
+use super::disk::Disk;
+use super::epochs::Epochs;
+use super::history::History;
+use super::image::Image;
+use super::judge::KafkaJudge;
+pub(super) use super::kraft::host;
+use super::kraft::{self, Replica};
+use super::ledger::Ledger;
+use super::release::Release;
+use super::security::Setup;
+use crate::check::facts::Facts;
+use crate::check::judge::Judge;
+use crate::check::nanos;
+use crate::cluster::Cluster;
+use crate::metadata::Metadata;
+use crate::metadata::actor::Actor;
+use crate::metadata::check::{BrokerJudge, with_judge};
+use crate::metadata::exemptions::ONE_LOG;
+use crate::metadata::oracle::Oracle;
+use crate::record::exchanges::Exchange;
+use crate::record::exemptions::runs;
+use crate::record::{Violation, hosts};
+
+mod follower;
+mod replicas;
+
+pub(super) const CLUSTER_ID: &str = "c2ltdWxhdGVkLWthZmthIQ";
+
+/// The address of a node's listener for brokers.
+pub(super) fn listener(node: NodeId) -> String {
+    format!("{}:5092", hosts::host(node))
+}
+
+/// The judge of the nodes' answers, and those of their consequences.
+#[derive(Debug)]
+pub(in crate::metadata) struct Judges {
+    pub(super) answers: KafkaJudge,
+    pub(super) ledger: Ledger,
+    pub(super) epochs: Epochs,
+    pub(super) history: History,
+    has_history: bool,
+    /// The copy that the next state must have come from.
+    pub(super) imported: Option<Image>,
+}
+
+impl Judges {
+    pub(in crate::metadata) fn new(actors: &[Actor]) -> Self {
+        let (answers, (ledger, epochs, history)) =
+            (KafkaJudge::new(Setup::of_run(actors)), Default::default());
+        Self { answers, ledger, epochs, history, imported: None, has_history: false }
+    }
+
+    /// The newest metadata of either quorum.
+    fn image(&self) -> Option<&Image> {
+        if self.answers.model().is_passive() { self.history.latest() } else { self.answers.image() }
+    }
+
+    /// Judges `replica` after one of its steps, and shows the ledger the records that it has committed.
+    fn observe(&mut self, replica: &Replica) -> Result<(), String> {
+        if self.has_history {
+            self.history.observe(replica)?;
+        }
+        for (end, image) in self.history.contents.range(self.ledger.end + 1..) {
+            self.ledger.inherited(image, *end);
+        }
+        Ok(())
+    }
+}
+
+impl BrokerJudge for Judges {
+    fn applied(
+        &mut self,
+        oracle: &mut Oracle,
+        entry: &LogEntry,
+        reply: &Reply,
+        state: &Metadata,
+    ) -> Result<(), String> {
+        let (index, (_, before)) = (entry.log_id.index, self.answers.offsets());
+        self.history.keys.applied(entry, reply);
+        self.answers.applied(oracle, nanos(), index, state)?;
+        let (Some(image), (_, end)) = (self.answers.image(), self.answers.offsets()) else {
+            return Ok(());
+        };
+        if let Some(copy) = self.imported.take() {
+            check_import(copy, image)?;
+        }
+        let is_own = !(self.has_history
+            && (oracle.has_inherited_at(index) || self.answers.model().is_passive()));
+        if self.has_history && end != before {
+            // The judge of the answers demands a cause for the nodes' own deletions.
+            self.history.present.retain(|it| !is_own || image.topic_id(it).is_some());
+            self.history.shown(end, image.clone())?;
+        }
+        if is_own {
+            self.ledger.applied(image, end, state.active_version().machine);
+        } else if end > self.ledger.end {
+            self.ledger.inherited(image, end);
+        }
+        Ok(())
+    }
+
+    fn finish(&self, _: &Oracle, exchanges: &[Exchange], _: &Facts) -> Result<usize, Violation> {
+        self.answers.finish(exchanges)
+    }
+}
+
+/// An import keeps every object of its `copy`, apart from the lost controllers. It skips epochs and
+/// ids, and may elect.
+fn check_import(mut copy: Image, found: &Image) -> Result<(), String> {
+    for (key, it) in &mut copy.partitions {
+        let new = found
+            .partitions
+            .get(key)
+            .filter(|new| new.replicas == it.replicas && new.leader_epoch >= it.leader_epoch);
+        *it = new.ok_or_else(|| format!("import: it has lost {it:?}"))?.clone();
+    }
+    copy.next_producer_id = copy.next_producer_id.max(found.next_producer_id);
+    copy.controllers.clone_from(&found.controllers);
+    found.compare(&copy).map_err(|it| format!("import: it has {it}"))
+}
+
+pub(in crate::metadata) struct Site {
+    pub(super) cluster: Cluster,
+    pub(super) actors: &'static [Actor],
+    pub(super) setup: kraft::Setup,
+    pub(super) security: Setup,
+    disks: Vec<Mutex<Disk>>,
+    /// The copies of the metadata's log, of brokers and of controllers.
+    replicas: BTreeMap<i32, (Mutex<Replica>, Notify)>,
+    /// The faults that wait for a moment. They receive the replica that has reached it.
+    ambushes: Mutex<Vec<(Moment, oneshot::Sender<i32>)>>,
+}
+
+impl Site {
+    pub(super) fn new(cluster: Cluster, actors: &'static [Actor]) -> Self {
+        let (setup, security) =
+            (kraft::Setup::of_run(actors.contains(&Actor::Controllers)), Setup::of_run(actors));
+        let release =
+            if setup.controllers.is_empty() { Release::of_brokers() } else { setup.release };
+        with_judge(&cluster, |it: &mut Judges| it.has_history = runs(ONE_LOG));
+        let disks = (1..=BROKERS).map(|id| Mutex::new(Disk::new(id, release))).collect();
+        let replica = |id| (id, (Mutex::new(Replica::new(id, setup.clone())), Notify::new()));
+        let replicas = setup.controllers.clone().chain(1..=BROKERS).map(replica).collect();
+        Self { cluster, actors, setup, security, disks, replicas, ambushes: Mutex::default() }
+    }
+
+    pub(super) fn has_controllers(&self) -> bool {
+        !self.setup.controllers.is_empty()
+    }
+
+    /// The disk of replica `id`, if that is a broker.
+    pub(super) fn broker(&self, id: i32) -> Option<&Mutex<Disk>> {
+        (1..=BROKERS).contains(&id).then(|| self.disk(id))
+    }
+
+    pub(super) fn disk(&self, id: i32) -> &Mutex<Disk> {
+        &self.disks[id.unsigned_abs() as usize - 1]
+    }
+
+    pub(super) fn with_judges<T>(&self, work: impl FnOnce(&mut Judges) -> T) -> T {
+        with_judge(&self.cluster, work)
+    }
+
+    /// Fails the run, unless the history of the nodes has forked before.
+    pub(super) fn report(&self, what: String) {
+        self.cluster.watch().report(Violation::safety(what));
+    }
+
+    /// Calls `work` with the judge of the nodes' answers.
+    pub(super) fn judged<T>(&self, work: impl FnOnce(&mut KafkaJudge) -> T) -> T {
+        let (output, found) =
+            self.with_judges(|it| (work(&mut it.answers), it.answers.contradiction.take()));
+        if let Some(what) = found {
+            self.report(format!("kafka: {what}"));
+        }
+        output
+    }
+
+    /// Calls `work` with the ledger. An error fails the run.
+    pub(super) fn audit(&self, work: impl FnOnce(&mut Ledger) -> Result<(), String>) {
+        if let Err(what) = self.with_judges(|it| work(&mut it.ledger)) {
+            self.report(format!("messages: {what}"));
+        }
+    }
+
+    /// Calls `see` with the newest metadata.
+    pub(super) fn look<T>(&self, see: impl FnOnce(&Image) -> Option<T>) -> Option<T> {
+        self.with_judges(|judges| see(judges.image()?))
+    }
+
+    /// Checks that the process of broker `id` is unfenced, and has read the records before `end`.
+    pub(super) fn is_active(&self, id: i32, end: i64) -> Result<(), String> {
+        let (known, disk) =
+            (self.look(|image| image.brokers.get(&id).cloned()), self.disk(id).lock());
+        let is_active = known
+            .as_ref()
+            .is_some_and(|it| !it.is_fenced && Some(it.broker_epoch) == disk.process.broker_epoch);
+        if is_active && disk.applied >= end {
+            return Ok(());
+        }
+        Err(format!("broker {id} is at {} of {end}, and is known as {known:?}", disk.applied))
+    }
+
+    /// The next offset of the metadata.
+    pub(super) fn end(&self) -> i64 {
+        self.with_judges(|judges| judges.ledger.end)
+    }
+}

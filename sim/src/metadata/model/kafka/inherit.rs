@@ -1,0 +1,239 @@
+//! The model continues from records that it has not written: those of Kafka's controllers, or of an
+//! import.
+//!
+//! It loads them from the nodes, because Kafka's records have no stamps and no former incarnations.
+//! The caller must then compare [`Model::snapshot`] with the original records.
+
+use std::collections::BTreeMap;
+use std::mem::take;
+
+use serde_json::{Value, json};
+use yakt::kraft::kafka::inspect::{self, Proposed};
+use yakt::kraft::kafka::protocol::batch::Batch;
+use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord};
+use yakt::metadata::{
+    Audience, KafkaChange as K, RegisterBroker, ResourceName, Session, SnapshotKind, State, Switch,
+};
+
+use super::super::features::Feature;
+use super::super::partitions::Partition;
+use super::super::settings::Config;
+use super::super::{Answer, Command, Model, micros};
+use super::records::key;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Heritage {
+    /// Whether the nodes are a shadow, are frozen, or are in the middle of a switch.
+    is_passive: bool,
+    /// The settings from the files of Kafka's controllers.
+    fallbacks: BTreeMap<String, String>,
+}
+
+/// The nodes' result of a command that the model does not predict.
+#[derive(Debug)]
+pub(crate) struct Inheritance {
+    pub(crate) state: State,
+    pub(crate) stamp: u64,
+    pub(crate) answer: Answer,
+}
+
+fn field<T: serde::de::DeserializeOwned>(record: &Value, name: &str) -> T {
+    serde_json::from_value(record["fields"][name].clone()).expect("a record has its fields")
+}
+
+impl Model {
+    fn heritage(&self) -> Option<&Heritage> {
+        self.kafka.as_ref()?.heritage.as_ref()
+    }
+
+    pub(crate) fn has_inherited(&self) -> bool {
+        self.heritage().is_some()
+    }
+
+    pub(crate) fn is_passive(&self) -> bool {
+        self.heritage().is_some_and(|it| it.is_passive)
+    }
+
+    pub(crate) fn fallback(&self, name: &str) -> Option<String> {
+        self.heritage()?.fallbacks.get(name).cloned()
+    }
+
+    /// Passive nodes accept only the commands that take no offset.
+    pub(crate) fn lacks_control_for(&self, content: &Proposed) -> bool {
+        let is_note = matches!(
+            content,
+            Proposed::Kafka(
+                K::NoteSilences(_) | K::NoteSnapshot(_) | K::RaiseEpoch | K::AlterGuardRails(_)
+            )
+        );
+        self.is_passive() && !is_note
+    }
+
+    /// Whether `content` needs [`inherit`](Self::inherit).
+    pub(crate) fn is_switch(&self, content: &Proposed) -> bool {
+        matches!(content, Proposed::Kafka(K::Switch { .. } | K::NoteSettings(_)))
+            || (self.is_passive()
+                && matches!(content, Proposed::Kafka(K::Announce(_) | K::Retire(_))))
+    }
+
+    pub(crate) fn inherit(&mut self, command: &Command, result: &Inheritance) -> Answer {
+        self.once(command, |model| {
+            model.now = result.stamp;
+            if result.answer.is_ok() || model.kafka.is_none() {
+                model.switch(&command.content);
+                model.load_brokers(&result.state);
+                model.load_stamped(&result.state);
+                model.load_snapshot(&result.state);
+            }
+            result.answer.clone().map(|_| None)
+        })
+    }
+
+    fn switch(&mut self, content: &Proposed) {
+        let own = self.kafka.get_or_insert_default().heritage.get_or_insert_default();
+        match content {
+            Proposed::Kafka(K::NoteSettings(it)) => {
+                own.fallbacks = it.adopted.clone().into_iter().chain(it.given.clone()).collect()
+            }
+            Proposed::Kafka(K::Switch { step, .. }) => match step {
+                Switch::Lead | Switch::Thaw => own.is_passive = false,
+                Switch::Shadow | Switch::Freeze(_) => own.is_passive = true,
+                Switch::Yield { .. } | Switch::Release { .. } => {
+                    own.is_passive = true;
+                    self.give_up_jobs();
+                }
+                Switch::Inherit { snapshot: Some(_), .. } => {
+                    (self.brokers, self.losses, self.partitions, self.configs) = Default::default()
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    fn load_brokers(&mut self, state: &State) {
+        let (mut known, mut all) =
+            (take(&mut self.brokers), state.all_brokers().collect::<Vec<_>>());
+        all.sort_by_key(|it| (it.timestamp, it.fields.epoch));
+        for (stamp, it) in all.into_iter().map(|it| (it.timestamp.micros(), it.fields.clone())) {
+            let (listeners, log_dirs, features) = (it.listeners, it.log_dirs, it.features);
+            let mut next = self.new_broker(&RegisterBroker {
+                uuid: it.uuid,
+                broker_id: it.broker_id,
+                host: it.broker_host,
+                port: it.broker_port,
+                security_protocol: it.security_protocol,
+                rack_id: it.rack_id,
+                session: it.session_timeout_ms.map(|timeout| Session {
+                    timeout,
+                    listeners,
+                    log_dirs,
+                    features,
+                    replaces: None,
+                }),
+            });
+            (next.status, next.shuts_down) =
+                (it.broker_status.to_string(), it.in_controlled_shutdown);
+            (next.epoch, next.registered_at, next.stamp) =
+                (it.epoch.get(), it.broker_epoch.get(), stamp);
+            next.cordoned =
+                state.kafka().and_then(|own| own.cordoned_directories(it.broker_id)).map(Vec::from);
+            let before = known.iter().rfind(|it| it.id == next.id);
+            if before.is_none_or(|it| it.epoch < next.epoch) {
+                before.inspect(|it| self.note_loss(it, &next));
+                known.push(next.clone());
+            }
+            self.brokers.push(next);
+        }
+    }
+
+    fn load_stamped(&mut self, state: &State) {
+        let image = json!(state.image(SnapshotKind::Complete, Audience::Broker));
+        let all = |name: &str| image[name].as_array().into_iter().flatten();
+        let stamp = |it: &Value| micros(&it["timestamp"]).unwrap_or_default();
+        (self.records, self.last_change) =
+            (state.next_offset().get(), state.last_change().micros());
+        self.changes = all("RegistrationChangeBrokerRecord").map(|it| it.clone().into()).collect();
+        self.topics = all("TopicRecord")
+            .map(|it| (field(it, "topicUUID"), field(it, "name"), stamp(it)))
+            .collect();
+        self.producers =
+            all("ProducerIdsRecord").map(|it| (field(it, "producerId"), it.clone())).collect();
+        self.block =
+            all("ProducerIdBlockRecord").next().map(|it| (field(it, "nextProducerId"), it.clone()));
+        let feature = |it| Feature {
+            name: field(it, "name"),
+            level: field(it, "featureLevel"),
+            stamp: stamp(it),
+        };
+        self.features = all("FeatureLevelRecord").map(feature).collect();
+        self.configs.retain(|it| it.value.is_none());
+        for it in all("ConfigRecord") {
+            let owner = ResourceName {
+                resource_type: field(it, "resourceType"),
+                resource_name: field(it, "resourceName"),
+            };
+            let (resource, name) = (owner.try_into().expect("a legal owner"), field(it, "name"));
+            self.configs.retain(|it| (&it.resource, &it.name) != (&resource, &name));
+            self.configs.push(Config {
+                resource,
+                name,
+                value: field(it, "value"),
+                stamp: stamp(it),
+            });
+        }
+    }
+
+    fn load_snapshot(&mut self, state: &State) {
+        let (theirs, own) = (state.kafka().expect("Kafka mode is on"), self.mode());
+        theirs.cluster_id_text().clone_into(&mut own.cluster_id);
+        own.voters = theirs.controllers().map(|it| (it.node, it.clone())).collect();
+        own.controllers =
+            theirs.registered_controllers().map(|it| (it.id.get(), it.clone())).collect();
+        (own.hidden, own.security) = Default::default();
+        let mut known: BTreeMap<_, _> =
+            self.partitions.drain(..).map(|it| (it.key(), it)).collect();
+        for it in state.partitions() {
+            known.entry((it.fields.topic, it.fields.partition_id.get())).or_default().stamp =
+                it.timestamp.micros();
+        }
+        let batches = Batch::read_all(&inspect::snapshot(state)).expect("a well-formed snapshot");
+        for record in batches.into_iter().flat_map(|it| it.records) {
+            match record {
+                LogRecord::Partition(it) | LogRecord::PartitionWithoutElr(it) => {
+                    let before = known.remove(&(it.topic, it.index.cast_unsigned()));
+                    self.partitions.push(partition(it, before.unwrap_or_default()));
+                }
+                LogRecord::Config(it) => {
+                    let name = (it.kind, it.resource, it.name);
+                    if self.configs.iter().all(|open| key(&open.resource, &open.name) != name) {
+                        self.mode().hidden.extend(it.value.map(|value| (name, value)));
+                    }
+                }
+                other => self.mode().security.inherit(other),
+            }
+        }
+    }
+}
+
+fn partition(it: PartitionRecord, before: Partition) -> Partition {
+    let ids = |all: &[i32]| all.iter().map(|id| id.cast_unsigned()).collect::<Vec<_>>();
+    let epoch = it.partition_epoch.cast_unsigned();
+    Partition {
+        topic: it.topic,
+        id: it.index.cast_unsigned(),
+        replicas: ids(&it.replicas),
+        isr: ids(&it.isr),
+        removing: ids(&it.removing),
+        adding: ids(&it.adding),
+        origin: before.origin.filter(|_| before.epoch == epoch),
+        leader: it.leader.try_into().ok(),
+        epoch,
+        leader_epoch: it.leader_epoch.cast_unsigned(),
+        recovering: it.recovery_state != 0,
+        elr: ids(&it.elr.unwrap_or_default()),
+        last_leader: ids(&it.last_known_elr.unwrap_or_default()).pop(),
+        directories: ids(&it.replicas).into_iter().zip(it.directories).collect(),
+        ..before
+    }
+}
