@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::kraft::kafka::protocol::records::{LogRecord, NoOpRecord};
 use yakt::machine::{IdempotencyKey, Timestamp};
-use yakt::metadata::{BrokerRef, Change, JobChange, KafkaChange, Uuid};
+use yakt::metadata::{
+    BrokerRef, Change, ElectLeaders, Election, ElectionCause, JobChange, KafkaChange, Uuid,
+};
 
 use self::brokers::Broker;
 use self::features::Feature;
@@ -26,16 +28,19 @@ mod ballot;
 mod brokers;
 mod diff;
 mod directories;
+mod divergence;
 mod elections;
 mod features;
 mod guard_rails;
 pub(crate) mod jobs;
 pub(crate) mod kafka;
+mod marks;
 mod minimum;
 mod partitions;
 mod placement;
 mod repair;
 mod settings;
+mod spelling;
 mod topics;
 
 /// A JSON record, nothing if no caller reads the answer, or the code of a rejection.
@@ -82,6 +87,13 @@ pub(crate) const fn change_in(content: &Proposed) -> Option<&Change> {
     }
 }
 
+/// The election that an operator has asked for, if a node has answered it with the choices in `content`.
+pub(crate) fn election_behind(content: &Proposed) -> Option<Change> {
+    let Proposed::Kafka(KafkaChange::InstallLeaders(chosen)) = content else { return None };
+    let ElectionCause::Request(partitions) = chosen.cause.clone() else { return None };
+    Some(Change::ElectLeaders(ElectLeaders { partitions, election: Election::Unclean }))
+}
+
 /// The command about jobs in `content`, if it has one.
 pub(crate) const fn job_change_in(content: &Proposed) -> Option<&JobChange> {
     if let Proposed::Kafka(KafkaChange::Job(change)) = content { Some(change) } else { None }
@@ -103,6 +115,9 @@ pub(crate) struct Model {
     pub(crate) kafka: Option<Kafka>,
     /// The brokers that have lost a log directory, in the order of their latest losses.
     losses: Vec<u32>,
+    /// The replicas that have lost their directories, by partition and broker, until they are in sync.
+    marks: BTreeMap<((Uuid, u32), u32), marks::FormerPlace>,
+    pub(crate) rescue: divergence::Rescue,
     /// The rule that the placement of the last command broke.
     pub(crate) misplaced: Option<String>,
     pub(crate) jobs: Jobs,
@@ -216,8 +231,14 @@ impl Model {
 
     /// Follows the active version of the machine.
     pub(crate) fn activate(&mut self, version: u32) {
-        if std::mem::replace(&mut self.version, version) != version {
+        let was_separating = self.separates_users();
+        let former = std::mem::replace(&mut self.version, version);
+        if former < GUARDED_SINCE {
             self.await_brokers();
+        }
+        self.convert_marks(former);
+        if !was_separating {
+            self.doubt_users();
         }
     }
 

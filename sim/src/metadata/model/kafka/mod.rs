@@ -6,6 +6,7 @@
 //! | `configs`, `known_configs` | the rules for configs, and the configs for which the model knows them |
 //! | `inherit` | the records of Kafka's controllers, and of an import |
 //! | `security` | ACLs, SCRAM users, quotas and delegation tokens |
+//! | `users` | the transactions around the records of SCRAM users |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use yakt::metadata::{
 
 use self::security::Security;
 use super::brokers::Broker;
-use super::features::{ELR, Feature, KRAFT, first_level};
+use super::features::{ELR, KRAFT, first_level};
 use super::partitions::Partition;
 use super::{Answer, Model, NO_OP, Placed, Route};
 
@@ -26,6 +27,7 @@ pub(crate) mod inherit;
 pub(crate) mod known_configs;
 pub(crate) mod records;
 mod security;
+mod users;
 
 /// The name under which brokers fetch the metadata.
 const RESERVED: &str = "__cluster_metadata";
@@ -58,6 +60,8 @@ pub(crate) struct Kafka {
     security: Security,
     /// `None` if the cluster has written all its records itself.
     heritage: Option<inherit::Heritage>,
+    /// Whether the next no-op writes all SCRAM users again.
+    repeats_users: bool,
 }
 
 impl Model {
@@ -98,6 +102,8 @@ impl Model {
         let is_range = |it| matches!(it, LogRecord::Acl(it) if it.host.contains('/'));
         let is_ignored = !self.has_level(32) && kafka.security.records().any(is_range);
         (awaited.map(|_| "awaited_broker"))
+            .chain(self.rescue.witnesses.first().map(|_| "disputed_partitions"))
+            .chain(live().filter(|it| self.has_diverged(it.id)).map(|_| "diverged_broker"))
             .chain(is_ignored.then_some("ignored_acl"))
             .chain(outdated.map(|_| "outdated_broker"))
             .chain(blocked)
@@ -158,7 +164,9 @@ impl Model {
                 panic!("a switch needs `Model::inherit`")
             }
             K::Repair(all) => self.repair(all),
+            K::InstallLeaders(change) => self.install_leaders(change),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
+            K::NoteDivergence(broker, fetch) => self.note_divergence(*broker, *fetch),
             K::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
                 Ok(None)
@@ -192,17 +200,11 @@ impl Model {
                 Ok(None)
             }
             K::UnregisterController(id) => self.unregister_controller(id.get()),
-            K::Idle => {
-                self.write(
-                    Feature { name: KRAFT.to_owned(), level: 1, stamp: self.now }.record(),
-                    NO_OP,
-                );
-                Ok(None)
-            }
+            K::Idle => self.idle(),
             K::AlterAcls { acls, exist } => {
                 self.secure(|it, now| Ok(it.alter_acls(acls, *exist, now)))
             }
-            K::AlterScram { user, changes } => self.secure(|it, _| it.alter_user(user, changes)),
+            K::AlterScram { user, changes } => self.alter_user(user, changes),
             K::AlterQuotas { entity, changes } => {
                 self.secure(|it, _| Ok(it.alter_quotas(entity, changes)))
             }

@@ -182,6 +182,9 @@ impl State {
         let position = self.kafka_position();
         let Some(kafka) = &mut self.kafka else { return };
         let own = &mut kafka.succession;
+        if !matches!(own.phase, Phase::Rescuing(_)) {
+            kafka.diverged.clear();
+        }
         if own.has_inherited {
             own.kept_from = position.end;
         }
@@ -248,7 +251,10 @@ impl State {
     ) {
         match step {
             Switch::Shadow => self.begin_shadow("", now),
-            Switch::Lead => self.apply_tail(now),
+            Switch::Lead => {
+                self.apply_tail(now);
+                self.doubt_users();
+            }
             Switch::Yield { .. } | Switch::Release { .. } => self.give_up_jobs(now),
             _ => {}
         }
