@@ -12,6 +12,7 @@ mod elections;
 mod env_contract;
 mod founding;
 mod full_quota;
+mod guarantees;
 mod layers;
 mod limits;
 #[allow(unreachable_pub, reason = "it is the library of another crate")]

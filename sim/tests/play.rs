@@ -73,8 +73,12 @@ fn a_run_is_clean_without_faults_and_with_a_minority_of_lost_disks() {
 
 #[test]
 fn a_majority_of_lost_disks_is_unrecoverable() {
-    let lost = verdict_of(SYSTEM, vec![lose(1), lose(3), lose(4)]);
-    assert_eq!(lost, Verdict::Unrecoverable);
+    let script = Script::Schedule(Box::new(short(vec![lose(1), lose(3), lose(4)])));
+    let lost = play(SYSTEM, script, Wants::default()).outcome;
+    assert_eq!(lost.verdict, Verdict::Unrecoverable);
+    let counts = serde_json::to_value(lost.coverage).unwrap();
+    assert_eq!(counts["exempt: liveness: a majority lost its disks"]["fired"], 1);
+    assert_eq!(counts["a cluster was recovered from a survivor"]["fired"], 1);
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
-use yakt::env::rt;
+use yakt::env::{Env, rt};
 use yakt::metadata::State;
 use yakt::node::{ClusterStatus, NodeOptions};
 use yakt::raft::OpenError;
@@ -24,6 +24,10 @@ const TOPICS: usize = 8;
 async fn lost_cluster(world: &World) -> (ClusterStatus, Backup) {
     let cluster = Cluster::new(SYSTEM, world.clone(), Recorder::new(false));
     cluster.form(3).await.expect("three healthy nodes");
+    fill_and_lose(world, &cluster).await
+}
+
+async fn fill_and_lose(world: &World, cluster: &Cluster) -> (ClusterStatus, Backup) {
     let asked = world.start("client", |env| async move {
         let client = yakt::client::Client::new(env, [http(2)]);
         for n in 0..TOPICS {
@@ -74,6 +78,27 @@ async fn assert_continues(world: &World, host: &str, old: &ClusterStatus) {
     assert_eq!((topics, status.nodes.len(), status.permanent_id), (TOPICS, 1, old.permanent_id));
     assert_eq!(status.nodes[0].raft, format!("{host}:5010"));
     assert_ne!(status.cluster_id, old.cluster_id);
+}
+
+#[test]
+fn a_recovered_non_voter_leads_alone() {
+    simulate(3, || async {
+        let world = World::new(WorldConfig::default());
+        let cluster = Cluster::new(SYSTEM, world.clone(), Recorder::new(false));
+        cluster.form(1).await.expect("a healthy node");
+        let mut options = NodeOptions::new(2, cluster.raft_addr(2), http(2), DATA);
+        (options.ensemble, options.non_voter) = (vec![cluster.raft_addr(1)], true);
+        drop(world.start(&host(2), |env| async move {
+            let listener = env.listen(&http(2)).await.expect("a free port");
+            SYSTEM.node(env, options).serve(listener).await
+        }));
+        let (old, _) = fill_and_lose(&world, &cluster).await;
+        assert!(old.nodes[1].non_voter);
+        let recover =
+            |env| async move { Survivor::read(&env, Path::new(DATA)).await?.recover(&env).await };
+        world.start(&host(2), recover).await.expect("the process").expect("a recovery");
+        assert_continues(&world, &host(2), &old).await;
+    });
 }
 
 #[test]

@@ -4,7 +4,8 @@ use std::panic::catch_unwind;
 use std::time::Duration;
 
 use serde_json::json;
-use yakt_sim::{FaultKind, Request, Sim};
+use yakt::env::rt;
+use yakt_sim::{FaultKind, Request, Sim, SimEnv};
 
 use crate::locks::{Command, Locks, Output};
 
@@ -43,6 +44,22 @@ fn a_waiting_client_learns_of_an_expiry() {
         sim.world(|world| world.clock("n2").jump_back(Duration::from_hours(1)));
         sim.crash(1);
         assert!(sim.wait(door.next()).unwrap().is_none());
+    });
+}
+
+#[test]
+fn a_follower_leaves_an_isolated_node_within_eight_seconds() {
+    Sim::<Locks>::run(3, |sim| {
+        // A new client begins with node 1.
+        let mut door = sim.remote().follow(&"door".into());
+        assert!(sim.wait(door.next()).unwrap().is_none());
+        let now = || sim.wait(async { rt::now::<SimEnv>() });
+        sim.isolate(1);
+        let isolated = now();
+        let request = Request::post("/propose", json!(acquire("door", 300)));
+        assert!(sim.send(sim.leader().unwrap(), &request).unwrap().status.is_success());
+        assert!(sim.wait(door.next()).unwrap().is_some());
+        assert!((3..8).contains(&(now() - isolated).as_secs()), "{:?}", now() - isolated);
     });
 }
 

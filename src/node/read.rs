@@ -186,7 +186,10 @@ impl<E: Env> Member<E> {
 
     /// Proves that this node leads. `None` if it could not.
     async fn read_index_here(&self) -> Option<ReadIndex> {
+        let begun = rt::now::<E>();
         let index = self.prove_leadership(self.stretch(READ_ROUND_LIMIT)).await?;
+        // A checker demands a proof for each read, wherever its index comes from.
+        self.show_proof(begun, index);
         Some(ReadIndex { index, now: self.cluster_time(), commits: self.commits() })
     }
 

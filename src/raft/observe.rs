@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::types::{Ballot, EntryId, LogEntry, NodeId, Reply, SnapshotMeta};
 use crate::machine::Inspect;
@@ -44,6 +45,15 @@ pub enum Step<'a> {
         granted: bool,
         /// Whether the request was for a pre-vote, which does not bind the node.
         pre: bool,
+    },
+    /// The node has ruled out that another process runs on a copy of its directory.
+    Certain,
+    /// The node takes its leadership for proved.
+    Proved {
+        /// The time since the proof began.
+        took: Duration,
+        /// No later entry was committed before the proof began.
+        index: u64,
     },
     /// The node has found a sign of a bug in its machine.
     Alarm(&'a str),

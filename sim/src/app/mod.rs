@@ -5,6 +5,7 @@
 //!
 //! | module | subject |
 //! |---|---|
+//! | `leases` | the service that `cargo sim` runs |
 //! | `options` | the arguments of the macro |
 //! | `harness` | the test: seeds, kept schedules, and the text of a failure |
 //! | `system` | the service as a system under test |
@@ -21,6 +22,9 @@ mod answers;
 mod clients;
 mod examiner;
 mod harness;
+// The unit tests compile no node, which would take minutes.
+#[cfg(all(feature = "metadata", not(test)))]
+pub(crate) mod leases;
 mod mistake;
 mod options;
 mod program;

@@ -12,7 +12,7 @@ use yakt::raft::NodeId;
 use super::examiner::{Rule, Transition};
 use super::harness::Place;
 use super::program::{Program, connect};
-use super::system::AppSystem;
+use super::system::{AppSystem, SCENARIOS};
 use super::values::{command_json, draw, query_json};
 use crate::check::judge::machine;
 use crate::play::scenario::Sut;
@@ -86,6 +86,16 @@ impl<A: App> Check<A> {
         C: Strategy<Value = A::Command> + 'static,
         Q: Strategy<Value = A::Query> + 'static,
     {
+        let (command, arguments) = (place.command(), place.arguments());
+        AppSystem { command, arguments, ..self.build(commands, queries) }.leak()
+    }
+
+    /// The system, without the command that starts it.
+    pub(super) fn build<C, Q>(self, commands: fn() -> C, queries: fn() -> Q) -> AppSystem
+    where
+        C: Strategy<Value = A::Command> + 'static,
+        Q: Strategy<Value = A::Query> + 'static,
+    {
         AppSystem {
             present: Program::of::<A>(),
             previous: self.previous,
@@ -94,11 +104,11 @@ impl<A: App> Check<A> {
             queries: Box::new(move |rng, count| draw(&queries(), rng, count, query_json::<A>)),
             rules: self.rules,
             nodes: self.nodes,
-            command: place.command(),
-            arguments: place.arguments(),
+            scenarios: SCENARIOS,
+            command: String::new(),
+            arguments: Vec::new(),
             probes: OnceLock::new(),
         }
-        .leak()
     }
 }
 

@@ -55,6 +55,12 @@ pub(super) const CHECK: Theme = Theme {
 pub(super) const CHECK_UPGRADE: Theme =
     Theme { name: "check_upgrade", duration: (Duration::from_secs(20), CHECK.duration.1), ..CHECK };
 
+/// The names and descriptions of these two scenarios in `check!`.
+pub(super) const SCENARIOS: [(&str, &str); 2] = [
+    (CHECK.name, "like swarm, but shorter, and some runs restore a backup"),
+    (CHECK_UPGRADE.name, "like upgrade, but shorter"),
+];
+
 /// Limits of such a run. Its cost grows with the number of heartbeats, and with the square of the
 /// number of commands.
 const MILLIS_MAX: u64 = 45_000;
@@ -80,6 +86,8 @@ pub(super) struct AppSystem {
     pub(super) queries: Draw,
     pub(super) rules: Vec<Rule>,
     pub(super) nodes: NodeId,
+    /// See [`SCENARIOS`].
+    pub(super) scenarios: [(&'static str, &'static str); 2],
     pub(super) command: String,
     pub(super) arguments: Vec<String>,
     pub(super) probes: OnceLock<Probes>,
@@ -236,12 +244,13 @@ impl System for AppSystem {
     }
 
     fn scenarios(&'static self) -> Vec<Scenario> {
-        let about = "like swarm, but shorter, and some runs restore a backup";
-        let check = Scenario::extended(self, CHECK, about, |schedule| {
+        let (name, about) = self.scenarios[0];
+        let check = Scenario::extended(self, Theme { name, ..CHECK }, about, |schedule| {
             shorten(schedule);
             add_restore(schedule);
         });
-        let upgrade = Scenario::extended(self, CHECK_UPGRADE, "like upgrade, but shorter", shorten);
+        let (name, about) = self.scenarios[1];
+        let upgrade = Scenario::extended(self, Theme { name, ..CHECK_UPGRADE }, about, shorten);
         if self.has_previous() { vec![check, upgrade] } else { vec![check] }
     }
 }

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use openraft::Membership;
 use yakt::raft::{NodeId, Peer};
 
+use crate::check::exemptions::SOLE_VOTER;
+
 /// The Raft addresses at which peers have reached each node.
 #[derive(Clone, Debug, Default)]
 pub struct AddressCheck(BTreeMap<NodeId, BTreeSet<String>>);
@@ -29,9 +31,11 @@ impl AddressCheck {
     /// The member and the address that it never had.
     pub fn applied(&self, node: NodeId, members: &Membership<NodeId, Peer>) -> Result<(), String> {
         let voters: Vec<_> = members.voter_ids().collect();
-        for (member, peer) in members.nodes().filter(|(member, _)| voters != [**member]) {
+        for (member, peer) in members.nodes() {
             let known = self.0.get(member);
-            if known.is_some_and(|addrs| !addrs.contains(&peer.raft)) {
+            if known.is_some_and(|addrs| !addrs.contains(&peer.raft))
+                && !SOLE_VOTER.excuses(voters == [*member])
+            {
                 return Err(format!(
                     "addresses: node {node} applied a membership with node {member} at {}, \
                      but node {member} never had this address",

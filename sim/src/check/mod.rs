@@ -4,6 +4,9 @@
 //! | layer | file | rule |
 //! |---|---|---|
 //! | 1 | [`raft`] | Raft's guarantees hold at every step of every node |
+//! | 1 | `proofs` | a majority of the voters has confirmed each proof of leadership |
+//! | 1 | `ballots` | a node does not adopt a ballot in its own name that it has forgotten |
+//! | 1 | `doubts` | a process supports no leader before it has ruled out a copy of itself |
 //! | 2 | [`state`] | nodes that applied the same log have the same state |
 //! | 2 | [`addresses`] | committed memberships contain the right addresses |
 //! | 3 | the service's [`Judge`], with [`linear`] | answers to clients are consistent |
@@ -16,7 +19,8 @@
 //!
 //! Layers 1 and 2 see every step of every node through its observer ([`Watch`]). Layer 3 checks all
 //! exchanges (requests and their answers) at the end of a run. [`liveness`] checks the cluster
-//! while a scenario waits for its recovery. A run reports its first violation.
+//! while a scenario waits for its recovery. A run reports its first violation. `exemptions` lists
+//! the cases in which a checker does not judge.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,9 +35,13 @@ use yakt::raft::{EntryId, LogEntry, NodeId, Peer, Reply, Term};
 use yakt::sync::Mutex;
 
 use self::addresses::AddressCheck;
+use self::ballots::BallotCheck;
+use self::doubts::DoubtCheck;
+use self::exemptions::{BROKEN_AFTER_FORK, LONG_SEARCH};
 use self::facts::Facts;
 use self::judge::Judge;
 use self::members::MemberCheck;
+use self::proofs::Confirmations;
 use self::raft::RaftCheck;
 use self::removals::RemovalCheck;
 use self::spin::{Act, SpinCheck};
@@ -49,14 +57,18 @@ use crate::world::trace::Trace;
 
 pub mod addresses;
 pub(crate) mod backups;
+mod ballots;
+mod doubts;
 pub mod errors;
 pub(crate) mod exemptions;
 pub mod facts;
 pub mod judge;
 pub mod linear;
 pub mod liveness;
+mod losses;
 pub(crate) mod members;
 pub mod operators;
+mod proofs;
 pub mod raft;
 mod removals;
 pub mod reports;
@@ -79,6 +91,9 @@ pub struct Watch {
 struct Seen {
     judge: Box<dyn Judge>,
     raft: RaftCheck,
+    confirmations: BTreeMap<NodeId, Confirmations>,
+    ballots: BallotCheck,
+    doubts: DoubtCheck,
     state: StateCheck,
     addresses: AddressCheck,
     facts: Facts,
@@ -111,6 +126,9 @@ impl Watch {
         let seen = Seen {
             judge,
             raft: RaftCheck::default(),
+            confirmations: BTreeMap::new(),
+            ballots: BallotCheck::default(),
+            doubts: DoubtCheck::default(),
             state: StateCheck::default(),
             addresses: AddressCheck::default(),
             facts: Facts::default(),
@@ -194,18 +212,6 @@ impl Watch {
         }
     }
 
-    /// Judges the answers so far, because the history can fork only after this step.
-    fn judge_before_fork(&self) {
-        if self.violation().is_some() {
-            return;
-        }
-        let exchanges = self.lock().spin.clients.all();
-        match self.judge(&exchanges, None) {
-            Ok(_) => self.recorder.fork(),
-            Err(violation) => self.lock().violation = Some(violation),
-        }
-    }
-
     fn check_step(&self, node: NodeId, step: Step<'_>) {
         let mut guard = self.lock();
         let seen = &mut *guard;
@@ -284,7 +290,7 @@ impl Watch {
                 Ok(())
             }
             Step::Alarm(problem) => Err(format!("guards: node {node} reports: {problem}")),
-            Step::Heard(_) => Ok(()),
+            Step::Heard(_) | Step::Certain | Step::Proved { .. } => Ok(()),
         };
         if let Step::Applied(..) = step {
             seen.busy.entry(node).or_default().begun = true;
@@ -360,6 +366,12 @@ impl Watch {
         seen.facts.starts(nanos(), node);
         seen.removals.started(nanos(), node);
         seen.spin.started(node);
+        seen.doubts.started(node);
+    }
+
+    /// Whether the last process of `node` has not yet ruled out a copy of its directory.
+    pub(crate) fn is_in_doubt(&self, node: NodeId) -> bool {
+        self.lock().doubts.contains(node)
     }
 
     /// The process of `node` has ended, or is about to be killed.
@@ -475,7 +487,7 @@ impl Watch {
         seen.judged = before_loss;
         seen.raft = RaftCheck::restored(founder, last);
         seen.members = seen.members.restored();
-        (seen.state, seen.facts, seen.removals, seen.upgrades) = Default::default();
+        (seen.state, seen.facts, seen.removals, seen.upgrades, seen.ballots) = Default::default();
         Ok(())
     }
 
@@ -490,6 +502,7 @@ impl Watch {
         errors::check(exchanges).map_err(blaming("errors"))?;
         let unknown_effects = match seen.judge.finish(exchanges, &seen.facts) {
             Err(gave_up) if gave_up.is_undecided() => {
+                LONG_SEARCH.count();
                 self.coverage.leave_undecided(gave_up.what);
                 0
             }
@@ -562,6 +575,11 @@ pub(crate) fn nanos() -> u64 {
 impl Seen {
     fn observe(&mut self, node: NodeId, step: Step<'_>) {
         self.facts.observe(nanos(), node, step);
+        let follows = self.raft.vote_of(node).is_some_and(|vote| vote.leader_id.voted_for != node);
+        let acts = self.ballots.observe(node, step).and(self.doubts.observe(node, follows, step));
+        if let Err(what) = acts.and(self.judge_proofs(node, step)).and(self.raft.inherit(step)) {
+            self.report(Violation::safety(what));
+        }
         if self.violation.is_none()
             && !self.raft.has_forked()
             && let Err(what) = self.judge.observe(nanos(), node, step)
@@ -616,10 +634,11 @@ impl Seen {
     }
 
     fn report(&mut self, violation: Violation) {
-        // After a fork of the history, most guarantees are expected to break. One must still hold:
-        // a node does not silently replace entries that it has applied. Only violations of this
-        // guarantee are reported.
-        if self.raft.has_forked() && !violation.what.starts_with(raft::HISTORY) {
+        // After a fork of the history, most guarantees are expected to break. Two must still hold:
+        // a node neither replaces entries that it has applied, nor adopts a forgotten ballot.
+        if !violation.what.starts_with(raft::HISTORY)
+            && BROKEN_AFTER_FORK.excuses(self.raft.has_forked())
+        {
             return;
         }
         self.violation

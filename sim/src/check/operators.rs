@@ -16,6 +16,7 @@ use hyper::{Method, StatusCode};
 use yakt::raft::NodeId;
 
 use super::facts::Facts;
+use crate::check::exemptions::RESTARTED_SNAPSHOT;
 use crate::record::Blame;
 use crate::record::exchanges::{Effect, Exchange};
 use crate::record::hosts::node_of;
@@ -69,8 +70,8 @@ fn judge(exchange: &Exchange, facts: &Facts) -> Result<(), String> {
             let applied = life.applied_at(exchange.begun.saturating_sub(SLACK_NANOS)).unwrap_or(0);
             let stored = life.snapshots.iter().rev().find(|(at, _)| *at <= until);
             let stored = stored.map_or(0, |(_, index)| *index);
-            // A process that started during the request may have begun with an older snapshot.
-            if stored < applied && !life.is_started_between(from, until) {
+            if stored < applied && !RESTARTED_SNAPSHOT.excuses(life.is_started_between(from, until))
+            {
                 return Err(format!(
                     "{} had applied entry {applied}, but its snapshot ends at {stored}",
                     exchange.addr

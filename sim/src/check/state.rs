@@ -14,6 +14,7 @@ use yakt::codec;
 use yakt::machine::{Inspect, Timestamp};
 use yakt::raft::{EntryId, NodeId, Reply};
 
+use crate::check::exemptions::LARGE_STATE;
 use crate::check::judge::Judge;
 use crate::world::trace::fnv1a;
 
@@ -41,6 +42,13 @@ impl StateCheck {
     #[must_use]
     pub fn compared(&self) -> u64 {
         self.compared
+    }
+
+    /// The checker of a cluster that shares the entries up to `index` with this one.
+    pub(super) fn until(&self, index: u64) -> Self {
+        let [answers, digests] = [&self.answers, &self.digests]
+            .map(|all| all.range(..=index).map(|(index, hash)| (*index, *hash)).collect());
+        Self { answers, digests, ..Self::default() }
     }
 
     /// The digest of the nodes' state at `index`, if one was computed.
@@ -84,7 +92,7 @@ impl StateCheck {
         }
         judge.applied(index, state)?;
         let interval = (state.object_count() / OBJECTS_EVERY_INDEX).max(1) as u64;
-        if index.is_multiple_of(interval.next_power_of_two()) {
+        if !LARGE_STATE.excuses(!index.is_multiple_of(interval.next_power_of_two())) {
             self.compare(node, index, state, judge)?;
         }
         Ok(())

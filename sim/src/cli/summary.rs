@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::list::{align_numbers, sites, table};
 use super::text::{grouped, indented, rough};
+use crate::check::exemptions::UNRECOVERABLE;
 use crate::play::scenario::{Sut, exemptions_of};
 use crate::record::coverage::{Coverage, DECLARED_SEEDS, FAULT_POINT, Site};
 use crate::record::sites::LaterSite;
@@ -173,6 +174,15 @@ impl Summary<'_> {
         rows
     }
 
+    /// Writes the kinds of the unrecoverable runs.
+    fn write_losses(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let coverage = &self.sweep.coverage;
+        let kinds = UNRECOVERABLE.map(|it| (coverage.exemption(&it.name()).reached, it.case()));
+        let rescued = (coverage.later(LaterSite::Rescue).fired, LaterSite::Rescue.name().into());
+        let mut lines = kinds.into_iter().chain([rescued]).filter(|(runs, _)| *runs > 0);
+        lines.try_for_each(|(runs, text)| writeln!(f, "    in {}, {text}", grouped(runs)))
+    }
+
     fn exemptions(&self) -> Table {
         let mut rows = table(&["exemption, and its reason", "runs", "uses"]);
         for row in exemptions_of(self.system) {
@@ -238,6 +248,7 @@ impl fmt::Display for Summary<'_> {
             grouped(sweep.failed),
             sweep.groups.len(),
         )?;
+        self.write_losses(f)?;
         writeln!(
             f,
             "  {} operations, {} leaders, {} of virtual time",

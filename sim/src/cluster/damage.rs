@@ -2,14 +2,28 @@
 
 use std::collections::BTreeSet;
 
+use yakt::env::rt;
 use yakt::raft::NodeId;
 
 use super::Cluster;
 use crate::record::coverage::Site;
 use crate::record::hosts::host;
 use crate::world::disk::{CrashMode, FaultKind};
+use crate::world::env::SimEnv;
+
+/// After this many election timeouts without a message, a node knows no leader.
+const LEADERLESS_TIMEOUTS: u32 = 4;
 
 impl Cluster {
+    /// Cuts node `id` off from the other nodes, but not from clients. Waits until it knows no leader.
+    pub(crate) async fn cut_off(&self, id: NodeId) {
+        for other in (1..=self.size()).filter(|other| *other != id).map(host) {
+            self.world.net().block(&other, &host(id));
+            self.world.net().block(&host(id), &other);
+        }
+        rt::sleep::<SimEnv>(self.raft.election_timeout_max * LEADERLESS_TIMEOUTS).await;
+    }
+
     /// Kills node `id`, like `kill -9`. The disk keeps every write.
     pub fn kill(&self, id: NodeId) {
         self.end_copy(id);

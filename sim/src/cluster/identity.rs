@@ -21,10 +21,14 @@ use yakt::sync::Mutex;
 use super::Cluster;
 use crate::record::Violation;
 use crate::record::hosts::{host, http};
+use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 
 /// The Raft ports that a node can use. The first one is the default.
 const PORTS: [u16; 3] = [5_010, 6_010, 7_010];
+
+/// A host that never answers.
+const DEAD_HOST: &str = "dead";
 
 /// Describes how a copy exited, if it was not killed.
 #[derive(Clone, Debug)]
@@ -103,6 +107,19 @@ impl Cluster {
         if let Some(addr) = ports.into_iter().find(|addr| !taken.contains(addr)) {
             self.readdress(id, addr);
         }
+    }
+
+    /// Like [`relocate`](Self::relocate), and the former address leads to a host without power.
+    /// Returns `false` if no other port is free.
+    pub(crate) fn abandon_address(&self, id: NodeId) -> bool {
+        let former = self.right_addr(id);
+        self.relocate(id);
+        let has_moved = self.right_addr(id) != former;
+        if has_moved {
+            self.world.crash(DEAD_HOST, CrashMode::LoseUnsynced);
+            self.world.net().redirect(split(&former), DEAD_HOST);
+        }
+        has_moved
     }
 
     /// Swaps the addresses of two nodes. Each uses its new address from its next start.

@@ -35,6 +35,7 @@ pub(crate) mod lines;
 mod look;
 mod process;
 mod programs;
+mod rescue;
 pub(crate) mod restore;
 pub mod service;
 

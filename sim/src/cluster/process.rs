@@ -11,6 +11,7 @@ use yakt::raft::NodeId;
 use yakt::raft::storage::OpenError;
 
 use super::{Cluster, POLL_INTERVAL, Process};
+use crate::check::exemptions::{BREACH, FAULTY_HOST, LATE_STOP, SECOND_DIRECTORY};
 use crate::check::nanos;
 use crate::cluster::service::Server;
 use crate::record::Violation;
@@ -146,13 +147,19 @@ impl Cluster {
                 // The checker of upgrades decides whether the version was active by then.
                 _ if is_outdated => true,
                 Ok(()) => process.told_to_stop,
-                Err(RunError::StoppedLate) if process.told_to_stop && process.may_stop_late => true,
+                Err(RunError::StoppedLate)
+                    if LATE_STOP.excuses(process.told_to_stop && process.may_stop_late) =>
+                {
+                    true
+                }
                 Err(RunError::Removed(_)) => inner.leaving.contains(&id),
                 // The node started with a new disk before its old one was removed from the cluster.
-                Err(RunError::Refused(_)) => inner.destroyed.contains(&id) || is_member_again,
+                Err(RunError::Refused(_)) => {
+                    SECOND_DIRECTORY.excuses(inner.destroyed.contains(&id) || is_member_again)
+                }
                 // The directory of this node or of the leader returned to an earlier state.
-                Err(_) if is_breach => !inner.relapsed.is_empty(),
-                Err(_) => process.may_fail,
+                Err(_) if is_breach => BREACH.excuses(!inner.relapsed.is_empty()),
+                Err(_) => FAULTY_HOST.excuses(process.may_fail),
             };
             inner.processes.remove(&id);
             self.watch.ended(id);

@@ -9,6 +9,7 @@ use yakt::env::rt;
 use yakt::raft::NodeId;
 
 use super::stage::Stage;
+use crate::check::exemptions::UNSEEN_ORIGINAL;
 use crate::cluster::{Copy, copy_host};
 use crate::record::Violation;
 use crate::record::coverage::Site;
@@ -146,6 +147,7 @@ impl Stage {
         }
         // An original that accepts no connection cannot refuse the copy. Only the leader can.
         if unseen || silent || !self.cluster.is_guarded(copy) {
+            UNSEEN_ORIGINAL.excuses(copy.ended().is_none_or(|end| !end.by_itself));
             return;
         }
         let guilty = match copy.ended() {

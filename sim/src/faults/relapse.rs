@@ -14,6 +14,7 @@ use yakt::raft::NodeId;
 
 use super::Target;
 use super::stage::{Stage, jump};
+use crate::check::exemptions::BRIEFLY_READY;
 use crate::load::client::Client;
 use crate::record::Violation;
 use crate::record::coverage::Site;
@@ -162,7 +163,7 @@ impl Stage {
                             .is_ok_and(|answer| matches!(answer.status.as_u16(), 503 | 504));
                     let wrong = wrong.entry(id).or_default();
                     *wrong = if refused { *wrong + 1 } else { 0 };
-                    if *wrong > WRONG_ANSWERS_MAX {
+                    if refused && !BRIEFLY_READY.excuses(*wrong <= WRONG_ANSWERS_MAX) {
                         cluster.watch().report(Violation::safety(format!(
                             "readiness: node {id} says that it is ready, and refuses every read"
                         )));

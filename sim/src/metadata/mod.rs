@@ -234,6 +234,8 @@ impl System for MetadataService {
             &[ten_minutes, watchers, secured, slow_disks, retries::SCENARIO],
             &fleets[..],
             &[kafka::SCENARIO, kafka::UPGRADE_SCENARIO, kafka::takeover::SCENARIO],
+            #[cfg(not(test))]
+            &crate::app::leases::scenarios(),
         ]
         .concat()
     }

@@ -91,12 +91,17 @@ impl Exemption {
         }
     }
 
+    /// The case in words.
+    pub(crate) fn case(&self) -> String {
+        match self.case {
+            Case::Skip(scenarios) => format!("not in {}", scenarios.join(", ")),
+            Case::Excuse(case) => case.to_owned(),
+        }
+    }
+
     /// The checker and the case.
     pub(crate) fn name(&self) -> String {
-        match self.case {
-            Case::Skip(scenarios) => format!("{}: not in {}", self.checker, scenarios.join(", ")),
-            Case::Excuse(case) => format!("{}: {case}", self.checker),
-        }
+        format!("{}: {}", self.checker, self.case())
     }
 }
 

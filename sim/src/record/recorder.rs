@@ -264,7 +264,7 @@ impl Recorder {
                 sent.answered = Some(now());
                 sent.text = format!("{} → {}", sent.text, shorten(message.what.to_string()));
             }),
-            Step::Installing(_) => {}
+            Step::Installing(_) | Step::Certain | Step::Proved { .. } => {}
         }
     }
 
@@ -301,7 +301,12 @@ impl Recorder {
         self.forked.store(true, Ordering::Relaxed);
     }
 
-    /// Whether [`fork`](Self::fork) was called.
+    /// Records that a recovery has left one history.
+    pub(crate) fn end_fork(&self) {
+        self.forked.store(false, Ordering::Relaxed);
+    }
+
+    /// Whether [`fork`](Self::fork) was called since the last recovery.
     #[must_use]
     pub fn has_forked(&self) -> bool {
         self.forked.load(Ordering::Relaxed)

@@ -47,6 +47,8 @@ sites! {
     Promotion = "a non-voter was promoted", within 120, nodes 3;
     /// Reached: a run ends with a healthy cluster. Fires: its routes allow a drill of members.
     Drill = "an operator followed a procedure for members", within 60, nodes 1;
+    /// Reached: a run is unrecoverable. Fires: a directory is left, from which a new cluster forms.
+    Rescue = "a cluster was recovered from a survivor", within 500, nodes 3;
 }
 
 sites! {

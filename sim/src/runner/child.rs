@@ -21,6 +21,7 @@ use super::foreign;
 use super::job::{EXIT_LIVENESS, EXIT_SAFETY, JOB, Job, MARK, Message, Panic, Piece, Play};
 use super::process::HANG_REPORT_TIME;
 use super::selftest::Selftest;
+use crate::check::exemptions::ASSERTION_AFTER_FORK;
 use crate::faults::Schedule;
 use crate::faults::later::FullSchedule;
 use crate::play::scenario::{Script, Sut, run_command};
@@ -86,7 +87,9 @@ fn play(job: &str, system: Sut) -> Result<ExitCode, Box<dyn Error>> {
     let played = panic::catch_unwind(AssertUnwindSafe(play)).unwrap_or_else(|panic| {
         let _lock = hang_report.cancel();
         if excused.load(Ordering::Relaxed) {
-            return Played::unrecoverable();
+            let played = Played::unrecoverable();
+            played.outcome.coverage.use_exemption(ASSERTION_AFTER_FORK.name());
+            return played;
         }
         if let Some(recording) = recorder.finish_crashed(frame(&name, seed, command))
             && let Err(error) = report(&job, recording)

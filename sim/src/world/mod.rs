@@ -142,9 +142,18 @@ impl World {
         if config.trace_lines {
             trace.keep_lines();
         }
+        Self::with_trace(config.net, trace)
+    }
+
+    /// Another world without hosts. It shares only the time and the trace with this one.
+    pub(crate) fn beside(&self) -> Self {
+        Self::with_trace(NetConfig::default(), self.trace.clone())
+    }
+
+    fn with_trace(net: NetConfig, trace: Trace) -> Self {
         Self {
             handle: Handle::current(),
-            net: Network::new(config.net, trace.clone()),
+            net: Network::new(net, trace.clone()),
             trace,
             state: Arc::new(Mutex::new(WorldState {
                 rng: SeededRng::fork(&mut SimRng),

@@ -25,6 +25,7 @@ use crate::node::member::{Claim, Member};
 use crate::node::timing::RETRY_PAUSE;
 use crate::raft::network::client::Channel;
 use crate::raft::network::message::{Request, Response};
+use crate::raft::observe::{Observer, Step};
 use crate::raft::{Ballot, Membership, NodeId, Peer};
 
 /// Largest number of unanswered requests at one voter. Above it, the leader pauses before it asks
@@ -35,11 +36,19 @@ impl<E: Env> Member<E> {
     /// Proves that this node leads. Returns a log index that covers every entry committed before
     /// the call. `None` if this node does not lead, or cannot prove it within `limit`.
     pub(crate) async fn prove_leadership(&self, limit: Duration) -> Option<u64> {
+        let begun = rt::now::<E>();
         // This node counts towards the majority: as the leader, it has voted for itself.
         let channel = |voter, peer: &Peer| self.network.control(voter, peer);
         let Claim { leadership, index, membership, .. } = self.claim().await?;
         self.confirm(leadership, &membership, vec![self.id()], limit, channel).await?;
+        self.show_proof(begun, index);
         Some(index)
+    }
+
+    /// Reports a proof that began at `begun`.
+    pub(crate) fn show_proof(&self, begun: rt::Instant<E>, index: u64) {
+        let step = Step::Proved { took: rt::now::<E>() - begun, index };
+        Observer::show(self.setup.options.observer.as_ref(), step);
     }
 
     /// Whether a majority of the voters answers within `limit`, without counting this leader's own

@@ -49,6 +49,7 @@ use crate::node::member::Member;
 use crate::node::timing::{GONE_LIMIT, PING_LIMIT};
 use crate::raft::Peer;
 use crate::raft::network::message::Request;
+use crate::raft::observe::{Observer, Step};
 
 /// Pause between two pings of an address that does not answer.
 const PING_PAUSE: std::time::Duration = std::time::Duration::from_millis(250);
@@ -65,7 +66,7 @@ impl<E: Env> Member<E> {
         let former = self.former_peers().await;
         let mut free = self.are_free(&former).await?;
         if free {
-            self.candidacy.clear_doubt().await;
+            self.clear_doubt().await;
             return self.join().await;
         }
         let addrs: Vec<_> = former.iter().map(|peer| peer.raft.as_str()).collect();
@@ -80,17 +81,22 @@ impl<E: Env> Member<E> {
                 rt::sleep::<E>(PING_PAUSE).await;
                 free = self.are_free(&former).await?;
             }
-            self.candidacy.clear_doubt().await;
+            self.clear_doubt().await;
             std::future::pending().await
         });
         match rt::race::<E, _, _>(self.join(), pinging).await {
             Select2::First(joined) => {
                 joined?;
-                self.candidacy.clear_doubt().await;
+                self.clear_doubt().await;
                 Ok(())
             }
             Select2::Second(copy) => copy,
         }
+    }
+
+    async fn clear_doubt(&self) {
+        Observer::show(self.setup.options.observer.as_ref(), Step::Certain);
+        self.candidacy.clear_doubt().await;
     }
 
     /// The addresses of this node in the last memberships of its log, except its present one.

@@ -17,6 +17,7 @@ use hyper::StatusCode;
 use serde_json::Value;
 
 use super::program::Program;
+use crate::check::exemptions::OLD_PROGRAM;
 use crate::check::linear::brief;
 use crate::record::Violation;
 use crate::record::exchanges::{Effect, Exchange};
@@ -123,8 +124,8 @@ pub(super) fn calls<'a>(
             Effect::Decided(answer) => match answer.status {
                 StatusCode::OK if exchange.addr == REMOTE => Told::Answer(answer.body.clone()),
                 StatusCode::OK if let Ok(body) = read(&answer.body) => Told::Answer(body),
-                StatusCode::OK | UNREADABLE if is_mixed => Told::Unknown,
-                StatusCode::BAD_REQUEST if is_mixed => Told::Refused,
+                StatusCode::OK | UNREADABLE if OLD_PROGRAM.excuses(is_mixed) => Told::Unknown,
+                StatusCode::BAD_REQUEST if OLD_PROGRAM.excuses(is_mixed) => Told::Refused,
                 StatusCode::PAYLOAD_TOO_LARGE => Told::Refused,
                 _ if answer.body["code"] == "idempotency_key_reused" => Told::KeyReused,
                 _ => {

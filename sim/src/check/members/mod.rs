@@ -18,6 +18,7 @@ use yakt::raft::{EntryId, LogEntry, NodeId, Peer};
 
 use super::facts::Facts;
 use super::operators::removed_by;
+use crate::check::exemptions::SCRIPTED_ORDER;
 use crate::record::Violation;
 use crate::record::exchanges::Exchange;
 use crate::record::request::Request;
@@ -233,10 +234,22 @@ impl MemberCheck {
             .filter(move |(id, _)| self.committed.get(id).is_some_and(|at| *at <= until))
     }
 
+    /// The sets of voters of each membership that a leader may have used since `from`. If a joint
+    /// membership is at or before `committed`, the leader uses its goal just before it appends that.
+    pub(super) fn voters_since(&self, from: u64, committed: u64) -> Vec<&[BTreeSet<NodeId>]> {
+        let mut all = Vec::new();
+        for (id, members) in self.appended(self.committed_at(from.saturating_sub(1)), u64::MAX) {
+            let sets = &members.get_joint_config()[..];
+            all.push(if sets.len() > 1 && id.index <= committed { &sets[1..] } else { sets });
+        }
+        all
+    }
+
     /// Checks the whole run.
     pub(super) fn finish(&self, exchanges: &[Exchange], facts: &Facts) -> Result<(), Violation> {
         self.judge_answers(exchanges).map_err(|blame| Violation::blaming("members", blame))?;
-        let mut ordered = self.ordered.iter().filter(|_| self.knows_all_requests);
+        let mut ordered =
+            self.ordered.iter().filter(|_| !SCRIPTED_ORDER.excuses(!self.knows_all_requests));
         ordered.try_for_each(|it| it.judge(exchanges, facts)).map_err(|what| violation(&what))
     }
 }

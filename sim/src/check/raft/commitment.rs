@@ -7,6 +7,7 @@ use yakt::raft::{EntryId, Membership, NodeId, Term};
 
 use super::super::liveness::is_unrecoverable;
 use super::{Checked, Committed, HISTORY, RaftCheck, Voters, ensure, voter_sets};
+use crate::check::exemptions::LOST_COPY;
 
 impl RaftCheck {
     /// The sets of voters. They come from the last committed membership, and from any later
@@ -114,17 +115,20 @@ impl RaftCheck {
         entry: EntryId,
         without: Option<NodeId>,
     ) -> Checked {
-        let valid = |voters: &&Voters| {
+        let valid = |voters: &Voters, counts_lost: bool| {
             voters.sets.iter().all(|set| {
                 let others = set.iter().filter(|voter| Some(**voter) != without);
                 let holders = others.filter(|voter| {
                     let had = self.lost.get(voter).is_some_and(|disk| disk.holds(entry))
                         || self.relapsed.get(voter).is_some_and(|known| known.disk.holds(entry));
-                    had || self.nodes.get(voter).is_some_and(|known| {
-                        let stays = without.is_none() || known.memory.holds(entry);
-                        stays && known.disk.holds(entry)
-                            || known.snapshot.is_some_and(|snapshot| snapshot.index >= entry.index)
-                    })
+                    (counts_lost && had)
+                        || self.nodes.get(voter).is_some_and(|known| {
+                            let stays = without.is_none() || known.memory.holds(entry);
+                            stays && known.disk.holds(entry)
+                                || known
+                                    .snapshot
+                                    .is_some_and(|snapshot| snapshot.index >= entry.index)
+                        })
                 });
                 2 * holders.count() > set.len()
             })
@@ -135,7 +139,8 @@ impl RaftCheck {
         let after = self.voters.range((entry.index + 1, 0)..).map(|(_, voters)| voters);
         let after = after.filter(|voters| voters.entry.leader_id >= entry.leader_id);
         let mut candidates = before.into_iter().chain(after);
-        ensure(candidates.any(|voters| valid(&voters)), || {
+        let is_stored = candidates.clone().any(|voters| valid(voters, false));
+        ensure(is_stored || LOST_COPY.excuses(candidates.any(|voters| valid(voters, true))), || {
             let holders: Vec<_> = self
                 .nodes
                 .iter()

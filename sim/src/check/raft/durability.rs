@@ -7,6 +7,8 @@ use yakt::raft::{Ballot, EntryId, NodeId};
 
 use super::log::Log;
 use super::{Checked, Committed, Known, RaftCheck, Voters, ensure, rank};
+use crate::check::exemptions::{LOST_ENTRY, LOST_VOTE, ROLLED_BACK};
+use crate::record::exemptions::Exemption;
 
 impl RaftCheck {
     /// The checker of a cluster that `founder` begins alone, from a backup that ends with `last`.
@@ -41,10 +43,15 @@ impl RaftCheck {
     /// Whether the history may have forked, because nodes lost more data than Raft tolerates.
     #[must_use]
     pub fn has_forked(&self) -> bool {
-        self.forked
+        self.fork.is_some()
     }
 
-    /// Sets `forked` if the rollback of `node`'s directory may fork the history. A fork is possible
+    /// The first loss that has made a fork possible.
+    pub(in crate::check) fn fork(&self) -> Option<Exemption> {
+        self.fork
+    }
+
+    /// Sets `fork` if the rollback of `node`'s directory may fork the history. A fork is possible
     /// if a majority of the voters now lacks a committed entry. It is also possible if the node
     /// forgot its vote in a term that may still elect another leader.
     fn judge_relapse(&mut self, node: NodeId, before: &Known) {
@@ -53,15 +60,17 @@ impl RaftCheck {
         let vote_lost = rank(now.vote) < rank(before.vote) && rank(before.vote).0 >= last_term;
         let voters = self.voters();
         let entry_lost = self.committed.values().any(|it| self.is_lost(it.entry, &voters));
-        self.forked |= vote_lost || entry_lost;
+        self.fork =
+            self.fork.or(entry_lost.then_some(LOST_ENTRY)).or(vote_lost.then_some(LOST_VOTE));
     }
 
-    /// Sets `forked` if a rollback took `entry` from a majority before the leader committed it. The
+    /// Sets `fork` if a rollback took `entry` from a majority before the leader committed it. The
     /// acknowledgements were still on their way to the leader. (Found by simulation: swarm, seed
     /// 123200001205.)
     pub(super) fn judge_late_commit(&mut self, entry: EntryId) {
-        self.forked |= self.rolled_back.iter().any(|log| log.holds(entry))
+        let is_lost = self.rolled_back.iter().any(|log| log.holds(entry))
             && self.is_lost(entry, &self.voters());
+        self.fork = self.fork.or(is_lost.then_some(LOST_ENTRY));
     }
 
     /// Whether a majority of some set of `voters` lacks the entry `id`. These voters can elect a
@@ -107,6 +116,7 @@ impl RaftCheck {
         };
         self.nodes.insert(node, recovered);
         if let Some(before) = relapsed {
+            ROLLED_BACK.count();
             self.judge_relapse(node, &before);
             // Keeps the old log, as for a lost disk: a leader may still count the node's earlier
             // acknowledgements towards a commit.

@@ -31,11 +31,14 @@ use yakt::raft::wire;
 use yakt::raft::{Ballot, EntryId, LogEntry, NodeId, Peer, Term};
 
 use self::log::Log;
+use crate::check::exemptions::TRUNCATED_FOR_SNAPSHOT;
+use crate::record::exemptions::Exemption;
 use crate::world::trace::fnv1a;
 
 mod commitment;
 mod durability;
 mod election;
+mod inheritance;
 mod log;
 #[cfg(test)]
 mod tests;
@@ -94,15 +97,17 @@ pub struct RaftCheck {
     /// The logs that nodes had before their directories were rolled back. Unlike a node with a new
     /// disk, such a node still votes, although it has forgotten entries that it had acknowledged.
     rolled_back: Vec<Log>,
-    /// Whether the history may have forked: directories lost more data than Raft tolerates, so two
+    /// Why the history may have forked: directories lost more data than Raft tolerates, so two
     /// nodes may have different committed entries.
-    forked: bool,
+    fork: Option<Exemption>,
+    /// The last entry from before a recovery.
+    inherited: Option<EntryId>,
 }
 
 type Checked = Result<(), String>;
 
-/// The message prefix of the only rule that is checked even after a fork (see
-/// [`RaftCheck::has_forked`]). The rule: a node must not replace an applied entry, either by
+/// The message prefix of the rules that are checked even after a fork (see
+/// [`RaftCheck::has_forked`]). The main one: a node must not replace an applied entry, either by
 /// truncating its log or by installing a snapshot.
 pub const HISTORY: &str = "history";
 
@@ -126,6 +131,11 @@ impl RaftCheck {
     #[must_use]
     pub fn leaders(&self) -> u64 {
         self.leaders.len() as u64
+    }
+
+    /// The last ballot that `node` has stored.
+    pub(super) fn vote_of(&self, node: NodeId) -> Option<Ballot> {
+        self.nodes.get(&node)?.vote
     }
 
     /// The index up to which `node` has purged its log, or 0.
@@ -262,6 +272,7 @@ impl RaftCheck {
                 format!("immutability: node {node} truncates {id}, which was committed; without this node, {lack}")
             })?;
             let known = self.nodes.entry(node).or_default();
+            TRUNCATED_FOR_SNAPSHOT.count();
             let (first, last) = known.awaits_snapshot.unwrap_or((from, index));
             known.awaits_snapshot = Some((first.min(from), last.max(index)));
         }

@@ -14,6 +14,7 @@ use yakt::raft::NodeId;
 use super::Run;
 use super::quiet::ANSWER_SLACK;
 use crate::check::backups::BACKUP_PATH;
+use crate::check::exemptions::{CLOSED_DRILL, SLOW_DRILL};
 use crate::check::members::Order::{Promotion, Removal, Transfer};
 use crate::check::members::violation;
 use crate::load::client::PATIENCE;
@@ -37,20 +38,18 @@ const SUCCESS: &str = "a success";
 type Drilled = Result<(), Violation>;
 
 impl Run {
-    /// Runs one of the drills.
+    /// Runs one of the drills, and sometimes a check of `absences`.
     pub(super) async fn drill_members(&mut self) -> Drilled {
-        // With very long heartbeat intervals, clients give up before a refusal.
-        if self.cluster.raft_options().stretch(CALM) > PATIENCE / 2 {
+        if SLOW_DRILL.excuses(self.cluster.raft_options().stretch(CALM) > PATIENCE / 2) {
             return Ok(());
         }
         rt::sleep::<SimEnv>(CALM).await;
-        // A service need not let the simulator use these routes.
         let answer = self.ask_once(1, &Transfer.validation(1)).await?;
         let is_closed = answer.is_some_and(|it| {
             matches!(it.status.as_u16(), 401..=404) && it.body["code"] != "unknown_member"
         });
         self.cluster.watch().coverage().reach_later(LaterSite::Drill, !is_closed);
-        if is_closed {
+        if CLOSED_DRILL.excuses(is_closed) {
             return Ok(());
         }
         let mut nodes: Vec<_> = (1..=self.cluster.size()).collect();
@@ -66,7 +65,12 @@ impl Run {
             }
             _ => self.drill_questions(nodes[0], nodes[nodes.len() - 1]).await?,
         }
-        self.cluster.settle(self.cluster.size()).await
+        self.cluster.settle(self.cluster.size()).await?;
+        match self.rng.random_range(0..4) {
+            0 if nodes.len() > 2 => self.check_failover().await,
+            1 if nodes.len() > 2 => self.check_silent_move().await,
+            _ => Ok(()),
+        }
     }
 
     /// Checks, and requests about strangers, change nothing.

@@ -8,21 +8,23 @@ use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::raft::config::RaftOptions;
 
-use crate::check::exemptions::{QUIET_END, ROT_AT_THE_END};
+use crate::check::exemptions::{QUIET_END, ROT_AT_THE_END, SCRIPTED_END};
 use crate::cluster::Cluster;
 use crate::load::Clients;
 use crate::load::client::Client;
 use crate::load::workload::Workload;
 use crate::record::coverage::Site;
 use crate::record::hosts::http;
-use crate::record::request::Request;
+use crate::record::request::{Answer, Request};
 use crate::record::{Violation, exemptions};
 use crate::world::disk::CrashMode;
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
+mod absences;
 mod drills;
 mod quiet;
+mod rescue;
 mod slow_disks;
 
 /// Time in which the nodes must detect that their histories differ.
@@ -79,7 +81,7 @@ impl Run {
     }
 
     /// Heals the network, starts all nodes, waits until they have recovered, and checks the whole
-    /// run.
+    /// run. An unrecoverable cluster is then stopped, and rescued on other machines.
     ///
     /// # Errors
     ///
@@ -112,7 +114,7 @@ impl Run {
             self.service.end(&self.cluster).await?;
             self.check_service().await?;
             self.cluster.settle(self.cluster.size()).await?;
-            if self.ends_quietly
+            if !SCRIPTED_END.excuses(!self.ends_quietly)
                 && exemptions::runs(QUIET_END)
                 && !ROT_AT_THE_END.excuses(self.cluster.has_rotten())
             {
@@ -127,12 +129,15 @@ impl Run {
             rt::sleep::<SimEnv>(FORK_NOTICE_LIMIT).await;
             self.cluster.check_equal_states()?;
             self.unrecoverable = true;
-            return Ok(self);
+        } else {
+            let exchanges = self.cluster.exchanges().all();
+            let state = if self.unrecoverable { None } else { self.cluster.latest_state() };
+            let unknown_effects = self.cluster.watch().judge(&exchanges, state.as_deref())?;
+            self.cluster.watch().coverage().reach(Site::UnknownTookEffect, unknown_effects > 0);
         }
-        let exchanges = self.cluster.exchanges().all();
-        let state = if self.unrecoverable { None } else { self.cluster.latest_state() };
-        let unknown_effects = self.cluster.watch().judge(&exchanges, state.as_deref())?;
-        self.cluster.watch().coverage().reach(Site::UnknownTookEffect, unknown_effects > 0);
+        if self.unrecoverable {
+            self.rescue().await?;
+        }
         Ok(self)
     }
 
@@ -143,15 +148,16 @@ impl Run {
             let (service, size) = (cluster.service(), cluster.size());
             let limit = service.recovery_limit();
             let mut client = Client::new(env).noting(cluster.exchanges().clone());
+            let is_ok = |answer: &Answer| answer.status.is_success();
             for node in 1..=size {
                 let name = format!("last-{node}");
-                send_until_success(&mut client, node, &service.write(&name).keyed(&name), limit)
+                send_until(&mut client, node, &service.write(&name).keyed(&name), limit, is_ok)
                     .await?;
-                send_until_success(&mut client, node % size + 1, &service.read(&name), limit)
+                send_until(&mut client, node % size + 1, &service.read(&name), limit, is_ok)
                     .await?;
             }
             for (node, read) in (1..=size).cycle().zip(service.last_reads()) {
-                send_until_success(&mut client, node, &read, limit).await?;
+                send_until(&mut client, node, &read, limit, is_ok).await?;
             }
             Ok(())
         });
@@ -161,17 +167,18 @@ impl Run {
     }
 }
 
-/// Repeats `request` to `node` until it succeeds, for at most `limit`.
-async fn send_until_success(
+/// Repeats `request` to `node` until an answer `is_final`, for at most `limit`.
+async fn send_until(
     client: &mut Client,
     node: NodeId,
     request: &Request,
     limit: Duration,
+    is_final: fn(&Answer) -> bool,
 ) -> Result<(), Violation> {
     let deadline = rt::now::<SimEnv>() + limit;
     loop {
         let answer = client.send(&http(node), request).await;
-        if answer.as_ref().is_ok_and(|answer| answer.status.is_success()) {
+        if answer.as_ref().is_ok_and(is_final) {
             return Ok(());
         }
         if rt::now::<SimEnv>() > deadline {

@@ -19,6 +19,7 @@
 //! 5. **Slow disks.** In one run of three, syncs take up to 500 ms, and the leader dies. A successor
 //!    commits an entry within 10 s: see `slow_disks`.
 //! 6. **Members.** An operator follows one procedure of the manual: see `drills`.
+//! 7. **Absences.** In one run of two, a node is cut off or moves: see `absences`.
 
 use std::time::Duration;
 
@@ -131,7 +132,7 @@ impl Asked {
 }
 
 impl Run {
-    /// Runs the checks listed in the module documentation. The first and the last always run, and
+    /// Runs the checks listed in the module documentation. The first and the sixth always run, and
     /// the others are chosen at random.
     pub(super) async fn check_quiet_end(&mut self) -> Result<(), Violation> {
         self.check_idle().await?;

@@ -18,6 +18,7 @@ use super::answers::{FOLLOW, PROPOSE, QUERY, REMOTE, STALE_QUERY, Timeline, UNRE
 use super::program::{Called, Caller, Connect, Program};
 use super::replay::Replay;
 use super::values::Draw;
+use crate::check::exemptions::FAILOVER;
 use crate::check::linear::brief;
 use crate::check::nanos;
 use crate::cluster::Cluster;
@@ -25,11 +26,13 @@ use crate::cluster::restore::Dependents;
 use crate::cluster::service::Pinned;
 use crate::load::Session;
 use crate::load::operation::Operation;
-use crate::record::Violation;
 use crate::record::hosts::http;
 use crate::record::request::{Answer, NoAnswer, Request};
+use crate::record::{Violation, exemptions};
 use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
+
+mod failover;
 
 /// The number of queries in a run. The judge tries each of them on every state.
 const QUERIES: usize = 12;
@@ -132,7 +135,7 @@ impl Crowd {
         result.ok()
     }
 
-    fn follow(self: Arc<Self>, first: NodeId, query: Value) {
+    fn follow(self: Arc<Self>, first: NodeId, query: Value) -> Arc<Follower> {
         let (crowd, mut followers) = (Arc::clone(&self), self.followers.lock());
         let number = followers.back().map_or(1, |last| last.number + 1);
         let follower = Arc::new(Follower { number, query, last: Mutex::default() });
@@ -142,6 +145,7 @@ impl Crowd {
         {
             self.cluster.world().kill(&oldest.host());
         }
+        let started = Arc::clone(&follower);
         drop(self.cluster.world().start(&follower.host(), move |env| async move {
             let mut answers = crowd.caller(&env, first, false).follow_json(&follower.query);
             let request = Request::post(FOLLOW, follower.query.clone());
@@ -152,6 +156,17 @@ impl Crowd {
                 }
             }
         }));
+        started
+    }
+
+    /// Whether `caller` gets an answer to a command or a query.
+    async fn call(&self, env: &SimEnv, caller: &dyn Caller, request: &Request) -> bool {
+        let body = request.body.clone().unwrap_or_default();
+        let call = match request.path.as_str() {
+            PROPOSE => caller.propose_json(&body, request.key.as_deref()),
+            _ => caller.query_json(&body),
+        };
+        self.record(env, request, call).await.is_some()
     }
 
     /// Checks that `Remote` gets a command and a query through. Under faults, any call may fail.
@@ -162,16 +177,7 @@ impl Crowd {
         drop(self.cluster.world().start("last-client", move |env| async move {
             let caller = crowd.caller(&env, 1, false);
             for request in &requests {
-                let body = request.body.clone().unwrap_or_default();
-                loop {
-                    let call = if request.path == PROPOSE {
-                        caller.propose_json(&body, None)
-                    } else {
-                        caller.query_json(&body)
-                    };
-                    if crowd.record(&env, request, call).await.is_some() {
-                        break;
-                    }
+                while !crowd.call(&env, &*caller, request).await {
                     rt::sleep::<SimEnv>(ERROR_PAUSE).await;
                 }
             }
@@ -190,7 +196,16 @@ impl Crowd {
             let what = || format!("timers: {} is due at {at}, but is not applied", brief(command));
             self.expect(at.saturating_since(now), &is_done, &what).await?;
         }
-        let (first, followers) = (self.judge(|it| it.at(nanos())), self.followers.lock().clone());
+        let followers = self.followers.lock().clone();
+        self.inform(followers).await?;
+        self.judge(|it| it.is_ending = true);
+        self.call_once_more().await?;
+        if exemptions::runs(FAILOVER) { self.check_failover().await } else { Ok(()) }
+    }
+
+    /// Waits until each of `followers` has a current answer, and stops it.
+    async fn inform(&self, followers: VecDeque<Arc<Follower>>) -> Result<(), Violation> {
+        let first = self.judge(|it| it.at(nanos()));
         for follower in followers {
             let Follower { query, last, .. } = &*follower;
             let is_current = |it: &mut Replay| {
@@ -204,8 +219,7 @@ impl Crowd {
             self.expect(Duration::ZERO, &is_current, &what).await?;
             self.cluster.world().kill(&follower.host());
         }
-        self.judge(|it| it.is_ending = true);
-        self.call_once_more().await
+        Ok(())
     }
 
     /// Waits until `holds`, for `wait` and the time of a recovery.
@@ -285,16 +299,11 @@ impl Session for Player {
                 return crowd.cluster.watch().report(Violation::safety(what));
             }
             if path == FOLLOW {
-                return Arc::clone(crowd).follow(operation.node, body);
+                return drop(Arc::clone(crowd).follow(operation.node, body));
             }
             let caller = callers.entry((operation.node, path == STALE_QUERY));
             let caller = caller.or_insert_with_key(|&(node, stale)| crowd.caller(env, node, stale));
-            let request = Request { key, ..Request::post(path, body.clone()) };
-            let call = match path {
-                PROPOSE => caller.propose_json(&body, request.key.as_deref()),
-                _ => caller.query_json(&body),
-            };
-            crowd.record(env, &request, call).await;
+            crowd.call(env, &**caller, &Request { key, ..Request::post(path, body) }).await;
         })
     }
 }
