@@ -138,11 +138,25 @@ impl System for MetadataService {
             };
         }
         let scripts = [
-scripted!(ten_minutes, "the ten-minute rule to the microsecond, across leader changes and clocks minutes apart").long(),
-scripted!(watchers, "a hundred readers wait for changes at one node, and one stops reading").long(),
-scripted!(secured, "TLS and authentication begin, the authority changes, and credentials are revoked").long(),
-scripted!(slow_disks, "syncs take up to 500 ms, while a cluster forms, serves and loses leaders"),
+            scripted!(
+                ten_minutes,
+                "the ten-minute rule to the microsecond, across leader changes and wrong clocks"
+            ).long(),
+            scripted!(
+                watchers,
+                "a hundred readers wait for changes at one node, and one stops reading"
+            ).long(),
+            scripted!(
+                secured,
+                "TLS and authentication begin, the authority changes, and credentials are revoked"
+            ).long(),
+            scripted!(
+                slow_disks,
+                "syncs take up to 500 ms, while a cluster forms, serves and loses leaders"
+            ),
 ];
-        [&scripts[..], &DRAWN].concat()
+        [&scripts[..], &DRAWN,
+#[cfg(not(test))]
+&crate::app::leases::scenarios(),].concat()
     }
 }
