@@ -8,7 +8,8 @@ use serde::Serialize;
 
 use super::list::{align_numbers, sites, table};
 use super::text::{grouped, indented, rough};
-use crate::play::scenario::Sut;
+use crate::check::exemptions::UNRECOVERABLE;
+use crate::play::scenario::{Sut, exemptions_of};
 use crate::record::coverage::{Coverage, DECLARED_SEEDS, FAULT_POINT, Site};
 use crate::record::sites::LaterSite;
 use crate::runner::groups::{Case, Group};
@@ -23,6 +24,8 @@ pub(super) struct Summary<'a> {
     pub(super) jobs: usize,
     /// Empty without `--coverage`.
     pub(super) missing: Missing,
+    /// Whether the text has the table of exemptions.
+    pub(super) shows_exemptions: bool,
     /// The files that were written.
     pub(super) reports: Vec<PathBuf>,
     pub(super) exit: u8,
@@ -117,7 +120,7 @@ fn command(system: Sut, group: &Group) -> Option<String> {
 impl Summary<'_> {
     /// The summary as JSON.
     pub(super) fn json(&self) -> Json<'_> {
-        let Self { system, plan, sweep, jobs, missing, reports, exit } = self;
+        let Self { system, plan, sweep, jobs, missing, reports, exit, .. } = self;
         Json {
             scenarios: plan.pieces.iter().map(|piece| piece.name()).collect(),
             base_seed: plan.seeds.base,
@@ -170,6 +173,26 @@ impl Summary<'_> {
         align_numbers(&mut rows);
         rows
     }
+
+    /// Writes the kinds of the unrecoverable runs.
+    fn write_losses(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let coverage = &self.sweep.coverage;
+        let kinds = UNRECOVERABLE.map(|it| (coverage.exemption(&it.name()).reached, it.case()));
+        let rescued = (coverage.later(LaterSite::Rescue).fired, LaterSite::Rescue.name().into());
+        let mut lines = kinds.into_iter().chain([rescued]).filter(|(runs, _)| *runs > 0);
+        lines.try_for_each(|(runs, text)| writeln!(f, "    in {}, {text}", grouped(runs)))
+    }
+
+    fn exemptions(&self) -> Table {
+        let mut rows = table(&["exemption, and its reason", "runs", "uses"]);
+        for row in exemptions_of(self.system) {
+            let count = self.sweep.coverage.exemption(&row.name());
+            let text = format!("{}\n  {}", row.name(), row.reason);
+            rows.add_row([text, grouped(count.reached), grouped(count.fired)]);
+        }
+        align_numbers(&mut rows);
+        rows
+    }
 }
 
 /// The summary as text.
@@ -177,6 +200,9 @@ impl fmt::Display for Summary<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { system, plan, sweep, jobs, missing, reports, .. } = self;
         writeln!(f, "{}\n", self.coverage())?;
+        if self.shows_exemptions {
+            writeln!(f, "{}\n", self.exemptions())?;
+        }
         for (signature, group) in sweep.groups.iter() {
             write_group(f, *system, signature, group)?;
         }
@@ -222,6 +248,7 @@ impl fmt::Display for Summary<'_> {
             grouped(sweep.failed),
             sweep.groups.len(),
         )?;
+        self.write_losses(f)?;
         writeln!(
             f,
             "  {} operations, {} leaders, {} of virtual time",

@@ -16,13 +16,13 @@ use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
 use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
-use crate::faults::later::{FullSchedule, TAKEOVER};
+use crate::faults::later::FullSchedule;
 use crate::faults::stage::{self, upgrade};
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
 use crate::record::recorder::{Recorder, frame, verdict};
 use crate::record::recording::Recording;
-use crate::record::{Outcome, Summary, Verdict, Violation, probes};
+use crate::record::{Outcome, Summary, Verdict, Violation, exemptions, probes};
 use crate::world::env::SimEnv;
 use crate::world::net::NetConfig;
 use crate::world::runtime::{simulate, spawn};
@@ -49,10 +49,6 @@ macro_rules! scripted {
 const fn drawn(theme: Theme, about: &'static str) -> (&'static str, &'static str, Source) {
     (theme.name, about, Source::Drawn(theme))
 }
-
-/// The start of the names of the short scenarios of `check!`. They omit the quiet end of a run, which
-/// tests only the library.
-pub(crate) const CHECK: &str = "check";
 
 /// All faults. Most runs take less than two minutes of virtual time.
 const SWARM: Theme = Theme {
@@ -140,10 +136,8 @@ pub fn of(system: Sut) -> Vec<Scenario> {
             && (name != upgrade::NAME || system.has_previous())
     };
     let all = ALL.iter().filter(|(name, ..)| fits(name)).map(|&(name, about, source)| Scenario {
-        name,
-        about,
-        source,
-        system,
+        is_long: matches!(source, Source::Drawn(theme) if theme.duration.0 >= STANDARD.duration.0),
+        ..Scenario::new(system, name, about, source)
     });
     all.chain(system.scenarios()).collect()
 }
@@ -209,6 +203,7 @@ pub(crate) fn play_full(
     recorder: Recorder,
 ) -> Played {
     let (_, seed) = script.name();
+    let table = scenario::exemptions_of(system);
     let system = script.system(system);
     simulate(seed, move || async move {
         let (name, seed) = script.name();
@@ -221,6 +216,7 @@ pub(crate) fn play_full(
         let world = World::new(WorldConfig { net, trace_lines });
         let cluster = Cluster::new(system, world.clone(), recorder.clone()).with_size(nodes);
         probes::begin(cluster.watch().coverage().clone(), buggify);
+        exemptions::begin(cluster.watch().coverage().clone(), &name, table.into_iter());
         let _lines = lines::count(world.clone(), cluster.watch().clone());
         let outcome = play_script(Run::new(system, cluster.clone()), script, schedule).await;
         let recording = recorder.is_on().then(|| {
@@ -255,10 +251,7 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
             let settings = &schedule.released.settings;
             let run = run.with_options(settings.raft());
             let cluster = run.cluster.knowing_founder_only(settings.founder_only);
-            // Those checks would double the cost of a takeover's run, and meet no switch.
-            let name = &schedule.released.scenario;
-            let ends_quietly = name != TAKEOVER && !name.starts_with(CHECK);
-            let run = Run { cluster, ends_quietly, ..run };
+            let run = Run { cluster, ends_quietly: true, ..run };
             play_schedule(run, schedule).await
         }
         (None, Script::Seed(Scenario { source: Source::Scripted(play), .. }, _)) => play(run).await,
@@ -296,7 +289,7 @@ async fn play_script(run: Run, script: Script, schedule: Option<FullSchedule>) -
 
 /// Runs `schedule`, and then the checks at the end of a run.
 async fn play_schedule(run: Run, schedule: FullSchedule) -> Result<Run, Violation> {
-    let run = Run { upgrades: upgrade::is_upgrade(&schedule.released.scenario), ..run };
+    let run = Run { upgrades: schedule.upgrade.is_some(), ..run };
     let (workload, attendants) = stage::play_full(run.service, &run.cluster, schedule).await?;
     let finished = run.finish(workload).await;
     attendants.dismiss();
