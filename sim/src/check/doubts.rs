@@ -24,7 +24,7 @@ impl DoubtCheck {
     }
 
     /// `follows` says that `node` has stored a ballot for another node. Otherwise its entries are
-    /// its own: Raft resumes a leadership at the start.
+    /// its own, as the first entry of a founder is.
     pub(super) fn observe(
         &mut self,
         node: NodeId,

@@ -110,16 +110,13 @@ impl Cluster {
     }
 
     /// Like [`relocate`](Self::relocate), and the former address leads to a host without power.
-    /// Returns `false` if no other port is free.
-    pub(crate) fn abandon_address(&self, id: NodeId) -> bool {
+    pub(crate) fn abandon_address(&self, id: NodeId) {
         let former = self.right_addr(id);
         self.relocate(id);
-        let has_moved = self.right_addr(id) != former;
-        if has_moved {
+        if self.right_addr(id) != former {
             self.world.crash(DEAD_HOST, CrashMode::LoseUnsynced);
             self.world.net().redirect(split(&former), DEAD_HOST);
         }
-        has_moved
     }
 
     /// Swaps the addresses of two nodes. Each uses its new address from its next start.

@@ -9,6 +9,7 @@ use yakt::raft::NodeId;
 use super::Crowd;
 use crate::check::exemptions::DISTURBED_FAILOVER;
 use crate::record::Violation;
+use crate::record::exchanges::{Effect, Exchange};
 use crate::record::request::Request;
 
 impl Crowd {
@@ -27,12 +28,14 @@ impl Crowd {
         let leaders = watch.leaders();
         cluster.cut_off(node).await;
         let late = Arc::clone(self).follow(node, query);
-        if !self.is_served_via(node).await && !DISTURBED_FAILOVER.excuses(watch.leaders() > leaders)
-        {
+        let (is_served, host) = (self.is_served_via(node).await, late.host());
+        self.inform([early, late].into()).await?;
+        let has_failed = |it: &Exchange| it.client == host && it.effect() == Effect::None;
+        let is_served = is_served && !cluster.exchanges().all().iter().any(has_failed);
+        if !is_served && !DISTURBED_FAILOVER.excuses(watch.leaders() > leaders) {
             let what = format!("failover: only node {node} is cut off, but `Remote` fails");
             return Err(Violation::liveness(what));
         }
-        self.inform([early, late].into()).await?;
         cluster.world().net().heal();
         cluster.settle(cluster.size()).await
     }

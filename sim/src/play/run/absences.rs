@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use hyper::Method;
-use rand::RngExt;
 use serde_json::Value;
 use yakt::Remote;
 use yakt::env::rt;
@@ -11,10 +10,10 @@ use yakt::remote::ClientError;
 
 use super::Run;
 use crate::record::Violation;
-use crate::record::hosts::http;
+use crate::record::hosts::{host, http};
 use crate::world::env::SimEnv;
 
-/// A node and its leader wait longer than this for a former address that does not answer.
+/// A node waits longer than this for a former address that does not answer.
 const DOUBT_MIN: Duration = Duration::from_secs(2);
 
 impl Run {
@@ -41,18 +40,32 @@ impl Run {
         cluster.settle(cluster.size()).await
     }
 
-    /// Checks that a node that has moved stays in doubt while its former address is silent, and
-    /// then rejoins. `check::doubts` judges its acts meanwhile.
-    pub(super) async fn check_silent_move(&mut self) -> Result<(), Violation> {
-        let (cluster, node) = (&self.cluster, self.rng.random_range(1..=self.cluster.size()));
+    /// Keeps a node in doubt while its peers reach it: it has another address for its old port, and
+    /// cannot look the former one up. `check::doubts` judges its answers to a leader and to
+    /// candidates. Then the node really moves, away from an address that stays silent.
+    pub(super) async fn check_doubt(&self) -> Result<(), Violation> {
+        let (cluster, leader) = (&self.cluster, self.cluster.wait_for_leader().await?);
+        let node = leader % cluster.size() + 1;
         cluster.kill(node);
-        let has_moved = cluster.abandon_address(node);
+        cluster.misplace(node, false);
+        cluster.world().net().fail_names(&host(node), true);
         cluster.start(node);
         rt::sleep::<SimEnv>(DOUBT_MIN).await;
-        if has_moved && !cluster.watch().is_in_doubt(node) && !cluster.is_found(node) {
+        if !cluster.watch().is_in_doubt(node) {
             let what = format!("doubt: node {node} does not wait for its silent former address");
             return Err(Violation::safety(what));
         }
+        self.ask(vec![(leader, cluster.service().probe())]).await;
+        rt::sleep::<SimEnv>(cluster.raft_options().heartbeat_interval).await;
+        cluster.kill(leader);
+        cluster.start(leader);
+        cluster.wait_for_leader().await?;
+
+        cluster.kill(node);
+        cluster.world().net().restore_names(&host(node));
+        cluster.end_misplaced(node);
+        cluster.abandon_address(node);
+        cluster.start(node);
         cluster.settle(cluster.size()).await
     }
 }

@@ -66,9 +66,9 @@ impl Run {
             _ => self.drill_questions(nodes[0], nodes[nodes.len() - 1]).await?,
         }
         self.cluster.settle(self.cluster.size()).await?;
-        match self.rng.random_range(0..4) {
+        match self.rng.random_range(0..3) {
             0 if nodes.len() > 2 => self.check_failover().await,
-            1 if nodes.len() > 2 => self.check_silent_move().await,
+            1 if nodes.len() > 2 => self.check_doubt().await,
             _ => Ok(()),
         }
     }

@@ -19,7 +19,7 @@
 //! 5. **Slow disks.** In one run of three, syncs take up to 500 ms, and the leader dies. A successor
 //!    commits an entry within 10 s: see `slow_disks`.
 //! 6. **Members.** An operator follows one procedure of the manual: see `drills`.
-//! 7. **Absences.** In one run of two, a node is cut off or moves: see `absences`.
+//! 7. **Absences.** In two runs of three, a node is cut off or moves: see `absences`.
 
 use std::time::Duration;
 
