@@ -133,15 +133,6 @@ pub use self::view::{
     StopEffect,
 };
 pub(crate) use self::view::{Forecast, Mandate, Vacancy};
-#[cfg(feature = "inspect")]
-pub use self::{
-    command::{
-        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, JobChange,
-        JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, KafkaResource, KafkaVoter, LogEnd,
-        Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
-    },
-    state::Phase,
-};
 #[cfg(not(feature = "inspect"))]
 pub(crate) use self::{
     command::{
@@ -150,6 +141,15 @@ pub(crate) use self::{
         Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
     },
     state::Phase,
+};
+#[cfg(feature = "inspect")]
+pub use self::{
+    command::{
+        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, JobChange,
+        JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, KafkaResource, KafkaVoter, LogEnd,
+        Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
+    },
+    state::{Phase, unrecorded::Unrecorded},
 };
 pub use crate::machine::Timestamp;
 
