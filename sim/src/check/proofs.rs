@@ -114,7 +114,7 @@ mod tests {
             own.sent(sent, peer, false);
             answer(&mut own, peer, confirmed).and(own.suffice(1, 10, &[sets])).is_ok()
         };
-        let joint = [[1, 2, 3].into(), [1, 2, 3, 4].into()];
+        let joint: [BTreeSet<NodeId>; 2] = [[1, 2, 3].into(), [1, 2, 3, 4].into()];
         assert!(proves(2, 10, true, &joint[..1]));
         assert!(!proves(4, 10, true, &joint[..1]), "a non-voter");
         assert!(!proves(2, 9, true, &joint[..1]), "an earlier request");
