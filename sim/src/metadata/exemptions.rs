@@ -23,6 +23,8 @@ table! {
         "the model has no phases; the nodes must still write no record");
     INHERITED_FETCH = excuse("model", "a fetch from a log that others have begun",
         "the replica that fetches judges the answer");
+    DISPUTE = excuse("failovers", "an import has left two histories",
+        "a disputed partition gives up its leader and its ISR");
     EXIT = excuse("Kafka would stop", "a restart without the leader's address",
         "no answer of a node can prevent these two exits");
     KAFKAS_SNAPSHOT = excuse("messages", "a snapshot from Kafka's controller",
@@ -32,7 +34,11 @@ table! {
     BY_KAFKA = excuse("messages", "an unclean election by Kafka's controller",
         "it compares no logs");
     UNCLEAN = excuse("messages", "an allowed unclean election",
-        "a topic or an operator has chosen availability");
+        "from version 4, only for the messages of replicas that could not be asked");
+    UNANSWERED = excuse("messages", "a replica has not answered before an election",
+        "the command admits its guess; the repair at the end of a run must not guess");
+    CONTRADICTED = excuse("messages", "the winner has the writes of a later leader",
+        "no log can have both");
     LAST_LEADER = excuse("messages", "the last known leader returns",
         "neither the ISR nor the ELR has an intact member");
     LAST_MEMBER = excuse("messages", "the last replica in sync has lost data",

@@ -141,22 +141,29 @@ impl System for MetadataService {
             scripted!(
                 ten_minutes,
                 "the ten-minute rule to the microsecond, across leader changes and wrong clocks"
-            ).long(),
+            )
+            .long(),
             scripted!(
                 watchers,
                 "a hundred readers wait for changes at one node, and one stops reading"
-            ).long(),
+            )
+            .long(),
             scripted!(
                 secured,
                 "TLS and authentication begin, the authority changes, and credentials are revoked"
-            ).long(),
+            )
+            .long(),
             scripted!(
                 slow_disks,
                 "syncs take up to 500 ms, while a cluster forms, serves and loses leaders"
             ),
-];
-        [&scripts[..], &DRAWN,
-#[cfg(not(test))]
-&crate::app::leases::scenarios(),].concat()
+        ];
+        [
+            &scripts[..],
+            &DRAWN,
+            #[cfg(not(test))]
+            &crate::app::leases::scenarios(),
+        ]
+        .concat()
     }
 }

@@ -140,7 +140,7 @@ pub use self::{
         JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, KafkaResource, KafkaVoter, LogEnd,
         Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
     },
-    state::Phase,
+    state::{Phase, unrecorded::Unrecorded},
 };
 #[cfg(not(feature = "inspect"))]
 pub(crate) use self::{

@@ -33,6 +33,8 @@ type Key = (Uuid, PartitionId);
 pub struct FailoverCheck {
     /// Whether leaders change the ISRs of their partitions.
     leaders_change_isrs: bool,
+    /// Whether the present command has compared logs. That can prove a replica complete.
+    pub(super) is_compared: bool,
     index: u64,
     partitions: BTreeMap<Key, Stamped<PartitionRecord>>,
     /// The directories in the last registration of each broker.
@@ -98,7 +100,8 @@ impl FailoverCheck {
                     })
                 };
                 let is_led = before.fields.leader.is_some();
-                let may_grow = self.leaders_change_isrs && (is_led || partition.fields.recovering);
+                let may_grow = self.leaders_change_isrs
+                    && (is_led || partition.fields.recovering || self.is_compared);
                 let mut intact = before.fields.clone();
                 if partition.fields.isr.is_empty() && intact.replicas.len() > 1 {
                     intact.isr.retain(|id| !emptied.contains(id));

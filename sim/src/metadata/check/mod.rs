@@ -15,14 +15,15 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 
+use yakt::kraft::kafka::inspect::Proposed;
 use yakt::machine::{Inspect, Timestamp};
-use yakt::metadata::State;
+use yakt::metadata::{KafkaChange, State};
 use yakt::raft::{LogEntry, Reply};
 
 use self::failover::FailoverCheck;
 use self::metrics::Amounts;
 use super::actor::Actor;
-use super::exemptions::OBJECTS;
+use super::exemptions::{DISPUTE, OBJECTS};
 use super::oracle::Oracle;
 use super::{Metadata, contract};
 use crate::check::facts::Facts;
@@ -141,7 +142,12 @@ impl Judge for MetadataJudge {
             return Ok(());
         }
         self.index = index;
-        if !self.oracle.has_inherited_at(index) {
+        let is_disputed = self.oracle.newest().is_some_and(|(last, model)| {
+            self.failover.is_compared =
+                matches!(last.command.content, Proposed::Kafka(KafkaChange::InstallLeaders(_)));
+            !model.rescue.diverged.is_empty() || !model.rescue.witnesses.is_empty()
+        });
+        if !self.oracle.has_inherited_at(index) && !DISPUTE.excuses(is_disputed) {
             self.failover.applied(index, state)?;
         }
         self.of_brokers

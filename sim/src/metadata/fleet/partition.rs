@@ -24,7 +24,7 @@ type Instant = rt::Instant<SimEnv>;
 pub(crate) struct Roles {
     pub(crate) leading: BTreeMap<Key, Leading>,
     /// The high watermarks that leaders have reported.
-    committed: BTreeMap<Key, usize>,
+    pub(crate) committed: BTreeMap<Key, usize>,
 }
 
 impl Roles {

@@ -14,7 +14,7 @@ use super::site::{BROKERS, Site};
 use crate::check::nanos;
 use crate::metadata::fleet::log::{Entry, Log};
 use crate::metadata::fleet::partition::Leading;
-use crate::metadata::fleet::wire::Key;
+use crate::metadata::fleet::wire::{Answer, Key};
 use crate::world::env::SimEnv;
 
 /// The time that a fetch, or its answer, is under way.
@@ -100,7 +100,13 @@ impl Site {
             let answers: Vec<_> = arrived
                 .filter_map(|fetch @ (key, (leader, epoch), end)| {
                     self.at_leader(leader, key, |it, log| {
-                        Some((fetch, it.fetched(own, epoch, end, log)))
+                        let answer = it.fetched(own, epoch, end, log);
+                        if let (Answer::Diverges(_), Some(it)) =
+                            (&answer, self.disk(id).lock().replicas.get(&key))
+                        {
+                            self.audit(|ledger| ledger.cuts(key, &it.log, log));
+                        }
+                        Some((fetch, answer))
                     })
                 })
                 .collect();

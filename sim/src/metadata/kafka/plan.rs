@@ -70,7 +70,8 @@ pub(super) enum Action {
     Repair {
         broker: i32,
     },
-    /// `yakt partitions elect --unclean`, for the first partition.
+    /// An unclean election in the first partition: by `yakt partitions elect` for an odd topic, and
+    /// otherwise by Kafka's tool.
     Elect {
         topic: u32,
     },

@@ -35,6 +35,10 @@ pub(in crate::metadata) fn add(schedule: &mut FullSchedule, actors: &[Actor]) {
                 LaterFault::Import { without: Vec::new() }
             }
         });
+        if rescue.as_ref().is_some_and(|it| *it != LaterFault::Restore) && rng.random() {
+            (at, topic) = (left_out(schedule, rng, at, topic), topic + 1);
+            continue;
+        }
         let story = match rng.random_range(0..10) {
             _ if rescue == Some(LaterFault::Restore) => backup(rng, topic),
             0 | 1 => missed_move(rng, topic, schedule.released.settings.nodes),
@@ -54,9 +58,35 @@ pub(in crate::metadata) fn add(schedule: &mut FullSchedule, actors: &[Actor]) {
 }
 
 /// A topic that keeps its messages, and has some.
-fn filled(topic: u32, brokers: &[i32], isr_min: &str, unclean: &str) -> Vec<Step> {
+pub(super) fn filled(topic: u32, brokers: &[i32], isr_min: &str, unclean: &str) -> Vec<Step> {
     let configs = [(RETENTION, "-1"), (UNCLEAN, unclean), (ISR_MIN, isr_min)];
     vec![create(topic, vec![brokers.to_vec()], &configs), produce(topic)]
+}
+
+/// An import leaves out the only broker with the newest metadata, and both sides get messages. Then
+/// the operator imports again, or gives that metadata up. Returns the time of the story's end.
+fn left_out(schedule: &mut FullSchedule, rng: &mut SeededRng, at: u64, topic: u32) -> u64 {
+    let (brokers, lost) = (shuffled(rng), at + rng.random_range(2_000..6_000));
+    let (ahead, imports_again) = (pick(rng, &brokers[..2]), rng.random_ratio(2, 3));
+    let others: Vec<_> = brokers.iter().copied().filter(|id| *id != ahead).collect();
+    let mut steps = filled(topic, &brokers[..2], "1", "false");
+    steps.extend(others.iter().map(|id| begin(*id, Fault::Pause)));
+    steps.extend([Step::Wait(600), configure(Some(topic), RETENTION, "999999999")]);
+    schedule.add(at, steps);
+    let import = |at, without| LaterPlanned { at, fault: LaterFault::Import { without } };
+    schedule.later_faults.push(import(lost, vec![ahead]));
+    let question = Action::CanStop { broker: others[0] };
+    schedule.add(
+        lost + 1,
+        vec![Step::Wait(rng.random_range(1_000..4_500)), produce(topic), question.into()],
+    );
+    schedule.later_faults.extend(imports_again.then(|| import(lost + 6_000, Vec::new())));
+    let refused = if imports_again { others } else { vec![ahead] };
+    schedule.add(
+        lost + 7_000,
+        refused.iter().flat_map(|id| [begin(*id, Fault::Wipe), mend(*id)]).collect(),
+    );
+    lost + 12_000
 }
 
 /// An operator asks for a stop while the other replica is silent, but not yet fenced.
@@ -106,7 +136,13 @@ fn moved_folders(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
         Step::Wait(1_200),
     ]);
     steps.extend([Fault::MoveFolders, Fault::LoseDirectory].map(|it| begin(leader, it)));
-    steps.extend([leader, leader, leader, other].map(mend));
+    steps.extend([
+        mend(leader),
+        mend(leader),
+        mend(leader),
+        Step::Wait(pick(rng, &[0, 1_000])),
+        mend(other),
+    ]);
     steps.extend([Step::Wait(2_000), Action::Elect { topic }.into(), produce(topic)]);
     steps
 }

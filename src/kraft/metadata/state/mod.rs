@@ -58,6 +58,8 @@ mod recent;
 mod settings;
 mod snapshot;
 mod topics;
+#[cfg(feature = "inspect")]
+pub(super) mod unrecorded;
 
 pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::entry::kraft_version;

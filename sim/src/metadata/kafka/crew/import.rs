@@ -32,35 +32,65 @@ impl Crew {
         self.site.replica(id, |it| it.log.position())
     }
 
-    /// The result of an import `without` some brokers. `None` if no other one has a folder.
+    fn is_outdated(&self, id: i32) -> bool {
+        self.site.disk(id).lock().is_outdated
+    }
+
+    /// The result of an import `without` some brokers. `None` if no other one has a folder. If the nodes
+    /// refuse a broker, it is a second import. The manual lets that fail, and the operator then gives up
+    /// that broker's metadata.
     pub(in super::super) fn import(&self, without: &[i32]) -> Result<Option<Backup>, String> {
-        let ids = (1..=BROKERS).filter(|id| !without.contains(id) && self.position(*id).end > 0);
-        let Some(newest) = ids.clone().max_by_key(|id| self.position(*id)) else { return Ok(None) };
-        *self.imported.lock() = Some(newest);
+        let all: Vec<_> = (1..=BROKERS)
+            .filter(|id| !without.contains(id) && self.position(*id).end > 0)
+            .collect();
+        let (refused, others): (Vec<_>, Vec<_>) = all.iter().partition(|id| self.is_outdated(**id));
+        match self.import_from(&all, &refused) {
+            Ok(Some(backup)) => Ok(Some(backup)),
+            _ => self.import_from(&others, &others),
+        }
+    }
+
+    /// Imports the folders of `ids`. The newest one of the `history` must win.
+    fn import_from(&self, ids: &[i32], history: &[i32]) -> Result<Option<Backup>, String> {
+        let Some(&newest) = history.iter().max_by_key(|id| self.position(**id)) else {
+            return Ok(None);
+        };
         let mut options = KafkaOptions::new("");
         self.site.security.configure(&mut options);
         // The operator's clock is ahead of the last change.
         let now = Timestamp::from_micros(self.site.judged(|it| it.model().now) + 1_000_000);
-        let sources = ids.map(|id| {
+        let sources = ids.iter().map(|&id| {
             let files = self.site.replica(id, folder);
             let read = |name: &str| files.get(name).cloned().ok_or(ErrorKind::NotFound.into());
             Source::of_folder(&files.keys().cloned().collect::<Vec<_>>(), &read, &options, now)
         });
         let sources: Vec<_> = sources.collect::<Result<_, _>>().map_err(|it| format!("{it:?}"))?;
-        Rescue::of(&sources, now).map_err(|it| it.1)?.backup().map(Some)
+        let rescue = if self.is_outdated(newest) {
+            Rescue::again(&sources, now)
+        } else {
+            Rescue::of(&sources, now)
+        };
+        let backup = rescue.map_err(|it| it.1)?.backup()?;
+        *self.imported.lock() = Some(newest);
+        Ok(Some(backup))
     }
 
     /// The nodes are about to start from the copy of broker `newest`.
     pub(super) fn expect_import(&self, newest: i32) {
-        yakt::sometimes!("the brokers' folders are imported", true);
+        let (is_second, kept) = (self.is_outdated(newest), self.position(newest));
+        yakt::sometimes!("the brokers' folders are imported a second time", is_second);
         for id in 1..=BROKERS {
-            self.site.disk(id).lock().is_outdated = self.position(id) > self.position(newest);
+            let is_outdated = self.position(id) > kept || (self.is_outdated(id) && !is_second);
+            self.site.disk(id).lock().is_outdated = is_outdated;
         }
-        let kept = (1..=BROKERS).map(|id| self.position(id).end).max();
+        let is_split = (1..=BROKERS).any(|id| self.is_outdated(id));
         let image = self.site.replica(newest, |it| it.log.latest.clone());
         self.site.with_judges(|it| {
-            it.ledger.imported(&image, Some(it.ledger.published) > kept);
-            it.imported = Some(image);
+            it.ledger.imported(&image, is_split || it.ledger.published > kept.end);
+            if is_split {
+                it.ledger.split();
+            }
+            it.imported = (!is_second).then_some(image);
         });
     }
 }

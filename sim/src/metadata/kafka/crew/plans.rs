@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use yakt::api::{MovePlan, RecordLoss, RepairRequest};
+use yakt::api::{
+    MovePlan, PartitionName, RecordLoss, RepairPlan, RepairRequest, UncleanElectionRequest,
+};
 use yakt::client::{Client, ClientError};
 use yakt::env::rt;
-use yakt::metadata::{BrokerId, Uuid};
+use yakt::metadata::{BrokerId, PartitionId, Uuid};
 
 use super::super::disk::below;
 use super::super::ledger::DATA;
@@ -26,6 +28,21 @@ const REPAIR_LIMIT: Duration = Duration::from_secs(15);
 
 fn broker_id(id: i32) -> BrokerId {
     id.cast_unsigned().try_into().expect("a legal id")
+}
+
+/// Plans again while a replica is starting.
+async fn plan_repair(
+    client: &Client<SimEnv>,
+    lost: &[BrokerId],
+) -> Result<RepairPlan, ClientError> {
+    let deadline = rt::now::<SimEnv>() + REPAIR_LIMIT;
+    loop {
+        let plan = client.plan_repair(lost).await?;
+        if plan.waiting == 0 || rt::now::<SimEnv>() > deadline {
+            return Ok(plan);
+        }
+        rt::sleep::<SimEnv>(Duration::from_millis(500)).await;
+    }
 }
 
 /// `size` is that of a partition on its leader's disk, and `free` has each volume of each broker.
@@ -81,12 +98,26 @@ impl Crew {
         let (site, lost) = (Arc::clone(&self.site), [broker_id(id)]);
         let repair = self.call(move |client| async move {
             let client = client.with_limit(REPAIR_LIMIT);
-            let plan = client.plan_repair(&lost).await?;
+            let plan = plan_repair(&client, &lost).await?;
             site.judged(|judge| judge.confirm_repair(&plan));
             client.repair_partitions(&RepairRequest::new(&lost, &plan)).await
         });
         let is_done = repair.await.is_ok();
         yakt::sometimes!("a broker is repaired among faults", is_done);
+    }
+
+    /// Shows the choice of an unclean election, and confirms it.
+    pub(super) async fn elect_by_client(&self, name: &str) -> Option<()> {
+        let topic = self.site.look(|image| image.topic_id(name))?;
+        let first = PartitionName { topic, partition_id: PartitionId::MIN };
+        self.site.judged(|judge| judge.confirm_election(topic));
+        let election = self.call(move |client| async move {
+            let (client, asked) =
+                (client.with_limit(REPAIR_LIMIT), UncleanElectionRequest::new(&[first], None));
+            let plan = client.clone().validating_only().elect_unclean_leaders(&asked).await?;
+            client.elect_unclean_leaders(&UncleanElectionRequest::confirming(&plan)).await
+        });
+        election.await.ok().map(drop)
     }
 
     async fn check_full_disks(&self) -> Result<(), Violation> {
@@ -167,7 +198,8 @@ impl Crew {
         let (site, name, lost) = (&self.site, format!("{DATA}lost"), [broker_id(3)]);
         let Some(topic) = self.lose_broker(&name).await? else { return Ok(()) };
         let longest = (1..=2).map(|id| site.disk(id).lock().bytes((topic, 0))).max();
-        let plan = self.call(move |client| async move { client.plan_repair(&lost).await }).await?;
+        let plan =
+            self.call(move |client| async move { plan_repair(&client, &lost).await }).await?;
         let shown = |index| {
             let mut all = plan.partitions.iter();
             all.find(|it| it.topic.as_str() == name && it.partition_id.get() == index)?.loss
@@ -184,9 +216,9 @@ impl Crew {
         let leaders = [0, 1].map(|index| record(index).leader);
         let is_right = is_shown
             && leaders.iter().all(|id| [1, 2, 4].contains(id))
-            && (answer.guessed > 0
-                || Some(site.disk(leaders[0]).lock().bytes((topic, 0))) == longest);
-        yakt::sometimes!("a repair elects the longer log", leaders[0] == 2 && answer.guessed == 0);
+            && answer.guessed == 0
+            && Some(site.disk(leaders[0]).lock().bytes((topic, 0))) == longest;
+        yakt::sometimes!("a repair elects the longer log", leaders[0] == 2);
         if is_right {
             return Ok(());
         }

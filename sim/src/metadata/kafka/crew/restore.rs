@@ -32,7 +32,7 @@ impl Crew {
             if !self.site.disk(id).lock().process.is_serving {
                 self.site.kill(id);
             }
-            self.site.disk(id).lock().is_outdated = self.imported.lock().is_none();
+            self.site.disk(id).lock().is_outdated |= self.imported.lock().is_none();
         }
         self.mend_all();
     }

@@ -85,6 +85,11 @@ impl KafkaJudge {
         self.memory.repairs.extend(confirmed);
     }
 
+    /// Allows an unclean election for the library's client.
+    pub(super) fn confirm_election(&mut self, topic: yakt::metadata::Uuid) {
+        self.memory.repairs.push((topic, 0));
+    }
+
     /// Notes a contradiction unless `holds`.
     pub(super) fn demand(&mut self, holds: bool, what: impl FnOnce() -> String) {
         if !holds {

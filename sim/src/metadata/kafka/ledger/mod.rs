@@ -46,6 +46,8 @@ pub(super) struct Ledger {
     /// The first offset of machine version 3.
     activation: Option<i64>,
     has_elr: bool,
+    /// The partitions for which the last command of the nodes has held an unclean election.
+    pub(super) elected: Vec<PartitionRecord>,
     /// Whether the next state is that of a backup.
     is_restored: bool,
 }
@@ -69,6 +71,9 @@ struct Account {
     /// The members of a restored ISR that have not returned, or the last one. Each has its log,
     /// unless its directory has changed since the backup.
     heirs: BTreeMap<i32, Log>,
+    /// The first leader epoch after an import that has left two histories, until the next unclean
+    /// election or damage.
+    split: Option<u32>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -135,7 +140,8 @@ impl Ledger {
                 damage.may_lead |= self.is_by_kafka && epoch(id) >= Some(damage.offset);
             }
             let allows_unclean = allows_unclean(&image.configs, name);
-            account.change(
+            let is_new_leader = account.record.leader != record.leader && record.leader >= 0;
+            let is_unclean = account.change(
                 record,
                 &Occasion {
                     replaced,
@@ -144,6 +150,8 @@ impl Ledger {
                     is_by_kafka: self.is_by_kafka,
                 },
             );
+            self.elected
+                .extend((is_unclean && is_new_leader && !self.is_by_kafka).then(|| record.clone()));
             let is_back = |id: &i32, since: i64| {
                 record.isr.len() > 1 && record.isr.contains(id) && epoch(id) >= Some(since)
             };
@@ -203,6 +211,7 @@ impl Ledger {
     pub(super) fn damaged(&mut self, key: Key, broker: i32, loss: Loss, intact: &[Uuid]) {
         let Some(account) = self.accounts.get_mut(&key) else { return };
         let record = account.record.clone();
+        account.split = None;
         // The controller cannot know of the loss if the broker has reported another directory.
         let mut places = record.replicas.iter().zip(&record.directories);
         let may_lead =
@@ -265,12 +274,56 @@ impl Ledger {
 
     /// Checks that `log` has every message that must survive.
     pub(super) fn check(&self, key: Key, log: &Log) -> Result<(), String> {
+        self.find_loss(key, u32::MAX, |offset, entry| log.get(offset) != Some(entry))
+    }
+
+    /// The log `winner` replaces `rival` from `epoch` on. It may lack one of the rival's messages only if
+    /// it has the writes of a later leader.
+    pub(super) fn compare(
+        &self,
+        key: Key,
+        epoch: u32,
+        winner: &Log,
+        rival: &Log,
+    ) -> Result<(), String> {
+        let is_lost = |offset, entry: Entry| {
+            rival.get(offset) == Some(entry)
+                && winner.get(offset) != Some(entry)
+                && !exemptions::CONTRADICTED.excuses(winner.last_epoch() > Some(entry.epoch))
+        };
+        self.find_loss(key, epoch, is_lost).map_err(|lack| lack.replacen("it", "the leader", 1))
+    }
+
+    /// An import has left out a broker with newer metadata. Both sides may take messages from now on.
+    pub(super) fn split(&mut self) {
+        for it in self.accounts.values_mut().filter(|it| it.damaged.is_empty()) {
+            it.split = it.split.or(it.leaders.keys().last().map(|epoch| epoch + 1));
+        }
+    }
+
+    /// A follower with `log` is about to cut it to that of its `leader`.
+    pub(super) fn cuts(&self, key: Key, log: &Log, leader: &Log) -> Result<(), String> {
+        let Some(epoch) = self.accounts.get(&key).and_then(|it| it.split) else { return Ok(()) };
+        self.compare(key, epoch, leader, log)
+            .map_err(|lack| format!("a follower cuts its log after an import, but {lack}"))
+    }
+
+    /// Seeks a message that `is_missing`, and had no excuse before the leader epoch `until`.
+    fn find_loss(
+        &self,
+        key: Key,
+        until: u32,
+        is_missing: impl Fn(usize, Entry) -> bool,
+    ) -> Result<(), String> {
         let Some(account) = self.accounts.get(&key) else { return Ok(()) };
         let is_lost = |(offset, entry): &&(usize, Entry)| {
-            let has = |log: &Log| log.get(*offset) == Some(*entry);
-            let mut kept =
-                account.excuses.range(entry.epoch + 1..).filter_map(|(_, log)| log.as_ref());
-            !has(log) && entry.value >= account.expired && kept.all(has)
+            let mut kept = account
+                .excuses
+                .range(entry.epoch + 1..)
+                .filter_map(|(epoch, log)| log.as_ref().filter(|_| *epoch < until));
+            entry.value >= account.expired
+                && kept.all(|log| log.get(*offset) == Some(*entry))
+                && is_missing(*offset, *entry)
         };
         account.acknowledged.iter().find(is_lost).map_or(Ok(()), |(offset, entry)| {
             let Account { name, record, .. } = account;
@@ -295,7 +348,8 @@ impl Account {
         }
     }
 
-    fn change(&mut self, record: &PartitionRecord, occasion: &Occasion<'_>) {
+    /// Returns whether the change is an unclean election.
+    fn change(&mut self, record: &PartitionRecord, occasion: &Occasion<'_>) -> bool {
         let before = std::mem::replace(&mut self.record, record.clone());
         let (leader, epoch) = (record.leader, record.leader_epoch.cast_unsigned());
         let is_elected = leader >= 0 && before.leader_epoch != record.leader_epoch;
@@ -333,5 +387,7 @@ impl Account {
         } else if self.heirs.len() > 1 {
             self.heirs.retain(|id, _| !occasion.replaced.contains(id));
         }
+        self.split.take_if(|_| is_unclean || is_last_member);
+        is_unclean
     }
 }

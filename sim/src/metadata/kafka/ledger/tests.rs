@@ -163,3 +163,20 @@ fn only_the_stated_retention_deletes() {
     assert_eq!(ledger.deleted(KEY, MESSAGE.value, MESSAGE.value + 1), Ok(()));
     assert_eq!(ledger.check(KEY, &Log::default()), Ok(()));
 }
+
+#[test]
+fn only_the_writes_of_a_later_leader_excuse_the_loss_of_a_rivals_message() {
+    let log = |entry| {
+        let mut log = Log::default();
+        log.append([entry]);
+        log
+    };
+    let (mut ledger, rival, empty) =
+        (History::new(4, true, true).ledger, log(MESSAGE), Log::default());
+    assert!(ledger.compare(KEY, 9, &empty, &rival).is_err());
+    assert_eq!(ledger.compare(KEY, 9, &empty, &empty), Ok(()));
+    assert_eq!(ledger.compare(KEY, 9, &log(Entry { epoch: 8, value: 99 }), &rival), Ok(()));
+    assert_eq!(ledger.cuts(KEY, &rival, &empty), Ok(()));
+    ledger.split();
+    assert!(ledger.cuts(KEY, &rival, &empty).is_err());
+}

@@ -290,7 +290,8 @@ impl Process {
             Some(NodeEndpoint { id: it.id, host: it.host, port: it.port.try_into().ok()? })
         });
         if let Some(disk) = disk.map(|it| it.lock()) {
-            if answer.error == if was_outdated { code::NONE } else { code::OFFSET_OUT_OF_RANGE } {
+            let wrong = if was_outdated { code::NONE } else { code::OFFSET_OUT_OF_RANGE };
+            if answer.error == wrong && was_outdated == disk.is_outdated {
                 let kind = if was_outdated { "lost" } else { "sound" };
                 self.site.report(format!(
                     "kafka: broker {} has {kind} metadata, and gets {answer:?}",

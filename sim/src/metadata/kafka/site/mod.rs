@@ -1,6 +1,7 @@
 //! Kafka's brokers and controllers in one run, and its judges.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
 use yakt::machine::Inspect;
@@ -32,6 +33,7 @@ use crate::record::exchanges::Exchange;
 use crate::record::exemptions::runs;
 use crate::record::{Violation, hosts};
 
+mod elections;
 mod follower;
 mod replicas;
 
@@ -50,6 +52,7 @@ pub(in crate::metadata) struct Judges {
     pub(super) epochs: Epochs,
     pub(super) history: History,
     has_history: bool,
+    disks: Arc<[Mutex<Disk>]>,
     /// The copy that the next state must have come from.
     pub(super) imported: Option<Image>,
 }
@@ -58,7 +61,15 @@ impl Judges {
     pub(in crate::metadata) fn new(actors: &[Actor]) -> Self {
         let (answers, (ledger, epochs, history)) =
             (KafkaJudge::new(Setup::of_run(actors)), Default::default());
-        Self { answers, ledger, epochs, history, imported: None, has_history: false }
+        Self {
+            answers,
+            ledger,
+            epochs,
+            history,
+            imported: None,
+            disks: Arc::default(),
+            has_history: false,
+        }
     }
 
     /// The newest metadata of either quorum.
@@ -107,7 +118,9 @@ impl BrokerJudge for Judges {
         } else if end > self.ledger.end {
             self.ledger.inherited(image, end);
         }
-        Ok(())
+        oracle
+            .newest()
+            .map_or(Ok(()), |(last, _)| self.check_elections(&last.command.content, state))
     }
 
     fn finish(&self, _: &Oracle, exchanges: &[Exchange], _: &Facts) -> Result<usize, Violation> {
@@ -135,7 +148,7 @@ pub(in crate::metadata) struct Site {
     pub(super) actors: &'static [Actor],
     pub(super) setup: kraft::Setup,
     pub(super) security: Setup,
-    disks: Vec<Mutex<Disk>>,
+    disks: Arc<[Mutex<Disk>]>,
     /// The copies of the metadata's log, of brokers and of controllers.
     replicas: BTreeMap<i32, (Mutex<Replica>, Notify)>,
     /// The faults that wait for a moment. They receive the replica that has reached it.
@@ -148,8 +161,11 @@ impl Site {
             (kraft::Setup::of_run(actors.contains(&Actor::Controllers)), Setup::of_run(actors));
         let release =
             if setup.controllers.is_empty() { Release::of_brokers() } else { setup.release };
-        with_judge(&cluster, |it: &mut Judges| it.has_history = runs(ONE_LOG));
+
         let disks = (1..=BROKERS).map(|id| Mutex::new(Disk::new(id, release))).collect();
+        with_judge(&cluster, |it: &mut Judges| {
+            (it.has_history, it.disks) = (runs(ONE_LOG), Arc::clone(&disks))
+        });
         let replica = |id| (id, (Mutex::new(Replica::new(id, setup.clone())), Notify::new()));
         let replicas = setup.controllers.clone().chain(1..=BROKERS).map(replica).collect();
         Self { cluster, actors, setup, security, disks, replicas, ambushes: Mutex::default() }

@@ -4,11 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use yakt::env::rt;
+use yakt::kraft::kafka::protocol::resource;
 use yakt::sync::Mutex;
 
 use super::super::crew::Crew;
 use super::super::kraft::{Replica, Role, host};
+use super::super::ledger::DATA;
 use super::super::plan::Fault;
+use super::super::requests;
 use super::super::site::pause;
 use super::operator::Operator;
 use super::plan::{Action, Victims};
@@ -93,6 +96,15 @@ impl SwitchDriver {
             Action::Burst(count) => self.at_leader(|it| it.burst(count)),
             Action::Guard => site.history(|it| it.is_calm = true),
             Action::Transact => self.at_leader(Replica::begin_transaction),
+            Action::Type(topic, name, value) => {
+                let request = requests::configure(
+                    resource::TOPIC,
+                    &format!("{DATA}{topic}"),
+                    &name,
+                    Some(&value),
+                );
+                self.at_leader(|it| it.configure(&request.resources[0]));
+            }
             Action::Toggle(object, user) => self.at_leader(|it| it.toggle(object, &user)),
         }
     }

@@ -7,11 +7,13 @@ use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::super::configs::{ISR_MIN, UNCLEAN};
 use super::super::kraft::Object;
 use super::super::plan::{
-    self as brokers, Fault, START_MILLIS, begin, mend, pick, produce, shuffled,
+    self as brokers, Fault, START_MILLIS, TOPICS, begin, configure, mend, pick, produce, shuffled,
 };
 use super::super::site::Moment;
+use super::super::stories::filled;
 use crate::faults::draw::Theme;
 use crate::faults::later::{FullSchedule, Step};
 use crate::faults::{self, Cut, Loss, Schedule, Target};
@@ -28,6 +30,9 @@ const FAULT_MILLIS_MAX: u64 = 12_000;
 
 /// Largest number of independent faults of nodes.
 const NODE_FAULTS_MAX: usize = 8;
+
+/// A topic that no story has.
+const TYPED_TOPIC: u32 = 1_000;
 
 /// One change. The replica with this number names the leader, which may be a deposed one.
 #[derive(Serialize, Deserialize)]
@@ -51,6 +56,8 @@ pub(in super::super) enum Action {
     Export,
     /// Kafka's leader creates this object of a user, or removes it.
     Toggle(Object, String),
+    /// Kafka's leader stores a config of a topic as a person has typed it: the name, and the value.
+    Type(u32, String, String),
     /// From now on, the operator sends idempotency keys, and repeats earlier steps.
     UseKeys,
     /// Waits a few seconds at most. The replica that reaches the moment becomes the *witness*.
@@ -124,6 +131,20 @@ pub(in crate::metadata) fn draw_writer(rng: &mut SeededRng, demand: &Demand<'_>)
 pub(in crate::metadata) fn add_objects(schedule: &mut FullSchedule) {
     use Object::{Acl, Controller, GroupConfig, Password, Quota, Token, User};
     let (rng, end) = &mut schedule.planner(0x7a4e_0fe3);
+    for _ in 0..*end / 5_000 {
+        let (name, value) = pick(
+            rng,
+            &[
+                (ISR_MIN, "1 "),
+                (ISR_MIN, " 2"),
+                (ISR_MIN, "+2"),
+                (UNCLEAN, "True"),
+                (UNCLEAN, "FALSE "),
+            ],
+        );
+        let step = Action::Type(rng.random_range(0..TOPICS), name.to_owned(), value.to_owned());
+        schedule.add(spread(rng, START_MILLIS, *end), vec![step.into()]);
+    }
     for _ in 0..*end / 1_000 {
         let object = pick(rng, &[Acl, Acl, Quota, User, Token, GroupConfig, Password, Controller]);
         let step = Action::Toggle(object, pick(rng, &["alice", "guest"]).to_owned());
@@ -135,8 +156,19 @@ pub(in crate::metadata) fn add_round_trip(schedule: &mut FullSchedule) {
     let (rng, end) = &mut schedule.planner(0x7a4e_0fe4);
     let (ids, back) =
         (shuffled(rng), if rng.random_ratio(1, 4) { Action::Export } else { Action::HandBack });
-    let mut steps =
-        vec![Action::Toggle(Object::Acl, "bob".to_owned()).into(), Action::TakeOver.into()];
+    let mut steps = filled(TYPED_TOPIC, &ids[2..], "1", "false");
+    steps.extend([
+        configure(None, ISR_MIN, "2"),
+        Action::Type(TYPED_TOPIC, ISR_MIN.to_owned(), "1 ".to_owned()).into(),
+    ]);
+    steps.extend([Action::Toggle(Object::Acl, "bob".to_owned()).into(), Action::TakeOver.into()]);
+    // With the default in place of the topic's minimum, the first replica to stop would stay eligible.
+    steps.extend(
+        ids[2..]
+            .iter()
+            .flat_map(|id| [begin(*id, Fault::Stop), Step::Wait(1_200), produce(TYPED_TOPIC)]),
+    );
+    steps.extend([mend(ids[2]), Step::Wait(1_500), mend(ids[3])]);
     steps.extend([
         produce(0),
         brokers::Action::Drain { broker: ids[0] }.into(),

@@ -5,7 +5,6 @@
 //! The caller must then compare [`Model::snapshot`] with the original records.
 
 use std::collections::BTreeMap;
-use std::mem::take;
 
 use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::{self, Proposed};
@@ -13,9 +12,11 @@ use yakt::kraft::kafka::protocol::batch::Batch;
 use yakt::kraft::kafka::protocol::records::{LogRecord, PartitionRecord};
 use yakt::metadata::{
     Audience, KafkaChange as K, RegisterBroker, ResourceName, Session, SnapshotKind, State, Switch,
+    Unrecorded,
 };
 
 use super::super::features::Feature;
+use super::super::marks::FormerPlace;
 use super::super::partitions::Partition;
 use super::super::settings::Config;
 use super::super::{Answer, Command, Model, micros};
@@ -84,6 +85,11 @@ impl Model {
                 model.load_brokers(&result.state);
                 model.load_stamped(&result.state);
                 model.load_snapshot(&result.state);
+                model.load_marks(Unrecorded::of(&result.state));
+                if matches!(command.content, Proposed::Kafka(K::Switch { step: Switch::Lead, .. }))
+                {
+                    model.doubt_users();
+                }
             }
             result.answer.clone().map(|_| None)
         })
@@ -103,7 +109,7 @@ impl Model {
                     self.give_up_jobs();
                 }
                 Switch::Inherit { snapshot: Some(_), .. } => {
-                    (self.brokers, self.losses, self.partitions, self.configs) = Default::default()
+                    (self.partitions, self.configs) = Default::default()
                 }
                 _ => {}
             },
@@ -112,8 +118,8 @@ impl Model {
     }
 
     fn load_brokers(&mut self, state: &State) {
-        let (mut known, mut all) =
-            (take(&mut self.brokers), state.all_brokers().collect::<Vec<_>>());
+        self.brokers.clear();
+        let mut all: Vec<_> = state.all_brokers().collect();
         all.sort_by_key(|it| (it.timestamp, it.fields.epoch));
         for (stamp, it) in all.into_iter().map(|it| (it.timestamp.micros(), it.fields.clone())) {
             let (listeners, log_dirs, features) = (it.listeners, it.log_dirs, it.features);
@@ -138,13 +144,19 @@ impl Model {
                 (it.epoch.get(), it.broker_epoch.get(), stamp);
             next.cordoned =
                 state.kafka().and_then(|own| own.cordoned_directories(it.broker_id)).map(Vec::from);
-            let before = known.iter().rfind(|it| it.id == next.id);
-            if before.is_none_or(|it| it.epoch < next.epoch) {
-                before.inspect(|it| self.note_loss(it, &next));
-                known.push(next.clone());
-            }
             self.brokers.push(next);
         }
+    }
+
+    fn load_marks(&mut self, all: Unrecorded) {
+        let place = |is_complete| match is_complete {
+            None => FormerPlace::Behind,
+            Some(false) => FormerPlace::LastLeader,
+            Some(true) => FormerPlace::Complete,
+        };
+        self.marks = all.displaced.into_iter().map(|(replica, it)| (replica, place(it))).collect();
+        self.rescue.witnesses = all.disputed.into_iter().collect();
+        (self.rescue.diverged, self.losses) = (all.diverged.into_iter().collect(), all.losses);
     }
 
     fn load_stamped(&mut self, state: &State) {

@@ -1,0 +1,90 @@
+//! The brokers that a rescue has left out: "A broker was left out" in `docs/kafka/migration.md`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use yakt::metadata::{DivergentFetch, Incarnation, Uuid};
+
+use super::partitions::Partition;
+use super::{Answer, Model};
+
+/// The open ends of a rescue.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rescue {
+    /// The brokers of another history, and whether each has dropped its metadata.
+    pub(crate) diverged: BTreeMap<u32, bool>,
+    /// The replicas whose logs must be compared before their partitions get leaders.
+    pub(crate) witnesses: BTreeSet<((Uuid, u32), u32)>,
+}
+
+impl Model {
+    pub(crate) fn has_diverged(&self, id: u32) -> bool {
+        self.rescue.diverged.contains_key(&id) && self.is_live(id)
+    }
+
+    pub(super) fn is_electable(&self, id: u32) -> bool {
+        self.is_active(id) && !self.has_diverged(id)
+    }
+
+    pub(super) fn note_divergence(&mut self, broker: Incarnation, fetch: DivergentFetch) -> Answer {
+        let id = self.session(broker)?.id;
+        self.rescue.diverged.insert(id, fetch == DivergentFetch::Reset);
+        if fetch == DivergentFetch::OtherRescue {
+            self.dispute(id);
+            return Ok(None);
+        }
+        for at in 0..self.partitions.len() {
+            let it = self.partitions[at].clone();
+            if it.isr.contains(&id) && it.leader.is_some_and(|leader| leader != id) {
+                let (epoch, leader_epoch) = (it.epoch + 1, it.leader_epoch + 1);
+                self.leave_isr(at, Partition { epoch, leader_epoch, ..it }, id);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Broker `id` has registered anew.
+    pub(super) fn rejoin(&mut self, id: u32, was_closed: bool) {
+        if self.rescue.diverged.get(&id).is_some_and(|has_dropped| *has_dropped || was_closed) {
+            self.rescue.diverged.remove(&id);
+            self.dispute(id);
+        }
+    }
+
+    fn dispute(&mut self, id: u32) {
+        for at in 0..self.partitions.len() {
+            let it = self.partitions[at].clone();
+            if it.replicas.len() < 2 || !it.replicas.contains(&id) || !self.is_online(&it, id) {
+                continue;
+            }
+            let rivals =
+                it.replicas.iter().filter(|other| **other == id || self.has_diverged(**other));
+            let all: Vec<_> = rivals
+                .chain(&it.isr)
+                .chain(&it.elr)
+                .chain(&it.last_leader)
+                .map(|id| (it.key(), *id))
+                .collect();
+            self.rescue.witnesses.extend(all);
+            let (isr, elr, leader, last_leader, recovering) = Default::default();
+            let next = Partition { isr, elr, leader, last_leader, recovering, ..it.clone() };
+            if next != it {
+                self.replace(
+                    at,
+                    Partition {
+                        epoch: it.epoch + 1,
+                        leader_epoch: it.leader_epoch + 1,
+                        stamp: self.now,
+                        ..next
+                    },
+                );
+            }
+        }
+    }
+
+    /// Whether all witnesses of a partition can be heard. `None` if it has none.
+    pub(super) fn may_settle(&self, it: &Partition, runs: impl Fn(&u32) -> bool) -> Option<bool> {
+        let all =
+            || it.replicas.iter().filter(|id| self.rescue.witnesses.contains(&(it.key(), **id)));
+        all().next().map(|_| all().any(&runs) && all().all(|id| runs(id) || !self.is_live(*id)))
+    }
+}

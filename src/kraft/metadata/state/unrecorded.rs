@@ -1,0 +1,41 @@
+//! The parts of the state that decide elections, and that no record shows.
+
+use super::State;
+use super::partitions::LeadClaim;
+use crate::kraft::metadata::{Divergence, Uuid};
+
+/// A topic, the number of a partition, and a broker.
+type Replica = ((Uuid, u32), u32);
+
+/// The simulator's model reads this when it continues from the records of others.
+#[derive(Debug, Default)]
+pub struct Unrecorded {
+    /// The brokers that have lost a directory, in the order of their latest losses.
+    pub losses: Vec<u32>,
+    /// The replicas without their directories. One with a claim says whether it was complete.
+    pub displaced: Vec<(Replica, Option<bool>)>,
+    /// The replicas for which disputed partitions wait.
+    pub disputed: Vec<Replica>,
+    /// The brokers of another history, and whether each has dropped its metadata.
+    pub diverged: Vec<(u32, bool)>,
+}
+
+impl Unrecorded {
+    /// Reads `state`.
+    pub fn of(state: &State) -> Self {
+        let (mut all, mut losses) = (Self::default(), Vec::from_iter(&state.brokers.losses));
+        losses.sort_by_key(|(_, stamp)| **stamp);
+        all.losses.extend(losses.into_iter().map(|(id, _)| id.get()));
+        for ((slot, id), mark) in state.partitions.marks.iter() {
+            let row = state.partitions.row(slot);
+            let topic = state.topics[row.topic()].fields.uuid;
+            let replica = ((topic, row.partition_id().get()), id.get());
+            let is_complete = mark.claim.map(|it| it == LeadClaim::Complete);
+            all.displaced.extend(mark.is_displaced.then_some((replica, is_complete)));
+            all.disputed.extend((mark.claim == Some(LeadClaim::Disputed)).then_some(replica));
+        }
+        let has_dropped = |id| state.divergence(id) == Some(Divergence::Returning);
+        all.diverged.extend(state.diverged_brokers().map(|id| (id.get(), has_dropped(id))));
+        all
+    }
+}
