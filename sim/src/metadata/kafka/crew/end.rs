@@ -13,10 +13,12 @@ use yakt::env::rt;
 use yakt::kraft::kafka::protocol::records::PartitionRecord;
 
 use super::super::ledger::{DATA, key};
+use super::super::requests;
 use super::super::site::BROKERS;
 use super::{Crew, RETURN_LIMIT};
 use crate::metadata::actor::Actor;
 use crate::metadata::jobs;
+use crate::metadata::model::Model;
 use crate::record::Violation;
 use crate::world::env::SimEnv;
 
@@ -80,6 +82,20 @@ impl Crew {
             |it: &PartitionRecord| it.isr.iter().chain(it.elr.iter().flatten()).next().is_none();
         for (name, it) in partitions.iter().filter(|(_, it)| is_orphan(it)) {
             self.elect_unclean(name.clone(), it.index).await;
+        }
+        // A puppet copies nothing. A repair may choose one, and a move outlives its job in a switch or an import.
+        for (name, it) in
+            partitions.iter().filter(|it| it.1.replicas.iter().any(|id| *id > BROKERS))
+        {
+            let is_left = |model: &Model| {
+                model.has_inherited()
+                    && model.jobs.all.values().all(|job| !job.moves.contains_key(&key(it)))
+            };
+            if it.replicas.iter().any(|id| *id > BROKERS && !it.adding.contains(id)) {
+                self.ask(requests::delete(name.clone())).await;
+            } else if site.judged(|judge| is_left(judge.model())) {
+                self.ask(requests::reassign(name.clone(), it.index, None)).await;
+            }
         }
         let is_behind = |it: &PartitionRecord| it.leader < 0 || it.isr.len() < it.replicas.len();
         if let Some(it) = partitions.iter().find(|(_, it)| is_behind(it)) {

@@ -103,7 +103,7 @@ impl Crew {
             }
             Action::Repair { broker } => self.repair_broker(broker).await,
             Action::Elect { topic } if topic % 2 == 1 => {
-                drop(self.elect_by_client(&name(topic)).await)
+                self.elect_by_client(&name(topic)).await;
             }
             Action::Elect { topic } => self.elect_unclean(name(topic), 0).await,
             Action::CanStop { broker } => {

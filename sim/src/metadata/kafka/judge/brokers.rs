@@ -161,6 +161,18 @@ impl Write for BrokerHeartbeatRequest {
         if answer.error != error::NONE {
             return ensure(answer.is_fenced && !answer.should_shut_down, "a refusal gives orders");
         }
+        // A broker of another history only renews its session, and may stop whenever it asks.
+        let has_diverged = |at: Scene<'_>| at.model.has_diverged(self.broker_id.cast_unsigned());
+        if !answer.is_caught_up
+            && answer.should_shut_down == self.want_shut_down
+            && case.local().any(has_diverged)
+        {
+            return Ok(());
+        }
+        ensure(
+            !case.local().all(has_diverged),
+            "it takes a broker of another history for current",
+        )?;
         ensure(
             answer.is_caught_up == (self.last_offset >= self.broker_epoch),
             "it misreads the offset",

@@ -14,7 +14,7 @@ use yakt::kraft::kafka::protocol::{
 use super::super::security::ANONYMOUS;
 use super::case::{Caller, Case, Checked, Read, Sasl, Scene, ensure};
 use super::points::{self, error};
-use super::{access, writes};
+use super::writes;
 
 /// The error codes of an answer, or the rule that it breaks.
 type Judged = Result<Vec<i16>, String>;
@@ -41,7 +41,11 @@ pub(super) fn judge(case: &mut Case<'_>, frame: &[u8], answer: Option<&[u8]>) ->
     let is_admitted = match case.caller.sasl {
         Sasl::Failed => false,
         _ if !needs_user => true,
-        Sasl::Done => case.local().any(|at| access::has_password(&at, &case.caller.principal)),
+        Sasl::Done => case.local().any(|at| {
+            // A new password keeps a session, and the removal of its credential ends it.
+            let user = case.caller.principal.trim_start_matches("User:");
+            at.image.users.contains_key(&(user.to_owned(), 1))
+        }),
         sasl => sasl != Sasl::Begun && !case.caller.principal.is_empty(),
     };
     if !is_admitted || !(is_served(header) || header.key == ApiVersionsRequest::API.key) {
