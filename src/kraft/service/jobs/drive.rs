@@ -255,6 +255,7 @@ fn sight(state: &State, job: &StoredJob, now: Duration) -> Sight {
     let live: BTreeSet<_> = state.brokers().map(|it| it.fields.broker_id).collect();
     let is_absent = |id: &BrokerId| {
         state.is_awaited(*id)
+            || state.has_diverged(*id)
             || state.broker(&(*id).into()).is_some_and(|it| !it.fields.is_active())
     };
     let free = usize::from(job.max_moves).saturating_sub(state.partition_troubles().moving);

@@ -155,6 +155,9 @@ impl<'a> Draft<'a> {
                 "a replica's broker has not returned since the restore; start or remove it",
             );
         }
+        if replicas.iter().any(|id| self.state.has_diverged(*id)) {
+            return Some("a replica's broker gets no metadata since the rescue; see `yakt health`");
+        }
         match *self.goal {
             JobGoal::Replicate { topic, factor } if usize::from(factor) < replicas.len() => {
                 let name = &self.state.topic(&topic)?.fields.name;
