@@ -80,7 +80,7 @@ impl Shrink {
         let fails_alike =
             stored == smallest || self::signature(&runner, &stored)?.as_ref() == Some(&signature);
         if !fails_alike {
-            eprintln!("warning: the file keeps seeds, because their requests alone do not fail");
+            print_error("warning: the file keeps seeds, because their requests alone do not fail");
         }
         let smallest = if fails_alike { stored } else { smallest };
         std::fs::write(&out, Build::stamp_full(&smallest)?)?;

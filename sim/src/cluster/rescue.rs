@@ -43,7 +43,7 @@ impl Cluster {
             return Err(Violation::safety(format!("recovery: it ends with {recovered:?}")));
         }
         let (inner, exchanges) = (Arc::default(), Exchanges::default());
-        let next = Self { world, watch, inner, exchanges, ..self.clone() };
+        let next = Self { world, watch, exchanges, inner, ..self.clone() };
         next.lock().replaced.extend(1..=self.size());
         next.start(founder);
         next.wait_for_leader().await?;

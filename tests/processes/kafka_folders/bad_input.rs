@@ -27,7 +27,6 @@ const DAMAGES: &[Damage] = &[
     (cut_before_a_segment, "0.log", "truncated"),
     (|it| it.append(EPOCH - 1, &topic("a")), "0.log", "cannot follow"),
     (|it| it.append(EPOCH, &topic("orders")), "0.log", "created twice"),
-    (|it| it.append(EPOCH, &[password("x")]), "0.log", "ssl.key.password"),
     (|it| append_changed(it, 68, 99), "0.log", "(type 99, version 0); this Kafka may be too new"),
     (|it| append_changed(it, 69, 9), "0.log", "(type 12, version 9); this Kafka may be too new"),
     // The batch announces two billion records.
@@ -105,6 +104,15 @@ fn a_bad_folder_is_refused_with_its_file_and_the_cause_and_nothing_is_written() 
         assert!(!site.path("new").exists());
         fs::remove_dir_all(site.path("bad")).expect("a folder");
     }
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn a_config_beyond_the_limits_is_omitted_and_named_without_its_secret() {
+    let site = Site::new();
+    site.folder("odd").append(EPOCH, &[password("x")]);
+    let said = site.run("kafka import odd --data new");
+    assert!(said.contains("ssl.key.password") && !said.contains("-secret"), "{said}");
 }
 
 #[test]

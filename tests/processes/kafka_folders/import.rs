@@ -83,9 +83,11 @@ fn a_broker_beyond_the_source_learns_no_epoch_and_a_second_import_takes_it() {
     wait_for("the remedy", || site.0.node(1).log().contains("yakt kafka import").then_some(()));
     site.refuses("kafka import node-1", "in use");
     site.run("backup first");
-    site.says("kafka export out --controllers 9@h.invalid:1 --dry-run", "newer metadata");
+    site.refuses("kafka export out --controllers 9@h.invalid:1 --dry-run", "waits for broker 1");
     site.0.kill(1);
     site.refuses("kafka import node-1 current", "may lack changes");
+    site.says("kafka import node-1 current --again --dry-run", "continues from current");
+    site.refuses("kafka import stale current --again", "import without --again");
     fs::remove_dir_all(site.path("node-1")).expect("a directory");
     site.rescue("first");
     assert_eq!([6, 8].map(|end| site.fetch(EPOCH, end).snapshot.end_offset > 0), [true, false]);

@@ -100,9 +100,9 @@ impl MetadataJudge {
     /// The nodes are about to start from a backup, or from an import, that ends at `index`.
     pub(super) fn start_over(&mut self, index: u64, is_import: bool) {
         if is_import {
-            self.oracle = Oracle::imported(index)
+            self.oracle = Oracle::imported(index);
         } else {
-            self.oracle.restored(index)
+            self.oracle.restored(index);
         }
         (self.failover, self.index) = (FailoverCheck::with_changing_isrs(), index);
         self.amounts.clear();

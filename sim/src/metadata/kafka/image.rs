@@ -140,7 +140,7 @@ impl Image {
             (LogRecord::BeginTransaction(_), None) => self.transaction = Some(Vec::new()),
             (LogRecord::AbortTransaction(_), Some(_)) => self.transaction = None,
             (LogRecord::EndTransaction(_), Some(_)) => {
-                self.transaction.take().into_iter().flatten().try_for_each(|it| self.apply(it))?
+                self.transaction.take().into_iter().flatten().try_for_each(|it| self.apply(it))?;
             }
             (record, Some(open)) if record.control_type().is_none() => open.push(record),
             (record, _) => self.apply(record)?,
@@ -157,10 +157,10 @@ impl Image {
         }
         match record {
             LogRecord::FenceBroker(it) => {
-                self.broker(it.broker_id, it.broker_epoch)?.is_fenced = true
+                self.broker(it.broker_id, it.broker_epoch)?.is_fenced = true;
             }
             LogRecord::UnfenceBroker(it) => {
-                self.broker(it.broker_id, it.broker_epoch)?.is_fenced = false
+                self.broker(it.broker_id, it.broker_epoch)?.is_fenced = false;
             }
             LogRecord::BrokerChange(it) => self.change_broker(it)?,
             LogRecord::PartitionChange(it) => self.change_partition(it)?,

@@ -23,6 +23,7 @@ fn history() -> (Oracle, Vec<Value>) {
             second * SECOND,
             1,
             Command { clock, key: None, content: Proposed::Plain(change) },
+            &Ok(None),
             &state,
         );
         assert_eq!(oracle.compare(&Ok(Some(record.clone())), &state), Ok(()));
@@ -56,6 +57,7 @@ fn a_command_with_another_output_or_other_records_is_caught() {
         0,
         1,
         Command { clock, key: None, content: Proposed::Plain(creation(1, "b")) },
+        &Ok(None),
         &state,
     );
     assert!(oracle.compare(&Err("duplicate_topic"), &state).unwrap_err().contains("the output"));
@@ -172,7 +174,7 @@ fn retried(attempts: &[(u64, &str, u16, Value)]) -> Result<(), String> {
                 topic: Uuid::from_u128(1),
             })),
         };
-        oracle.note(second * SECOND, 1, command, &state);
+        oracle.note(second * SECOND, 1, command, &Ok(None), &state);
     }
     let first = oracle.log[2].answer.clone().unwrap().unwrap();
     let exchanges = attempts.iter().map(|(second, topic, status, body)| {
@@ -242,7 +244,7 @@ fn a_refused_retry_is_blamed_only_for_a_change_since_the_restore() {
             content: Proposed::Plain(creation(second, name)),
         };
         oracle.index = Some(second);
-        oracle.note(second * SECOND, 1, command, &Metadata::default());
+        oracle.note(second * SECOND, 1, command, &Ok(None), &Metadata::default());
     };
     let blamed = |oracle: &Oracle| {
         ["kept", "lost"].map(|name| {
@@ -280,7 +282,7 @@ fn only_an_accepted_heartbeat_may_miss_what_its_leader_has_not_applied() {
         let clock = Timestamp::from_micros(second * 1_000_000);
         let command = Command { clock, key: None, content: Proposed::Plain(change) };
         oracle.index = Some(second);
-        oracle.note(second * SECOND, 1, command, &Metadata::default());
+        oracle.note(second * SECOND, 1, command, &Ok(None), &Metadata::default());
         facts.lives.get_mut(&1).unwrap().applied.push(((second + 5) * SECOND, second));
     }
     let allows = |facts: &Facts, second, status, body| {

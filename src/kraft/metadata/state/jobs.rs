@@ -177,7 +177,10 @@ impl State {
     /// This state as a reader of its records knows it.
     #[cfg(feature = "inspect")]
     pub(crate) fn without_jobs(&self) -> Self {
-        Self { jobs: Arc::default(), ..self.clone() }
+        let mut plain = Self { jobs: Arc::default(), ..self.clone() };
+        // No record has the marks of replicas either.
+        plain.partitions.marks = super::partitions::Marks::default();
+        plain
     }
 
     /// The brokers that an operator has cordoned. They get no new replicas.

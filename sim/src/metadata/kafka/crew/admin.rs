@@ -57,7 +57,7 @@ impl Crew {
         let (addr, exchanges) =
             (hosts::http(cluster.leader().unwrap_or(1)), cluster.exchanges().clone());
         self.on_host(|env| async move {
-            drop(Client::new(env).noting(exchanges).send(&addr, &request).await)
+            drop(Client::new(env).noting(exchanges).send(&addr, &request).await);
         })
         .await;
     }

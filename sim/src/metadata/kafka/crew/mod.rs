@@ -110,14 +110,14 @@ impl Crew {
                 self.send(Request::get(format!(
                     "/can_stop_brokers?brokers={broker}&acceptUnavoidable=true"
                 )))
-                .await
+                .await;
             }
             Action::Drain { broker } => {
                 self.send(Request::post(
                     "/start_job",
                     json!({ "kind": "drain", "brokers": [broker] }),
                 ))
-                .await
+                .await;
             }
             // The end of the run asks again, and demands a success.
             Action::RaiseLevels => drop(self.raise_levels().await),

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
-use yakt::machine::Inspect;
 use yakt::raft::{LogEntry, NodeId, Reply};
 use yakt::sync::Mutex;
 
@@ -21,7 +20,6 @@ use super::ledger::Ledger;
 use super::release::Release;
 use super::security::Setup;
 use crate::check::facts::Facts;
-use crate::check::judge::Judge;
 use crate::check::nanos;
 use crate::cluster::Cluster;
 use crate::metadata::Metadata;
@@ -164,7 +162,7 @@ impl Site {
 
         let disks = (1..=BROKERS).map(|id| Mutex::new(Disk::new(id, release))).collect();
         with_judge(&cluster, |it: &mut Judges| {
-            (it.has_history, it.disks) = (runs(ONE_LOG), Arc::clone(&disks))
+            (it.has_history, it.disks) = (runs(ONE_LOG), Arc::clone(&disks));
         });
         let replica = |id| (id, (Mutex::new(Replica::new(id, setup.clone())), Notify::new()));
         let replicas = setup.controllers.clone().chain(1..=BROKERS).map(replica).collect();

@@ -62,7 +62,7 @@ impl SwitchDriver {
                 self.crew.on_host(|env| Operator::new(env, site).command(action)).await;
             }
             Action::Rush { via, gap } => {
-                self.crew.on_host(move |env| Writer::new(&env, &site).rush(via, gap)).await
+                self.crew.on_host(move |env| Writer::new(&env, &site).rush(via, gap)).await;
             }
             Action::Await(moment) => {
                 if let Some(Ok(id)) =

@@ -211,7 +211,7 @@ pub(in crate::metadata) fn add_switches(schedule: &mut FullSchedule) {
             add(at, draw_ambush(rng, nodes));
         }
         let command = match rng.random_range(0..10) {
-            0 if at % 2 == 0 => Action::Export,
+            0 if at.is_multiple_of(2) => Action::Export,
             0 => Action::Freeze,
             1 => Action::SwitchTo(pick(rng, &[1, 2, 3, 5])),
             _ => Action::Switch,

@@ -99,7 +99,7 @@ impl Model {
         let own = self.kafka.get_or_insert_default().heritage.get_or_insert_default();
         match content {
             Proposed::Kafka(K::NoteSettings(it)) => {
-                own.fallbacks = it.adopted.clone().into_iter().chain(it.given.clone()).collect()
+                own.fallbacks = it.adopted.clone().into_iter().chain(it.given.clone()).collect();
             }
             Proposed::Kafka(K::Switch { step, .. }) => match step {
                 Switch::Lead | Switch::Thaw => own.is_passive = false,
@@ -109,7 +109,7 @@ impl Model {
                     self.give_up_jobs();
                 }
                 Switch::Inherit { snapshot: Some(_), .. } => {
-                    (self.partitions, self.configs) = Default::default()
+                    (self.partitions, self.configs) = Default::default();
                 }
                 _ => {}
             },

@@ -13,7 +13,7 @@ const TWO_HISTORIES: &str = "it comes from a restore, a recovery or an import, a
     refuse another, import with --again. If they refuse none, leave out the earlier folder";
 
 const ONE_HISTORY: &str = "all sources belong to its history; --again needs the folder of a refused \
-    broker, and one that has followed the first import";
+    broker, and one that has followed the first import. If none has, import without --again";
 
 /// The metadata that a new quorum takes over without an election.
 pub struct Rescue<'a> {
