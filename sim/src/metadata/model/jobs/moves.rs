@@ -149,7 +149,7 @@ impl Model {
 
     fn is_move_target(&self, id: u32, jobs: &Jobs) -> bool {
         let is_drained = jobs.all.values().any(|it| it.runs() && it.drained().contains(&id));
-        self.is_active(id) && !self.is_awaited(id) && self.takes_replicas(id) && !is_drained
+        self.is_electable(id) && !self.is_awaited(id) && self.takes_replicas(id) && !is_drained
     }
 
     /// Begins or redirects a move of job `id`. A drain counts if it ran `before` the command.
@@ -176,6 +176,7 @@ impl Model {
             let moving = (0..self.partitions.len()).filter(moves).count();
             require(job.runs() && moving < usize::from(job.max_moves))?;
             require(it.leader.is_some() && !it.replicas.iter().any(|id| self.is_awaited(*id)))?;
+            require(!it.replicas.iter().any(|id| self.has_diverged(*id)))?;
             self.allow_move(it.replicas.len(), to.len())?;
             require(next.adding.iter().all(|id| self.is_move_target(*id, before)))?;
             require(!next.adding.is_empty() || !next.moves())?;
