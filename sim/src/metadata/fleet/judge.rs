@@ -15,7 +15,6 @@ use super::replay::ReplayCheck;
 use super::tap;
 use super::wire::Key;
 use crate::check::facts::Facts;
-use crate::check::judge::Judge;
 use crate::metadata::Metadata;
 use crate::metadata::check::BrokerJudge;
 use crate::metadata::oracle::Oracle;

@@ -35,7 +35,6 @@ use super::check::with_judge;
 use super::exemptions::FLEET_END;
 use crate::cluster::Cluster;
 use crate::faults::draw::{Family, Theme};
-use crate::load::Clients;
 use crate::play::scenario::Scenario;
 use crate::record::Violation;
 use crate::record::exemptions::runs;

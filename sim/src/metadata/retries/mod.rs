@@ -14,7 +14,7 @@ use yakt::metadata::State;
 use super::safety;
 use crate::check::judge::machine;
 use crate::cluster::Cluster;
-use crate::cluster::service::{Pinned, Server, Service};
+use crate::cluster::service::Pinned;
 use crate::faults::draw::{Family, Theme};
 use crate::load::client::Client;
 use crate::load::operation::Operation;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
-use yakt::machine::Inspect;
 use yakt::raft::{LogEntry, NodeId, Reply};
 use yakt::sync::Mutex;
 
@@ -21,7 +20,6 @@ use super::ledger::Ledger;
 use super::release::Release;
 use super::security::Setup;
 use crate::check::facts::Facts;
-use crate::check::judge::Judge;
 use crate::check::nanos;
 use crate::cluster::Cluster;
 use crate::metadata::Metadata;
