@@ -23,6 +23,8 @@ table! {
         "the model has no phases; the nodes must still write no record");
     INHERITED_FETCH = excuse("model", "a fetch from a log that others have begun",
         "the replica that fetches judges the answer");
+    EARLY_SNAPSHOT = excuse("messages", "a snapshot in a log that others have begun",
+        "no node may have the records; a missed move must still lead to a restart");
     DISPUTE = excuse("failovers", "an import has left two histories",
         "a disputed partition gives up its leader and its ISR");
     EXIT = excuse("Kafka would stop", "a restart without the leader's address",

@@ -26,8 +26,10 @@ pub(super) struct Fold {
 impl Fold {
     /// All objects get the stamp `now`, which must not be zero.
     pub(super) fn new(cluster_id: &str, options: &KafkaOptions, now: Timestamp) -> Self {
-        let (salvage, wide) = (Arc::default(), WidePartitions::default());
-        let parser = Parser::new(options).salvaging(Arc::clone(&salvage));
+        let (salvage, wide) = (Arc::<Mutex<Salvage>>::default(), WidePartitions::default());
+        let shared = Arc::clone(&salvage);
+        let parser = Parser::new(options)
+            .salvaging(Arc::new(move |parser, record| shared.lock().fit(parser, record)));
         let pending = Pending::new(parser.clone(), Position::default());
         Self { state: State::shadow_of(cluster_id, now), now, parser, pending, salvage, wide }
     }

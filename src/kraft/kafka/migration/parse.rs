@@ -4,7 +4,6 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use super::salvage::Salvage;
 use crate::access::Secret;
 use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::brokers::{feature, listener};
@@ -21,16 +20,18 @@ use crate::kraft::metadata::{
     ScramMechanism, SecurityRecord, SessionTimeout, TopicRecord, Uuid, is_secret,
 };
 use crate::quote::quoted;
-use crate::sync::Mutex;
 
 type Parsed<T> = Result<T, String>;
+
+/// Removes the parts of a record that the parser would refuse.
+type Fitting = Arc<dyn Fn(&Parser, LogRecord) -> LogRecord + Send + Sync>;
 
 /// The settings that Kafka's records leave open.
 #[derive(Clone)]
 pub(super) struct Parser {
     listener_name: ListenerName,
     session_timeout: SessionTimeout,
-    salvage: Option<Arc<Mutex<Salvage>>>,
+    salvage: Option<Fitting>,
 }
 
 impl Parser {
@@ -43,13 +44,13 @@ impl Parser {
     }
 
     /// A parser that passes each record through `salvage`.
-    pub(super) fn salvaging(self, salvage: Arc<Mutex<Salvage>>) -> Self {
+    pub(super) fn salvaging(self, salvage: Fitting) -> Self {
         Self { salvage: Some(salvage), ..self }
     }
 
     pub(super) fn fact(&self, mut record: LogRecord) -> Parsed<Fact> {
         if let Some(salvage) = &self.salvage {
-            record = salvage.lock().fit(self, record);
+            record = salvage(self, record);
         }
         let of = |id| number(id).map(|id| BrokerChange { id, ..BrokerChange::default() });
         Ok(match record {

@@ -227,7 +227,13 @@ fn a_record_or_a_snapshot_of_a_lost_history_is_caught() {
 
 #[test]
 fn only_records_of_one_kind_may_swap_their_places() {
-    let expected = History::new().judge.steps.swap_remove(1).records;
+    let expected = History::new()
+        .judge
+        .steps
+        .into_iter()
+        .map(|it| it.records)
+        .find(|it| !it.is_empty())
+        .unwrap();
     let accepts = |place| {
         let mut found = expected.clone();
         found.swap(place, expected.len() - 1);

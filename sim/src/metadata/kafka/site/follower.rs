@@ -61,7 +61,8 @@ impl Site {
     pub(in super::super) fn check_offer(&self, disk: &Disk, addr: &str) {
         let has_records = disk.process.installs == Some(self.cluster.watch().installs())
             && node_of(addr).is_some_and(|id| self.cluster.has_faultless_disk(id))
-            && self.judged(|judge| !judge.model().has_inherited())
+            && !exemptions::EARLY_SNAPSHOT
+                .excuses(self.judged(|judge| judge.model().has_inherited()))
             && !yakt::buggify!("always: the archive of records is tiny");
         if has_records
             && disk.process.is_serving

@@ -91,8 +91,9 @@ impl Draw {
         let last = self.image.partitions.values().rfind(|it| it.topic == self.topic_id(&name));
         let (present, factor) = last.map_or((0, 1), |it| (it.index + 1, it.replicas.len()));
         let more = self.pick(&[1, 1, 2]);
+        // The topic may have grown since, and 10,000 new partitions would take a run many minutes.
         let count =
-            self.mostly(PARTITIONS_MAX.min(present + more), &[present, -1, present + 10_001]);
+            self.mostly(PARTITIONS_MAX.min(present + more), &[present, -1, present + 10_100]);
         let assignments = self
             .one_in(2)
             .then(|| (0..more).map(|_| BrokerIds { ids: self.replicas(factor) }).collect());

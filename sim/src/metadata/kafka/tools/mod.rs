@@ -230,7 +230,14 @@ impl Tool {
             && before.is_some()
             && before == absent();
         let what = || "a broker gets a snapshot without a wait for an absent member".to_owned();
-        self.site.judged(|judge| judge.demand(!is_hasty || judge.model().has_inherited(), what));
+        self.site.judged(|judge| {
+            judge.demand(
+                !is_hasty
+                    || crate::metadata::exemptions::EARLY_SNAPSHOT
+                        .excuses(judge.model().has_inherited()),
+                what,
+            )
+        });
     }
 
     /// Makes a puppet active, and registers it if that is needed.
