@@ -19,16 +19,15 @@ use crate::record::Blame;
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
 
-/// The metrics that never decrease while a process runs.
-const GROWING: [&str; 9] = [
+/// The metrics that never decrease while a process runs. Topics can be deleted, so the check of
+/// [`metrics`](super::metrics) compares their number with the state.
+const GROWING: [&str; 7] = [
     "yakt_raft_term",
     "yakt_raft_committed_index",
     "yakt_raft_applied_index",
     "yakt_raft_snapshot_index",
     "yakt_raft_purged_index",
     "yakt_cluster_time_seconds",
-    "yakt_topics",
-    "yakt_partitions",
     "yakt_producers",
 ];
 

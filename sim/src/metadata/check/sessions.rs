@@ -18,8 +18,10 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 
 use super::mgmt::{self, micros};
+use crate::metadata::exemptions::OBJECTS;
 use crate::record::Blame;
 use crate::record::exchanges::Exchange;
+use crate::record::exemptions::runs;
 
 /// The answers to reads on one connection.
 #[derive(Debug, Default)]
@@ -86,6 +88,8 @@ impl Session {
 /// The first read that shows an older state than a read before it.
 pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
     let mut sessions: BTreeMap<u64, Session> = BTreeMap::new();
+    // Other clients than those of `swarm` delete topics, and the model judges their reads.
+    let objects_last = runs(OBJECTS);
     // A connection carries one request at a time, so its exchanges are in order.
     for (number, exchange) in exchanges.iter().enumerate() {
         let (Some(connection), Some(Ok(answer))) = (exchange.connection, &exchange.answer) else {
@@ -100,6 +104,9 @@ pub fn check(exchanges: &[Exchange]) -> Result<(), Blame> {
         judged.map_err(|what| (number, format!("{} goes back: {what}", exchange.addr)))?;
         session.time = session.time.max(micros(&answer.body["offset"]).unwrap_or(0));
         session.learn(&answer.body);
+        if !objects_last {
+            session.seen.clear();
+        }
     }
     Ok(())
 }

@@ -113,7 +113,8 @@ fn unclean_among<'a>(records: impl Iterator<Item = &'a Value>, log: &'a [Logged]
         (it["name"].as_str(), fields["topicUUID"].as_str(), fields["partitionId"].to_string())
     };
     let mut leaders = BTreeMap::<_, Vec<&Value>>::new();
-    for record in records {
+    // A cancelled move leaves its partition without an ISR, until the logs are compared.
+    for record in records.filter(|it| !items(&it["fields"]["ISR"]).is_empty()) {
         leaders.entry(key(record)).or_default().push(&record["fields"]["ISR"][0]);
     }
     let mut unclean = 0;
