@@ -34,6 +34,7 @@ use crate::cluster::service::Pinned;
 use crate::load::client::Client;
 use crate::load::operation::{LEADER, Operation};
 use crate::load::{Demand, Session};
+use crate::metadata::exemptions::EARLY_SNAPSHOT;
 use crate::metadata::retries::Sent;
 use crate::metadata::stored::Frame;
 use crate::world::rng::SeededRng;
@@ -230,14 +231,9 @@ impl Tool {
             && before.is_some()
             && before == absent();
         let what = || "a broker gets a snapshot without a wait for an absent member".to_owned();
-        self.site.judged(|judge| {
-            judge.demand(
-                !is_hasty
-                    || crate::metadata::exemptions::EARLY_SNAPSHOT
-                        .excuses(judge.model().has_inherited()),
-                what,
-            )
-        });
+        let has_inherited = self.site.judged(|judge| judge.model().has_inherited());
+        let is_right = !is_hasty || EARLY_SNAPSHOT.excuses(has_inherited);
+        self.site.judged(|judge| judge.demand(is_right, what));
     }
 
     /// Makes a puppet active, and registers it if that is needed.
