@@ -137,9 +137,11 @@ impl Service for MetadataService {
     fn judge(&self) -> Box<dyn Judge> {
         let mut judge = MetadataJudge::of(self.actors);
         if self.has(Actor::Fleet) {
-            judge.of_brokers = Some(Box::new(fleet::judge::FleetJudge::default()));
+            judge.of_brokers =
+                std::sync::Mutex::new(Some(Box::new(fleet::judge::FleetJudge::default())));
         } else if self.has(Actor::Brokers) {
-            judge.of_brokers = Some(Box::new(kafka::site::Judges::new(self.actors)));
+            judge.of_brokers =
+                std::sync::Mutex::new(Some(Box::new(kafka::site::Judges::new(self.actors))));
         }
         Box::new(judge)
     }

@@ -14,6 +14,7 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
+use std::sync::{Mutex, PoisonError};
 
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::machine::{Inspect, Timestamp};
@@ -70,8 +71,12 @@ pub(super) fn with_judge<J: BrokerJudge, T>(
     work: impl FnOnce(&mut J) -> T,
 ) -> T {
     cluster.watch().with_judge(|judge: &mut MetadataJudge| {
-        let own =
-            judge.of_brokers.as_deref_mut().and_then(|it| (it as &mut dyn Any).downcast_mut());
+        let own = judge
+            .of_brokers
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_deref_mut()
+            .and_then(|it| (it as &mut dyn Any).downcast_mut());
         work(own.expect("the run has these brokers"))
     })
 }
@@ -85,7 +90,8 @@ pub(super) fn with_oracle<T>(cluster: &Cluster, work: impl FnOnce(&mut Oracle) -
 pub struct MetadataJudge {
     failover: FailoverCheck,
     oracle: Oracle,
-    pub(super) of_brokers: Option<Box<dyn BrokerJudge>>,
+    /// The lock only keeps the auto traits of the released type.
+    pub(super) of_brokers: Mutex<Option<Box<dyn BrokerJudge>>>,
     /// The last entry that any node has applied.
     index: u64,
     /// The numbers of objects at each index.
@@ -151,6 +157,8 @@ impl Judge for MetadataJudge {
             self.failover.applied(index, state)?;
         }
         self.of_brokers
+            .get_mut()
+            .unwrap_or_else(PoisonError::into_inner)
             .as_mut()
             .map_or(Ok(()), |it| it.applied(&mut self.oracle, entry, reply, state))
     }
@@ -183,8 +191,12 @@ impl Judge for MetadataJudge {
                 .check(exchanges, &[], facts)
                 .map_err(|blame| Violation::blaming("model", blame))?;
         }
-        let of_brokers =
-            self.of_brokers.as_ref().map(|it| it.finish(&self.oracle, exchanges, facts));
+        let of_brokers = self
+            .of_brokers
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .as_ref()
+            .map(|it| it.finish(&self.oracle, exchanges, facts));
         Ok(of_brokers.unwrap_or(Ok(0))? + judged?)
     }
 }
