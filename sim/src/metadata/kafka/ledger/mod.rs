@@ -140,7 +140,10 @@ impl Ledger {
                 damage.may_lead |= self.is_by_kafka && epoch(id) >= Some(damage.offset);
             }
             let allows_unclean = allows_unclean(&image.configs, name);
-            let is_new_leader = account.record.leader != record.leader && record.leader >= 0;
+            // The winner of an earlier unclean election may return while it is still recovering. It is
+            // then in the ISR or the ELR, and such an election compares no logs.
+            let mut complete = account.record.isr.iter().chain(account.record.elr.iter().flatten());
+            let is_new_leader = record.leader >= 0 && complete.all(|id| *id != record.leader);
             let is_unclean = account.change(
                 record,
                 &Occasion {
