@@ -11,7 +11,7 @@ version. FOLDER receives the frames between the nodes of PROGRAM, and these kill
 | taken-over | has taken the lead from that controller |
 | app | runs APP |
 
-Another cluster adds only frames: those of the commands that a leader makes about troubled brokers.
+Two other clusters add only frames: those of the commands that a leader makes about troubled brokers.
 The folder of a cluster contains:
 
 | name | content |
@@ -150,6 +150,8 @@ def main() -> None:
             version = record(cluster, folder / name)
     with scratch_cluster(program, True, "--kafka-release 4.4") as cluster:
         kafka_commands.write_notes(cluster)
+    with scratch_cluster(program, True) as cluster:
+        kafka_commands.write_divergence(cluster)
     with scratch_cluster(program, True, takeover.FLAGS) as cluster:
         takeover.record(cluster, folder)
     # Tests decode these frames as the metadata's, so the app runs afterwards.

@@ -3,11 +3,12 @@
 All requests have flexible versions. The unit test of the recorded frames fails if a command is missing.
 """
 
+import shutil
 import socket
 import struct
 import uuid
 
-from nodes import HOST, KAFKA, port, send, wait_for
+from nodes import HOST, HTTP, KAFKA, Cluster, address, port, send, wait_for
 
 NULL = b"\0"
 TOPIC, BROKER, METRICS, GROUP = 2, 4, 16, 32
@@ -63,8 +64,8 @@ def forward(key, version, body):
     return bytes_at(change(58, 0, tuple(pack("b", len(it) + 1) + it for it in parts)), 0)[5:]
 
 
-def fetch(offset: int, broker: int = -1, node: int = 1) -> bytes:
-    partition = (0, leader_epoch(node), pack("qiqi", offset, -1, -1, 1 << 20))
+def fetch(offset: int, broker: int = -1, node: int = 1, last_epoch: int = -1) -> bytes:
+    partition = (0, leader_epoch(node), pack("qiqi", offset, last_epoch, -1, 1 << 20))
     request = (0, 0, 1 << 20, NULL, 0, -1, [(pack("qq", 0, 1), [partition])], [], "")
     return call(1, 17, tagged(request, 1, (broker, pack("q", -1))), node)
 
@@ -196,12 +197,39 @@ def write_notes(cluster):
     wait_for("a snapshot", lambda: fetch(offset, 1) and "outdated_broker" in str(send("/describe_health")))
 
 
+def write_election(n: int) -> None:
+    """An outdated replica wins an unclean election."""
+    sessions = [start_broker(n + number) for number in (5, 6)]
+    change(19, 7, ([(f"unclean-{n}", -1, pack("h", -1), [(0, [n + 6, n + 5])], [])], 5000, False))
+    for session, wants_fence in ((sessions[0], True), (sessions[1], True), (sessions[0], False)):
+        change(63, 1, (session, pack("q", next_offset() - 1), wants_fence, False))
+    topic = send(f"/get_topic_by_name/unclean-{n}")["fields"]["topicUUID"]
+    answer = send("/elect_unclean_leaders", {"partitions": [{"topicUUID": topic, "partitionId": 0, "leader": n + 5}]})
+    assert answer["partitions"][0]["leader"] == n + 5, answer
+
+
+def write_divergence(cluster: Cluster) -> None:
+    """A broker has a record that an import lacks."""
+    cluster.start(1, 2)
+    start_broker(1)
+    cluster.run("backup", "--addr", address(1, HTTP), "early")
+    start_broker(2)
+    offset, epoch = next_offset(), leader_epoch()
+    cluster.kill()
+    for node in (1, 2):
+        shutil.rmtree(cluster.folder / f"node-{node}")
+    cluster.run("kafka", "import", "--yes", "--data", "node-1", "early")
+    cluster.start(1, 2)
+    wait_for("a divergence", lambda: fetch(offset, 1, 1, epoch) and "diverged_broker" in str(send("/describe_health")))
+
+
 def write_every_command(n):
     """Uses the broker ids from n + 1 on."""
     levels = [("metadata", 33), ("eligible.leader.replicas", 1), ("share", n // 10)]
     change(57, 1, (5000, [(f"{name}.version", pack("hb", level, 1)) for name, level in levels], False))
     write_controllers_and_tokens(n)
     write_brokers_and_topics(n)
+    write_election(n)
     write_settings(n)
     write_security(n)
     send("/alter_guard_rails", {"maxPartitions": 100_000, "protect": [f"kept-{n}*"]})
