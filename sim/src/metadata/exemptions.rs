@@ -21,12 +21,16 @@ table! {
         "its result is compared with Kafka's records, and is not predicted");
     PASSIVE = excuse("model", "a request meets nodes that do not lead",
         "the model has no phases; the nodes must still write no record");
+    CONTACT = excuse("model", "the health names a lack of contact with Kafka's controllers",
+        "the model knows only the phases in which each such problem can occur");
     INHERITED_FETCH = excuse("model", "a fetch from a log that others have begun",
         "the replica that fetches judges the answer");
     EARLY_SNAPSHOT = excuse("messages", "a snapshot in a log that others have begun",
         "no node may have the records; a missed move must still lead to a restart");
     DISPUTE = excuse("failovers", "an import has left two histories",
         "a disputed partition gives up its leader and its ISR");
+    SECOND_IMPORT = excuse("import", "a second one is refused for a reason in the manual",
+        "the operator then gives up the metadata of the broker that was left out");
     EXIT = excuse("Kafka would stop", "a restart without the leader's address",
         "no answer of a node can prevent these two exits");
     KAFKAS_SNAPSHOT = excuse("messages", "a snapshot from Kafka's controller",
@@ -37,8 +41,8 @@ table! {
         "it compares no logs");
     UNCLEAN = excuse("messages", "an allowed unclean election",
         "from version 4, only for the messages of replicas that could not be asked");
-    UNANSWERED = excuse("messages", "a replica has not answered before an election",
-        "the command admits its guess; the repair at the end of a run must not guess");
+    UNANSWERED = excuse("messages", "a fault keeps a replica from answering before an election",
+        "the wait is bounded; the command must admit its guess");
     CONTRADICTED = excuse("messages", "the winner has the writes of a later leader",
         "no log can have both");
     LAST_LEADER = excuse("messages", "the last known leader returns",

@@ -1,6 +1,6 @@
 //! Requests in a schedule, in place of the seeds of a generator.
 //!
-//! A drawn operation of a tool or a job has a kind and a seed, because its details depend on the
+//! A drawn operation of a tool, a job or a retry has a kind and a seed, because its details depend on the
 //! metadata. The run writes its requests to the trace, from which `shrink` and `replay --store` take
 //! them. Ids differ between runs, so a request has `<topic open=ID>` in place of an ID. The name
 //! counts if its object exists.
@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use yakt::metadata::State;
 
+use super::retries;
 use crate::check::judge::machine;
 use crate::check::nanos;
 use crate::cluster::Cluster;
@@ -19,7 +20,7 @@ use crate::cluster::service::Pinned;
 use crate::load::Session;
 use crate::load::client::Client;
 use crate::load::operation::{Operation, STORED};
-use crate::record::hosts::{client_host, http, node_of};
+use crate::record::hosts::{client_host, node_of};
 use crate::record::request::Request;
 
 /// A puppet mostly claims to be this far ahead, so that it holds up no controlled shutdown.
@@ -115,6 +116,7 @@ pub(super) struct Storing<S> {
     pub(super) inner: S,
     pub(super) client: Client,
     pub(super) cluster: Cluster,
+    pub(super) is_retrier: bool,
     /// The number of the client, and that of its operations so far.
     pub(super) place: (usize, usize),
 }
@@ -133,7 +135,14 @@ impl<S: Session> Storing<S> {
             field("key").and_then(Value::as_str).map(str::to_owned),
         );
         let request = Request { method, key, body: field("body").cloned(), ..Request::get(path) };
-        drop(self.client.send(&http(operation.node), &request).await);
+        retries::send(
+            &mut self.client,
+            &self.cluster,
+            operation.node,
+            &request,
+            field("twice").is_some(),
+        )
+        .await;
     }
 
     async fn play_drawn(&mut self, operation: &Operation) {
@@ -152,6 +161,10 @@ impl<S: Session> Storing<S> {
             ));
         }
         tape.sort_by_key(|it| it.0);
+        if operation.request.contains_key("race") && !tape.is_empty() {
+            tape.retain(|it| node_of(&it.1) == Some(operation.node));
+            tape[0].2["twice"] = true.into();
+        }
         let mut all: Vec<_> = tape
             .into_iter()
             .map(|(_, addr, it)| (node_of(&addr).filter(|it| *it != operation.node), it))
@@ -173,6 +186,7 @@ impl<S: Session> Session for Storing<S> {
             (_, Some(drawn)) if drawn[0] != "watch" && drawn[0] != "history" => {
                 Box::pin(self.play_drawn(operation))
             }
+            _ if self.is_retrier => Box::pin(self.play_drawn(operation)),
             _ => self.inner.play(operation),
         }
     }

@@ -306,7 +306,8 @@ impl Clients for MetadataService {
             })
         });
         let inner = Parts(parts.collect());
-        Box::new(Storing { inner, client: client(), cluster: cluster.clone(), place: (number, 0) })
+        let (cluster, is_retrier) = (cluster.clone(), self.has(Actor::Retriers));
+        Box::new(Storing { inner, client: client(), cluster, is_retrier, place: (number, 0) })
     }
 
     fn points(&self, exchanges: &[Exchange]) -> Vec<String> {

@@ -72,6 +72,8 @@ pub(super) struct Process {
     pub(super) unfenced: Option<i64>,
     /// The number of snapshots that had passed between nodes when it was last up to date.
     pub(super) installs: Option<u64>,
+    /// The virtual time since which nothing has hindered the nodes' questions to it.
+    pub(super) reachable: Option<u64>,
 }
 
 /// A random number below `bound`.

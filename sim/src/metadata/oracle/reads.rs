@@ -7,6 +7,7 @@ use yakt::metadata::{ConfigResource, ResourceName};
 
 use super::intent::broker_in_path;
 use super::{Checked, Claim, Oracle, flatten, items, kafka, parameter, safety, same, same_items};
+use crate::metadata::exemptions::CONTACT;
 use crate::metadata::model::{Model, micros};
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
@@ -94,7 +95,8 @@ fn read_of(endpoint: &str) -> Option<Read> {
         "get_producers" => |model, asked| Ok(get_producers(model, asked)),
         "describe_health" => |model, _| {
             let minimum = (model.below_min_isr().len(), model.assumed_min_isr());
-            Ok(json!({ "problems": model.problems(), "minimum": minimum }))
+            let (problems, possible) = (model.problems(), model.possible_problems());
+            Ok(json!({ "problems": problems, "possible": possible, "minimum": minimum }))
         },
         "describe_guard_rails" => |model, _| Ok(model.guard_rails()),
         "describe_topic" => describe_topic,
@@ -121,7 +123,9 @@ fn check_read(endpoint: &str, answer: &Answer, expected: Expected) -> Checked {
         let minimum = json!([answer.body["belowMinIsr"], answer.body["assumedMinIsr"]]);
         same("the count below the minimum, and its assumption", &minimum, &expected["minimum"])?;
         let kinds = items(&answer.body["problems"]).iter().map(|it| it["kind"].clone());
-        let kinds = kinds.filter(|kind| kind != "harmful_config").collect();
+        let is_possible =
+            |kind: &Value| CONTACT.excuses(items(&expected["possible"]).contains(kind));
+        let kinds = kinds.filter(|kind| kind != "harmful_config" && !is_possible(kind)).collect();
         return same("the problems", &kinds, &expected["problems"]);
     }
     let mut found = answer.body.clone();

@@ -10,6 +10,7 @@ use rand::RngExt;
 use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
 use yakt::metadata::State;
+use yakt::raft::NodeId;
 
 use super::safety;
 use crate::check::judge::machine;
@@ -88,16 +89,13 @@ impl Sent {
 
 pub(super) struct Player {
     client: Client,
-    /// Sends the second request of a race.
-    twin: Client,
     cluster: Cluster,
     sent: Sent,
 }
 
 impl Player {
     pub(super) fn new(client: Client, cluster: &Cluster) -> Self {
-        let twin = Client::new(client.env().clone()).noting(cluster.exchanges().clone());
-        Self { client, twin, cluster: cluster.clone(), sent: Sent::default() }
+        Self { client, cluster: cluster.clone(), sent: Sent::default() }
     }
 
     fn write(&self, rng: &mut SeededRng) -> Option<Request> {
@@ -136,16 +134,29 @@ impl Session for Player {
         Box::pin(async move {
             let action = operation.request();
             let Some(request) = self.request(action) else { return };
-            let [addr, other] =
-                [operation.node, operation.node % self.cluster.size() + 1].map(http);
-            // The clients record the exchanges, with or without answers.
-            let sending = self.client.send(&addr, &request);
-            if matches!(action, Action::Race(_)) {
-                drop(futures_util::future::join(sending, self.twin.send(&other, &request)).await);
-            } else {
-                drop(sending.await);
-            }
+            let is_race = matches!(action, Action::Race(_));
+            send(&mut self.client, &self.cluster, operation.node, &request, is_race).await;
         })
+    }
+}
+
+/// Sends `request` to `node`, and in a race also to the next one. The clients record the exchanges.
+pub(super) async fn send(
+    client: &mut Client,
+    cluster: &Cluster,
+    node: NodeId,
+    request: &Request,
+    is_race: bool,
+) {
+    let [addr, other] = [node, node % cluster.size() + 1].map(http);
+    if is_race {
+        let mut twin = Client::new(client.env().clone()).noting(cluster.exchanges().clone());
+        drop(
+            futures_util::future::join(client.send(&addr, request), twin.send(&other, request))
+                .await,
+        );
+    } else {
+        drop(client.send(&addr, request).await);
     }
 }
 

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::disk::below;
+use super::super::disk::{BROKERS, Disk, below};
 use super::super::plan::Fault;
 use super::super::process;
 use super::super::site::{host, pause};
 use super::Crew;
+use crate::check::nanos;
 use crate::record::hosts;
 use crate::world::disk::CrashMode;
 
@@ -31,7 +32,22 @@ impl Crew {
     pub(in super::super) async fn supervise(self: Arc<Self>) {
         loop {
             self.site.ids().into_iter().for_each(|id| self.revive(id));
+            let end = self.site.end();
             pause(SUPERVISOR_INTERVAL).await;
+            self.note_reachable(end);
+        }
+    }
+
+    /// A broker can answer only after it has read the records before `end`.
+    fn note_reachable(&self, end: i64) {
+        let cluster = &self.site.cluster;
+        let is_calm = cluster.is_undisturbed(None)
+            && !(1..=cluster.size()).any(|id| cluster.is_exhausted(id));
+        for id in 1..=BROKERS {
+            let is_sound = is_calm && self.faults.lock().iter().all(|it| it.0 != id);
+            let Disk { process, applied, .. } = &mut *self.site.disk(id).lock();
+            let is_reachable = is_sound && *applied >= end && process.unfenced.is_some();
+            process.reachable = is_reachable.then(|| process.reachable.unwrap_or_else(nanos));
         }
     }
 

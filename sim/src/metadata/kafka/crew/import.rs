@@ -12,6 +12,7 @@ use yakt::recovery::Backup;
 use super::super::kraft::{Position, Replica};
 use super::super::site::{BROKERS, CLUSTER_ID};
 use super::Crew;
+use crate::metadata::exemptions::SECOND_IMPORT;
 
 fn folder(replica: &Replica) -> BTreeMap<String, Bytes> {
     let (log, Position { epoch, end }) = (&replica.log, replica.log.snapshot.position);
@@ -37,15 +38,21 @@ impl Crew {
     }
 
     /// The result of an import `without` some brokers. `None` if no other one has a folder. If the nodes
-    /// refuse a broker, it is a second import. The manual lets that fail, and the operator then gives up
-    /// that broker's metadata.
+    /// refuse a broker, it is a second import.
     pub(in super::super) fn import(&self, without: &[i32]) -> Result<Option<Backup>, String> {
         let all: Vec<_> = (1..=BROKERS)
             .filter(|id| !without.contains(id) && self.position(*id).end > 0)
             .collect();
         let (refused, others): (Vec<_>, Vec<_>) = all.iter().partition(|id| self.is_outdated(**id));
+        let newest = |ids: &[i32]| ids.iter().map(|id| self.position(*id)).max();
+        let is_known = |why: &str| {
+            let has_one_history =
+                why.contains("all sources belong") && newest(&others) <= newest(&refused);
+            has_one_history || why.contains("on the new broker") || why.contains("its own topic")
+        };
         match self.import_from(&all, &refused) {
             Ok(Some(backup)) => Ok(Some(backup)),
+            Err(why) if !SECOND_IMPORT.excuses(is_known(&why)) => Err(why),
             _ => self.import_from(&others, &others),
         }
     }

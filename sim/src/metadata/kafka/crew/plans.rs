@@ -110,14 +110,19 @@ impl Crew {
     pub(super) async fn elect_by_client(&self, name: &str) -> Option<()> {
         let topic = self.site.look(|image| image.topic_id(name))?;
         let first = PartitionName { topic, partition_id: PartitionId::MIN };
-        self.site.judged(|judge| judge.confirm_election(topic));
+        let epoch =
+            self.site.look(|image| Some(image.partitions.get(&(topic, 0))?.leader_epoch))?;
+        let site = Arc::clone(&self.site);
         let election = self.call(move |client| async move {
             let (client, asked) =
                 (client.with_limit(REPAIR_LIMIT), UncleanElectionRequest::new(&[first], None));
             let plan = client.clone().validating_only().elect_unclean_leaders(&asked).await?;
+            site.judged(|judge| judge.confirm_election(topic));
             client.elect_unclean_leaders(&UncleanElectionRequest::confirming(&plan)).await
         });
-        election.await.ok().map(drop)
+        let leader = election.await.ok()?.partitions.first()?.leader?.get().cast_signed();
+        self.site.audit(|ledger| ledger.check_elected((topic, 0), leader, epoch.cast_unsigned()));
+        Some(())
     }
 
     async fn check_full_disks(&self) -> Result<(), Violation> {

@@ -219,10 +219,10 @@ impl Ledger {
         let mut places = record.replicas.iter().zip(&record.directories);
         let may_lead =
             loss == Loss::Directory && places.any(|(id, it)| *id == broker && intact.contains(it));
-        yakt::sometimes!(
-            "the last replica in sync loses its directory",
-            loss == Loss::Directory && record.isr == [broker] && record.replicas.len() > 1
-        );
+        if loss == Loss::Directory {
+            let is_last = record.isr == [broker] && record.replicas.len() > 1;
+            yakt::sometimes!("the last replica in sync loses its directory", is_last);
+        }
         let new = Damage { loss, offset: self.end, latest: self.end, may_lead };
         let known = account.damaged.entry(broker).or_insert(new);
         *known = match known.loss.cmp(&loss) {
@@ -273,6 +273,15 @@ impl Ledger {
         account.damaged.remove(&broker);
         let when = if heir.is_some() { " after a restore" } else { "" };
         self.check(key, log).map_err(|lack| format!("broker {broker} leads{when}, but {lack}"))
+    }
+
+    /// Checks the answer that `broker` has become the leader after `epoch`.
+    pub(super) fn check_elected(&self, key: Key, broker: i32, epoch: u32) -> Result<(), String> {
+        let is_false = |it: &&Account| it.leaders.range(epoch + 1..).all(|(_, id)| *id != broker);
+        let account = self.accounts.get(&key).filter(is_false);
+        account.map_or(Ok(()), |it| {
+            Err(format!("broker {broker} has not won {}, as an answer says", it.name))
+        })
     }
 
     /// Checks that `log` has every message that must survive.

@@ -3,19 +3,23 @@
 use std::time::Duration;
 
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{BrokerId, KafkaChange};
+use yakt::metadata::{BrokerId, KafkaChange, LogEnd};
 
 use super::super::disk::stated_directory;
 use super::super::ledger::key;
 use super::Judges;
+use crate::check::nanos;
 use crate::metadata::{Metadata, exemptions};
 
 /// The time for which the manual lets an election wait for the directory of a replica.
 const DIRECTORY_WAIT: Duration = Duration::from_secs(10);
 
+/// A broker must have answered if nothing has hindered it for this time, in nanoseconds.
+const ANSWER_NANOS: u64 = 5_000_000_000;
+
 impl Judges {
     /// Judges the elections of `command` that have an excuse. A replica could be asked if its broker is
-    /// active and has opened its port, unless the command admits that it has not answered.
+    /// active and has opened its port, unless a fault has kept it from answering.
     pub(super) fn check_elections(
         &mut self,
         command: &Proposed,
@@ -45,20 +49,31 @@ impl Judges {
                     || state.last_stamp() < state.broker(&own.into())?.timestamp + DIRECTORY_WAIT;
                 let is_open = disk.process.broker_epoch == Some(known.broker_epoch)
                     && (disk.process.unfenced.is_some() || id == record.leader);
-                let is_silent = exemptions::UNANSWERED
-                    .excuses(choice.is_some_and(|it| it.logs.contains(&(own, None))));
+                let told =
+                    choice.and_then(|it| it.logs.iter().find(|it| it.0 == own)).map(|it| it.1);
+                let is_hindered =
+                    disk.process.reachable.is_none_or(|it| nanos() < it + ANSWER_NANOS);
                 let replica = disk
                     .replicas
                     .get(&key(&record))
                     .filter(|it| Some(it.directory) != disk.process.failed)?;
-                (image.is_active(id) && is_placed && is_open && !is_silent && !disk.is_outdated)
-                    .then(|| replica.log.clone())
+                let runs = image.is_active(id) && is_placed && is_open && !disk.is_outdated;
+                (runs && !exemptions::UNANSWERED.excuses(told == Some(None) && is_hindered))
+                    .then(|| (replica.log.clone(), told.flatten()))
             };
-            let (Some(winner), epoch) = (log(record.leader), record.leader_epoch.cast_unsigned())
-            else {
-                continue;
-            };
-            for (id, rival) in record.replicas.iter().filter_map(|id| Some((id, log(*id)?))) {
+            let Some((winner, _)) = log(record.leader) else { continue };
+            let epoch = record.leader_epoch.cast_unsigned();
+            for (id, (rival, told)) in record.replicas.iter().filter_map(|id| Some((id, log(*id)?)))
+            {
+                let is_true = |it: &LogEnd| {
+                    it.offset == rival.end() as u64
+                        && it.epoch.is_none_or(|it| Some(it) == rival.last_epoch())
+                };
+                if let Some(told) = told.filter(|it| !is_true(it)) {
+                    return Err(format!(
+                        "elections: broker {id} is said to have {told}: {rival:?}"
+                    ));
+                }
                 yakt::sometimes!("an election compares different logs", rival != winner);
                 self.ledger
                     .compare(key(&record), epoch, &winner, &rival)

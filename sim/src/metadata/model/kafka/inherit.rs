@@ -26,6 +26,7 @@ use super::records::key;
 pub(super) struct Heritage {
     /// Whether the nodes are a shadow, are frozen, or are in the middle of a switch.
     is_passive: bool,
+    is_frozen: bool,
     /// The settings from the files of Kafka's controllers.
     fallbacks: BTreeMap<String, String>,
 }
@@ -53,6 +54,21 @@ impl Model {
 
     pub(crate) fn is_passive(&self) -> bool {
         self.heritage().is_some_and(|it| it.is_passive)
+    }
+
+    pub(super) fn is_frozen(&self) -> bool {
+        self.heritage().is_some_and(|it| it.is_frozen)
+    }
+
+    /// The kinds of problem that depend on the leader's contact with Kafka's controllers.
+    pub(crate) fn possible_problems(&self) -> &'static [&'static str] {
+        match self.heritage() {
+            Some(it) if it.is_passive && !it.is_frozen => {
+                &["lagging_shadow", "silent_signpost", "unfinished_switch"]
+            }
+            Some(_) => &["silent_signpost"],
+            None => &[],
+        }
     }
 
     pub(crate) fn fallback(&self, name: &str) -> Option<String> {
@@ -89,6 +105,8 @@ impl Model {
                 if matches!(command.content, Proposed::Kafka(K::Switch { step: Switch::Lead, .. }))
                 {
                     model.doubt_users();
+                    // Every inherited throttle is an operator's.
+                    model.promises = None;
                 }
             }
             result.answer.clone().map(|_| None)
@@ -102,10 +120,11 @@ impl Model {
                 own.fallbacks = it.adopted.clone().into_iter().chain(it.given.clone()).collect();
             }
             Proposed::Kafka(K::Switch { step, .. }) => match step {
-                Switch::Lead | Switch::Thaw => own.is_passive = false,
-                Switch::Shadow | Switch::Freeze(_) => own.is_passive = true,
+                Switch::Lead | Switch::Thaw => (own.is_passive, own.is_frozen) = (false, false),
+                Switch::Shadow => (own.is_passive, own.is_frozen) = (true, false),
+                Switch::Freeze(_) => (own.is_passive, own.is_frozen) = (true, true),
                 Switch::Yield { .. } | Switch::Release { .. } => {
-                    own.is_passive = true;
+                    (own.is_passive, own.is_frozen) = (true, false);
                     self.give_up_jobs();
                 }
                 Switch::Inherit { snapshot: Some(_), .. } => {

@@ -106,6 +106,7 @@ impl Model {
             .chain(live().filter(|it| self.has_diverged(it.id)).map(|_| "diverged_broker"))
             .chain(is_ignored.then_some("ignored_acl"))
             .chain(outdated.map(|_| "outdated_broker"))
+            .chain(self.is_frozen().then_some("frozen"))
             .chain(blocked)
             .collect()
     }
