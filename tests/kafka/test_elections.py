@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import time
 
 import wire
 from harness import PROGRAM, TOOLS, Case, run, slow, tool, until
@@ -10,9 +11,9 @@ UNCLEAN = {"unclean.leader.election.enable": "true"}
 
 
 class Brokers(Case):
-    def begin(self, release, directories):
+    def begin(self, release, directories, session_ms=4000):
         self.flags = ["--kafka-release", release]
-        self.start_nodes(1)
+        self.start_nodes(1, session_ms)
         brokers = [self.broker(number, release, count) for number, count in enumerate(directories, 1)]
         for broker in brokers:
             broker.wait()
@@ -152,6 +153,47 @@ class Elections(Brokers):
         self.assert_leads(second, "t", (0, 10))
 
     @slow
+    def test_a_late_election_waits_for_a_paused_broker(self):
+        first, second, third = self.begin("4.3.1", [1, 1, 1], session_ms=12_000)
+        self.create("t", [1, 2, 3])
+        for broker in (second, third, first):
+            self.fill(first, ["t"], 5)
+            broker.stop()
+        second.start()
+        third.start().wait()
+        second.wait()
+        third.child.send_signal(signal.SIGSTOP)
+        self.assertIn("broker 3 has just dropped out", self.yakt("partitions", "elect", "t", "--unclean", check=False))
+        third.child.send_signal(signal.SIGCONT)
+        until("broker 3 is back", lambda: self.status(3) != "FENCED")
+        # The waits that count from the last changes must have ended.
+        time.sleep(30)
+        third.child.send_signal(signal.SIGSTOP)
+        self.yakt("configs", "set", "topic:t", "unclean.leader.election.enable=true")
+        time.sleep(6)
+        third.child.send_signal(signal.SIGCONT)
+        self.assert_leads(third, "t", (0, 10))
+
+    @slow
+    def test_a_repair_waits_for_a_moved_folder(self):
+        first, second, third = self.begin("4.3.1", [1, 1, 1])
+        self.create("t", [1, 2, 3])
+        third.stop()
+        second.stop()
+        self.fill(first, ["t"], 10)
+        first.stop()
+        former = first.directories[0].rename(self.folder / "former")
+        first.format()
+        shutil.move(former / "t-0", first.directories[0])
+        first.start().wait()
+        first.stop()
+        second.start().wait()
+        self.assertIn("broker 1 may have its records", self.yakt("brokers", "repair", 3, "--yes", check=False))
+        first.start().wait()
+        self.yakt("brokers", "repair", 3, "--yes")
+        self.assert_leads(first, "t", (0, 10))
+
+    @slow
     def test_the_last_known_leader_yields_to_a_newer_log(self):
         first, second = self.begin("4.4.0", [1, 1])
         self.create("t", [1, 2], {"min.insync.replicas": 2})
@@ -220,8 +262,15 @@ class LeftOutBroker(Brokers):
         self.assertIn("import with --again", run(self.import_command("unused", *folders), check=False))
         self.rescue(*folders, "--again")
         self.assertEqual(self.problems()[:2], ["disputed_partitions", "diverged_broker"])
+        self.assertIn("broker 1 runs with other", self.yakt("partitions", "elect", "ones", "--unclean", check=False))
+        words = ["--election-type", "unclean", "--topic", "ones", "--partition", 0]
+        refusal = tool(TOOLS + "LeaderElectionCommand", "--bootstrap-server", self.second.addr, *words, check=False)
+        self.assertIn("EligibleLeadersNotAvailable", refusal)
+        self.assertIsNone(self.leader_of("ones"))
         self.restart_without_metadata(self.first)
         self.assert_nothing_is_lost()
+        for topic in ("ones", "twos", "contested"):
+            self.assertIn(f"{topic}-0 logs", self.yakt("history", "--topic", topic))
         self.assert_leads(self.first, "new", (0, 10))
         self.assert_leads(self.second, "late", (0, 1))
 
@@ -232,6 +281,19 @@ class LeftOutBroker(Brokers):
         self.rescue(self.second.directories[0])
         self.restart_without_metadata(self.first)
         self.assert_nothing_is_lost()
+
+    @slow
+    def test_a_broker_that_has_followed_the_import_causes_no_dispute(self):
+        first, second = self.begin("4.3.1", [1, 1])
+        self.create("t", [1, 2])
+        self.fill(first, ["t"], 1)
+        self.nodes[1].kill()
+        self.rescue(shutil.copytree(self.folder / "node-1", self.folder / "copy"))
+        self.create("new", [2])
+        self.fill(second, ["new"], 1)
+        self.restart_without_metadata(second)
+        self.wait_in_sync("t")
+        self.assertNotIn("(epoch 0, offset 1)", self.yakt("history", "--topic", "t", "--json"))
 
     @slow
     def test_a_restart_of_the_refused_broker_without_its_metadata_compares_logs(self):

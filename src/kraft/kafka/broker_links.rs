@@ -6,7 +6,7 @@
 //!
 //! | the listener is named by | the node uses | otherwise |
 //! |---|---|---|
-//! | the flag | the file's credentials for it | those of its own port, if the file has none |
+//! | the flag | the file's credentials for it | those of its own port, if the file has no usable ones |
 //! | only the file | the same | a `PLAINTEXT` listener, after any failure |
 //! | neither | a `PLAINTEXT` listener | |
 
@@ -62,7 +62,7 @@ impl<E: Env> Front<E> {
         let addrs: Vec<_> = open.take(TRIED_MAX).map(|it| it.host.with_port(it.port)).collect();
         if addrs.is_empty() {
             return Err(
-                "it has no PLAINTEXT listener; name another with --kafka-broker-listener".into()
+                "it has no PLAINTEXT listener; give the settings of another with --kafka-properties, or name it with --kafka-broker-listener".into()
             );
         }
         let attempts: Vec<_> =

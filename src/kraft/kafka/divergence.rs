@@ -37,6 +37,9 @@ fn examine(
         _ if is_refused => DivergentFetch::Ahead,
         Some(Divergence::Refused) => DivergentFetch::Reset,
         Some(Divergence::Unseen) if asked.offset == 0 => DivergentFetch::Reset,
+        Some(Divergence::Unseen) if asked.offset > long(kafka.first_offset()) => {
+            DivergentFetch::Follows
+        }
         _ => return None,
     };
     Some((Incarnation { broker_id, broker_epoch: live.fields.broker_epoch }, fetch))

@@ -189,6 +189,7 @@ fn forecast(it: &Comparison, named: Option<BrokerId>) -> ElectedLeader {
         (_, Some(id)) => {
             (None, format!("broker {id} is starting or busy, and may have the newest log"))
         }
+        _ if let (None, Some(reason)) = (named, it.vacancy.obstacle()) => (None, reason),
         (None, _) => (None, "no replica is active with a working log directory".to_owned()),
         (Some(id), _) if !it.vacancy.candidates.contains(&id) => {
             (None, format!("broker {id} is no active replica with a working log directory"))
@@ -203,6 +204,7 @@ fn forecast(it: &Comparison, named: Option<BrokerId>) -> ElectedLeader {
                 Some(id),
                 better
                     .into_iter()
+                    .chain(it.vacancy.obstacle())
                     .chain([it.answers()])
                     .chain(absent)
                     .collect::<Vec<_>>()

@@ -27,6 +27,9 @@ impl Model {
 
     pub(super) fn note_divergence(&mut self, broker: Incarnation, fetch: DivergentFetch) -> Answer {
         let id = self.session(broker)?.id;
+        if fetch == DivergentFetch::Follows {
+            return Ok(None);
+        }
         self.rescue.diverged.insert(id, fetch == DivergentFetch::Reset);
         if fetch == DivergentFetch::OtherRescue {
             self.dispute(id);

@@ -86,11 +86,16 @@ async fn fetch(
     }
 }
 
-fn details(entry: &HistoryEntry) -> String {
+/// The values of the partitions of `topic` come first.
+fn details(entry: &HistoryEntry, topic: Option<&str>) -> String {
+    let mut changes: Vec<_> = entry.changes.iter().collect();
+    changes.sort_by_key(|it| {
+        topic.is_some() && it.field.rsplit_once('-').map(|(name, _)| name) != topic
+    });
     let counts = [(entry.partitions, "partition"), (entry.unclean_elections, "unclean election")];
     let counts = counts.into_iter().filter(|it| it.0 > 0).map(|(count, noun)| counted(count, noun));
     let values =
-        entry.changes.iter().take(SHOWN_MAX).map(|ChangedValue { field, before, after }| {
+        changes.into_iter().take(SHOWN_MAX).map(|ChangedValue { field, before, after }| {
             let [before, after] = [before, after].map(|it| it.as_deref().unwrap_or("(none)"));
             format!("{field}: {before} → {after}")
         });
@@ -99,7 +104,7 @@ fn details(entry: &HistoryEntry) -> String {
     counts.chain(values).chain(more).collect::<Vec<_>>().join("; ")
 }
 
-fn row(entry: &HistoryEntry) -> [String; 7] {
+fn row(entry: &HistoryEntry, topic: Option<&str>) -> [String; 7] {
     [
         date(entry.timestamp),
         entry.caller.clone().unwrap_or_default(),
@@ -107,7 +112,7 @@ fn row(entry: &HistoryEntry) -> [String; 7] {
         entry.via.clone(),
         entry.action.clone(),
         format!("{} {}", entry.kind, entry.name).trim_end().to_owned(),
-        details(entry),
+        details(entry, topic),
     ]
 }
 
@@ -123,7 +128,8 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
         return Err("this cluster keeps no history yet; `yakt upgrade` turns it on".into());
     }
     let columns = ["time", "caller", "address", "via", "action", "object", "change"];
-    common.print_answer(&page, table::table(columns, page.entries.iter().map(row)))?;
+    let rows = page.entries.iter().map(|it| row(it, args.topic.as_ref().map(TopicName::as_str)));
+    common.print_answer(&page, table::table(columns, rows))?;
     if page.entries.is_empty() {
         print::notice("no change matches\n");
     }

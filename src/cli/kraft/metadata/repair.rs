@@ -16,7 +16,8 @@ pub(super) async fn run(
     if common.stale {
         return Err("a repair needs current data, so --stale does not work".into());
     }
-    let plan = when_started(async || client.plan_repair(lost).await, |plan| plan.waiting).await?;
+    let plan =
+        when_started(client, async || client.plan_repair(lost).await, |plan| plan.waiting).await?;
     common.print_answer(&plan, summary(common, &plan, lost))?;
     let planned = plan.some_lost + plan.all_lost;
     if planned == 0 || common.dry_run {

@@ -1,6 +1,6 @@
 //! The part of `yakt partitions elect --unclean` that shows the choices before it elects.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::{Failure, counted, print};
@@ -17,20 +17,34 @@ const START_LIMIT: Duration = Duration::from_secs(45);
 
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Repeats `plan` while some of its partitions are `waiting`.
+/// Repeats `plan` while some of its partitions are `waiting`. Fails if a broker drops out meanwhile,
+/// because the next plan would pass over the very replica for which it has waited.
 pub(super) async fn when_started<T>(
+    client: &Client<TokioEnv>,
     plan: impl AsyncFn() -> Result<T, ClientError>,
     waiting: impl Fn(&T) -> usize,
-) -> Result<T, ClientError> {
-    let begun = Instant::now();
+) -> Result<T, Failure> {
+    let active = async || -> Result<BTreeSet<BrokerId>, ClientError> {
+        Ok(client.active_brokers().await?.iter().map(|it| it.fields.broker_id).collect())
+    };
+    let (begun, mut before) = (Instant::now(), active().await?);
     loop {
-        let plan = plan().await?;
+        let (plan, now) = (plan().await?, active().await?);
+        if let Some(id) = before.difference(&now).next() {
+            print::progress("");
+            return Err(format!(
+                "broker {id} has just dropped out, and may have the newest logs; nothing was changed. \
+                 Bring it back, or repeat the command to go on without it"
+            )
+            .into());
+        }
+        before = now;
         if waiting(&plan) == 0 || begun.elapsed() >= START_LIMIT {
             print::progress("");
             return Ok(plan);
         }
         print::progress(&format!(
-            "waiting for starting replicas of {}",
+            "waiting for starting or slow replicas of {}",
             counted(waiting(&plan), "partition")
         ));
         tokio::time::sleep(PAUSE).await;
@@ -50,26 +64,27 @@ impl Choices {
         let (client, mut all) = (client.clone().validating_only(), Vec::new());
         for some in partitions.chunks(ELECTIONS_MAX) {
             let request = UncleanElectionRequest::new(some, leader);
-            let waiting = |plan: &UncleanElectionAnswer| {
-                plan.partitions.iter().filter(|it| it.waiting).count()
-            };
-            match when_started(async || client.elect_unclean_leaders(&request).await, waiting).await
-            {
-                Err(error)
-                    if matches!(error.code(), Some("unknown_endpoint" | "upgrade_needed")) =>
-                {
-                    if leader.is_some() {
-                        return Err(
-                            "--leader needs version 4 of the metadata; see `yakt upgrade`".into()
-                        );
-                    }
-                    print::notice(
-                        "This cluster compares no logs until `yakt upgrade`, so an outdated replica may win.\n",
-                    );
-                    return Ok(None);
+            let plan = async || match client.elect_unclean_leaders(&request).await {
+                Err(it) if matches!(it.code(), Some("unknown_endpoint" | "upgrade_needed")) => {
+                    Ok(None)
                 }
-                plan => all.push(plan?),
-            }
+                plan => plan.map(Some),
+            };
+            let waiting = |plan: &Option<UncleanElectionAnswer>| {
+                plan.iter().flat_map(|it| &it.partitions).filter(|it| it.waiting).count()
+            };
+            let Some(plan) = when_started(&client, plan, waiting).await? else {
+                if leader.is_some() {
+                    return Err(
+                        "--leader needs version 4 of the metadata; see `yakt upgrade`".into()
+                    );
+                }
+                print::notice(
+                    "This cluster compares no logs until `yakt upgrade`, so an outdated replica may win.\n",
+                );
+                return Ok(None);
+            };
+            all.push(plan);
         }
         Ok(Some(Self(all)))
     }

@@ -52,7 +52,9 @@ impl Comparison {
 
     /// The election of the [`leader`](Self::leader), unless it should wait.
     pub(crate) fn choice(&self) -> Option<ChosenLeader> {
-        self.leader().filter(|_| self.starting.is_none()).map(|id| self.naming(id))
+        self.leader()
+            .filter(|_| self.starting.or(self.vacancy.rival).is_none())
+            .map(|id| self.naming(id))
     }
 
     /// The election of `leader`, whatever its log.

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `mod` | asks the brokers, and finds those for which an election should wait |
 //! | `choice` | chooses the leader from the answers |
+//! | `misses` | remembers the brokers that have not answered |
 //! | `automatic` | the controller's own elections |
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ use futures_util::future::join_all;
 
 pub(super) use self::automatic::AutomaticElections;
 pub(crate) use self::choice::Comparison;
+use self::misses::Misses;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{BrokerId, BrokerStatus, LogEnd, State, Timestamp, Vacancy};
 use crate::machine::Replicated;
@@ -25,12 +27,16 @@ use crate::node::{Node, ReadError, ServiceFuture};
 
 mod automatic;
 mod choice;
+mod misses;
 
 /// Longest wait for a broker that recovers its logs, or that is slow to answer.
 const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// The time in which an unfenced broker opens its port, and names the directories of its replicas.
 const OPENING_LIMIT: Duration = Duration::from_secs(10);
+
+/// Longest wait for a running broker that has stopped answering, such as for its garbage collection.
+const STALL_LIMIT: Duration = Duration::from_secs(10);
 
 /// A broker that has registered sends its first heartbeat within this time.
 const FIRST_BEAT_LIMIT: Duration = Duration::from_secs(3);
@@ -68,12 +74,15 @@ pub(crate) trait LogReader: Send + Sync {
 
 /// Compares logs for one node.
 #[derive(Default)]
-pub(crate) struct Comparer(OnceLock<Weak<dyn LogReader>>);
+pub(crate) struct Comparer {
+    reader: OnceLock<Weak<dyn LogReader>>,
+    misses: Misses,
+}
 
 impl Comparer {
     #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
     pub(crate) fn read_by(&self, reader: Weak<dyn LogReader>) {
-        self.0.get_or_init(|| reader);
+        self.reader.get_or_init(|| reader);
     }
 
     /// Asks the candidates of the `vacancies` of `state`, for at most `patience`.
@@ -96,7 +105,11 @@ impl Comparer {
                     .push(LogQuestion { vacancy, answer: Err(Gap::Late) });
             }
         }
+        self.misses.forget_old(state);
         join_all(questions.iter_mut().map(|(id, all)| self.ask::<E>(*id, all, patience))).await;
+        for (id, all) in &questions {
+            self.misses.note(*id, state.last_stamp(), all.iter().any(|it| it.answer.is_err()));
+        }
         let silences = super::silences(node, patience).await?;
         let mut answers: BTreeMap<_, _> =
             questions.into_iter().map(|(id, all)| (id, all.into_iter())).collect();
@@ -107,7 +120,7 @@ impl Comparer {
                 .filter_map(|id| Some((*id, answers.get_mut(id)?.next()?.answer)));
             let mut it =
                 Comparison { logs: logs.collect(), ..Comparison::unasked(vacancy.clone()) };
-            it.starting = starting_replica(state, &silences, &it);
+            it.starting = starting_replica(state, &silences, &self.misses, &it);
             it
         });
         Ok(compared.collect())
@@ -121,13 +134,15 @@ impl Comparer {
     ) {
         let asking = async {
             let reader = self
-                .0
+                .reader
                 .get()
                 .and_then(Weak::upgrade)
                 .ok_or("the asking node runs without --kafka")?;
             let mut result = reader.read_ends(broker, questions).await;
             for pause in RETRY_PAUSES {
-                if questions.iter().any(|it| it.answer == Err(Gap::Late)) {
+                // Otherwise a broker that cannot be asked would delay every round of a large outage.
+                let fails_again = result.is_err() && self.misses.since(broker).is_some();
+                if !fails_again && questions.iter().any(|it| it.answer == Err(Gap::Late)) {
                     rt::sleep::<E>(pause).await;
                     result = reader.read_ends(broker, questions).await;
                 }
@@ -147,11 +162,12 @@ impl Comparer {
     }
 }
 
-/// A replica that will probably answer soon. The stamps in the metadata bound each wait, so all nodes
-/// and all repeated requests count the same time.
+/// A replica that will probably answer soon. Each wait counts from a fixed cluster time, so repeated
+/// requests do not prolong it.
 fn starting_replica(
     state: &Replicated<State>,
     silences: &BTreeMap<BrokerId, Duration>,
+    misses: &Misses,
     it: &Comparison,
 ) -> Option<BrokerId> {
     let is_within = |since: Timestamp, limit: Duration| state.last_stamp() < since + limit;
@@ -174,7 +190,11 @@ fn starting_replica(
         _ if it.logs.len() == 1 => false,
         Ok(_) => false,
         Err(Gap::Unread) => true,
-        Err(Gap::Late) => is_starting(id) || is_within(it.vacancy.row.stamp(), START_LIMIT),
+        Err(Gap::Late) => {
+            is_starting(id)
+                || is_within(it.vacancy.row.stamp(), START_LIMIT)
+                || misses.since(*id).is_some_and(|since| is_within(since, STALL_LIMIT))
+        }
         Err(Gap::Failed(_)) => is_starting(id),
     });
     it.vacancy.absent.iter().copied().find(is_starting).or(slow.map(|(id, _)| *id))

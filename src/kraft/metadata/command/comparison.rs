@@ -57,7 +57,7 @@ impl fmt::Display for LogEnd {
     }
 }
 
-/// A fetch which shows that a broker has followed another history than the rescued one.
+/// A fetch which shows whether a broker has followed another history than the rescued one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DivergentFetch {
     /// Its metadata has records that the rescue lacked.
@@ -66,4 +66,6 @@ pub enum DivergentFetch {
     OtherRescue,
     /// It starts without its former metadata.
     Reset,
+    /// The rescue did not see its folder, but it has since read records of this history.
+    Follows,
 }

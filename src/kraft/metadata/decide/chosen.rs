@@ -64,6 +64,9 @@ impl Decider<'_> {
                 RejectionCode::ElectionNotNeeded,
                 "the partition already has a leader that the election would keep",
             ),
+            Some(Ok(Some(it))) if let Some(reason) = it.obstacle() => {
+                return Rejection::new(RejectionCode::EligibleLeaderUnavailable, reason);
+            }
             Some(Ok(Some(it))) if it.candidates.is_empty() => {
                 (RejectionCode::EligibleLeaderUnavailable, "no replica is active")
             }

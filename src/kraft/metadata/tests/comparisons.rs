@@ -155,6 +155,8 @@ fn a_broker_of_another_history_returns_to_partitions_without_a_leader() {
     cluster.set_config(UNCLEAN, "true");
     cluster.diverge(2, DivergentFetch::Ahead);
     cluster.stop(&[2, 3]);
+    cluster.diverge(2, DivergentFetch::Follows);
+    assert!(cluster.state.has_diverged(id(2)));
     // A start on the refused metadata causes no outage.
     cluster.enrol(2, Start::Clean);
     assert_eq!(cluster.leader(), Some(1));

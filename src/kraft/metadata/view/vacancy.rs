@@ -30,6 +30,8 @@ pub(crate) struct Vacancy {
     pub(crate) claimants: Vec<BrokerId>,
     /// The absent replicas for which a dispute waits.
     pub(crate) awaited: Vec<BrokerId>,
+    /// One of those that still runs on another history, and may acknowledge messages there.
+    pub(crate) rival: Option<BrokerId>,
     pub(crate) mandate: Option<Mandate>,
     /// The last change of the partition, or of one of its brokers.
     pub(crate) last_change: Timestamp,
@@ -38,6 +40,13 @@ pub(crate) struct Vacancy {
 impl Vacancy {
     pub(crate) fn key(&self) -> (Uuid, PartitionId) {
         (self.topic.fields.uuid, self.row.partition_id())
+    }
+
+    /// The reason why only a named leader is elected.
+    pub(crate) fn obstacle(&self) -> Option<String> {
+        self.rival.map(|id| {
+            format!("broker {id} runs with other metadata, and may have the newest log; see `yakt health`")
+        })
     }
 
     pub(crate) fn led_by(&self, leader: BrokerId) -> Revival {
@@ -89,6 +98,10 @@ impl State {
             (self.topics[row.topic()].clone(), marked.chain(lists.last_leader).collect());
         let brokers = lists.all.iter().filter_map(|id| self.brokers.latest(*id));
         let last_change = brokers.map(|it| it.timestamp).fold(row.stamp(), Timestamp::max);
+        let rival = awaited
+            .iter()
+            .copied()
+            .find(|id| self.has_diverged(*id) && self.brokers.is_active(*id));
         Some(Vacancy {
             topic,
             row: row.clone(),
@@ -96,6 +109,7 @@ impl State {
             absent,
             claimants,
             awaited,
+            rival,
             mandate,
             last_change,
         })

@@ -89,9 +89,10 @@ fn diverged(state: &State) -> Found<'_> {
 fn disputed(state: &State) -> Found<'_> {
     let (count, awaited) = state.disputes();
     let remedy = match awaited.first() {
-        Some(id) => format!(
-            "start broker {id} on this history, or run `yakt brokers repair {id}` if it is lost"
+        Some(id) if state.divergence(*id) == Some(Divergence::Refused) => format!(
+            "restart broker {id} without its __cluster_metadata-0, or run `yakt brokers repair {id}` if it is lost"
         ),
+        Some(id) => format!("start broker {id}, or run `yakt brokers repair {id}` if it is lost"),
         None => "if this lasts, `yakt partitions elect --all --unclean --dry-run` shows the reason"
             .to_owned(),
     };

@@ -18,16 +18,15 @@ impl Remedy {
     fn of(state: &State, lost: &BTreeSet<BrokerId>, it: &PartitionRecord) -> Self {
         let eligible = state.eligible_leaders(&it.topic, it.partition_id).unwrap_or_default();
         let vacancy = state.vacancy(&it.topic, it.partition_id);
-        let (mut running, disputed) =
-            vacancy.map(|it| (it.candidates, it.awaited)).unwrap_or_default();
+        let (mut running, claimants) =
+            vacancy.map(|it| (it.candidates, it.claimants)).unwrap_or_default();
         running.retain(|id| !lost.contains(id));
         // The new replica of a move may be empty.
         running.sort_by_key(|id| (it.adding.contains(id), eligible.last_known != Some(*id)));
-        let last = eligible.last_known.iter().filter(|id| !running.contains(id));
+        let absent = claimants.iter().filter(|id| !running.contains(id));
         // After a restore, the lists may be older than the log of a broker that has not returned.
         let awaited = it.replicas.iter().filter(|id| state.is_awaited(**id));
-        let mut better =
-            it.isr.iter().chain(&eligible.replicas).chain(last).chain(awaited).chain(&disputed);
+        let mut better = it.isr.iter().chain(&eligible.replicas).chain(absent).chain(awaited);
         if let Some(id) = better.find(|id| !lost.contains(id)) {
             return Self::Await(*id);
         }

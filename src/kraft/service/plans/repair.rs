@@ -155,7 +155,11 @@ impl<E: Env> Service<E> {
 /// The election that `remedy` needs, if any.
 fn vacancy(state: &State, partition: &PartitionRecord, remedy: Remedy) -> Option<Vacancy> {
     let Remedy::Elect(candidates, _) = remedy else { return None };
-    Some(Vacancy { candidates, ..state.vacancy(&partition.topic, partition.partition_id)? })
+    Some(Vacancy {
+        candidates,
+        rival: None,
+        ..state.vacancy(&partition.topic, partition.partition_id)?
+    })
 }
 
 fn add_comparisons(plan: &mut RepairPlan, all: &[Comparison]) {

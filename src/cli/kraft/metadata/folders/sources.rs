@@ -183,6 +183,7 @@ impl<'a> Sources<'a> {
             "Repeat all other changes since the first import, such as those of configs, users and ACLs.".to_owned(),
             "Each partition with several replicas is offline until their logs are compared.".to_owned(),
         ];
+        lines.extend_from_slice(&self.all[newest].omissions);
         let (state, theirs) = (&self.all[newest].state, &self.all[joined].state);
         let kept: BTreeSet<_> = state
             .configs()

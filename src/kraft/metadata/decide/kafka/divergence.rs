@@ -16,6 +16,10 @@ impl Decider<'_> {
             return Ok(Decision::default());
         }
         let broker = broker.broker_id;
+        if fetch == DivergentFetch::Follows {
+            let rest = self.state.divergence(broker).filter(|it| *it != Divergence::Unseen);
+            return Ok(Decision { answer: None, steps: [Step::Diverge(broker, rest)].into() });
+        }
         let divergence = if fetch == DivergentFetch::Reset {
             Divergence::Returning
         } else {

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use super::{Action, Kind, Lane};
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::{
-    Acl, BrokerId, BrokerRef, ClientResource, ConfigResource, ElectionCause, JobChange, JobGoal,
-    KafkaResource, Note, Op, QuotaEntity, State, Switch, TokenPeriod, Uuid,
+    Acl, BrokerId, BrokerRef, ClientResource, ConfigResource, DivergentFetch, ElectionCause,
+    JobChange, JobGoal, KafkaResource, Note, Op, QuotaEntity, State, Switch, TokenPeriod, Uuid,
 };
 use crate::quote::shortened;
 
@@ -136,6 +136,7 @@ impl State {
                 };
                 (action, Lane::Unclean, common(topics.map(topic), Kind::Cluster))
             }
+            Op::NoteDivergence(_, DivergentFetch::Follows) => return None,
             Op::NoteDivergence(it, _) => (A::RefuseBroker, Brokers, broker(it.broker_id)),
             Op::AlterPartition(it) => (A::AlterPartition, Routine, topic(it.topic)),
             Op::RegisterBroker(it, _) => (A::RegisterBroker, Brokers, broker(it.broker_id)),

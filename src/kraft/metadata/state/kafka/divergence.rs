@@ -18,7 +18,7 @@ use crate::kraft::metadata::{BrokerId, Timestamp};
 /// The knowledge about the metadata of a live broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Divergence {
-    /// The rescue did not see its folder. This ends with its next registration.
+    /// The rescue did not see its folder. This ends when it follows this history, or registers.
     Unseen,
     /// The nodes refuse its fetches.
     Refused,

@@ -56,7 +56,7 @@ impl State {
         }
         if self.topics.named(name.as_str()).is_some() {
             return Err(format!(
-                "each history has its own topic {name}; save the messages of the later one, and delete it first"
+                "each history has its own topic {name}; on the nodes of the first import, save its messages and delete it, and then copy the folders anew"
             ));
         }
         self.apply_aside(timestamp, Stamped { timestamp, fields: topic.fields.clone() }.into());
