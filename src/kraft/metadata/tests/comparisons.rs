@@ -162,7 +162,7 @@ fn a_broker_of_another_history_returns_to_partitions_without_a_leader() {
     assert_eq!(cluster.leader(), Some(1));
     cluster.diverge(2, DivergentFetch::Reset);
     cluster.start(2, Start::Clean);
-    assert_eq!((cluster.vacancy().mandate, cluster.vacancy().awaited), (None, vec![id(3)]));
+    assert_eq!((cluster.vacancy().mandate, cluster.state.disputes().1), (None, [id(3)].into()));
     cluster.start(3, Start::Clean);
     assert_eq!(cluster.vacancy().mandate, Some(Mandate::Dispute));
     let mut choice = cluster.choice(2, true);

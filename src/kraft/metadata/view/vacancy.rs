@@ -28,9 +28,7 @@ pub(crate) struct Vacancy {
     pub(crate) absent: Vec<BrokerId>,
     /// The last known leader, and the replicas that a lost directory or a rescue has taken off the lists.
     pub(crate) claimants: Vec<BrokerId>,
-    /// The absent replicas for which a dispute waits.
-    pub(crate) awaited: Vec<BrokerId>,
-    /// One of those that still runs on another history, and may acknowledge messages there.
+    /// A disputed replica that still runs on another history, and may acknowledge messages there.
     pub(crate) rival: Option<BrokerId>,
     pub(crate) mandate: Option<Mandate>,
     /// The last change of the partition, or of one of its brokers.
@@ -108,7 +106,6 @@ impl State {
             candidates,
             absent,
             claimants,
-            awaited,
             rival,
             mandate,
             last_change,
