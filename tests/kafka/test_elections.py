@@ -262,7 +262,7 @@ class LeftOutBroker(Brokers):
         self.assertIn("import with --again", run(self.import_command("unused", *folders), check=False))
         self.rescue(*folders, "--again")
         self.assertEqual(self.problems()[:2], ["disputed_partitions", "diverged_broker"])
-        self.assertIn("broker 1 runs with other", self.yakt("partitions", "elect", "ones", "--unclean", check=False))
+        self.assertIn("broker 1 still has other", self.yakt("partitions", "elect", "ones", "--unclean", check=False))
         words = ["--election-type", "unclean", "--topic", "ones", "--partition", 0]
         refusal = tool(TOOLS + "LeaderElectionCommand", "--bootstrap-server", self.second.addr, *words, check=False)
         self.assertIn("EligibleLeadersNotAvailable", refusal)

@@ -28,7 +28,7 @@ pub(crate) struct Vacancy {
     pub(crate) absent: Vec<BrokerId>,
     /// The last known leader, and the replicas that a lost directory or a rescue has taken off the lists.
     pub(crate) claimants: Vec<BrokerId>,
-    /// A disputed replica that still runs on another history, and may acknowledge messages there.
+    /// A disputed replica of another history. Even if it is fenced here, it may acknowledge messages.
     pub(crate) rival: Option<BrokerId>,
     pub(crate) mandate: Option<Mandate>,
     /// The last change of the partition, or of one of its brokers.
@@ -43,7 +43,7 @@ impl Vacancy {
     /// The reason why only a named leader is elected.
     pub(crate) fn obstacle(&self) -> Option<String> {
         self.rival.map(|id| {
-            format!("broker {id} runs with other metadata, and may have the newest log; see `yakt health`")
+            format!("broker {id} still has other metadata, and may have the newest log; see `yakt health`")
         })
     }
 
@@ -96,10 +96,7 @@ impl State {
             (self.topics[row.topic()].clone(), marked.chain(lists.last_leader).collect());
         let brokers = lists.all.iter().filter_map(|id| self.brokers.latest(*id));
         let last_change = brokers.map(|it| it.timestamp).fold(row.stamp(), Timestamp::max);
-        let rival = awaited
-            .iter()
-            .copied()
-            .find(|id| self.has_diverged(*id) && self.brokers.is_active(*id));
+        let rival = awaited.iter().copied().find(|id| self.has_diverged(*id));
         Some(Vacancy {
             topic,
             row: row.clone(),
