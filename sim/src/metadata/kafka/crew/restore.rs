@@ -18,6 +18,9 @@ use crate::world::env::SimEnv;
 /// The time in which the running brokers call the restored nodes, which must refuse them.
 const OVERLAP: Duration = Duration::from_secs(1);
 
+/// In every second run, the first broker is alone until no election waits for a starting replica.
+const HEAD_START: Duration = Duration::from_secs(6);
+
 impl Crew {
     pub(in super::super) fn lose_nodes(&self) {
         assert!(
@@ -88,6 +91,9 @@ impl Crew {
         order.sort_by_cached_key(|id| Reverse(self.partitions_behind(*id)));
         for id in &order {
             self.start_and_wait(*id, 0).await?;
+            if *id == order[0] && madsim::runtime::Handle::current().seed() % 2 == 1 {
+                rt::sleep::<SimEnv>(HEAD_START).await;
+            }
         }
         let end = site.end();
         for id in order {

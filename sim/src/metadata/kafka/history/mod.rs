@@ -56,6 +56,8 @@ pub(super) struct History {
     pub(super) switching_until: Duration,
     /// The number of thaws that may still take effect.
     pub(super) open_thaws: u32,
+    /// The end of the last export on which controllers have started.
+    pub(super) exported: Option<i64>,
     /// Whether all brokers are active, and no fault excuses a fencing.
     pub(super) is_calm: bool,
 }

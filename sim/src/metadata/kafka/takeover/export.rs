@@ -19,6 +19,7 @@ pub(super) fn start_controllers(site: &Site) -> Option<()> {
         .of_frozen(&state)
         .filter(|_| site.history(|it| it.open_thaws == 0 && it.end() == end))?;
     yakt::sometimes!("Kafka's controllers start on an export", true);
+    site.history(|it| it.exported = Some(end));
     frozen.controllers.retain(|id, _| ids.contains(id));
     for id in ids {
         site.kill(id);

@@ -52,9 +52,9 @@ impl Operator {
         }
     }
 
-    /// Whether the log goes on beyond the nodes' records. During a freeze, only an export causes that.
+    /// Whether controllers have started on an export of the nodes' present records.
     fn is_exported(&self) -> bool {
-        self.site.with_judges(|it| it.history.end() > it.answers.offsets().1)
+        self.site.with_judges(|it| it.history.exported == Some(it.answers.offsets().1))
     }
 
     /// The phase, unless a switch is under way.
