@@ -8,7 +8,7 @@ use super::partitions::Partition;
 use super::{Answer, Model};
 
 /// The open ends of a rescue.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Rescue {
     /// The brokers of another history, and whether each has dropped its metadata.
     pub(crate) diverged: BTreeMap<u32, bool>,

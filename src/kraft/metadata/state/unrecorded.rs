@@ -1,8 +1,8 @@
-//! The parts of the state that decide elections, and that no record shows.
+//! The parts of the state that decide elections and answers, and that no snapshot shows.
 
 use super::State;
 use super::partitions::LeadClaim;
-use crate::kraft::metadata::{Divergence, Uuid};
+use crate::kraft::metadata::{Divergence, Record, Uuid};
 
 /// A topic, the number of a partition, and a broker.
 type Replica = ((Uuid, u32), u32);
@@ -18,6 +18,8 @@ pub struct Unrecorded {
     pub disputed: Vec<Replica>,
     /// The brokers of another history, and whether each has dropped its metadata.
     pub diverged: Vec<(u32, bool)>,
+    /// The last records of the configs that were reset.
+    pub resets: Vec<Record>,
 }
 
 impl Unrecorded {
@@ -36,6 +38,8 @@ impl Unrecorded {
         }
         let has_dropped = |id| state.divergence(id) == Some(Divergence::Returning);
         all.diverged.extend(state.diverged_brokers().map(|id| (id.get(), has_dropped(id))));
+        let resets = state.configs.shared().filter(|it| it.fields.value.is_none());
+        all.resets.extend(resets.map(Record::from));
         all
     }
 }

@@ -99,9 +99,10 @@ impl Model {
             if result.answer.is_ok() || model.kafka.is_none() {
                 model.switch(&command.content);
                 model.load_brokers(&result.state);
-                model.load_stamped(&result.state);
+                let rest = Unrecorded::of(&result.state);
+                model.load_stamped(&result.state, &json!(rest.resets));
                 model.load_snapshot(&result.state);
-                model.load_marks(Unrecorded::of(&result.state));
+                model.load_marks(rest);
                 if matches!(command.content, Proposed::Kafka(K::Switch { step: Switch::Lead, .. }))
                 {
                     model.doubt_users();
@@ -127,9 +128,7 @@ impl Model {
                     (own.is_passive, own.is_frozen) = (true, false);
                     self.give_up_jobs();
                 }
-                Switch::Inherit { snapshot: Some(_), .. } => {
-                    (self.partitions, self.configs) = Default::default();
-                }
+                Switch::Inherit { snapshot: Some(_), .. } => self.partitions.clear(),
                 _ => {}
             },
             _ => {}
@@ -178,7 +177,7 @@ impl Model {
         (self.rescue.diverged, self.losses) = (all.diverged.into_iter().collect(), all.losses);
     }
 
-    fn load_stamped(&mut self, state: &State) {
+    fn load_stamped(&mut self, state: &State, resets: &Value) {
         let image = json!(state.image(SnapshotKind::Complete, Audience::Broker));
         let all = |name: &str| image[name].as_array().into_iter().flatten();
         let stamp = |it: &Value| micros(&it["timestamp"]).unwrap_or_default();
@@ -198,14 +197,13 @@ impl Model {
             stamp: stamp(it),
         };
         self.features = all("FeatureLevelRecord").map(feature).collect();
-        self.configs.retain(|it| it.value.is_none());
-        for it in all("ConfigRecord") {
+        self.configs.clear();
+        for it in all("ConfigRecord").chain(resets.as_array().into_iter().flatten()) {
             let owner = ResourceName {
                 resource_type: field(it, "resourceType"),
                 resource_name: field(it, "resourceName"),
             };
             let (resource, name) = (owner.try_into().expect("a legal owner"), field(it, "name"));
-            self.configs.retain(|it| (&it.resource, &it.name) != (&resource, &name));
             self.configs.push(Config {
                 resource,
                 name,
