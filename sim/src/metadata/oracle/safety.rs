@@ -31,7 +31,15 @@ pub(super) fn check_stop(model: &Model, exchange: &Exchange, body: &Value) -> Ch
     let accepts = parameter(exchange, "acceptUnavoidable") == Some("true");
     let offline = all.iter().filter(|it| it[2] == "offline").count();
     let unavoidable = all.iter().filter(|it| it[3] == true).count();
-    let can_stop = all.iter().all(|it| accepts && it[3] == true);
+    let (mut can_stop, named) = (all.iter().all(|it| accepts && it[3] == true), named(exchange));
+    for id in model.rescue.diverged.keys().filter(|id| model.has_diverged(**id)) {
+        if named.contains(id) {
+            // Its own metadata may have smaller ISRs.
+            can_stop &= model.partitions.iter().all(|it| it.leader != Some(*id));
+        } else if !silent.contains(id) {
+            return Err(format!("the answer counts on broker {id}, which gets no metadata"));
+        }
+    }
     let told = ["canStop", "offline", "belowMinIsr", "unavoidable"].map(|name| &body[name]);
     same(
         "the verdict",
