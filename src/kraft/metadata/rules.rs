@@ -59,6 +59,10 @@ pub(super) enum Rule {
     TypedValues,
     /// The records of SCRAM users are grouped so that brokers drop none of them.
     SeparatedUsers,
+    /// A takeover removes the replicas of failed directories from the inherited ISRs.
+    InheritedDirectories,
+    /// An unclean election is counted even if an eligible leader replica wins it.
+    EligibleWinners,
 }
 
 impl Rule {
@@ -85,7 +89,11 @@ impl Rule {
             | Self::Jobs
             | Self::KeptEpochs
             | Self::LeaderNotes => 3,
-            Self::ComparedLogs | Self::TypedValues | Self::SeparatedUsers => 4,
+            Self::ComparedLogs
+            | Self::TypedValues
+            | Self::SeparatedUsers
+            | Self::InheritedDirectories
+            | Self::EligibleWinners => 4,
         }
     }
 }

@@ -228,7 +228,8 @@ impl Oracle {
             return Ok(());
         };
         if last.inheritance.is_some() {
-            return Ok(());
+            let is_takeover = output.is_ok() && switches::is_takeover(&last.command.content);
+            return if is_takeover { model.check_inherited_isrs() } else { Ok(()) };
         }
         // An election answers with its first record, and the model does not know their order.
         if let (Some(Change::ElectLeaders(_)), Ok(Some(record))) =

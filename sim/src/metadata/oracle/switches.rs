@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::State;
+use yakt::metadata::{KafkaChange, State, Switch};
 
 use super::Oracle;
 use crate::metadata::model::kafka::inherit::Inheritance;
@@ -16,6 +16,10 @@ use crate::record::request::Answer;
 pub(super) fn is_step(exchange: &Exchange) -> bool {
     ["/take_over_kafka", "/hand_back_kafka", "/freeze_kafka", "/thaw_kafka"]
         .contains(&exchange.path())
+}
+
+pub(super) const fn is_takeover(command: &Proposed) -> bool {
+    matches!(command, Proposed::Kafka(KafkaChange::Switch { step: Switch::Lead, .. }))
 }
 
 impl Oracle {

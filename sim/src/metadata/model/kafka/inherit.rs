@@ -114,6 +114,18 @@ impl Model {
         })
     }
 
+    /// The rules for ISRs that Kafka's controllers can leave broken, and that a takeover restores.
+    pub(crate) fn check_inherited_isrs(&self) -> Result<(), String> {
+        for it in self.partitions.iter().filter(|_| self.compares_logs()) {
+            let has_others = it.isr.len() > 1 || (self.keeps_elr() && !it.elr.is_empty());
+            let is_gone = |id: &&u32| !self.is_active(**id) || !self.is_online(it, **id);
+            if let Some(id) = it.isr.iter().find(is_gone).filter(|_| has_others) {
+                return Err(format!("broker {id} cannot lead, but stays in the ISR of {it:?}"));
+            }
+        }
+        Ok(())
+    }
+
     fn switch(&mut self, content: &Proposed) {
         let own = self.kafka.get_or_insert_default().heritage.get_or_insert_default();
         match content {

@@ -199,6 +199,69 @@ fn a_takeover_finishes_the_fencings_that_kafka_has_begun() {
     }
 }
 
+/// The records by which Kafka keeps eligible replicas, and broker 2 loses the partition's directory.
+fn failed_directory(has_elr: bool) -> [LogRecord; 3] {
+    let log_dirs = vec![directory(9)];
+    [
+        level("eligible.leader.replicas.version", has_elr.into()),
+        config(2, "t", "min.insync.replicas", "2"),
+        LogRecord::BrokerChange(records::BrokerChangeRecord {
+            broker_id: 2,
+            log_dirs,
+            ..Default::default()
+        }),
+    ]
+}
+
+#[test]
+fn a_takeover_leaves_no_failed_directory_in_the_way_of_a_complete_replica() {
+    type Lists<'a> = (i32, &'a [i32]);
+    let cases: [(Lists, &[i32], &[i32], Lists); 5] = [
+        // Kafka's leader and ISR, its ELR, the fenced brokers, and the new leader and ISR.
+        ((1, &[1, 2, 3]), &[], &[], (1, &[1, 3])),
+        ((1, &[1, 2]), &[], &[1], (-1, &[1])),
+        ((-1, &[1, 2]), &[], &[1], (-1, &[1])),
+        ((-1, &[2]), &[1], &[], (1, &[1])),
+        ((-1, &[2]), &[], &[], (-1, &[2])),
+    ];
+    for ((leader, isr), elr, fenced, expected) in cases {
+        let mut shadow = Shadow::new();
+        let mut all = Vec::from(failed_directory(!elr.is_empty()));
+        all.extend(fenced.iter().map(|id| fence(*id, 1)));
+        all.push(change(|it| {
+            (it.leader, it.isr, it.elr) = (leader, Some(isr.into()), Some(elr.into()))
+        }));
+        shadow.commit(&all).unwrap();
+        shadow.take_over();
+        let found = shadow.partition();
+        assert_eq!(((found.leader, &found.isr[..]), found.recovery_state), (expected, 0));
+    }
+}
+
+#[test]
+fn version_3_replays_a_takeover_with_a_failed_directory_unchanged() {
+    let mut shadow = Shadow::new();
+    shadow.activate(3);
+    shadow.commit(&failed_directory(false)).unwrap();
+    shadow.take_over();
+    assert_eq!(shadow.partition().isr, [1, 2, 3]);
+}
+
+#[test]
+fn an_unclean_election_of_an_eligible_replica_is_counted_from_version_4() {
+    for (version, count) in [(3, 0), (4, 1)] {
+        let mut shadow = Shadow::new();
+        shadow.activate(version);
+        shadow.commit(&failed_directory(true)).unwrap();
+        let offline = change(|it| (it.leader, it.isr, it.elr) = (-1, Some(vec![2]), Some(vec![1])));
+        let elected = change(|it| {
+            (it.leader, it.isr, it.elr, it.recovery_state) = (1, Some(vec![1]), Some(vec![]), 1);
+        });
+        shadow.commit(&[offline, elected]).unwrap();
+        assert_eq!(shadow.state.election_counts().unclean, count);
+    }
+}
+
 #[test]
 fn a_later_snapshot_replaces_everything() {
     let (mut shadow, mut ahead) = (Shadow::new(), Shadow::new());

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::kraft::metadata::decide::step::Step;
 use crate::kraft::metadata::decide::{Decider, Decision};
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{Entry, Row, Slot, State, Tail, kraft_version};
 use crate::kraft::metadata::{
     BrokerId, Claim, FeatureLevelRecord, KafkaVoter, METADATA_VERSION, Op, Parcel, Phase,
@@ -202,10 +203,7 @@ impl Decider<'_> {
             }
         }
         let can_lead = |id: &BrokerId| self.state.can_lead(row, *id);
-        let is_gone = |id: &&BrokerId| {
-            lists.leader != Some(**id) && lists.isr.len() > 1 && !self.state.brokers.is_active(**id)
-        };
-        match (lists.isr.iter().find(is_gone).copied(), lists.leader.filter(|id| !can_lead(id))) {
+        match (self.unfit_follower(row), lists.leader.filter(|id| !can_lead(id))) {
             // The leader leaves last, because it has every message.
             (Some(follower), Some(_)) => {
                 let mut next = lists.to_replicas();
@@ -218,6 +216,21 @@ impl Decider<'_> {
             }
             _ => None,
         }
+    }
+
+    /// The next follower that must leave an inherited ISR.
+    ///
+    /// Kafka lets a replica enter the ISR after its directory has failed. As the last member, it would
+    /// keep the replicas that have every message from leading. So it leaves before a fenced one does.
+    fn unfit_follower(&self, row: &Row) -> Option<BrokerId> {
+        let (state, lists) = (self.state, row.lists());
+        let checks_directories = state.rules.has(Rule::InheritedDirectories);
+        let has_heir = lists.isr.len() > 1
+            || (checks_directories && state.keeps_elr() && !lists.elr.is_empty());
+        let followers =
+            || lists.isr.iter().copied().filter(|id| has_heir && lists.leader != Some(*id));
+        (followers().find(|id| checks_directories && !state.is_online(row, *id)))
+            .or_else(|| followers().find(|id| !state.brokers.is_active(*id)))
     }
 }
 

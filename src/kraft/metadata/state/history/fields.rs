@@ -67,7 +67,7 @@ impl State {
         }
         let Some(slot) = self.partitions.slot(row.topic(), id) else { return };
         let (before, topic) = (self.partitions.row(slot).lists(), &self.topics[row.topic()]);
-        let is_unclean = after.follows_uncleanly(&before);
+        let is_unclean = after.follows_uncleanly(&before, self.rules);
         if is_unclean {
             self.unclean.note(topic, row);
         }

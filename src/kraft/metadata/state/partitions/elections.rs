@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Lists;
+use crate::kraft::metadata::rules::{Rule, Rules};
 
 /// The elections since version 2 of the machine became active.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,16 +16,22 @@ pub(crate) struct ElectionCounts {
 
 impl Lists<'_> {
     /// Whether an unclean election has made these lists from `before`.
-    pub(crate) fn follows_uncleanly(&self, before: &Lists<'_>) -> bool {
-        self.recovering
-            && self.isr.iter().any(|id| !before.isr.contains(id) && !before.elr.contains(id))
+    pub(in crate::kraft::metadata) fn follows_uncleanly(
+        &self,
+        before: &Lists<'_>,
+        rules: Rules,
+    ) -> bool {
+        // A clean election continues a recovery, but never begins one.
+        let may_be_clean = before.recovering || !rules.has(Rule::EligibleWinners);
+        let had_claim = |id| before.isr.contains(id) || (may_be_clean && before.elr.contains(id));
+        self.recovering && !self.isr.iter().all(had_claim)
     }
 }
 
 impl ElectionCounts {
     /// Counts the election, if any, that changed a partition from `before` to `after`.
-    pub(super) fn count(&mut self, before: &Lists<'_>, after: &Lists<'_>) {
-        let is_unclean = after.follows_uncleanly(before);
+    pub(super) fn count(&mut self, before: &Lists<'_>, after: &Lists<'_>, rules: Rules) {
+        let is_unclean = after.follows_uncleanly(before, rules);
         let is_preferred = before.leader != after.leader
             && after.leader.as_ref() == after.all.first()
             && before.leader.is_some_and(|former| after.isr.contains(&former));

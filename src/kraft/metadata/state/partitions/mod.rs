@@ -145,7 +145,7 @@ impl Partitions {
                     self.origins.forget(slot);
                 }
                 if rules.has(Rule::CountedElections) {
-                    self.elections.count(&before, &after);
+                    self.elections.count(&before, &after, rules);
                 }
             }
             None => {
