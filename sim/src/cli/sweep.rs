@@ -76,9 +76,7 @@ impl Sweep {
                 "all" => play::of(system).into_iter().map(Piece::Scenario).collect(),
                 "drawn" if play::find(system, "drawn").is_none() => {
                     let mut drawn = play::of(system);
-                    drawn.retain(|it| {
-                        !["hours", "standard"].contains(&it.name) && it.draw(0).is_some()
-                    });
+                    drawn.retain(|it| !it.is_special && it.draw(0).is_some());
                     drawn.into_iter().map(Piece::Scenario).collect()
                 }
                 name => vec![piece(system, name)?],

@@ -9,15 +9,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use yakt::env::rt;
-use yakt::raft::NodeId;
 
 use self::run::Run;
 use self::scenario::{Scenario, Script, Source, Sut, run_command};
 use crate::cluster::{Cluster, lines};
 use crate::faults::Schedule;
 use crate::faults::draw::{Family, Theme};
-use crate::faults::later::FullSchedule;
-use crate::faults::stage::{self, upgrade};
+use crate::faults::later::{self, FullSchedule};
+use crate::faults::stage;
 use crate::record::coverage::{Coverage, Site};
 use crate::record::hosts::{NODES, host};
 use crate::record::recorder::{Recorder, frame, verdict};
@@ -40,16 +39,6 @@ pub mod scenario;
 mod snapshot_catch_up;
 mod total_crash;
 
-macro_rules! scripted {
-    ($name:ident, $about:literal) => {
-        (stringify!($name), $about, Source::Scripted(|run| Box::pin($name::play(run))))
-    };
-}
-
-const fn drawn(theme: Theme, about: &'static str) -> (&'static str, &'static str, Source) {
-    (theme.name, about, Source::Drawn(theme))
-}
-
 /// All faults. Most runs take less than two minutes of virtual time.
 const SWARM: Theme = Theme {
     name: "swarm",
@@ -68,7 +57,7 @@ const SIZES: Theme = Theme { name: "sizes", is_varied: true, duration_long: None
 
 /// Like `SWARM`, while an operator upgrades the cluster: see `faults::stage::upgrade`.
 const UPGRADE: Theme = Theme {
-    name: upgrade::NAME,
+    name: later::UPGRADE,
     duration: (Duration::from_secs(20), Duration::from_secs(80)),
     duration_long: None,
     ..SWARM
@@ -99,47 +88,57 @@ const STANDARD: Theme = Theme {
     is_varied: false,
 };
 
-/// The name, description and source of each scenario that every system has.
-const ALL: &[(&str, &str, Source)] = &[
-    drawn(SWARM, "everything that can go wrong; each seed has its own selection"),
-    drawn(SIZES, "like swarm, on one to nine nodes; events in nodes trigger some faults"),
-    drawn(HOURS, "the same for hours, so that offsets become older than ten minutes"),
-    drawn(STANDARD, "ten minutes with every kind of fault, to measure the simulator's speed"),
-    drawn(UPGRADE, "like swarm, while the nodes change from the previous program to this one"),
-    scripted!(elect_write_read, "no faults: the nodes elect a leader, and each takes writes"),
-    scripted!(leader_kills, "the leader is killed or loses power repeatedly"),
-    scripted!(partitions, "the network splits in different ways, and heals"),
-    scripted!(total_crash, "all nodes lose power at the same time, in the middle of writes"),
-    scripted!(
-        snapshot_catch_up,
-        "a node returns after the others have purged the entries that it lacks"
-    ),
-    scripted!(elections, "nodes die while they vote, or just after they were elected"),
-    scripted!(growth, "one node becomes a whole cluster, while leaders die"),
-    scripted!(nameless, "the name service fails, and leaders die"),
-    scripted!(
-        far_apart,
-        "nodes on different continents, with longer heartbeats, lose their leaders"
-    ),
-];
-
-/// The scripts that need more than one node, each with its minimum cluster size.
-const NODES_NEEDED: [(&str, NodeId); 4] =
-    [("snapshot_catch_up", 3), ("elections", 3), ("partitions", 5), ("nameless", 5)];
-
-/// All scenarios of `system`: the common ones, and its own.
+/// All scenarios of `system`: the common ones that it can run, and its own.
 #[must_use]
 pub fn of(system: Sut) -> Vec<Scenario> {
-    let fits = |name: &str| {
-        let mut needed = NODES_NEEDED.iter().filter(|(script, _)| *script == name);
-        needed.all(|(_, nodes)| *nodes <= system.nodes())
-            && (name != upgrade::NAME || system.has_previous())
-    };
-    let all = ALL.iter().filter(|(name, ..)| fits(name)).map(|&(name, about, source)| Scenario {
-        is_long: matches!(source, Source::Drawn(theme) if theme.duration.0 >= STANDARD.duration.0),
-        ..Scenario::new(system, name, about, source)
-    });
-    all.chain(system.scenarios()).collect()
+    let drawn = |theme: Theme, about: &'static str| Scenario::drawn(system, theme, about);
+    let swarm = drawn(SWARM, "everything that can go wrong; each seed has its own selection");
+    let mut all = vec![
+        Scenario { has_all_faults: true, ..swarm },
+        drawn(SIZES, "like swarm, on one to nine nodes; events in nodes trigger some faults"),
+        drawn(HOURS, "the same for hours, so that offsets become older than ten minutes").special(),
+        drawn(STANDARD, "ten minutes with every kind of fault, to measure the simulator's speed")
+            .special(),
+    ];
+    all.extend(system.has_previous().then(|| {
+        drawn(UPGRADE, "like swarm, while the nodes change from the previous program to this one")
+    }));
+    all.extend(scripts(system));
+    all.extend(system.scenarios());
+    all
+}
+
+/// The common scripts for which `system` has enough nodes.
+fn scripts(system: Sut) -> impl Iterator<Item = Scenario> {
+    macro_rules! script {
+        ($name:ident, $nodes_min:literal, $about:literal) => {
+            ($nodes_min <= system.nodes()).then(|| {
+                Scenario::scripted(system, stringify!($name), $about, |run| {
+                    Box::pin($name::play(run))
+                })
+            })
+        };
+    }
+    let all = [
+        script!(elect_write_read, 1, "no faults: the nodes elect a leader, and each takes writes"),
+        script!(leader_kills, 1, "the leader is killed or loses power repeatedly"),
+        script!(partitions, 5, "the network splits in different ways, and heals"),
+        script!(total_crash, 1, "all nodes lose power at the same time, in the middle of writes"),
+        script!(
+            snapshot_catch_up,
+            3,
+            "a node returns after the others have purged the entries that it lacks"
+        ),
+        script!(elections, 3, "nodes die while they vote, or just after they were elected"),
+        script!(growth, 1, "one node becomes a whole cluster, while leaders die"),
+        script!(nameless, 5, "the name service fails, and leaders die"),
+        script!(
+            far_apart,
+            1,
+            "nodes on different continents, with longer heartbeats, lose their leaders"
+        ),
+    ];
+    all.into_iter().flatten()
 }
 
 /// The scenario of `system` with this name.

@@ -12,7 +12,7 @@ use super::run::Run;
 use crate::cluster::service::Service;
 use crate::faults::Schedule;
 use crate::faults::draw::Theme;
-use crate::faults::later::FullSchedule;
+use crate::faults::later::{FullSchedule, is_upgrade};
 use crate::faults::stage::upgrade;
 use crate::load::Clients;
 use crate::record::Violation;
@@ -74,6 +74,10 @@ pub struct Scenario {
     pub(super) system: Sut,
     /// Whether a run takes seconds of real time.
     pub(crate) is_long: bool,
+    /// Whether `--scenario drawn` leaves it out.
+    pub(crate) is_special: bool,
+    /// Whether its seeds have every kind of later fault, so that a sweep can demand their effects.
+    pub(crate) has_all_faults: bool,
 }
 
 /// The source of a scenario's events.
@@ -102,11 +106,23 @@ impl Scenario {
         about: &'static str,
         source: Source,
     ) -> Self {
-        Self { name, about, source, system, is_long: false }
+        Self {
+            name,
+            about,
+            source,
+            system,
+            is_long: false,
+            is_special: false,
+            has_all_faults: false,
+        }
     }
 
     pub(crate) const fn long(self) -> Self {
         Self { is_long: true, ..self }
+    }
+
+    pub(super) const fn special(self) -> Self {
+        Self { is_special: true, ..self.long() }
     }
 
     /// A *drawn* scenario of `system`: its faults and client operations are generated from the
@@ -166,7 +182,7 @@ impl Scenario {
                 return Some(Schedule { scenario: self.name.to_owned(), seed, ..draw(seed) });
             }
         };
-        if upgrade::is_upgrade(self.name) {
+        if is_upgrade(self.name) {
             upgrade::shorten_logs(&mut schedule);
         }
         Some(schedule)

@@ -199,11 +199,14 @@ impl Sweep {
         missing
     }
 
-    /// Like [`missing`](Self::missing). Only `swarm` is certain to have all later faults.
+    /// Like [`missing`](Self::missing). The sites are due only in a scenario with all later faults.
     pub(crate) fn missing_later(&self, system: Sut, plan: &Plan) -> Vec<LaterSite> {
-        let has_swarm = plan.pieces.iter().any(|piece| piece.name() == "swarm");
+        let has_all_faults = plan
+            .pieces
+            .iter()
+            .any(|piece| matches!(piece, Piece::Scenario(it) if it.has_all_faults));
         let is_due = |site: &LaterSite| {
-            has_swarm && site.seeds() <= self.seeds(plan) && site.nodes_min() <= system.nodes()
+            has_all_faults && site.seeds() <= self.seeds(plan) && site.nodes_min() <= system.nodes()
         };
         let due = LaterSite::ALL.iter().copied().filter(is_due);
         due.filter(|site| self.coverage.later(*site).fired == 0).collect()

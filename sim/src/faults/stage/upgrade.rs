@@ -11,7 +11,6 @@ use yakt::raft::NodeId;
 use super::Stage;
 use crate::cluster::Cluster;
 use crate::faults::later::Replacement;
-pub(crate) use crate::faults::later::{UPGRADE as NAME, is_upgrade};
 use crate::faults::operator::upgrade_request;
 use crate::faults::{Fault, Schedule, Target};
 use crate::load::client::Client;
