@@ -24,17 +24,14 @@ pub(super) fn rails(rng: &mut SeededRng, patterns: &[&str]) -> Request {
 
 /// A change of `min.insync.replicas` for a topic, for one of the brokers 1 to `brokers`, or for all.
 pub(super) fn minimum(rng: &mut SeededRng, topics: &[&str], brokers: u32) -> Request {
-    let (kind, name) = match rng.random_range(0..4) {
-        0 => ("BROKER", json!("")),
-        1 => ("BROKER", json!(rng.random_range(1..=brokers).to_string())),
-        _ => ("TOPIC", json!(topics.choose(rng))),
+    let (kind, owner) = match rng.random_range(0..4) {
+        0 => ("BROKER", String::new()),
+        1 => ("BROKER", rng.random_range(1..=brokers).to_string()),
+        _ => ("TOPIC", topics.choose(rng).copied().unwrap_or_default().to_owned()),
     };
     let operation = if rng.random_ratio(1, 4) { "DELETE" } else { "SET" };
     let value = rng.random_range(1..5).to_string();
-    let configs =
-        json!([{ "name": "min.insync.replicas", "operation": operation, "value": value }]);
-    let body = json!({ "resourceType": kind, "resourceName": name, "configs": configs });
-    Request::post("/alter_configs", body)
+    edit_config(kind, &owner, "min.insync.replicas", operation, Some(&value))
 }
 
 /// A read. It may ask about some of the `brokers`.
@@ -49,9 +46,19 @@ pub(super) fn question(rng: &mut SeededRng, brokers: &[i32]) -> Request {
     })
 }
 
+/// Like [`edit_config`], but a deletion has no value.
 pub(super) fn configure(kind: &str, owner: &str, name: &str, edit: (&str, &str)) -> Request {
-    let value = (edit.0 != "DELETE").then_some(edit.1);
-    let configs = json!([{ "name": name, "operation": edit.0, "value": value }]);
+    edit_config(kind, owner, name, edit.0, (edit.0 != "DELETE").then_some(edit.1))
+}
+
+pub(super) fn edit_config(
+    kind: &str,
+    owner: &str,
+    name: &str,
+    operation: &str,
+    value: Option<&str>,
+) -> Request {
+    let configs = json!([{ "name": name, "operation": operation, "value": value }]);
     let body = json!({ "resourceType": kind, "resourceName": owner, "configs": configs });
     Request::post("/alter_configs", body)
 }

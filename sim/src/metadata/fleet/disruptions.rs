@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 use yakt::metadata::{State, Uuid};
 
 use super::calls::Call;
+use crate::metadata::safety::configure;
 
 /// The id of a broker that exists only in these requests. No other client uses it.
 const PHANTOM: u32 = 50;
@@ -12,10 +13,7 @@ const PHANTOM: u32 = 50;
 pub(super) fn of(state: &State) -> Vec<Call> {
     let mut calls = phantom(state);
     for value in ["true", "false"] {
-        let configs =
-            json!([{ "name": "delete.topic.enable", "operation": "SET", "value": value }]);
-        let body = json!({ "resourceType": "BROKER", "resourceName": "", "configs": configs });
-        calls.push(Call::post("/alter_configs", body));
+        calls.push(Call::new(configure("BROKER", "", "delete.topic.enable", ("SET", value))));
     }
     // Prefer a partition that moves, because a second target or a cancel then has more to do.
     let partition = state.reassigned_partitions().next().or_else(|| state.partitions().next());

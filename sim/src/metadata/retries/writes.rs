@@ -73,9 +73,13 @@ pub(super) fn draw(rng: &mut SeededRng, state: &State) -> Request {
                 ],
             );
             let operation = pick(rng, &["SET", "SET", "DELETE"]);
-            let configs =
-                json!([{ "name": config, "operation": operation, "value": number.to_string() }]);
-            json!({ "resourceType": kind, "resourceName": resource, "configs": configs })
+            return safety::edit_config(
+                kind,
+                &resource,
+                config,
+                operation,
+                Some(&number.to_string()),
+            );
         }
         "update_feature" => {
             json!({ "name": "group.version", "featureLevel": number % 3, "allowDowngrade": rng.random::<bool>() })

@@ -59,12 +59,8 @@ impl Draw {
         let edit = it.configs.first()?;
         let operation =
             ["SET", "DELETE", "APPEND", "SUBTRACT"].get(usize::try_from(edit.operation).ok()?)?;
-        let value = if edit.operation == 1 { None } else { Some(edit.value.as_ref()?) };
-        let configs = json!([{ "name": edit.name, "operation": operation, "value": value }]);
-        Some(Request::post(
-            "/alter_configs",
-            json!({ "resourceType": resource_type, "resourceName": it.name, "configs": configs }),
-        ))
+        let value = if edit.operation == 1 { None } else { Some(edit.value.as_deref()?) };
+        Some(safety::edit_config(resource_type, &it.name, &edit.name, operation, value))
     }
 
     /// A change that Kafka mode accepts, or one that would harm its brokers.
