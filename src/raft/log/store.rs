@@ -140,6 +140,21 @@ impl<E: Env> LogStore<E> {
         Ok(is_purged || cached.entries.id_at(id.index)? == Some(id))
     }
 
+    /// If the log ends before the index of the `committed` entry, the index of its first entry with a
+    /// later term. Terms never decrease along a log, so no leader has that entry.
+    pub(crate) fn first_overruled(&self, committed: EntryId) -> io::Result<Option<u64>> {
+        let cached = self.cached();
+        let last = cached.last().filter(|last| last.index < committed.index);
+        let mut first = None;
+        for index in (0..last.map_or(0, |last| last.index + 1)).rev() {
+            if cached.entries.id_at(index)? < Some(committed) {
+                break;
+            }
+            first = Some(index);
+        }
+        Ok(first)
+    }
+
     fn observe(&self, step: Step<'_>) {
         Observer::show(self.observer.as_ref(), step);
     }

@@ -7,14 +7,14 @@
 use std::cmp::Ordering;
 use std::sync::{Arc, MutexGuard};
 
-use openraft::raft::SnapshotResponse;
+use openraft::raft::{AppendEntriesRequest, SnapshotResponse};
 
 use super::local::Local;
 use super::message::Response;
 use crate::env::Env;
 use crate::raft::any_machine::NodeSnapshot;
 use crate::raft::config::SNAPSHOT_BYTES_MAX;
-use crate::raft::types::{Ballot, SnapshotMeta};
+use crate::raft::types::{Ballot, EntryId, SnapshotMeta};
 use crate::sync::Mutex;
 
 /// The snapshot that a node is receiving, if any. Clones share the snapshot.
@@ -159,6 +159,9 @@ async fn install<E: Env>(
     if let Err(error) = local.guard.log().health().check_transfer() {
         return Response::Unavailable(error.to_string());
     }
+    if let Err(reason) = drop_overruled(vote, &snapshot.meta, local).await {
+        return Response::Unavailable(reason);
+    }
     let mistakable = local.candidacy.is_mistakable([snapshot.meta.last_membership.membership()]);
     let raft = local.raft.clone();
     let installing = Box::pin(async move { raft.install_full_snapshot(vote, snapshot).await });
@@ -170,6 +173,28 @@ async fn install<E: Env>(
         Some(Err(fatal)) => Response::Unavailable(fatal.to_string()),
         None => Response::Unavailable("the installation failed".to_owned()),
     }
+}
+
+/// Removes the entries that have a later term than the snapshot's end, but an earlier index.
+///
+/// Say that this node has led term 4 up to index 111 without a majority, and that the leader of term 5
+/// has since committed entries of term 2 up to index 119 (Raft §5.4.2). openraft takes 4.111 for later
+/// than the snapshot's 2.119. It panics in debug builds. Otherwise a crash before its purge leaves a
+/// gap in the log. An append that conflicts with these entries makes it truncate them first.
+async fn drop_overruled<E: Env>(
+    vote: Ballot,
+    meta: &SnapshotMeta,
+    local: &Local<E>,
+) -> Result<(), String> {
+    let Some(end) = meta.last_log_id else { return Ok(()) };
+    let first = local.guard.log().first_overruled(end).map_err(|error| error.to_string())?;
+    let Some(index) = first else { return Ok(()) };
+    let prev_log_id = Some(EntryId { index, ..end });
+    let conflict =
+        AppendEntriesRequest { vote, prev_log_id, entries: Vec::new(), leader_commit: None };
+    // Raft refuses the append in any case. If its leader is deposed, the snapshot is refused too.
+    drop(local.raft.append_entries(conflict).await.map_err(|fatal| fatal.to_string())?);
+    local.guard.flush_log().await.map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
