@@ -42,7 +42,11 @@ pub(super) async fn run(
     let question = StopQuestion { brokers, accept_unavoidable };
     let mut shown = String::new();
     let waiting = |it: &StopAnswer| {
-        let line = format!("waiting for {}: {}", awaited(it), harm(it));
+        let line = if has_other_obstacle(&question, it) {
+            format!("waiting: {}", print::line(&it.warnings.join("; ")))
+        } else {
+            format!("waiting for {}: {}", awaited(it), harm(it))
+        };
         if line != shown {
             print::progress(&line);
             shown = line;
@@ -78,8 +82,17 @@ fn harm(answer: &StopAnswer) -> String {
     texts.collect::<Vec<_>>().join(", and ")
 }
 
+/// Whether the answer is no, although the question accepts all harm to partitions.
+fn has_other_obstacle(question: &StopQuestion, answer: &StopAnswer) -> bool {
+    let accepted = if question.accept_unavoidable { answer.unavoidable } else { 0 };
+    !answer.can_stop && answer.offline + answer.below_min_isr == accepted
+}
+
 fn report(question: &StopQuestion, answer: &StopAnswer) -> String {
     let subject = named_brokers(&question.brokers);
+    if has_other_obstacle(question, answer) {
+        return format!("{subject} cannot stop: see the warning");
+    }
     if answer.partitions.is_empty() {
         return format!("{subject} can stop");
     }
