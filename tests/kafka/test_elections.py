@@ -208,6 +208,8 @@ class Elections(Brokers):
 class LeftOutBroker(Brokers):
     """An import lacks the folder of broker 2, whose metadata is ahead. Then both brokers take messages."""
 
+    session_ms = 4000
+
     def rescue(self, *words):
         self.nodes[1].kill()
         shutil.rmtree(self.folder / "node-1")
@@ -216,10 +218,11 @@ class LeftOutBroker(Brokers):
         self.wait_for_controllers([1])
 
     def import_command(self, target, *words):
-        return [PROGRAM, "kafka", "import", *words, "--data", self.folder / target, "--session-timeout", 4000, "--yes"]
+        flags = ["--data", self.folder / target, "--session-timeout", self.session_ms, "--yes"]
+        return [PROGRAM, "kafka", "import", *words, *flags]
 
     def diverge(self):
-        self.first, self.second = first, second = self.begin("4.3.1", [1, 1])
+        self.first, self.second = first, second = self.begin("4.3.1", [1, 1], self.session_ms)
         self.create("ones", [1, 2])
         self.create("twos", [2, 1])
         self.create("contested", [1, 2])
@@ -239,6 +242,8 @@ class LeftOutBroker(Brokers):
         self.fill(second, ["twos", "contested"], 10)
         for broker in (1, 2):
             self.assertFalse(self.get(f"/can_stop_brokers?brokers={broker}&acceptUnavoidable=true")["canStop"])
+        refusal = self.yakt("brokers", "can-stop", 2, "--accept-unavoidable", check=False)
+        self.assertIn("broker 2 cannot stop: see the warning", refusal)
         self.assertEqual([self.leader_of(it) for it in ("new", "ones", "twos")], [1, 1, 2])
 
     def restart_without_metadata(self, broker):
@@ -295,8 +300,35 @@ class LeftOutBroker(Brokers):
         self.wait_in_sync("t")
         self.assertNotIn("(epoch 0, offset 1)", self.yakt("history", "--topic", "t", "--json"))
 
-    @slow
     def test_a_restart_of_the_refused_broker_without_its_metadata_compares_logs(self):
+        # The former session outlasts the start, so the broker has the metadata long before it can register.
+        self.session_ms = 12_000
         self.diverge()
         self.restart_without_metadata(self.second)
+        self.assertIn("duplicate_broker", self.nodes[1].output())
+        self.assert_nothing_is_lost()
+
+    @slow
+    def test_the_refused_broker_keeps_its_messages_although_it_was_unregistered(self):
+        self.diverge()
+        self.crash(self.second)
+        self.post("/unregister_broker/2", {})
+        (self.second.directories[0] / "__cluster_metadata-0").rename(self.folder / "aside")
+        self.second.start().wait()
+        self.assert_nothing_is_lost()
+
+    @slow
+    def test_only_an_operator_chooses_between_logs_that_contradict_each_other(self):
+        self.diverge()
+        self.fill(self.first, ["contested"], 1, acks=1)
+        self.nodes[1].kill()
+        self.rescue(self.first.directories[0], self.second.directories[0], "--again")
+        self.restart_without_metadata(self.first)
+        self.assert_leads(self.first, "ones", (0, 11))
+        self.nodes[1].wait_for('only an operator can choose.*partition="contested-0"')
+        self.assertIsNone(self.leader_of("contested"))
+        self.assertIn("disputed_partitions", self.problems())
+        plan = self.yakt("partitions", "elect", "contested", "--unclean", "--dry-run")
+        self.assertIn("may LACK messages of broker 2", plan)
+        self.yakt("partitions", "elect", "contested", "--unclean", "--leader", 2)
         self.assert_nothing_is_lost()

@@ -44,7 +44,7 @@ table! {
     UNANSWERED = excuse("messages", "a fault keeps a replica from answering before an election",
         "the wait is bounded; the command must admit its guess");
     CONTRADICTED = excuse("messages", "the winner has the writes of a later leader",
-        "no log can have both");
+        "no log can have both; after a rescue, only an operator may choose");
     LAST_LEADER = excuse("messages", "the last known leader returns",
         "neither the ISR nor the ELR has an intact member");
     LAST_MEMBER = excuse("messages", "the last replica in sync has lost data",

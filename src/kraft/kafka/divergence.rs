@@ -18,7 +18,7 @@ use crate::node::Consistency;
 /// A rescue raises the epoch by more than this.
 const RESCUE_LEAP: i32 = 1 << 20;
 
-/// The live broker that sends `asked`, if the fetch is refused or ends a divergence.
+/// The broker that sends `asked`, if the fetch is refused or ends a divergence.
 fn examine(
     state: &State,
     broker: i32,
@@ -27,10 +27,12 @@ fn examine(
     let kafka = state.kafka().filter(|_| state.compares_logs())?;
     let rescued = kafka.succession.rescued.filter(|_| state.check_control().is_ok())?;
     let broker_id: BrokerId = checked(broker)?;
-    let live = state.broker(&broker_id.into()).filter(|it| !it.fields.is_closed())?;
+    let known = &state.broker(&broker_id.into())?.fields;
     let is_refused =
         (1..=long(kafka.first_offset())).contains(&asked.offset) && !is_rescued(state, asked);
     let fetch = match state.divergence(broker_id) {
+        _ if !is_refused && state.is_refused_and_unregistered(broker_id) => DivergentFetch::Reset,
+        _ if known.is_closed() => return None,
         _ if is_refused && asked.last_epoch.saturating_sub(rescued.epoch) > RESCUE_LEAP => {
             DivergentFetch::OtherRescue
         }
@@ -42,10 +44,10 @@ fn examine(
         }
         _ => return None,
     };
-    Some((Incarnation { broker_id, broker_epoch: live.fields.broker_epoch }, fetch))
+    Some((Incarnation { broker_id, broker_epoch: known.broker_epoch }, fetch))
 }
 
-/// Whether the broker must get no metadata yet. Otherwise it could register without a dispute.
+/// Whether the broker must get no metadata yet. Otherwise it could cut its logs before the dispute.
 pub(super) fn awaits_reset_note(state: &State, broker: i32, asked: &FetchPartition) -> bool {
     matches!(examine(state, broker, asked), Some((_, DivergentFetch::Reset)))
 }

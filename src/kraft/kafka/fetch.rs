@@ -245,7 +245,10 @@ impl<E: Env> Front<E> {
             (None, None | Some(Found::Nothing)) => {
                 sometimes!("a running Kafka broker gets a snapshot", from > RecordOffset::ZERO);
                 (
-                    FetchedPartition { snapshot: self.snapshots.offer(now, from), ..answer },
+                    FetchedPartition {
+                        snapshot: self.snapshots.offer(now, broker, from),
+                        ..answer
+                    },
                     Next::Send,
                 )
             }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::front::Front;
 use super::migration::link::Link;
-use super::number::int;
+use super::number::{int, long};
 use super::protocol::code;
 use super::protocol::logs::{
     ListOffsetsRequest, LogFetchRequest, ReadTopic, SoughtOffset, SoughtTopic,
@@ -94,7 +94,7 @@ async fn read_offsets<E: Env>(link: &mut Link<E>, open: &mut Open<'_, '_>) -> Re
             };
             match (found.error, found.offset) {
                 (code::NONE, 0) => question.answer = Ok(LogEnd { epoch: None, offset: 0 }),
-                (code::NONE, offset) => *end = offset,
+                (code::NONE, offset) => *end = offset.min(long(question.limit)),
                 (error, _) => question.answer = Err(gap(error)),
             }
         }

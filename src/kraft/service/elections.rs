@@ -192,7 +192,14 @@ fn forecast(it: &Comparison, named: Option<BrokerId>) -> ElectedLeader {
         _ if let (None, Some(reason)) = (named, it.vacancy.obstacle()) => (None, reason),
         (None, _) => (None, "no replica is active with a working log directory".to_owned()),
         (Some(id), _) if !it.vacancy.candidates.contains(&id) => {
-            (None, format!("broker {id} is no active replica with a working log directory"))
+            let all: Vec<_> = it.vacancy.candidates.iter().map(BrokerId::to_string).collect();
+            (
+                None,
+                format!(
+                    "broker {id} is no active replica with a working log directory; those are [{}]",
+                    all.join(",")
+                ),
+            )
         }
         (Some(id), _) => {
             let better = newest

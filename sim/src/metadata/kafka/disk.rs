@@ -56,7 +56,7 @@ pub(super) struct Replica {
 #[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(super) struct Process {
     pub(super) broker_epoch: Option<i64>,
-    /// Whether it has read its own registration. From then on, it acts on the metadata.
+    /// Whether it has read its own registration. Until then, the metadata only cuts its logs.
     pub(super) is_serving: bool,
     pub(super) roles: Roles,
     /// The partitions that it still leads, because it has missed their move in a snapshot.

@@ -68,6 +68,28 @@ impl Site {
         false
     }
 
+    /// A starting broker follows the leaders in its metadata before it registers. This takes only the
+    /// step that can lose messages: it cuts the logs.
+    pub(super) fn follow_early(&self, disk: &mut Disk) {
+        let Disk { id, image, replicas, process, .. } = disk;
+        for (key, it) in replicas.iter_mut().filter(|_| !process.is_serving && !process.is_alone) {
+            let is_linked =
+                |id| (1..=BROKERS).contains(&id) && !self.disk(id).lock().process.is_alone;
+            let record = image.partitions.get(&(key.0, key.1.cast_signed()));
+            let record = record.filter(|it| it.leader != *id && it.replicas.contains(id));
+            let Some(record) = record.filter(|it| is_linked(it.leader)) else { continue };
+            self.at_leader(record.leader, *key, |leading, log| {
+                (leading.record.leader_epoch.get().cast_signed() == record.leader_epoch).then(
+                    || {
+                        self.audit(|ledger| ledger.cuts(*key, &it.log, log));
+                        it.log.truncate(log.epoch_end(it.log.last_epoch()));
+                    },
+                )
+            });
+            it.synced = it.synced.min(it.log.end());
+        }
+    }
+
     /// Fetches the messages of the partitions that broker `id` follows. Never returns.
     pub(super) async fn replicate(&self, id: i32, broker_epoch: i64) {
         let own = (id.cast_unsigned(), registration(broker_epoch));

@@ -21,17 +21,25 @@ impl Model {
         self.rescue.diverged.contains_key(&id) && self.is_live(id)
     }
 
+    fn is_returning(&self, id: u32) -> bool {
+        self.rescue.diverged.get(&id) == Some(&true)
+    }
+
     pub(super) fn is_electable(&self, id: u32) -> bool {
         self.is_active(id) && !self.has_diverged(id)
     }
 
     pub(super) fn note_divergence(&mut self, broker: Incarnation, fetch: DivergentFetch) -> Answer {
-        let id = self.session(broker)?.id;
+        let id = broker.broker_id.get();
+        let is_refused = self.rescue.diverged.get(&id) == Some(&false);
+        if self.is_live(id) || !is_refused || fetch != DivergentFetch::Reset {
+            self.session(broker)?;
+        }
         if fetch == DivergentFetch::Follows {
             return Ok(None);
         }
         self.rescue.diverged.insert(id, fetch == DivergentFetch::Reset);
-        if fetch == DivergentFetch::OtherRescue {
+        if fetch != DivergentFetch::Ahead {
             self.dispute(id);
             return Ok(None);
         }
@@ -56,7 +64,10 @@ impl Model {
     fn dispute(&mut self, id: u32) {
         for at in 0..self.partitions.len() {
             let it = self.partitions[at].clone();
-            if it.replicas.len() < 2 || !it.replicas.contains(&id) || !self.is_online(&it, id) {
+            if it.replicas.len() < 2
+                || !it.replicas.contains(&id)
+                || !(self.is_online(&it, id) || self.is_returning(id))
+            {
                 continue;
             }
             let rivals =
@@ -88,6 +99,7 @@ impl Model {
     pub(super) fn may_settle(&self, it: &Partition, runs: impl Fn(&u32) -> bool) -> Option<bool> {
         let all =
             || it.replicas.iter().filter(|id| self.rescue.witnesses.contains(&(it.key(), **id)));
-        all().next().map(|_| all().any(&runs) && all().all(|id| runs(id) || !self.is_live(*id)))
+        let is_gone = |id: u32| !self.is_live(id) && !self.is_returning(id);
+        all().next().map(|_| all().any(&runs) && all().all(|id| runs(id) || is_gone(*id)))
     }
 }

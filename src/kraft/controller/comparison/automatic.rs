@@ -92,9 +92,21 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
         let asked = view.state.last_stamp();
         drop(view);
         let choices: Vec<_> = compared.iter().filter_map(|it| self.choose(it)).collect();
+        let name =
+            |it: &Comparison| format!("{}-{}", it.vacancy.topic.fields.name, it.vacancy.key().1);
         if let Some(it) = compared.iter().find(|it| it.is_guess() && it.starting.is_none()) {
-            let partition = format!("{}-{}", it.vacancy.topic.fields.name, it.vacancy.key().1);
-            tracing::warn!(partition, reason = it.answers(), "cannot compare the logs of replicas");
+            tracing::warn!(
+                partition = name(it),
+                reason = it.answers(),
+                "cannot compare the logs of replicas"
+            );
+        }
+        if let Some(it) = compared.iter().find(|it| !it.forks.is_empty()) {
+            tracing::warn!(
+                partition = name(it),
+                reason = it.answers(),
+                "only an operator can choose between these logs"
+            );
         }
         let partitions = Some(choices.len()).filter(|count| *count > 0)?;
         let change = KafkaChange::InstallLeaders(ChosenLeaders {
@@ -120,6 +132,7 @@ impl<'a, E: Env> AutomaticElections<'a, E> {
         attempt.due = match mandate {
             _ if waits || it.is_unread() => Some(now + WAITING_PAUSE),
             Mandate::LostClaim | Mandate::Dispute if it.is_guess() => Some(now + FAILURE_PAUSE),
+            Mandate::Dispute if !it.forks.is_empty() => Some(now + FAILURE_PAUSE),
             Mandate::LostClaim if !regains => None,
             _ => return Some(choice),
         };

@@ -18,11 +18,13 @@ pub(crate) struct Comparison {
     pub(super) logs: Vec<(BrokerId, Result<LogEnd, Gap>)>,
     /// A replica for which the election should wait.
     pub(crate) starting: Option<BrokerId>,
+    /// The logs of a disputed partition with messages that the [`leader`](Self::leader) may lack.
+    pub(super) forks: Vec<(BrokerId, LogEnd)>,
 }
 
 impl Comparison {
     pub(super) const fn unasked(vacancy: Vacancy) -> Self {
-        Self { vacancy, logs: Vec::new(), starting: None }
+        Self { vacancy, logs: Vec::new(), starting: None, forks: Vec::new() }
     }
 
     pub(super) fn is_answered(&self) -> bool {
@@ -34,10 +36,23 @@ impl Comparison {
         self.logs.len() > 1 && self.logs.iter().any(|(_, answer)| *answer == Err(Gap::Unread))
     }
 
+    fn end_of(&self, broker: Option<BrokerId>) -> Option<LogEnd> {
+        self.logs.iter().find(|it| Some(it.0) == broker)?.1.clone().ok()
+    }
+
+    /// The logs whose last batch has another epoch than that of the [`leader`](Self::leader). Within
+    /// one epoch, a shorter log is a part of a longer one.
+    pub(super) fn unconfirmed_logs(&self) -> Vec<(BrokerId, LogEnd)> {
+        let Some(best) = self.end_of(self.leader()) else { return Vec::new() };
+        let known = self.logs.iter().filter_map(|(id, answer)| Some((*id, answer.clone().ok()?)));
+        known.filter(|(_, end)| end.epoch.is_some() && end.epoch != best.epoch).collect()
+    }
+
     /// Whether the log of `broker` is known to be older than that of the [`leader`](Self::leader).
     pub(crate) fn is_outdated(&self, broker: BrokerId) -> bool {
-        let end = |id| self.logs.iter().find(|it| Some(it.0) == id)?.1.clone().ok();
-        end(Some(broker)).zip(end(self.leader())).is_some_and(|(own, best)| own != best)
+        self.end_of(Some(broker))
+            .zip(self.end_of(self.leader()))
+            .is_some_and(|(own, best)| own != best)
     }
 
     /// Whether another candidate than the [`leader`](Self::leader) may have the newest log.
@@ -80,7 +95,10 @@ impl Comparison {
             Err(Gap::Late | Gap::Unread) => format!("broker {id} has not answered in time"),
             Err(Gap::Failed(reason)) => format!("broker {id} cannot be asked: {reason}"),
         });
-        texts.collect::<Vec<_>>().join("; ")
+        let forks = self.forks.iter().map(|(id, _)| {
+            format!("the newest log may LACK messages of broker {id}, so copy the partition's folders first")
+        });
+        texts.chain(forks).collect::<Vec<_>>().join("; ")
     }
 }
 

@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `mod` | asks the brokers, and finds those for which an election should wait |
 //! | `choice` | chooses the leader from the answers |
+//! | `forks` | finds the logs of two histories that contradict each other |
 //! | `misses` | remembers the brokers that have not answered |
 //! | `automatic` | the controller's own elections |
 
@@ -27,6 +28,7 @@ use crate::node::{Node, ReadError, ServiceFuture};
 
 mod automatic;
 mod choice;
+mod forks;
 mod misses;
 
 /// Longest wait for a broker that recovers its logs, or that is slow to answer.
@@ -59,6 +61,9 @@ pub(crate) enum Gap {
 pub(crate) struct LogQuestion<'a> {
     #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener reads it"))]
     pub(crate) vacancy: &'a Vacancy,
+    /// The answer ignores the messages from this offset on.
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener reads it"))]
+    pub(crate) limit: u64,
     pub(crate) answer: Result<LogEnd, Gap>,
 }
 
@@ -85,7 +90,8 @@ impl Comparer {
         self.reader.get_or_init(|| reader);
     }
 
-    /// Asks the candidates of the `vacancies` of `state`, for at most `patience`.
+    /// Asks the candidates of the `vacancies` of `state`, for at most `patience`. Disputed partitions
+    /// may take half as long again.
     pub(crate) async fn compare<E: Env>(
         &self,
         node: &Node<E, State>,
@@ -99,10 +105,11 @@ impl Comparer {
         let mut questions = BTreeMap::<_, Vec<_>>::new();
         for vacancy in &vacancies {
             for id in &vacancy.candidates {
-                questions
-                    .entry(*id)
-                    .or_default()
-                    .push(LogQuestion { vacancy, answer: Err(Gap::Late) });
+                questions.entry(*id).or_default().push(LogQuestion {
+                    vacancy,
+                    limit: u64::MAX,
+                    answer: Err(Gap::Late),
+                });
             }
         }
         self.misses.forget_old(state);
@@ -123,7 +130,9 @@ impl Comparer {
             it.starting = starting_replica(state, &silences, &self.misses, &it);
             it
         });
-        Ok(compared.collect())
+        let mut compared: Vec<_> = compared.collect();
+        self.find_forks::<E>(&mut compared, patience / 2).await;
+        Ok(compared)
     }
 
     async fn ask<E: Env>(

@@ -13,7 +13,7 @@ use tokio::sync::OnceCell;
 use self::download::Download;
 use self::outline::Outline;
 use super::leadership::Leadership;
-use super::number::long;
+use super::number::{checked, long};
 use super::protocol::batch::EncodedRecord;
 use super::protocol::quorum::SnapshotId;
 use super::render;
@@ -48,9 +48,14 @@ impl<E: Env> Default for Snapshots<E> {
 impl<E: Env> Snapshots<E> {
     /// The id of a snapshot that ends inside the kept records. So it is ahead of every broker that
     /// needs one. It also ends after `from`.
-    pub(super) fn offer(&self, now: &Leadership<E>, from: RecordOffset) -> SnapshotId {
+    ///
+    /// A starting broker may act on a snapshot before it reads the records after it. So a `broker` of
+    /// another history gets none from before the dispute of its partitions.
+    pub(super) fn offer(&self, now: &Leadership<E>, broker: i32, from: RecordOffset) -> SnapshotId {
         let (mut all, state) = (self.0.lock(), &now.view.state);
+        let divergence = |state: &State| state.stored_divergence(checked(broker)?);
         if let Some((last, used)) = all.last_mut()
+            && divergence(&last.state) == divergence(state)
             && last.state.next_offset() > from
             && Some(last.id.epoch) == now.epoch_at(last.state.next_offset().get() - 1)
             && state.kafka_records_from(last.state.next_offset()).is_some()

@@ -152,7 +152,7 @@ impl ReplicaChange {
                 Self::Displace { is_unclean } if !state.knows_directory(row, broker) => {
                     state.mark_displaced(slot, broker, is_unclean);
                 }
-                Self::Dispute if state.is_online(row, broker) => {
+                Self::Dispute if state.is_online(row, broker) || state.is_returning(broker) => {
                     if let Some(row) = state.dispute(now, slot, &[broker]) {
                         state.replay_row(row);
                     }

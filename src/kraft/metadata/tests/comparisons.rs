@@ -161,6 +161,7 @@ fn a_broker_of_another_history_returns_to_partitions_without_a_leader() {
     cluster.enrol(2, Start::Clean);
     assert_eq!(cluster.leader(), Some(1));
     cluster.diverge(2, DivergentFetch::Reset);
+    assert_eq!(cluster.leader(), None, "the broker follows a leader before it registers");
     cluster.start(2, Start::Clean);
     assert_eq!((cluster.vacancy().mandate, cluster.state.disputes().1), (None, [id(3)].into()));
     cluster.start(3, Start::Clean);
@@ -170,6 +171,20 @@ fn a_broker_of_another_history_returns_to_partitions_without_a_leader() {
     assert!(cluster.install(choice));
     assert_eq!(cluster.first("t").leader_epoch.get(), 7_001);
     assert_eq!(cluster.state.unfinished_rescue(), None);
+}
+
+#[test]
+fn the_partitions_of_a_refused_broker_wait_for_it_even_after_its_unregistration() {
+    let mut cluster = Cluster::founded(33, &[1, 2]).rescued();
+    cluster.diverge(2, DivergentFetch::Ahead);
+    let former = cluster.session(2);
+    cluster.set(2, BrokerStatus::Closed);
+    assert_eq!(cluster.leader(), Some(1));
+    assert!(cluster.extend(&KafkaChange::NoteDivergence(former, DivergentFetch::Ahead)).is_err());
+    cluster.extend(&KafkaChange::NoteDivergence(former, DivergentFetch::Reset)).unwrap();
+    assert_eq!((cluster.vacancy().mandate, cluster.state.disputes().1), (None, [id(2)].into()));
+    cluster.start(2, Start::Clean);
+    assert_eq!(cluster.vacancy().mandate, Some(Mandate::Dispute));
 }
 
 #[test]

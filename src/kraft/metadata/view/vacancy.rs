@@ -81,8 +81,11 @@ impl State {
         let marked = lists.all.iter().copied().filter(|id| claim(id).is_some());
         let is_live =
             |id: &BrokerId| self.brokers.latest(*id).is_some_and(|it| !it.fields.is_closed());
-        let awaited: Vec<_> =
-            absent.iter().copied().filter(|id| is_disputed(id) && is_live(id)).collect();
+        let awaited: Vec<_> = absent
+            .iter()
+            .copied()
+            .filter(|id| is_disputed(id) && (is_live(id) || self.is_returning(*id)))
+            .collect();
         let mandate = if candidates.is_empty() {
             None
         } else if lists.all.iter().any(is_disputed) {

@@ -93,7 +93,7 @@ fn disputed(state: &State) -> Found<'_> {
             "restart broker {id} without its __cluster_metadata-0, or run `yakt brokers repair {id}` if it is lost"
         ),
         Some(id) => format!("start broker {id}, or run `yakt brokers repair {id}` if it is lost"),
-        None => "if this lasts, `yakt partitions elect --all --unclean --dry-run` shows the reason"
+        None => "if this lasts, the logs may contradict each other; `yakt partitions elect --all --unclean --dry-run` shows them"
             .to_owned(),
     };
     let text = format!(

@@ -290,18 +290,19 @@ impl Ledger {
     }
 
     /// The log `winner` replaces `rival` from `epoch` on. It may lack one of the rival's messages only if
-    /// it has the writes of a later leader.
+    /// it has the writes of a later leader, and a loss `is_accepted`.
     pub(super) fn compare(
         &self,
         key: Key,
         epoch: u32,
-        winner: &Log,
-        rival: &Log,
+        (winner, rival): (&Log, &Log),
+        is_accepted: bool,
     ) -> Result<(), String> {
         let is_lost = |offset, entry: Entry| {
             rival.get(offset) == Some(entry)
                 && winner.get(offset) != Some(entry)
-                && !exemptions::CONTRADICTED.excuses(winner.last_epoch() > Some(entry.epoch))
+                && !exemptions::CONTRADICTED
+                    .excuses(is_accepted && winner.last_epoch() > Some(entry.epoch))
         };
         self.find_loss(key, epoch, is_lost).map_err(|lack| lack.replacen("it", "the leader", 1))
     }
@@ -316,7 +317,7 @@ impl Ledger {
     /// A follower with `log` is about to cut it to that of its `leader`.
     pub(super) fn cuts(&self, key: Key, log: &Log, leader: &Log) -> Result<(), String> {
         let Some(epoch) = self.accounts.get(&key).and_then(|it| it.split) else { return Ok(()) };
-        self.compare(key, epoch, leader, log)
+        self.compare(key, epoch, (leader, log), false)
             .map_err(|lack| format!("a follower cuts its log after an import, but {lack}"))
     }
 

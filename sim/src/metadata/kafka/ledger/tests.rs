@@ -173,9 +173,11 @@ fn only_the_writes_of_a_later_leader_excuse_the_loss_of_a_rivals_message() {
     };
     let (mut ledger, rival, empty) =
         (History::new(4, true, true).ledger, log(MESSAGE), Log::default());
-    assert!(ledger.compare(KEY, 9, &empty, &rival).is_err());
-    assert_eq!(ledger.compare(KEY, 9, &empty, &empty), Ok(()));
-    assert_eq!(ledger.compare(KEY, 9, &log(Entry { epoch: 8, value: 99 }), &rival), Ok(()));
+    assert!(ledger.compare(KEY, 9, (&empty, &rival), true).is_err());
+    assert_eq!(ledger.compare(KEY, 9, (&empty, &empty), false), Ok(()));
+    let later = log(Entry { epoch: 8, value: 99 });
+    assert_eq!(ledger.compare(KEY, 9, (&later, &rival), true), Ok(()));
+    assert!(ledger.compare(KEY, 9, (&later, &rival), false).is_err());
     assert_eq!(ledger.cuts(KEY, &rival, &empty), Ok(()));
     ledger.split();
     assert!(ledger.cuts(KEY, &rival, &empty).is_err());

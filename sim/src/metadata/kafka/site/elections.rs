@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{BrokerId, KafkaChange, LogEnd};
+use yakt::metadata::{BrokerId, ElectionCause, KafkaChange, LogEnd};
 
 use super::super::disk::stated_directory;
 use super::super::ledger::key;
@@ -26,13 +26,17 @@ impl Judges {
         state: &Metadata,
     ) -> Result<(), String> {
         let elected = std::mem::take(&mut self.ledger.elected);
+        let witnesses = self.answers.model().rescue.witnesses.iter();
+        let disputed = std::mem::replace(&mut self.disputed, witnesses.map(|it| it.0).collect());
         let Some(image) = self.answers.image().filter(|_| self.answers.model().compares_logs())
         else {
             return Ok(());
         };
-        let choices = match command {
-            Proposed::Kafka(KafkaChange::InstallLeaders(it)) => &it.choices[..],
-            _ => &[],
+        let (choices, is_automatic) = match command {
+            Proposed::Kafka(KafkaChange::InstallLeaders(it)) => {
+                (&it.choices[..], it.cause == ElectionCause::Automatic)
+            }
+            _ => (&[][..], false),
         };
         for record in elected {
             let choice = choices
@@ -63,6 +67,7 @@ impl Judges {
             };
             let Some((winner, _)) = log(record.leader) else { continue };
             let epoch = record.leader_epoch.cast_unsigned();
+            let is_accepted = !(is_automatic && disputed.contains(&key(&record)));
             for (id, (rival, told)) in record.replicas.iter().filter_map(|id| Some((id, log(*id)?)))
             {
                 let is_true = |it: &LogEnd| {
@@ -76,7 +81,7 @@ impl Judges {
                 }
                 yakt::sometimes!("an election compares different logs", rival != winner);
                 self.ledger
-                    .compare(key(&record), epoch, &winner, &rival)
+                    .compare(key(&record), epoch, (&winner, &rival), is_accepted)
                     .map_err(|lack| format!("messages: broker {id} could be asked, but {lack}"))?;
             }
         }

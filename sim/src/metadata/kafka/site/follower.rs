@@ -42,6 +42,7 @@ impl Site {
                 self.audit(|ledger| disk.publish(false, ledger));
             }
         }
+        self.follow_early(disk);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! Kafka's brokers and controllers in one run, and its judges.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
@@ -26,6 +26,7 @@ use crate::metadata::Metadata;
 use crate::metadata::actor::Actor;
 use crate::metadata::check::{BrokerJudge, with_judge};
 use crate::metadata::exemptions::ONE_LOG;
+use crate::metadata::fleet::wire::Key;
 use crate::metadata::oracle::Oracle;
 use crate::record::exchanges::Exchange;
 use crate::record::exemptions::runs;
@@ -53,6 +54,8 @@ pub(in crate::metadata) struct Judges {
     disks: Arc<[Mutex<Disk>]>,
     /// The copy that the next state must have come from.
     pub(super) imported: Option<Image>,
+    /// The partitions that waited for the logs of two histories, before the last command.
+    disputed: BTreeSet<Key>,
 }
 
 impl Judges {
@@ -65,6 +68,7 @@ impl Judges {
             epochs,
             history,
             imported: None,
+            disputed: BTreeSet::new(),
             disks: Arc::default(),
             has_history: false,
         }

@@ -11,7 +11,12 @@ impl Decider<'_> {
         broker: Incarnation,
         fetch: DivergentFetch,
     ) -> Result<Decision, Rejection> {
-        self.session(broker)?;
+        // An unregistered broker still has its logs, and would cut them like any other.
+        let is_back = fetch == DivergentFetch::Reset
+            && self.state.is_refused_and_unregistered(broker.broker_id);
+        if !is_back {
+            self.session(broker)?;
+        }
         if self.kafka()?.succession.rescued.is_none() {
             return Ok(Decision::default());
         }
@@ -25,13 +30,13 @@ impl Decider<'_> {
         } else {
             Divergence::Refused
         };
-        let partitions = if fetch == DivergentFetch::OtherRescue {
-            Step::replicas(self.state, broker, ReplicaChange::Dispute)
-        } else {
+        let partitions = if fetch == DivergentFetch::Ahead {
             Step::rows(
                 RowChange::LeaveAsFollower(broker),
                 self.state.partitions.in_sync(broker, Slot::MIN),
             )
+        } else {
+            Step::replicas(self.state, broker, ReplicaChange::Dispute)
         };
         Ok(Decision {
             answer: None,
@@ -41,8 +46,7 @@ impl Decider<'_> {
 
     /// The steps after the registration of a new incarnation.
     pub(in crate::kraft::metadata::decide) fn rejoining(&self, broker: BrokerId) -> Vec<Step> {
-        let stored = self.state.kafka().and_then(|it| it.diverged.get(&broker));
-        match (stored, self.state.divergence(broker)) {
+        match (self.state.stored_divergence(broker), self.state.divergence(broker)) {
             (None, _) | (_, Some(Divergence::Refused)) => Vec::new(),
             (Some(Divergence::Unseen), _) => vec![Step::Diverge(broker, None)],
             _ => vec![

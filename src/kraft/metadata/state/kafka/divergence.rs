@@ -5,8 +5,9 @@
 //! acknowledges messages alone, while this cluster takes broker 1 for complete. So:
 //!
 //! - While it runs, it gains no leadership and loses none.
-//! - When it starts on this history, its partitions become *disputed*: they lose their leader, ISR and
-//!   ELR. Otherwise it would cut its log to broker 1's, before any node could read it.
+//! - Before it gets the first metadata of this history, its partitions become *disputed*: they lose their
+//!   leader, ISR and ELR. A starting broker follows a leader even before it has registered. So it would
+//!   otherwise cut its log to broker 1's, before any node could read it.
 //! - A disputed partition waits until the replicas that either history trusted have shown their logs.
 
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,7 @@ use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{LeadClaim, Mark, Replicas, Row, Slot, State};
 use crate::kraft::metadata::{BrokerId, Timestamp};
 
-/// The knowledge about the metadata of a live broker.
+/// The knowledge about the metadata of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Divergence {
     /// The rescue did not see its folder. This ends when it follows this history, or registers.
@@ -27,9 +28,24 @@ pub(crate) enum Divergence {
 }
 
 impl State {
+    /// Like [`divergence`](Self::divergence), also for an unregistered broker.
+    pub(crate) fn stored_divergence(&self, broker: BrokerId) -> Option<Divergence> {
+        self.kafka()?.diverged.get(&broker).copied()
+    }
+
     pub(crate) fn divergence(&self, broker: BrokerId) -> Option<Divergence> {
-        let known = self.kafka()?.diverged.get(&broker).copied();
+        let known = self.stored_divergence(broker);
         known.filter(|_| self.brokers.latest(broker).is_some_and(|it| !it.fields.is_closed()))
+    }
+
+    pub(crate) fn is_refused_and_unregistered(&self, broker: BrokerId) -> bool {
+        self.stored_divergence(broker) == Some(Divergence::Refused)
+            && self.divergence(broker).is_none()
+    }
+
+    /// Whether a new process of `broker` reads the metadata. Only its registration shows its directories.
+    pub(in crate::kraft::metadata) fn is_returning(&self, broker: BrokerId) -> bool {
+        self.stored_divergence(broker) == Some(Divergence::Returning)
     }
 
     /// Whether the registered process of `broker` gets no records.
