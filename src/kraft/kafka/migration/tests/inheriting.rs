@@ -229,7 +229,7 @@ fn a_takeover_leaves_no_failed_directory_in_the_way_of_a_complete_replica() {
         let mut all = Vec::from(failed_directory(!elr.is_empty()));
         all.extend(fenced.iter().map(|id| fence(*id, 1)));
         all.push(change(|it| {
-            (it.leader, it.isr, it.elr) = (leader, Some(isr.into()), Some(elr.into()))
+            (it.leader, it.isr, it.elr) = (leader, Some(isr.into()), Some(elr.into()));
         }));
         shadow.commit(&all).unwrap();
         shadow.take_over();
