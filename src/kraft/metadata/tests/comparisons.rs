@@ -4,7 +4,7 @@ use super::losses::{LEVELS, Start};
 use super::*;
 use crate::kraft::metadata::{
     ChosenLeader, ChosenLeaders, DivergentFetch, ElectionCause, KafkaChange, LogEnd, Mandate,
-    Vacancy,
+    UnregisterBroker, Vacancy,
 };
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -178,7 +178,9 @@ fn the_partitions_of_a_refused_broker_wait_for_it_even_after_its_unregistration(
     let mut cluster = Cluster::founded(33, &[1, 2]).rescued();
     cluster.diverge(2, DivergentFetch::Ahead);
     let former = cluster.session(2);
-    cluster.set(2, BrokerStatus::Closed);
+    cluster.stop(&[2]);
+    let unregister = UnregisterBroker { broker: id(2).into(), epoch: None };
+    cluster.run(Change::UnregisterBroker(unregister)).unwrap();
     assert_eq!(cluster.leader(), Some(1));
     assert!(cluster.extend(&KafkaChange::NoteDivergence(former, DivergentFetch::Ahead)).is_err());
     cluster.extend(&KafkaChange::NoteDivergence(former, DivergentFetch::Reset)).unwrap();
