@@ -36,8 +36,9 @@ impl Unrecorded {
             all.displaced.extend(mark.is_displaced.then_some((replica, is_complete)));
             all.disputed.extend((mark.claim == Some(LeadClaim::Disputed)).then_some(replica));
         }
-        let has_dropped = |id| state.divergence(id) == Some(Divergence::Returning);
-        all.diverged.extend(state.diverged_brokers().map(|id| (id.get(), has_dropped(id))));
+        let stored = state.kafka().into_iter().flat_map(|it| &it.diverged);
+        let known = stored.filter(|(_, it)| **it != Divergence::Unseen);
+        all.diverged.extend(known.map(|(id, it)| (id.get(), *it == Divergence::Returning)));
         let resets = state.configs.shared().filter(|it| it.fields.value.is_none());
         all.resets.extend(resets.map(Record::from));
         all

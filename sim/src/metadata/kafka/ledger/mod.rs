@@ -314,9 +314,14 @@ impl Ledger {
         }
     }
 
+    /// The first leader epoch after an import that has left two histories of this partition.
+    pub(super) fn split_of(&self, key: Key) -> Option<u32> {
+        self.accounts.get(&key)?.split
+    }
+
     /// A follower with `log` is about to cut it to that of its `leader`.
     pub(super) fn cuts(&self, key: Key, log: &Log, leader: &Log) -> Result<(), String> {
-        let Some(epoch) = self.accounts.get(&key).and_then(|it| it.split) else { return Ok(()) };
+        let Some(epoch) = self.split_of(key) else { return Ok(()) };
         self.compare(key, epoch, (leader, log), false)
             .map_err(|lack| format!("a follower cuts its log after an import, but {lack}"))
     }

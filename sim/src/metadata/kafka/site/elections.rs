@@ -27,7 +27,8 @@ impl Judges {
     ) -> Result<(), String> {
         let elected = std::mem::take(&mut self.ledger.elected);
         let witnesses = self.answers.model().rescue.witnesses.iter();
-        let disputed = std::mem::replace(&mut self.disputed, witnesses.map(|it| it.0).collect());
+        let disputed = witnesses.map(|(key, _)| (*key, self.ledger.split_of(*key))).collect();
+        let disputed = std::mem::replace(&mut self.disputed, disputed);
         let Some(image) = self.answers.image().filter(|_| self.answers.model().compares_logs())
         else {
             return Ok(());
@@ -66,8 +67,10 @@ impl Judges {
                     .then(|| (replica.log.clone(), told.flatten()))
             };
             let Some((winner, _)) = log(record.leader) else { continue };
-            let epoch = record.leader_epoch.cast_unsigned();
-            let is_accepted = !(is_automatic && disputed.contains(&key(&record)));
+            // The import excuses no message that a replica of the other history still has.
+            let split = disputed.get(&key(&record));
+            let epoch = split.copied().flatten().unwrap_or(record.leader_epoch.cast_unsigned());
+            let is_accepted = !(is_automatic && split.is_some());
             for (id, (rival, told)) in record.replicas.iter().filter_map(|id| Some((id, log(*id)?)))
             {
                 let is_true = |it: &LogEnd| {

@@ -1,6 +1,6 @@
 //! Kafka's brokers and controllers in one run, and its judges.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::{Notify, oneshot};
@@ -54,8 +54,9 @@ pub(in crate::metadata) struct Judges {
     disks: Arc<[Mutex<Disk>]>,
     /// The copy that the next state must have come from.
     pub(super) imported: Option<Image>,
-    /// The partitions that waited for the logs of two histories, before the last command.
-    disputed: BTreeSet<Key>,
+    /// The partitions that waited for the logs of two histories, before the last command. Each has
+    /// the first leader epoch after the import, unless a later event excuses a loss.
+    disputed: BTreeMap<Key, Option<u32>>,
 }
 
 impl Judges {
@@ -68,7 +69,7 @@ impl Judges {
             epochs,
             history,
             imported: None,
-            disputed: BTreeSet::new(),
+            disputed: BTreeMap::new(),
             disks: Arc::default(),
             has_history: false,
         }
