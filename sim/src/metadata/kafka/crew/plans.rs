@@ -98,11 +98,13 @@ impl Crew {
         let (site, lost) = (Arc::clone(&self.site), [broker_id(id)]);
         let repair = self.call(move |client| async move {
             let client = client.with_limit(REPAIR_LIMIT);
-            let plan = plan_repair(&client, &lost).await?;
+            // The client waits a minute for the plan of a node that loses power. The operator does not.
+            let planning = rt::timeout::<SimEnv, _>(2 * REPAIR_LIMIT, plan_repair(&client, &lost));
+            let Some(plan) = planning.await.transpose()? else { return Ok(false) };
             site.judged(|judge| judge.confirm_repair(&plan));
-            client.repair_partitions(&RepairRequest::new(&lost, &plan)).await
+            client.repair_partitions(&RepairRequest::new(&lost, &plan)).await.map(|_| true)
         });
-        let is_done = repair.await.is_ok();
+        let is_done = repair.await.unwrap_or(false);
         yakt::sometimes!("a broker is repaired among faults", is_done);
     }
 
