@@ -59,13 +59,19 @@ impl Replica {
 
     pub(crate) fn take_records(&mut self, answer: FetchedPartition) -> Result<(), String> {
         self.accept(answer.error)?;
-        let is_of_yakt = self.leader.is_some_and(is_node);
-        sometimes!("YAKt cuts a replica of Kafka back", is_of_yakt && answer.diverging.epoch >= 0);
+        // A sweep demands each event that it reaches, and these two need Kafka's controllers.
+        if !self.setup.controllers.is_empty() && self.leader.is_some_and(is_node) {
+            let is_snapshot = answer.snapshot.end_offset >= 0;
+            sometimes!("YAKt cuts a replica of Kafka back", answer.diverging.epoch >= 0);
+            sometimes!(
+                "a voter of Kafka gets a snapshot from YAKt",
+                is_snapshot && self.is_voter()
+            );
+        }
         if answer.diverging.epoch >= 0 {
             return self.diverge(&answer.diverging);
         }
         if let SnapshotId { end_offset: end @ 0.., epoch } = answer.snapshot {
-            sometimes!("a voter of Kafka gets a snapshot from YAKt", is_of_yakt && self.is_voter());
             if epoch > self.epoch {
                 return Err(format!("in epoch {}, it gets a snapshot of a later one", self.epoch));
             }
