@@ -97,7 +97,9 @@ impl History {
             self.quorum = (disk.position, disk.voters.iter().map(|it| it.id).collect());
         }
         self.named(&replica.current())?;
-        if until > self.end() && replica.role != Role::Leader {
+        // An export is a snapshot, so a leader passes it on before it has committed a record itself.
+        let is_export = self.exported == Some(until - 1) && log.snapshot.position.end == until;
+        if until > self.end() && replica.role != Role::Leader && !is_export {
             return Err(format!(
                 "one log: replica {} takes the uncommitted offset {} for committed",
                 replica.id,
