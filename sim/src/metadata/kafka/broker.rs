@@ -23,6 +23,9 @@ use crate::world::env::SimEnv;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
 
+/// A broker exits if it cannot register within this time.
+const REGISTRATION_LIMIT: Duration = Duration::from_mins(1);
+
 /// The errors after which a broker sends a request again.
 const TRANSIENT: [i16; 2] = [code::NOT_CONTROLLER, code::REQUEST_TIMED_OUT];
 
@@ -111,7 +114,9 @@ impl Broker<'_> {
             previous_epoch,
             ..Default::default()
         };
+        let deadline = rt::now::<SimEnv>() + REGISTRATION_LIMIT;
         loop {
+            self.exit_without_metadata(deadline).await;
             match self.call(&request).await {
                 Some(answer) if answer.error == code::NONE => return answer.broker_epoch,
                 // An operator may have unregistered this process after a lost answer.
@@ -132,6 +137,17 @@ impl Broker<'_> {
                 None => {}
             }
             rt::sleep::<SimEnv>(HEARTBEAT_INTERVAL / 2).await;
+        }
+    }
+
+    /// Up to 4.1, one fetch timeout confines a broker to its signposts. Without a log, it knows no voter
+    /// and sends no request that could make the nodes raise their epoch. Only its exit ends that.
+    async fn exit_without_metadata(&self, deadline: rt::Instant<SimEnv>) {
+        let is_confined = |it: &Replica| it.leader.is_some() && it.source().is_none();
+        let is_lost = |it: &Replica| is_confined(it) && it.controller().is_none();
+        if rt::now::<SimEnv>() > deadline && self.site.replica(self.id, is_lost) {
+            self.site.kill(self.id);
+            std::future::pending::<()>().await;
         }
     }
 
