@@ -221,11 +221,13 @@ class LeftOutBroker(Brokers):
         flags = ["--data", self.folder / target, "--session-timeout", self.session_ms, "--yes"]
         return [PROGRAM, "kafka", "import", *words, *flags]
 
-    def diverge(self):
-        self.first, self.second = first, second = self.begin("4.3.1", [1, 1], self.session_ms)
+    def diverge(self, lost=()):
+        first, second, *others = self.begin("4.3.1", [1] * (2 + len(lost)), self.session_ms)
+        self.first, self.second = first, second
         self.create("ones", [1, 2])
         self.create("twos", [2, 1])
-        self.create("contested", [1, 2])
+        self.create("contested", [1, 2, *lost])
+        self.crash(*others)
         self.fill(first, ["ones", "contested"], 1)
         self.fill(second, ["twos"], 1)
         first.child.send_signal(signal.SIGSTOP)
@@ -328,7 +330,20 @@ class LeftOutBroker(Brokers):
         self.nodes[1].wait_for('only an operator can choose.*partition="contested-0"')
         self.assertIsNone(self.leader_of("contested"))
         self.assertIn("disputed_partitions", self.problems())
+        plan = self.yakt("partitions", "elect", "--all", "--unclean", "--dry-run")
+        self.assertIn("may LACK messages of broker 2", plan)
+        self.yakt("partitions", "elect", "contested", 0, "--unclean", "--leader", 2)
+        self.assert_nothing_is_lost()
+
+    @slow
+    def test_contradicting_logs_are_named_although_a_third_replica_is_lost(self):
+        self.diverge(lost=[3])
+        self.fill(self.first, ["contested"], 1, acks=1)
+        self.nodes[1].kill()
+        self.rescue(self.first.directories[0], self.second.directories[0], "--again")
+        self.restart_without_metadata(self.first)
+        self.assert_leads(self.first, "ones", (0, 11))
         plan = self.yakt("partitions", "elect", "contested", "--unclean", "--dry-run")
         self.assertIn("may LACK messages of broker 2", plan)
         self.yakt("partitions", "elect", "contested", "--unclean", "--leader", 2)
-        self.assert_nothing_is_lost()
+        self.assert_leads(self.second, "contested", (0, 11))

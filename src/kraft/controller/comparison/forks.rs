@@ -12,13 +12,13 @@ use futures_util::future::join_all;
 
 use super::{Comparer, Comparison, Gap, LogQuestion};
 use crate::env::{Env, rt};
-use crate::kraft::metadata::{BrokerId, LogEnd, Mandate};
+use crate::kraft::metadata::{BrokerId, LogEnd};
 
 impl Comparer {
     /// Notes the replicas whose messages a winner lacks, or has not shown within `patience`.
     pub(super) async fn find_forks<E: Env>(&self, all: &mut [Comparison], patience: Duration) {
         let deadline = rt::now::<E>() + patience;
-        for it in all.iter_mut().filter(|it| it.vacancy.mandate == Some(Mandate::Dispute)) {
+        for it in all.iter_mut().filter(|it| it.vacancy.is_disputed) {
             it.forks = it.unconfirmed_logs();
         }
         // A request names a partition only once, so each further replica takes another round.

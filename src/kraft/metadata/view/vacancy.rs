@@ -30,6 +30,8 @@ pub(crate) struct Vacancy {
     pub(crate) claimants: Vec<BrokerId>,
     /// A disputed replica of another history. Even if it is fenced here, it may acknowledge messages.
     pub(crate) rival: Option<BrokerId>,
+    /// Whether the replicas may have the logs of two histories.
+    pub(crate) is_disputed: bool,
     pub(crate) mandate: Option<Mandate>,
     /// The last change of the partition, or of one of its brokers.
     pub(crate) last_change: Timestamp,
@@ -107,6 +109,7 @@ impl State {
             absent,
             claimants,
             rival,
+            is_disputed: lists.all.iter().any(is_disputed),
             mandate,
             last_change,
         })
