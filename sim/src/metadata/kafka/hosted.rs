@@ -28,7 +28,7 @@ impl WithKafka {
         options.tls = setup.has_tls.then(|| tls(Some("node"), &hosts));
         let mut kafka = KafkaOptions::new(listener(options.id));
         if actors.contains(&Actor::Controllers) {
-            kafka.shadow.extend(kraft::Setup::of_run(true).controllers.map(kraft::addr));
+            kafka.shadow.extend(kraft::Setup::of_run(actors).controllers.map(kraft::addr));
             // The nodes must ask Kafka for its defaults.
             kafka.properties.extend(setup.file().filter(|(name, _)| name != "num.partitions"));
         } else {

@@ -33,7 +33,7 @@ fn voters(ids: &[i32]) -> LogRecord {
 
 /// One of three voters, with uncommitted `records` of epoch 1.
 fn replica(id: i32, records: &[LogRecord]) -> Replica {
-    let mut setup = Setup::of_run(true);
+    let mut setup = Setup::of_run(&[crate::metadata::actor::Actor::Controllers]);
     setup.controllers = 1..4;
     let mut replica = Replica::new(id, setup);
     replica.log.write(1, records);

@@ -59,8 +59,7 @@ impl Replica {
 
     pub(crate) fn take_records(&mut self, answer: FetchedPartition) -> Result<(), String> {
         self.accept(answer.error)?;
-        // A sweep demands each event that it reaches, and these two need Kafka's controllers.
-        if !self.setup.controllers.is_empty() && self.leader.is_some_and(is_node) {
+        if self.setup.has_ambushes && self.leader.is_some_and(is_node) {
             let is_snapshot = answer.snapshot.end_offset >= 0;
             sometimes!("YAKt cuts a replica of Kafka back", answer.diverging.epoch >= 0);
             sometimes!(
@@ -101,7 +100,9 @@ impl Replica {
         if needs_restart {
             self.log.reopen();
         }
-        sometimes!("a seal is cut off", !was_voter && self.is_voter());
+        if self.setup.has_ambushes {
+            sometimes!("a seal is cut off", !was_voter && self.is_voter());
+        }
         Ok(())
     }
 

@@ -9,6 +9,7 @@ use yakt::kraft::kafka::protocol::records::{Levels, Voter};
 use yakt::metadata::Uuid;
 
 use super::super::release::{RELEASES, Release};
+use crate::metadata::actor::Actor;
 use crate::world::rng::SeededRng;
 
 const PORT: u16 = 9093;
@@ -44,13 +45,16 @@ pub(crate) struct Setup {
     pub(crate) release: Release,
     /// Whether the log names the voters from the start.
     pub(crate) is_dynamic: bool,
+    /// Whether faults wait for the moments of a switch. Only then are its rare events due in a sweep.
+    pub(crate) has_ambushes: bool,
     /// The size at which a leader cuts an answer off.
     pub(super) answer_bytes: usize,
 }
 
 impl Setup {
     /// A schedule contains the seed, so it keeps its settings when it shrinks.
-    pub(crate) fn of_run(has_controllers: bool) -> Self {
+    pub(in crate::metadata) fn of_run(actors: &[Actor]) -> Self {
+        let has_controllers = actors.contains(&Actor::Controllers);
         let seed = madsim::runtime::Handle::try_current().map_or(0, |it| it.seed());
         let mut rng = SeededRng::new(seed ^ 0x4b2a_f700_0000_0000);
         let (first, count) = (rng.random_range(0..3), [1, 3, 3, 3, 5][rng.random_range(0..5)]);
@@ -60,6 +64,7 @@ impl Setup {
             controllers: first..first + if has_controllers { count } else { 0 },
             release: RELEASES[[0, 0, 2, 4, 5][rng.random_range(0..5)]],
             is_dynamic: rng.random(),
+            has_ambushes: actors.contains(&Actor::Switcher),
             answer_bytes: [300, 2_000, 1 << 20][rng.random_range(0..3)],
         }
     }

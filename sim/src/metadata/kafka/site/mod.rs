@@ -160,8 +160,7 @@ pub(in crate::metadata) struct Site {
 
 impl Site {
     pub(super) fn new(cluster: Cluster, actors: &'static [Actor]) -> Self {
-        let (setup, security) =
-            (kraft::Setup::of_run(actors.contains(&Actor::Controllers)), Setup::of_run(actors));
+        let (setup, security) = (kraft::Setup::of_run(actors), Setup::of_run(actors));
         let release =
             if setup.controllers.is_empty() { Release::of_brokers() } else { setup.release };
 

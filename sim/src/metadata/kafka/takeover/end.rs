@@ -88,7 +88,9 @@ impl End {
         eventually!(self, "brokers return", crew.check_brokers());
         self.check_service().await?;
         let buried = self.driver.mend_all();
-        yakt::sometimes!("a controller of Kafka stays down", buried.is_some());
+        if site.setup.has_ambushes {
+            yakt::sometimes!("a controller of Kafka stays down", buried.is_some());
+        }
         // Each request to a host without power costs a replica 2 s, so sessions can expire.
         site.history(|it| it.is_calm = buried.is_none());
         if phase == "leading" {

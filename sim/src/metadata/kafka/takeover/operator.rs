@@ -60,7 +60,9 @@ impl Operator {
     /// The phase, unless a switch is under way.
     pub(super) async fn phase(&mut self) -> Result<&'static str, String> {
         let status = &self.send(&Request::get("/describe_kafka")).await?["migration"];
-        yakt::sometimes!("a takeover falls back", status["setback"].is_string());
+        if self.site.setup.has_ambushes {
+            yakt::sometimes!("a takeover falls back", status["setback"].is_string());
+        }
         ["shadow", "leading", "frozen"]
             .into_iter()
             .find(|it| status["phase"] == *it && !(*it == "frozen" && self.is_exported()))
@@ -139,6 +141,7 @@ impl Operator {
             ("leading", _) if running.len() < controllers.len() => {
                 self.leave("leading", &running).await
             }
+            (phase, Action::Freeze | Action::Export) => self.leave(phase, &[]).await,
             (phase, _) => {
                 let begun = self.leave(phase, &[]).await;
                 yakt::sometimes!(
