@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use yakt::env::rt;
 use yakt::kraft::kafka::protocol::records::PartitionRecord;
+use yakt::kraft::kafka::protocol::resource;
 
 use super::super::ledger::{DATA, key};
 use super::super::requests;
@@ -92,6 +93,16 @@ impl Crew {
                     && model.jobs.all.values().all(|job| !job.moves.contains_key(&key(it)))
             };
             if it.replicas.iter().any(|id| *id > BROKERS && !it.adding.contains(id)) {
+                // A drill may have ended before it allowed deletions again.
+                if site.judged(|judge| judge.model().forbids_deletion()) {
+                    self.ask(requests::configure(
+                        resource::BROKER,
+                        "",
+                        "delete.topic.enable",
+                        None,
+                    ))
+                    .await;
+                }
                 self.ask(requests::delete(name.clone())).await;
             } else if site.judged(|judge| is_left(judge.model())) {
                 self.ask(requests::reassign(name.clone(), it.index, None)).await;
