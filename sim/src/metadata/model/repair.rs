@@ -113,7 +113,10 @@ impl Model {
             .map(|it| it.stamp)
             .chain([before.stamp])
             .all(|stamp| stamp <= change.asked.micros());
-        if regained == Some(FormerPlace::Complete) {
+        let complete = if before.isr.is_empty() { &before.elr } else { &before.isr };
+        if regained == Some(FormerPlace::Complete)
+            || complete.contains(&choice.revival.leader.get())
+        {
             next.recovering = before.recovering;
         }
         if change.cause == ElectionCause::Repair {

@@ -38,7 +38,8 @@ impl Decider<'_> {
         if !is_allowed || vacancy.last_change > change.asked {
             return None;
         }
-        if regained == Some(LeadClaim::Complete) {
+        let leader = choice.revival.leader;
+        if regained == Some(LeadClaim::Complete) || row.is_complete(leader) {
             next.recovering = row.lists().recovering;
         }
         // A log of another history may have a higher epoch than this partition has reached.

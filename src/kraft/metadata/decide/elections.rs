@@ -53,6 +53,12 @@ impl Replicas {
 }
 
 impl Row {
+    /// Whether the replica on `id` is known to have all committed records.
+    pub(in crate::kraft::metadata) fn is_complete(&self, id: BrokerId) -> bool {
+        let lists = self.lists();
+        if lists.isr.is_empty() { lists.elr } else { &lists.isr }.contains(&id)
+    }
+
     /// Whether an election of this kind could change the leader.
     pub(in crate::kraft::metadata) fn needs(&self, election: Election) -> bool {
         let lists = self.lists();

@@ -115,6 +115,33 @@ fn a_new_disk_counts_against_a_replica_until_that_is_in_sync() {
 }
 
 #[test]
+fn a_complete_replica_whose_directory_is_back_is_the_only_candidate() {
+    for level in [25, 33] {
+        let mut cluster = Cluster::founded(level, &[2, 1]);
+        cluster.set_config("min.insync.replicas", "1");
+        cluster.stop(&[1]);
+        let mut broker = cluster.enrolment(1, Start::Clean);
+        let own = broker.session.as_ref().unwrap().log_dirs.clone();
+        broker.session.as_mut().unwrap().log_dirs.push(Uuid::from_u128(777));
+        let register = KafkaChange::Register { broker, previous_epoch: None };
+        cluster.extend(&register).unwrap();
+        cluster.run(Change::UnfenceBroker(cluster.session(1))).unwrap();
+        cluster.assign(0, 0);
+        cluster.report_isr(&[2, 1]);
+        cluster.stop(&[2]);
+        cluster.start(2, Start::Unclean);
+        let failure = KafkaChange::FailDirectories { broker: cluster.session(1), directories: own };
+        cluster.extend(&failure).unwrap();
+        assert_eq!(cluster.vacancy().candidates, [id(2)]);
+        cluster.extend(&register).unwrap();
+        assert_eq!(cluster.vacancy().candidates, [id(1)]);
+        let cause = ElectionCause::Request(vec![cluster.vacancy().key()]);
+        assert!(cluster.install(ChosenLeaders { cause, ..cluster.choice(1, false) }));
+        assert_eq!((cluster.leader(), cluster.first("t").recovering), (Some(1), false));
+    }
+}
+
+#[test]
 fn an_unclean_cancel_leaves_the_choice_to_a_comparison() {
     let mut cluster = Cluster::founded(25, &[1, 2]);
     cluster.set_config(UNCLEAN, "true");

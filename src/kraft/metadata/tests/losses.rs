@@ -46,7 +46,7 @@ impl Cluster {
         }
     }
 
-    fn enrolment(&self, broker: u32, start: Start) -> RegisterBroker {
+    pub(super) fn enrolment(&self, broker: u32, start: Start) -> RegisterBroker {
         let any = FeatureRange::new(0, 33).unwrap();
         let features = self.state.known_features().iter().map(|it| (it.name.parse().unwrap(), any));
         let replaces = self.state.broker(&id(broker).into()).map(|last| last.fields.broker_epoch);

@@ -24,7 +24,7 @@ pub(crate) struct Vacancy {
     pub(crate) row: Row,
     /// The replicas that could lead, the best guess first.
     pub(crate) candidates: Vec<BrokerId>,
-    /// The other replicas.
+    /// The replicas that do not run.
     pub(crate) absent: Vec<BrokerId>,
     /// The last known leader, and the replicas that a lost directory or a rescue has taken off the lists.
     pub(crate) claimants: Vec<BrokerId>,
@@ -88,6 +88,10 @@ impl State {
             .copied()
             .filter(|id| is_disputed(id) && (is_live(id) || self.is_returning(*id)))
             .collect();
+        // An amended registration can bring the directory of such a replica back, and elects nobody.
+        if candidates.iter().any(|id| row.is_complete(*id)) {
+            candidates.retain(|id| row.is_complete(*id));
+        }
         let mandate = if candidates.is_empty() {
             None
         } else if lists.all.iter().any(is_disputed) {
