@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 
 use super::front::Front;
+use super::handling::{Audit, Handling, Rights, Route, Sender, Work};
 use super::protocol::quorum::{
     ApiVersionsRequest, DescribeQuorumRequest, EnvelopeRequest, EnvelopeResponse,
 };
@@ -14,23 +15,6 @@ use super::session::{ANONYMOUS, Call, Session, java_host};
 use crate::audit::{Author, Via, Visit};
 use crate::env::{Env, rt};
 use crate::http::sharing::aside;
-
-/// The keys of the requests that a broker may forward.
-const FORWARDED: [i16; 22] =
-    [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 46, 49, 51, 55, 57, 64, 67, 80, 81, 94];
-
-/// The keys of the changes of operators.
-const AUDITED: [i16; 17] = [19, 20, 30, 31, 33, 37, 38, 39, 40, 43, 44, 45, 49, 51, 57, 64, 94];
-
-/// The keys of the changes of ACLs and SCRAM users.
-const OF_RIGHTS: [i16; 3] = [30, 31, 51];
-
-/// The keys of the requests that need no principal: `ApiVersions`, and those of SASL.
-const OPEN: [i16; 3] = [17, 18, 36];
-
-/// The keys of the requests whose work or answer grows with the state: those that search ACLs,
-/// describe configs, search tokens, elect leaders, and list moves.
-const SEARCHING: [i16; 7] = [29, 31, 32, 39, 40, 43, 46];
 
 /// Largest request that the node's thread answers. Its items take some milliseconds at most.
 const BRIEF_FRAME_BYTES: usize = 8 << 10;
@@ -62,7 +46,7 @@ fn audit(request: &str, error: Option<i16>) {
 
 macro_rules! dispatch {
     ($($module:ident::$request:ident => $response:ident, $key:literal, $versions:expr,
-       $flexible:literal, $method:ident;)*) => {
+       $flexible:literal, $method:ident $(, $handling:ident)+;)*) => {
         impl<E: Env> Front<E> {
             /// Appends the response to the request with this `header` and `rest` to `answer`.
             /// Returns whether it [is misdirected](is_misdirected).
@@ -78,7 +62,7 @@ macro_rules! dispatch {
                         // Boxed, so that a connection does not hold the largest handler's state.
                         let response = Box::pin(self.$method(header.body(rest)?, call)).await;
                         header.respond::<protocol::$module::$request>(&response, answer);
-                        if AUDITED.contains(&$key) {
+                        if Handling::of($key).is_some_and(|it| it.audit == Audit::Audited) {
                             audit(stringify!($request), response.find_error(None));
                         }
                         Ok(is_misdirected($key, &response))
@@ -103,7 +87,8 @@ impl<E: Env> Front<E> {
         frame: &[u8],
         answer: &mut Vec<u8>,
     ) -> Result<(), String> {
-        let is_open = Header::read(frame).is_ok_and(|(header, _)| OPEN.contains(&header.key));
+        let handling = Header::read(frame).ok().and_then(|(header, _)| Handling::of(header.key));
+        let is_open = handling.is_some_and(|it| it.sender == Sender::Anyone);
         let principal = match self.principal(session) {
             Err(_) if is_open => String::new(),
             principal => principal?,
@@ -121,7 +106,8 @@ impl<E: Env> Front<E> {
             let (header, rest) =
                 Header::read(frame).map_err(|error| format!("bad header: {error}"))?;
             let Header { key, version, .. } = header;
-            let api = APIS.iter().find(|api| api.key == key).ok_or_else(|| match key {
+            let known = APIS.iter().find(|api| api.key == key).zip(Handling::of(key));
+            let (api, handling) = known.ok_or_else(|| match key {
                 METADATA => "it takes this controller for a broker; give the client a broker's \
                              address, or use --bootstrap-controller"
                     .to_owned(),
@@ -129,7 +115,7 @@ impl<E: Env> Front<E> {
             })?;
             if api.versions.contains(&version) {
                 let (begun, request) = (rt::now::<E>(), api.name.trim_end_matches("Request"));
-                if OF_RIGHTS.contains(&key) {
+                if handling.rights == Rights::Changed {
                     crate::node::warrant::keep_once_used();
                 }
                 let via = if call.is_forwarded { Via::Broker } else { Via::Kafka };
@@ -140,7 +126,7 @@ impl<E: Env> Front<E> {
                     ..call
                 };
                 let answering = visit.cover(self.dispatch(header, rest, &call, answer));
-                let answered = aside(self.is_large(key, frame), answering).await;
+                let answered = aside(self.is_large(handling, frame), answering).await;
                 self.durations.lock().entry(request).or_default().record(rt::now::<E>() - begun);
                 return answered.map_err(|error| format!("bad {}: {error}", api.name));
             }
@@ -163,19 +149,20 @@ impl<E: Env> Front<E> {
     }
 
     /// Whether the request in `frame` could keep the node's thread busy for too long.
-    fn is_large(&self, key: i16, frame: &[u8]) -> bool {
+    fn is_large(&self, handling: Handling, frame: &[u8]) -> bool {
         let security_bytes = || Some(self.service.node().image()?.state.kafka()?.security.bytes);
         frame.len() > BRIEF_FRAME_BYTES
-            || SEARCHING.contains(&key)
+            || handling.work == Work::Searching
             || (self.options.authorizer.is_some()
-                && AUDITED.contains(&key)
+                && handling.audit == Audit::Audited
                 && security_bytes().is_some_and(|bytes| bytes > BRIEF_SECURITY_BYTES))
     }
 
     async fn open_envelope(&self, envelope: EnvelopeRequest, call: &Call<'_>) -> EnvelopeResponse {
         let refusal = |error| EnvelopeResponse { response: None, error };
         let header = Header::read(&envelope.request).ok().map(|(header, _)| header);
-        let Some(header) = header.filter(|header| FORWARDED.contains(&header.key)) else {
+        let route = header.and_then(|it| Handling::of(it.key)).map(|it| it.route);
+        let (Some(header), Some(Route::Forwarded)) = (header, route) else {
             return refusal(code::INVALID_REQUEST);
         };
         if !APIS.iter().any(|api| api.key == header.key && api.versions.contains(&header.version)) {

@@ -8,7 +8,7 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `server`, `dispatch` | connections and frames; the choice of a handler |
+//! | `server`, `dispatch`, `handling` | connections and frames; the choice of a handler, and its treatment |
 //! | `fetch`, `fetch_snapshot`, `quorum` | the requests about the log and the controllers |
 //! | `brokers`, `topics`, `partitions`, `configs`, `features`, `acls`, `clients`, `tokens`, `controllers` | the other requests |
 //! | `session`, `security`, `mapping`, `authorizer`, `grants`, `rights` | the user of a connection, and its rights |
@@ -59,6 +59,7 @@ mod fetch_snapshot;
 mod fixture;
 mod front;
 mod grants;
+mod handling;
 #[cfg(feature = "inspect")]
 pub mod inspect;
 mod leadership;

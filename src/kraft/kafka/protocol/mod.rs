@@ -75,51 +75,83 @@ pub trait Request: Field {
 }
 
 /// Calls the macro `$then` with every request: its module and type, its response, its key, its
-/// versions, its first flexible version, and the method that answers it.
+/// versions, its first flexible version, the method that answers it, and the five columns of its
+/// [`Handling`](super::handling::Handling).
 macro_rules! with_apis {
     ($then:ident) => {
         $then! {
-            quorum::FetchRequest => FetchResponse, 1, 17..=18, 12, fetch;
-            security::SaslHandshakeRequest => SaslHandshakeResponse, 17, 0..=1, 99, begin_sasl;
-            quorum::ApiVersionsRequest => ApiVersionsResponse, 18, 0..=4, 3, api_versions;
-            admin::CreateTopicsRequest => CreateTopicsResponse, 19, 2..=7, 5, create_topics;
-            admin::DeleteTopicsRequest => DeleteTopicsResponse, 20, 1..=6, 4, delete_topics;
-            security::DescribeAclsRequest => DescribeAclsResponse, 29, 1..=3, 2, describe_acls;
-            security::CreateAclsRequest => CreateAclsResponse, 30, 1..=3, 2, create_acls;
-            security::DeleteAclsRequest => DeleteAclsResponse, 31, 1..=3, 2, delete_acls;
-            admin::DescribeConfigsRequest => DescribeConfigsResponse, 32, 1..=4, 4, describe_configs;
-            admin::AlterConfigsRequest => AlterConfigsResponse, 33, 0..=2, 2, replace_configs;
-            security::SaslAuthenticateRequest => SaslAuthenticateResponse, 36, 0..=2, 2, sign_in;
-            admin::CreatePartitionsRequest => CreatePartitionsResponse, 37, 0..=3, 2, grow_topics;
-            tokens::CreateDelegationTokenRequest => CreateDelegationTokenResponse, 38, 1..=3, 2, create_token;
-            tokens::RenewDelegationTokenRequest => TokenExpiryResponse, 39, 1..=2, 2, renew_token;
-            tokens::ExpireDelegationTokenRequest => TokenExpiryResponse, 40, 1..=2, 2, expire_token;
-            admin::ElectLeadersRequest => ElectLeadersResponse, 43, 0..=2, 2, elect_leaders;
-            admin::IncrementalAlterConfigsRequest => AlterConfigsResponse, 44, 0..=1, 1, edit_configs;
-            admin::AlterPartitionReassignmentsRequest
-                => AlterPartitionReassignmentsResponse, 45, 0..=1, 0, move_partitions;
-            admin::ListPartitionReassignmentsRequest
-                => ListPartitionReassignmentsResponse, 46, 0..=0, 0, list_moves;
-            security::AlterClientQuotasRequest => AlterClientQuotasResponse, 49, 0..=1, 1, alter_quotas;
-            security::AlterUserScramCredentialsRequest
-                => AlterUserScramCredentialsResponse, 51, 0..=0, 0, alter_scram;
-            quorum::DescribeQuorumRequest => DescribeQuorumResponse, 55, 0..=2, 0, describe_quorum;
-            brokers::AlterPartitionRequest => AlterPartitionResponse, 56, 2..=3, 0, alter_isrs;
-            admin::UpdateFeaturesRequest => UpdateFeaturesResponse, 57, 0..=2, 0, update_features;
-            quorum::EnvelopeRequest => EnvelopeResponse, 58, 0..=0, 0, open_envelope;
-            quorum::FetchSnapshotRequest => FetchSnapshotResponse, 59, 0..=1, 0, fetch_snapshot;
-            quorum::DescribeClusterRequest => DescribeClusterResponse, 60, 0..=2, 0, describe_cluster;
-            brokers::BrokerRegistrationRequest => BrokerRegistrationResponse, 62, 0..=4, 0, register;
-            brokers::BrokerHeartbeatRequest => BrokerHeartbeatResponse, 63, 0..=2, 0, heartbeat;
-            admin::UnregisterBrokerRequest => UnregisterBrokerResponse, 64, 0..=0, 0, unregister;
-            brokers::AllocateProducerIdsRequest
-                => AllocateProducerIdsResponse, 67, 0..=0, 0, allocate_producer_ids;
-            controllers::ControllerRegistrationRequest => ControllerResponse, 70, 0..=0, 0, register_controller;
-            brokers::AssignReplicasToDirsRequest
-                => AssignReplicasToDirsResponse, 73, 0..=0, 0, assign_directories;
-            controllers::AddRaftVoterRequest => ControllerResponse, 80, 0..=1, 0, add_voter;
-            controllers::RemoveRaftVoterRequest => ControllerResponse, 81, 0..=0, 0, remove_voter;
-            controllers::UnregisterControllerRequest => ControllerResponse, 94, 0..=0, 0, unregister_controller;
+            quorum::FetchRequest => FetchResponse,
+                1, 17..=18, 12, fetch, Direct, Principal, Unaudited, Kept, Bounded;
+            security::SaslHandshakeRequest => SaslHandshakeResponse,
+                17, 0..=1, 99, begin_sasl, Direct, Anyone, Unaudited, Kept, Bounded;
+            quorum::ApiVersionsRequest => ApiVersionsResponse,
+                18, 0..=4, 3, api_versions, Direct, Anyone, Unaudited, Kept, Bounded;
+            admin::CreateTopicsRequest => CreateTopicsResponse,
+                19, 2..=7, 5, create_topics, Forwarded, Principal, Audited, Kept, Bounded;
+            admin::DeleteTopicsRequest => DeleteTopicsResponse,
+                20, 1..=6, 4, delete_topics, Forwarded, Principal, Audited, Kept, Bounded;
+            security::DescribeAclsRequest => DescribeAclsResponse,
+                29, 1..=3, 2, describe_acls, Direct, Principal, Unaudited, Kept, Searching;
+            security::CreateAclsRequest => CreateAclsResponse,
+                30, 1..=3, 2, create_acls, Forwarded, Principal, Audited, Changed, Bounded;
+            security::DeleteAclsRequest => DeleteAclsResponse,
+                31, 1..=3, 2, delete_acls, Forwarded, Principal, Audited, Changed, Searching;
+            admin::DescribeConfigsRequest => DescribeConfigsResponse,
+                32, 1..=4, 4, describe_configs, Direct, Principal, Unaudited, Kept, Searching;
+            admin::AlterConfigsRequest => AlterConfigsResponse,
+                33, 0..=2, 2, replace_configs, Forwarded, Principal, Audited, Kept, Bounded;
+            security::SaslAuthenticateRequest => SaslAuthenticateResponse,
+                36, 0..=2, 2, sign_in, Direct, Anyone, Unaudited, Kept, Bounded;
+            admin::CreatePartitionsRequest => CreatePartitionsResponse,
+                37, 0..=3, 2, grow_topics, Forwarded, Principal, Audited, Kept, Bounded;
+            tokens::CreateDelegationTokenRequest => CreateDelegationTokenResponse,
+                38, 1..=3, 2, create_token, Forwarded, Principal, Audited, Kept, Bounded;
+            tokens::RenewDelegationTokenRequest => TokenExpiryResponse,
+                39, 1..=2, 2, renew_token, Forwarded, Principal, Audited, Kept, Searching;
+            tokens::ExpireDelegationTokenRequest => TokenExpiryResponse,
+                40, 1..=2, 2, expire_token, Forwarded, Principal, Audited, Kept, Searching;
+            admin::ElectLeadersRequest => ElectLeadersResponse,
+                43, 0..=2, 2, elect_leaders, Forwarded, Principal, Audited, Kept, Searching;
+            admin::IncrementalAlterConfigsRequest => AlterConfigsResponse,
+                44, 0..=1, 1, edit_configs, Forwarded, Principal, Audited, Kept, Bounded;
+            admin::AlterPartitionReassignmentsRequest => AlterPartitionReassignmentsResponse,
+                45, 0..=1, 0, move_partitions, Forwarded, Principal, Audited, Kept, Bounded;
+            admin::ListPartitionReassignmentsRequest => ListPartitionReassignmentsResponse,
+                46, 0..=0, 0, list_moves, Forwarded, Principal, Unaudited, Kept, Searching;
+            security::AlterClientQuotasRequest => AlterClientQuotasResponse,
+                49, 0..=1, 1, alter_quotas, Forwarded, Principal, Audited, Kept, Bounded;
+            security::AlterUserScramCredentialsRequest => AlterUserScramCredentialsResponse,
+                51, 0..=0, 0, alter_scram, Forwarded, Principal, Audited, Changed, Bounded;
+            quorum::DescribeQuorumRequest => DescribeQuorumResponse,
+                55, 0..=2, 0, describe_quorum, Forwarded, Principal, Unaudited, Kept, Bounded;
+            brokers::AlterPartitionRequest => AlterPartitionResponse,
+                56, 2..=3, 0, alter_isrs, Direct, Principal, Unaudited, Kept, Bounded;
+            admin::UpdateFeaturesRequest => UpdateFeaturesResponse,
+                57, 0..=2, 0, update_features, Forwarded, Principal, Audited, Kept, Bounded;
+            quorum::EnvelopeRequest => EnvelopeResponse,
+                58, 0..=0, 0, open_envelope, Direct, Principal, Unaudited, Kept, Bounded;
+            quorum::FetchSnapshotRequest => FetchSnapshotResponse,
+                59, 0..=1, 0, fetch_snapshot, Direct, Principal, Unaudited, Kept, Bounded;
+            quorum::DescribeClusterRequest => DescribeClusterResponse,
+                60, 0..=2, 0, describe_cluster, Direct, Principal, Unaudited, Kept, Bounded;
+            brokers::BrokerRegistrationRequest => BrokerRegistrationResponse,
+                62, 0..=4, 0, register, Direct, Principal, Unaudited, Kept, Bounded;
+            brokers::BrokerHeartbeatRequest => BrokerHeartbeatResponse,
+                63, 0..=2, 0, heartbeat, Direct, Principal, Unaudited, Kept, Bounded;
+            admin::UnregisterBrokerRequest => UnregisterBrokerResponse,
+                64, 0..=0, 0, unregister, Forwarded, Principal, Audited, Kept, Bounded;
+            brokers::AllocateProducerIdsRequest => AllocateProducerIdsResponse,
+                67, 0..=0, 0, allocate_producer_ids, Forwarded, Principal, Unaudited, Kept, Bounded;
+            controllers::ControllerRegistrationRequest => ControllerResponse,
+                70, 0..=0, 0, register_controller, Direct, Principal, Unaudited, Kept, Bounded;
+            brokers::AssignReplicasToDirsRequest => AssignReplicasToDirsResponse,
+                73, 0..=0, 0, assign_directories, Direct, Principal, Unaudited, Kept, Bounded;
+            controllers::AddRaftVoterRequest => ControllerResponse,
+                80, 0..=1, 0, add_voter, Forwarded, Principal, Unaudited, Kept, Bounded;
+            controllers::RemoveRaftVoterRequest => ControllerResponse,
+                81, 0..=0, 0, remove_voter, Forwarded, Principal, Unaudited, Kept, Bounded;
+            controllers::UnregisterControllerRequest => ControllerResponse,
+                94, 0..=0, 0, unregister_controller, Forwarded, Principal, Audited, Kept, Bounded;
         }
     };
 }
@@ -128,7 +160,7 @@ pub(super) use with_apis;
 
 macro_rules! apis {
     ($($module:ident::$request:ident => $response:ident, $key:literal, $versions:expr,
-       $flexible:literal, $method:ident;)*) => {
+       $flexible:literal, $method:ident $(, $handling:ident)+;)*) => {
         $(impl Request for $module::$request {
             const API: Api = Api {
                 key: $key,
