@@ -19,6 +19,9 @@ ENUM = re.compile(
 VARIANT = re.compile(r"^    ([A-Z]\w*)", re.MULTILINE)
 MARK = re.compile(r"\b(Format|Version)[\s/]+(\d+)\.")
 
+# postcard stores no name, so an enum may get another one. The listings keep its released name.
+RELEASED_NAMES = {"MigrationRequest": "Wish"}
+
 # Their enums are only written as text, or only in tests.
 OTHER_FOLDERS = {"api", "cli", "client", "http", "tests", "view"}
 
@@ -26,6 +29,7 @@ OTHER_FOLDERS = {"api", "cli", "client", "http", "tests", "view"}
 def listing(source: str) -> Iterator[str]:
     for enum in ENUM.finditer(source):
         name, body = (group for group in enum.groups() if group is not None)
+        name = RELEASED_NAMES.get(name, name)
         parts = VARIANT.split(body)
         marks = ("".join(f"@{kind}{number}" for kind, number in MARK.findall(it)[-1:]) for it in parts[:-1:2])
         yield " ".join([name, *(variant + mark for variant, mark in zip(parts[1::2], marks, strict=True))])

@@ -38,8 +38,8 @@ class MigrationCase(KraftCase):
         self.check()
 
     def start_shadow(self, node, *flags, founder=1):
-        command = [PROGRAM, "node", "-i", node, "-a", self.addr(node), "--data", self.folder / f"node-{node}", *flags]
-        command += ["--kafka", self.addr(node, 2)]
+        command = [self.program, "node", "-i", node, "-a", self.addr(node), "--data", self.folder / f"node-{node}"]
+        command += ["--kafka", self.addr(node, 2), *flags]
         command += ["--kafka-shadow", ",".join(it.controller_addr for it in self.controllers)]
         command += ["-e", f"{founder}/{self.addr(founder)}"] * (node != founder)
         self.nodes[node] = Process(self, f"node-{node}", command).start()

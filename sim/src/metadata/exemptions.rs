@@ -21,8 +21,8 @@ table! {
         "its result is compared with Kafka's records, and is not predicted");
     PASSIVE = excuse("model", "a request meets nodes that do not lead",
         "the model has no phases; the nodes must still write no record");
-    CONTACT = excuse("model", "the health names a lack of contact with Kafka's controllers",
-        "the model knows only the phases in which each such problem can occur");
+    CONTACT = excuse("model", "the health names a lack of contact with a controller or a node",
+        "the model knows only their phases; `takeover` demands that they end after the faults");
     INHERITED_FETCH = excuse("model", "a fetch from a log that others have begun",
         "the replica that fetches judges the answer");
     EARLY_SNAPSHOT = excuse("messages", "a snapshot in a log that others have begun",
@@ -32,7 +32,7 @@ table! {
     SECOND_IMPORT = excuse("import", "a second one is refused for a reason in the manual",
         "the operator then gives up the metadata of the broker that was left out");
     EXIT = excuse("Kafka would stop", "a restart without the leader's address",
-        "no answer of a node can prevent these two exits");
+        "these two exits follow answers of Kafka's own controllers");
     KAFKAS_SNAPSHOT = excuse("messages", "a snapshot from Kafka's controller",
         "the nodes cannot ask for the restart of its broker");
     RETENTION = excuse("messages", "the retention has passed",

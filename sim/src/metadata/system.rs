@@ -80,7 +80,10 @@ impl MetadataService {
         for actor in self.actors {
             match actor {
                 Actor::Jobs => jobs::extend(schedule),
-                Actor::Brokers => kafka::plan::add_topics(schedule, self.actors),
+                Actor::Brokers => {
+                    kafka::plan::add_topics(schedule, self.actors);
+                    kafka::plan::add_wrong_address(schedule);
+                }
                 Actor::BrokerFaults => kafka::stories::add(schedule, self.actors),
                 Actor::Upgrader => kafka::plan::add_levels(schedule),
                 Actor::Controllers => takeover::plan::add_objects(schedule),

@@ -3,7 +3,7 @@
 use super::Yakt;
 use super::kafka::effective;
 use crate::cli::node::Extension;
-use crate::cli::{Failure, print};
+use crate::cli::{Failure, owner, print};
 use crate::config::{Addr, Bind, ConfigError, Setting, Source};
 use crate::env::{Env, TokioEnv};
 use crate::kraft::kafka::KafkaOptions;
@@ -39,6 +39,12 @@ impl Extension for Yakt {
         let Some(bind) = &flags.kafka else { return Ok(None) };
         let advertised = flags.kafka_advertise.clone().unwrap_or_else(|| bind.advertised(host));
         let kafka = flags.kafka_flags.options(advertised.to_string(), &flags.kafka_security)?;
+        // A member must start, also after an upgrade. `yakt health` then names the lines.
+        if !kafka.malformed.is_empty() && !owner::is_claimed(&options.data) {
+            return Err(
+                ConfigError::Usage(kafka.malformed_lines().collect::<Vec<_>>().join("\n")).into()
+            );
+        }
         if let Some(security) = &kafka.security {
             let of_node = Transport::of_client(&TokioEnv, options.tls.clone());
             security.transport(&TokioEnv, &of_node, &kafka.addr).map_err(ConfigError::Usage)?;
@@ -62,6 +68,9 @@ impl Extension for Yakt {
                 "warning: cannot honour {}: {reason}\n",
                 print::line(setting)
             ));
+        }
+        for text in kafka.malformed_lines().chain(kafka.warnings.clone()) {
+            print::notice(format_args!("warning: {}\n", print::line(&text)));
         }
         let properties = settings.iter().find(|it| it.key == "kafka-properties");
         let properties = properties.and_then(|it| Some(Source::File(it.values.first()?.into())));

@@ -65,6 +65,15 @@ pub struct KafkaMigration {
     pub kafka_leader: Option<BrokerId>,
     /// Kafka's voters. While YAKt leads, they are its signposts.
     pub controllers: Vec<ForeignController>,
+    /// The brokers that were active at the takeover, and have not reached the nodes since.
+    #[serde(default)]
+    pub absent_brokers: Vec<BrokerId>,
+    /// The old controllers that could still elect a second leader, after a takeover by release 0.4.0.
+    #[serde(default)]
+    pub unproven_controllers: Vec<BrokerId>,
+    /// The dangers that prevent no step, each with its remedy.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// One of Kafka's own controllers: a voter, or a signpost that sends brokers to YAKt's leader.
@@ -81,6 +90,12 @@ pub struct ForeignController {
     pub address: String,
     /// Whether a signpost answers. `null` for a voter, or if that is unknown.
     pub running: Option<bool>,
+    /// Whether a signpost answers, but fetches nothing from YAKt's leader.
+    #[serde(default)]
+    pub idle: bool,
+    /// Whether a signpost is known to have given up its vote.
+    #[serde(default)]
+    pub sealed: bool,
     /// The brokers whose settings show that they need this signpost.
     pub needed_by: Vec<BrokerId>,
     /// The brokers that are assumed to need it, because their settings could not be read.

@@ -31,6 +31,16 @@ impl<E: Env> Client<E> {
         self.change("/hand_back_kafka", &json!({ "controllers": controllers })).await
     }
 
+    /// Confirms that the processes of these controllers and brokers have ended, so that a takeover
+    /// stops waiting for them. A false confirmation can allow a second leader, or lose messages.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn confirm_stopped(&self, ids: &[BrokerId]) -> Result<KafkaMigration, ClientError> {
+        self.change("/confirm_stopped", &json!({ "ids": ids })).await
+    }
+
     /// Stops all changes durably, for an export to `controllers`.
     ///
     /// # Errors

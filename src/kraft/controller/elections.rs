@@ -52,7 +52,7 @@ async fn wait<E: Env>(node: &Node<E, State>, interval: fn(&State) -> Option<Dura
     loop {
         let interval = node
             .image()
-            .filter(|it| it.state.check_control().is_ok())
+            .filter(|it| it.state.check_arrivals().is_ok())
             .and_then(|image| interval(&image.state));
         let left = interval.unwrap_or(Duration::MAX).saturating_sub(rt::now::<E>() - begun);
         if left.is_zero() {

@@ -41,6 +41,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
+use std::sync::{OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -206,6 +207,12 @@ async fn ask<E: Env>(
     decode_versioned(&answer).map_err(|_| ReadError::NoLeader)
 }
 
+/// Decides whether the silence of brokers may be the fault of the leader's own address.
+pub(crate) trait FencingGuard: Send + Sync {
+    /// Whether the leader of `term` may fence now. Otherwise it is passing the lead on.
+    fn allows_fencing(&self, term: Term) -> ServiceFuture<'_, bool>;
+}
+
 /// The controller of one node. It works while the node leads.
 pub struct Controller<E: Env>(Parts<E>);
 
@@ -215,6 +222,7 @@ struct Parts<E: Env> {
     /// after the command that should clear it.
     noting: AssertUnwindSafe<tokio::sync::RwLock<()>>,
     comparer: AssertUnwindSafe<Comparer>,
+    guard: AssertUnwindSafe<OnceLock<Weak<dyn FencingGuard>>>,
 }
 
 /// The leader's in-memory state. It is reset when the term changes.
@@ -230,6 +238,7 @@ impl<E: Env> Default for Controller<E> {
             memory,
             noting: AssertUnwindSafe::default(),
             comparer: AssertUnwindSafe::default(),
+            guard: AssertUnwindSafe::default(),
         })
     }
 }
@@ -295,6 +304,10 @@ impl<E: Env> Controller<E> {
         &self.0.comparer
     }
 
+    pub(crate) fn guard_by(&self, guard: Weak<dyn FencingGuard>) {
+        self.0.guard.get_or_init(|| guard);
+    }
+
     /// Calls `work` with the sessions of `term`.
     fn sessions<T>(&self, term: Term, work: impl FnOnce(&mut Sessions<rt::Instant<E>>) -> T) -> T {
         let mut memory = self.0.memory.lock();
@@ -328,6 +341,11 @@ impl<E: Env> Controller<E> {
         if silent.is_empty() || !node.still_leads(term, PROOF_LIMIT).await {
             return;
         }
+        if let Some(guard) = self.0.guard.get().and_then(Weak::upgrade)
+            && !guard.allows_fencing(term).await
+        {
+            return;
+        }
         // A heartbeat may have arrived while the leadership was being confirmed.
         for (broker, timeout) in silent {
             let now = rt::now::<E>();
@@ -354,7 +372,11 @@ impl<E: Env> Controller<E> {
             });
         }
         let unfenced = expiring(&image.state);
-        self.sessions(term, |sessions| sessions.expired(image.state.next_offset(), unfenced, now))
+        let mut expired = self
+            .sessions(term, |sessions| sessions.expired(image.state.next_offset(), unfenced, now));
+        // A broker that a takeover has cut off would not hear of its fencing, and would go on leading.
+        expired.retain(|(it, _)| !image.state.is_absent(it.broker_id));
+        expired
     }
 
     /// The epoch of broker `id`, if its session is over. Another process may then register with

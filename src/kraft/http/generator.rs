@@ -82,6 +82,7 @@ use crate::http::description;
         migration::take_over,
         migration::hand_back,
         migration::retire,
+        migration::confirm_stopped,
         migration::freeze,
         migration::thaw,
         scram::list,

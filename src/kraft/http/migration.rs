@@ -50,11 +50,20 @@ pub(super) struct RetireRequest {
     controllers: Vec<BrokerId>,
 }
 
+/// Confirms that processes of Kafka have ended.
+#[derive(Deserialize, ToSchema)]
+#[schema(examples(json!({ "ids": [100] })))]
+pub(super) struct ConfirmStoppedRequest {
+    /// The ids of the controllers and brokers.
+    #[schema(min_items = 1, max_items = 64)]
+    ids: Vec<BrokerId>,
+}
+
 /// Begin to take over from Kafka's controllers
 ///
 /// The leader checks first. The `detail` of `harms_kafka` has one obstacle per line, with its repair.
-/// `/describe_kafka` shows the outcome: the phase `leading`, or `shadow` with a `setback`. In a
-/// restored cluster, this confirms that YAKt still leads.
+/// `/describe_kafka` shows the outcome: the phase `leading` without `absentBrokers`, or `shadow` with
+/// a `setback`. In a restored cluster, this confirms that YAKt still leads.
 #[cfg_attr(test, utoipa::path(
     post,
     path = "/take_over_kafka",
@@ -158,4 +167,27 @@ pub(super) async fn retire<E: Env>(
     Write(request, options): Write<RetireRequest>,
 ) -> Result<Json<KafkaMigration>, Problem> {
     Ok(Json(service.retire_signposts(request.controllers, options).await?))
+}
+
+/// Confirm that processes for which a takeover waits have ended
+///
+/// A controller then gets all records without a proof of the seal, and a broker is fenced when its
+/// session ends. A false confirmation can allow a second leader, or lose messages.
+#[cfg_attr(test, utoipa::path(
+    post,
+    path = "/confirm_stopped",
+    operation_id = "confirmStopped",
+    tag = "kafka",
+    params(WriteParams),
+    request_body = ConfirmStoppedRequest,
+    responses(
+        (status = 200, description = "The present state of the move.", body = KafkaMigration),
+        BodyRefusals,
+    )
+))]
+pub(super) async fn confirm_stopped<E: Env>(
+    State(service): State<Service<E>>,
+    Write(request, options): Write<ConfirmStoppedRequest>,
+) -> Result<Json<KafkaMigration>, Problem> {
+    Ok(Json(service.confirm_stopped(request.ids, options).await?))
 }

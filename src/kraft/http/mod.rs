@@ -21,7 +21,7 @@
 //! | `guard_rails` | `/alter_guard_rails` `/describe_guard_rails` |
 //! | `kafka` | `/describe_kafka` `/enable_kafka` `/get_delegation_tokens` |
 //! | `migration` | `/take_over_kafka` `/hand_back_kafka` `/retire_signposts` |
-//! | | `/freeze_kafka` `/thaw_kafka` |
+//! | | `/freeze_kafka` `/thaw_kafka` `/confirm_stopped` |
 //! | `scram` | `/get_scram_users` `/alter_scram_user` |
 //! | `producers` | `/register_producer` `/allocate_producer_ids` `/get_producers` |
 //! | `mgmt` | `/broker_mgmt/{offset}` `/client_mgmt/{offset}` |
@@ -173,6 +173,7 @@ fn routes<E: Env>(
         ("/take_over_kafka", post(migration::take_over::<E>)),
         ("/hand_back_kafka", post(migration::hand_back::<E>)),
         ("/retire_signposts", post(migration::retire::<E>)),
+        ("/confirm_stopped", post(migration::confirm_stopped::<E>)),
         ("/freeze_kafka", post(migration::freeze::<E>)),
         ("/thaw_kafka", post(migration::thaw::<E>)),
         ("/get_delegation_tokens", get(kafka::tokens::<E>)),

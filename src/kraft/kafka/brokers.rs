@@ -103,6 +103,7 @@ impl<E: Env> Front<E> {
             if self.is_foreign(id, Some(&request.cluster_id)) {
                 return Err(Fault::new(code::INCONSISTENT_CLUSTER_ID, "it has another cluster id"));
             }
+            self.note_contact(id);
             let previous_epoch = offset(request.previous_epoch);
             let timeout = self.lead()?.state.fallbacks().session_timeout();
             let broker = registration(request, timeout.unwrap_or(self.options.session_timeout))?;
@@ -134,6 +135,7 @@ impl<E: Env> Front<E> {
     ) -> BrokerHeartbeatResponse {
         let answered = async {
             self.lead_for(call, acl::CLUSTER_ACTION)?;
+            self.note_contact(request.broker_id);
             let mut beat =
                 HeartbeatRequest::new(incarnation(request.broker_id, request.broker_epoch)?);
             // Kafka names the last applied offset, and the service the next one.

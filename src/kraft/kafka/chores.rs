@@ -30,7 +30,8 @@ impl<E: Env> Front<E> {
         Sharing::new().spawn::<E>(async move {
             rt::race::<E, _, _>(stopped, front.migrate()).await;
         });
-        match rt::race::<E, _, _>(self.do_chores(), self.serve_checks()).await {}
+        let checks = rt::race::<E, _, _>(self.serve_checks(), Box::pin(self.watch_addresses()));
+        match rt::race::<E, _, _>(self.do_chores(), checks).await {}
     }
 
     /// Followers keep the times too, so that changes of the leader delay nothing.

@@ -28,6 +28,7 @@ impl<E: Env> Front<E> {
     ) -> ControllerResponse {
         let registered = async {
             self.lead_for(call, acl::CLUSTER_ACTION)?;
+            self.note_sealed(request.id);
             let controller = RegisteredController {
                 id: checked(request.id).ok_or_else(|| invalid("its id is negative"))?,
                 incarnation: request.incarnation,

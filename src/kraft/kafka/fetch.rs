@@ -21,6 +21,7 @@ use super::protocol::quorum::{
 use super::protocol::security::acl;
 use super::protocol::{METADATA_TOPIC_ID, code};
 use super::session::Call;
+use super::sight::seal::Stop;
 use crate::env::{Env, rt};
 use crate::http::sharing::step_aside;
 use crate::kraft::metadata::{
@@ -130,13 +131,19 @@ impl<E: Env> Front<E> {
                 continue;
             }
             let left = deadline - rt::now::<E>().min(deadline);
-            if matches!(next, Next::Send) || left.is_zero() {
+            let is_first = call.session.introduction.lock().is_due(call.client_id, &partition);
+            if matches!(next, Next::Send) || left.is_zero() || is_first {
                 let answer = (&mut partition.error, &mut partition.leader);
                 call.session.dead_end.lock().review(
                     int(self.own.id),
                     asked.leader_epoch,
                     wait,
                     answer,
+                );
+                call.session.introduction.lock().review(
+                    int(self.own.id),
+                    call.client_id,
+                    &mut partition,
                 );
                 let leader =
                     leadership.and_then(|it| it.leader).filter(|_| partition.leader.id >= 0);
@@ -222,13 +229,17 @@ impl<E: Env> Front<E> {
             return (leaderless(code::NOT_LEADER_OR_FOLLOWER, asked), Next::Wait);
         }
         self.strays.fetched(broker);
-        // Kafka's last leader may have told a voter a higher one.
-        let high_watermark =
-            if matches!(state.phase(), Phase::Sealing(_)) { -1 } else { long(end) };
+        let limit = self.limit_for(now, broker, asked, &fit);
+        // Kafka's last leader may have told a voter a higher one. And with a high watermark, a voter
+        // that has missed a seal could store its wrong voters in a snapshot, which outlasts a restart.
+        let is_open = limit.is_some() || matches!(state.phase(), Phase::Sealing(_));
+        let (high_watermark, limit) =
+            (if is_open { -1 } else { long(end) }, limit.unwrap_or(u64::MAX));
         let answer = FetchedPartition { high_watermark, log_start_offset: long(first), ..answer };
         let records = match fit {
-            Fit::Continues => batches(now, from, found, budget(request)),
-            Fit::InTail => super::migration::tail_from(state, from.get()),
+            Fit::Continues if from.get() >= limit => Some(Vec::new()),
+            Fit::Continues => batches(now, from, limit, found, budget(request)),
+            Fit::InTail => super::migration::tail_of(state, from.get()..limit),
             Fit::Snapshot(sound) if found.is_none() => return (answer, Next::Replace(sound)),
             Fit::Snapshot(_) => None,
             Fit::Diverges(at) => {
@@ -244,13 +255,12 @@ impl<E: Env> Front<E> {
             (None, None) if from > RecordOffset::ZERO => (answer, Next::Search(from)),
             (None, None | Some(Found::Nothing)) => {
                 sometimes!("a running Kafka broker gets a snapshot", from > RecordOffset::ZERO);
-                (
-                    FetchedPartition {
-                        snapshot: self.snapshots.offer(now, broker, from),
-                        ..answer
-                    },
-                    Next::Send,
-                )
+                let snapshot = self.snapshots.offer(now, broker, from);
+                if snapshot.end_offset.unsigned_abs() > limit {
+                    self.note_stop(broker, Stop::NeedsSeal);
+                    return (answer, Next::Wait);
+                }
+                (FetchedPartition { snapshot, ..answer }, Next::Send)
             }
             // With a high watermark, a starting broker would take its outdated log for current.
             (None, Some(_)) => (FetchedPartition { high_watermark: -1, ..answer }, Next::Wait),
@@ -344,20 +354,22 @@ fn budget(request: &FetchRequest) -> Budget {
     Budget { soft, hard }
 }
 
-/// The records from `from` on. `None` if they are neither in memory nor `found`.
+/// The records from `from` on, and before the offset `limit`. `None` if they are neither in memory nor `found`.
 fn batches<E: Env>(
     now: &Leadership<E>,
     from: RecordOffset,
+    limit: u64,
     found: Option<&Found>,
     budget: Budget,
 ) -> Option<Vec<u8>> {
+    let count = usize::try_from(limit - from.get()).unwrap_or(usize::MAX);
     if let Some(records) = encoder::log(&now.view.state, from) {
-        return encode(now, from, records, budget);
+        return encode(now, from, records.take(count), budget);
     }
     let Found::Frames(frames) = found? else { return None };
     let records = frames.iter().flat_map(|frame| frame.records.iter().map(|it| (frame.stamp, it)));
     let whole = records.clone().count() - records.clone().rev().position(|it| it.1.ends_batch)?;
-    encode(now, from, records.take(whole).map(|(stamp, it)| (stamp, it.clone())), budget)
+    encode(now, from, records.take(whole.min(count)).map(|(stamp, it)| (stamp, it.clone())), budget)
 }
 
 /// Writes whole batches. A leader of Kafka could not continue a log that ends inside one.

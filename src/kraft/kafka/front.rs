@@ -13,6 +13,7 @@ use super::buckets::Buckets;
 use super::fault::Fault;
 use super::leadership::Leadership;
 use super::observers::Observers;
+use super::reach::Reach;
 use super::sight::Sight;
 use super::sight::inquiry::Inquiry;
 use super::snapshots::Snapshots;
@@ -62,6 +63,7 @@ pub(super) struct Front<E: Env> {
     pub(super) buckets: Buckets<E>,
     pub(super) sight: Mutex<Sight<rt::Instant<E>>>,
     pub(super) inquiry: Mutex<Inquiry<rt::Instant<E>>>,
+    pub(super) reach: Reach<E>,
     /// One permit for each password that may be checked at the same time.
     pub(super) hashing: Semaphore,
     /// The time of requests, by their name.
@@ -88,6 +90,7 @@ impl<E: Env> Front<E> {
             strays: Strays::default(),
             sight: Mutex::default(),
             inquiry: Mutex::default(),
+            reach: Reach::default(),
             service,
             options,
             own,

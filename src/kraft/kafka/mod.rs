@@ -17,6 +17,8 @@
 //! | `presence`, `release` | turns Kafka mode on, and keeps the list of controllers current |
 //! | `front`, `leadership`, `buckets`, `mutations`, `observers`, `snapshots` | the state that all connections share |
 //! | `migration`, `sight` | the move from and to Kafka's controllers; the leader's news of them |
+//! | `reach` | tries the addresses of the nodes, and passes on a lead that no broker reaches |
+//! | `introduction`, `dead_end` | tells a reader the leader's address; sends it elsewhere |
 //! | `logs` | asks brokers for the sizes and the ends of their logs |
 //! | `archive` | the records on the disk |
 //! | `voters`, `strays` | the progress of the nodes; the brokers that no longer fetch |
@@ -62,6 +64,7 @@ mod grants;
 mod handling;
 #[cfg(feature = "inspect")]
 pub mod inspect;
+mod introduction;
 mod leadership;
 mod log_ends;
 mod logs;
@@ -79,6 +82,7 @@ pub mod protocol;
 #[allow(dead_code, unreachable_pub, reason = "the simulator also uses a broker's side")]
 mod protocol;
 mod quorum;
+mod reach;
 mod release;
 mod render;
 mod rights;
@@ -100,6 +104,8 @@ pub use self::mapping::PrincipalRules;
 pub use self::migration::folder;
 #[cfg(all(feature = "cli", not(feature = "inspect")))]
 pub(crate) use self::migration::folder;
+#[cfg(feature = "cli")]
+pub(crate) use self::properties::numbered_properties;
 pub(crate) use self::properties::parse_properties;
 pub use self::release::KafkaRelease;
 pub(crate) use self::security::BrokerAccess;
@@ -160,6 +166,10 @@ pub struct KafkaOptions {
     /// The settings of that file that YAKt cannot honour, each with its reason and its repair. They
     /// prevent a takeover.
     pub unhonoured: BTreeMap<String, String>,
+    /// The settings of that file whose values cannot be read, each with its line and its repair.
+    pub(crate) malformed: BTreeMap<String, String>,
+    /// The security settings of that file that have no effect, or not the intended one.
+    pub(crate) warnings: Vec<String>,
 }
 
 impl KafkaOptions {
@@ -185,7 +195,16 @@ impl KafkaOptions {
             shadow: Vec::new(),
             properties: BTreeMap::new(),
             unhonoured: BTreeMap::new(),
+            malformed: BTreeMap::new(),
+            warnings: Vec::new(),
         }
+    }
+
+    /// One line for each malformed setting.
+    pub(crate) fn malformed_lines(&self) -> impl Iterator<Item = String> {
+        self.malformed
+            .iter()
+            .map(|(name, fault)| format!("--kafka-properties has {}: {fault}", name.escape_debug()))
     }
 
     fn chosen_cluster_id(&self) -> Option<String> {

@@ -66,6 +66,18 @@ impl<E: Env> Observers<E> {
         observers.get_mut(&id).map_or(Duration::MAX, |it| now - *it.waits_since.get_or_insert(now))
     }
 
+    /// The end of the log of `id`, if it has fetched within the last `span`.
+    pub(super) fn end_of(&self, id: i32, span: Duration) -> Option<u64> {
+        let observers = self.0.lock();
+        observers
+            .get(&id)
+            .filter(|it| rt::now::<E>() - it.seen <= span)?
+            .replica
+            .end_offset
+            .try_into()
+            .ok()
+    }
+
     /// The observers that have fetched recently.
     pub(super) fn recent(&self) -> Vec<QuorumReplica> {
         let mut observers = self.0.lock();

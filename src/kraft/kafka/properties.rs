@@ -13,6 +13,13 @@ const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 /// When Java refuses the file, or silently loses settings because of its encoding. The message
 /// quotes nothing, because the file may contain passwords.
 pub(crate) fn parse_properties(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {
+    Ok(numbered_properties(bytes)?.into_iter().map(|(key, (_, value))| (key, value)).collect())
+}
+
+/// Like [`parse_properties`], with the number of the line in which each setting begins.
+pub(crate) fn numbered_properties(
+    bytes: &[u8],
+) -> Result<BTreeMap<String, (usize, String)>, String> {
     if bytes.contains(&0) {
         return Err("the file is binary or in UTF-16, but Java reads ISO 8859-1".to_owned());
     }
@@ -26,12 +33,15 @@ pub(crate) fn parse_properties(bytes: &[u8]) -> Result<BTreeMap<String, String>,
         None => bytes,
     };
     let text = bytes.iter().copied().map(char::from).collect::<String>().replace("\r\n", "\n");
-    let (mut all, mut whole) = (BTreeMap::new(), String::new());
+    let (mut all, mut whole, mut first) = (BTreeMap::new(), String::new(), 0);
     // The empty line ends a continued last one.
     for (line, number) in text.split(['\r', '\n']).chain([""]).zip(1_usize..) {
         let line = line.trim_start_matches(BLANKS);
         if whole.is_empty() && (line.is_empty() || line.starts_with(['#', '!'])) {
             continue;
+        }
+        if whole.is_empty() {
+            first = number;
         }
         whole.push_str(line);
         if line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
@@ -41,7 +51,7 @@ pub(crate) fn parse_properties(bytes: &[u8]) -> Result<BTreeMap<String, String>,
         let (key, value) = split(&whole);
         let wrong =
             || format!(r"line {number}: \u needs four hexadecimal digits; write a backslash as \\");
-        all.insert(unescape(key).ok_or_else(wrong)?, unescape(value).ok_or_else(wrong)?);
+        all.insert(unescape(key).ok_or_else(wrong)?, (first, unescape(value).ok_or_else(wrong)?));
         whole.clear();
     }
     Ok(all)

@@ -32,7 +32,7 @@ impl<E: Env> Front<E> {
     #[expect(clippy::unused_async, reason = "every handler has this signature")]
     pub(super) async fn api_versions(
         &self,
-        _: ApiVersionsRequest,
+        request: ApiVersionsRequest,
         call: &Call<'_>,
     ) -> ApiVersionsResponse {
         let apis = APIS.iter().map(|api| ApiRange {
@@ -40,7 +40,9 @@ impl<E: Env> Front<E> {
             min: *api.versions.start(),
             max: *api.versions.end(),
         });
-        let mut response = ApiVersionsResponse { apis: apis.collect(), ..Default::default() };
+        let is_addressee = request == self.greeting(self.own.node);
+        let mut response =
+            ApiVersionsResponse { apis: apis.collect(), is_addressee, ..Default::default() };
         let Some(view) = self.service.node().image().filter(|view| view.state.kafka().is_some())
         else {
             return response;

@@ -54,6 +54,9 @@ pub(super) async fn serve<E: Env>(front: &Arc<Front<E>>, listener: E::Listener) 
     for (setting, reason) in &front.options.unhonoured {
         tracing::warn!(setting, reason, "cannot honour a setting of Kafka");
     }
+    for text in front.options.malformed_lines().chain(front.options.warnings.clone()) {
+        tracing::warn!("{text}");
+    }
     if let Ok(addr) = listener.local_addr() {
         tracing::info!(id = %front.own.id, %addr, "serving Kafka's brokers");
         let admission = front.admission();

@@ -19,6 +19,7 @@ use std::time::Duration;
 use super::dead_end::DeadEnd;
 use super::front::Front;
 use super::grants::Grants;
+use super::introduction::Introduction;
 use super::security::scram::Challenge;
 use super::security::{SaslMechanism, SecurityProtocol};
 use crate::env::Env;
@@ -116,6 +117,7 @@ pub(super) struct Session {
     /// The time after the present answer in which no request is read.
     pub(super) pause: Mutex<Duration>,
     pub(super) dead_end: Mutex<DeadEnd>,
+    pub(super) introduction: Mutex<Introduction>,
 }
 
 /// `address` as Java writes it: an IPv6 address has all eight groups.
@@ -158,6 +160,7 @@ impl<E: Env> Front<E> {
             grants: Mutex::default(),
             pause: Mutex::default(),
             dead_end: Mutex::default(),
+            introduction: Mutex::default(),
         }
     }
 

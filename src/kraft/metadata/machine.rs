@@ -174,9 +174,9 @@ impl Extension<State> for KafkaChange {
             | Self::NoteSnapshot(_)
             | Self::NoteSettings(_)
             | Self::AlterGuardRails(_)
-            | Self::NoteSilences(_)
-            | Self::Switch { .. } => 3,
-            Self::InstallLeaders(_) | Self::NoteDivergence(..) => 4,
+            | Self::NoteSilences(_) => 3,
+            Self::Switch { step, .. } => step.version(),
+            Self::InstallLeaders(_) | Self::NoteDivergence(..) | Self::NoteUnreached(_) => 4,
         }
     }
 

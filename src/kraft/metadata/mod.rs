@@ -116,9 +116,11 @@ pub use self::record::{
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
 pub(crate) use self::state::history::{Action, Kind};
 pub(crate) use self::state::{
-    Divergence, Entry, Flight, PartitionEntry, PartitionKey, Row, StoredJob, Succession, TopicEntry,
+    Divergence, Entry, Flight, PartitionEntry, PartitionKey, Row, SealProof, StoredJob, Succession,
+    TopicEntry, seal_end,
 };
 pub use self::state::{JobState, KafkaMode, PartitionTroubles, State};
+pub(crate) use self::value::named;
 pub use self::value::{
     BrokerId, BrokerRef, BrokerStatus, ConfigName, ConfigResource, ConfigValue, Epoch, FeatureName,
     FeatureRange, Host, InvalidValue, KafkaClusterId, LeaderEpoch, Listener, ListenerName,

@@ -63,6 +63,8 @@ pub(super) enum Rule {
     InheritedDirectories,
     /// An unclean election is counted even if an eligible leader replica wins it.
     EligibleWinners,
+    /// A takeover keeps the proofs of its seal, and waits for the brokers.
+    ProvenTakeovers,
 }
 
 impl Rule {
@@ -93,7 +95,8 @@ impl Rule {
             | Self::TypedValues
             | Self::SeparatedUsers
             | Self::InheritedDirectories
-            | Self::EligibleWinners => 4,
+            | Self::EligibleWinners
+            | Self::ProvenTakeovers => 4,
         }
     }
 }

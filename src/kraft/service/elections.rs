@@ -122,7 +122,7 @@ impl<E: Env> Service<E> {
             }
             .into());
         }
-        view.state.check_control()?;
+        view.state.check_arrivals()?;
         keys.iter().try_for_each(|key| check_known(&view.state, key))?;
         let ComparedPartitions { asked, all } = self.compare_partitions(&view, &keys).await?;
         let confirmed = request.offset.map_or(asked, |offset| offset.min(asked));

@@ -10,7 +10,7 @@ use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest, KafkaStatus};
 use crate::kraft::controller;
 use crate::kraft::metadata::{
     Change, Incarnation, KafkaChange, KafkaClusterId, KafkaMode, Record, RecordOffset,
-    RegisterBroker, Rejection, RejectionCode, State, Uuid, level,
+    RegisterBroker, Rejection, RejectionCode, State, Switch, Uuid, level,
 };
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -145,6 +145,15 @@ impl<E: Env> Service<E> {
             return self.diverged_heartbeat(&request).await;
         }
         let registered = state.broker(&broker.broker_id.into());
+        // A broker takes the address for its heartbeats from its log, so it has fetched the seal.
+        if let Some(kafka) = state.kafka()
+            && state.unarrived_brokers().any(|id| id == broker.broker_id)
+            && registered.is_some_and(|it| it.fields.broker_epoch == broker.broker_epoch)
+        {
+            let (turn, step) = (kafka.succession.turn, Switch::Arrive(broker.broker_id));
+            self.write_for_kafka(&KafkaChange::Switch { turn, step }, WriteOptions::default())
+                .await?;
+        }
         let is_news = |it: &Uuid| registered.is_some_and(|b| b.fields.log_dirs.contains(it));
         let directories: Vec<_> = failed.into_iter().filter(is_news).collect();
         // The directories fail first, so that an unfenced broker is not elected in them.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::health::problems;
 use super::jobs;
-use super::migration::examiner::Report;
+use super::migration::preflight::Report;
 use super::migration::status;
 use crate::kraft::metadata::{BrokerStatus, State};
 use crate::metrics::Scrape;

@@ -74,7 +74,7 @@ pub use self::error::ServiceError;
 pub(crate) use self::feed::Origin;
 pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 #[cfg(feature = "kafka")]
-pub(crate) use self::migration::examiner;
+pub(crate) use self::migration::preflight;
 pub use self::partitions::{PartitionPage, PartitionQuery};
 #[cfg(feature = "kafka")]
 pub(crate) use self::plans::{Disks, Reach, Volume};

@@ -18,7 +18,7 @@
 //! Only the first node that applies an entry is checked. [`state`](crate::check::state) checks that
 //! the other nodes reach the same state.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 use yakt::kraft::kafka::inspect;
@@ -35,6 +35,8 @@ pub struct FailoverCheck {
     leaders_change_isrs: bool,
     /// Whether the present command has compared logs. That can prove a replica complete.
     pub(super) is_compared: bool,
+    /// The brokers that have not arrived since a takeover. They must gain no leadership.
+    pub(super) absent: BTreeSet<u32>,
     index: u64,
     partitions: BTreeMap<Key, Stamped<PartitionRecord>>,
     /// The directories in the last registration of each broker.
@@ -115,7 +117,8 @@ impl FailoverCheck {
                         old.elr.iter().flatten().any(|it| it.cast_unsigned() == id.get())
                     }));
                 }
-                step(&intact, &partition.fields, may_grow, is_active)
+                let may_lead = |id: &BrokerId| is_active(id) && !self.absent.contains(&id.get());
+                step(&intact, &partition.fields, may_grow, may_lead)
                     .and_then(|()| check_leadership(&before.fields, &partition.fields, is_active))
                     .map_err(|what| format!("partition {key:?} at index {index}: {what}"))?;
             }

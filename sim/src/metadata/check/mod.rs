@@ -149,6 +149,7 @@ impl Judge for MetadataJudge {
         }
         self.index = index;
         let is_disputed = self.oracle.newest().is_some_and(|(last, model)| {
+            self.failover.absent = model.absent_brokers();
             self.failover.is_compared =
                 matches!(last.command.content, Proposed::Kafka(KafkaChange::InstallLeaders(_)));
             !model.rescue.diverged.is_empty() || !model.rescue.witnesses.is_empty()

@@ -59,6 +59,7 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "POST /take_over_kafka",
     "POST /hand_back_kafka",
     "POST /retire_signposts",
+    "POST /confirm_stopped",
     "POST /freeze_kafka",
     "POST /thaw_kafka",
     "GET /get_delegation_tokens",

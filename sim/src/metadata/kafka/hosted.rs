@@ -9,7 +9,7 @@ use yakt::raft::NodeId;
 use super::kraft;
 use super::release::Release;
 use super::security::{Setup, tls};
-use super::site::{CLUSTER_ID, listener};
+use super::site::{CLUSTER_ID, PORT, listener};
 use crate::cluster::service::{Applied, Hosted, Metrics, Pinned, Server, ServerMetrics};
 use crate::metadata::actor::Actor;
 use crate::world::net::SimListener;
@@ -76,7 +76,7 @@ impl Server for WithKafka {
 
     fn serve(&self, http: SimListener) -> Pinned<'_, Result<(), RunError>> {
         Box::pin(async move {
-            let (node, addr) = (self.0.node.clone(), listener(self.id()));
+            let (node, addr) = (self.0.node.clone(), format!("0.0.0.0:{PORT}"));
             let brokers = node.env().listen(&addr).await;
             let brokers = brokers.map_err(|source| RunError::Listen { addr, source })?;
             kafka::run(node, http, brokers, self.1.clone()).await

@@ -10,7 +10,7 @@ use yakt::kraft::kafka::protocol::brokers::BrokerHeartbeatRequest;
 use yakt::kraft::kafka::protocol::{Header, Request, decode_response, encode_request};
 use yakt::transport::{Transport, Wire};
 
-use super::judge::{Caller, Sasl};
+use super::judge::{CLIENT_ID_AT, Caller, Sasl};
 use super::security::{ANONYMOUS, tls};
 use super::site::Site;
 use crate::check::nanos;
@@ -37,6 +37,11 @@ pub(super) async fn write_frame(
     stream.flush().await
 }
 
+pub(super) fn with_client_id(frame: &[u8], id: &str) -> Vec<u8> {
+    let length = u16::try_from(id.len()).expect("a short id").to_be_bytes();
+    [&frame[..CLIENT_ID_AT], &length, id.as_bytes(), &frame[CLIENT_ID_AT + length.len()..]].concat()
+}
+
 /// At most one connection, to the address of the last call.
 pub(super) struct Link {
     env: SimEnv,
@@ -47,6 +52,7 @@ pub(super) struct Link {
     patience: Duration,
     open: Option<(String, Wire<<SimEnv as Env>::Stream>, Caller)>,
     calls: i32,
+    client_id: Option<String>,
     /// See [`Frame::tls`].
     tls: Option<(u64, Option<String>)>,
 }
@@ -63,8 +69,14 @@ impl Link {
             patience: REQUEST_LIMIT,
             open: None,
             calls: 0,
+            client_id: None,
             tls: None,
         }
+    }
+
+    /// This link, with a `client.id` in its requests.
+    pub(super) fn named(self, client_id: String) -> Self {
+        Self { client_id: Some(client_id), ..self }
     }
 
     /// This link with another timeout.
@@ -114,6 +126,7 @@ impl Link {
     ) -> Option<R::Response> {
         self.calls += 1;
         let frame = encode_request(request, version, self.calls);
+        let frame = self.client_id.as_ref().map(|id| with_client_id(&frame, id)).unwrap_or(frame);
         let answer = self.send(addr, &frame).await?;
         let (id, response) = decode_response::<R>(&answer, version).expect("a well-formed answer");
         assert_eq!(id, self.calls, "answers keep the order of their requests");

@@ -82,6 +82,11 @@ pub(super) enum Action {
     Drain {
         broker: i32,
     },
+    /// For this time, the Kafka address of a node leads to a host without that port.
+    Misroute {
+        node: u64,
+        millis: u64,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +104,10 @@ pub(super) enum Fault {
     Deaf,
     /// The nodes refuse its connections, but can call it.
     Refused,
+    /// It refuses the nodes' connections, but can call them.
+    Refusing,
+    /// It is cut off from Kafka's controllers only.
+    Split,
     /// All its links are slow.
     Slow,
     /// It is cut off from the other brokers, and from Kafka's controllers.
@@ -178,6 +187,23 @@ pub(in crate::metadata) fn add_topics(schedule: &mut FullSchedule, actors: &[Act
     schedule.add(start_millis(actors), (0..TOPICS).map(|topic| draw_topic(rng, topic)).collect());
     for _ in 0..*end / 4_000 {
         schedule.add(rng.random_range(0..*end), vec![draw_change(rng)]);
+    }
+}
+
+/// In one run of four, a node has a wrong address for some sessions, and gets the lead.
+pub(in crate::metadata) fn add_wrong_address(schedule: &mut FullSchedule) {
+    let (rng, end) = &mut schedule.planner(0x5702_1e5a);
+    if rng.random_ratio(1, 4) {
+        let (at, node) =
+            (rng.random_range(0..*end), rng.random_range(1..=schedule.released.settings.nodes));
+        let transfer = crate::faults::Fault::Transfer { to: crate::faults::Target::Node(node) };
+        schedule.add(
+            at,
+            vec![
+                Action::Misroute { node, millis: rng.random_range(3_000..30_000) }.into(),
+                Step::Nodes(transfer),
+            ],
+        );
     }
 }
 

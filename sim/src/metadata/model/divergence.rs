@@ -26,7 +26,7 @@ impl Model {
     }
 
     pub(super) fn is_electable(&self, id: u32) -> bool {
-        self.is_active(id) && !self.has_diverged(id)
+        self.is_active(id) && !self.misses_records(id)
     }
 
     pub(super) fn note_divergence(&mut self, broker: Incarnation, fetch: DivergentFetch) -> Answer {

@@ -43,7 +43,7 @@ impl Model {
             Some(*id) != ballot.leaving
                 && self.is_active(*id)
                 && self.is_online(next, *id)
-                && (!self.has_diverged(*id) || before.leader == Some(*id))
+                && (!self.misses_records(*id) || before.leader == Some(*id))
         };
         let candidates = if next.isr.is_empty() { &next.elr } else { &next.isr };
         let first = next.replicas.first().filter(|_| ballot.prefers_first);
@@ -144,7 +144,7 @@ impl Model {
         if it.leader.is_some_and(|leader| !prefers_first || it.replicas.first() == Some(&leader)) {
             return Err("election_not_needed");
         }
-        if it.leader.is_some_and(|id| self.has_diverged(id)) {
+        if it.leader.is_some_and(|id| self.misses_records(id)) {
             return Err("preferred_leader_unavailable");
         }
         if self.hold(

@@ -312,7 +312,7 @@ impl Model {
     pub(super) fn reassign(&mut self, change: &ReassignPartition) -> Answer {
         let at = self.partition(change.topic, change.partition_id)?;
         let mut next = self.partitions[at].clone();
-        if next.leader.is_some_and(|id| self.has_diverged(id)) {
+        if next.leader.is_some_and(|id| self.misses_records(id)) {
             return Err("invalid_assignment");
         }
         let mut ballot = Ballot::CLEAN;

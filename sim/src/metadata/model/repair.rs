@@ -111,7 +111,7 @@ impl Model {
         let brokers = before.replicas.iter().filter_map(|id| self.latest(*id));
         let is_current = brokers
             .map(|it| it.stamp)
-            .chain([before.stamp])
+            .chain([before.stamp, self.last_arrival()])
             .all(|stamp| stamp <= change.asked.micros());
         let complete = if before.isr.is_empty() { &before.elr } else { &before.isr };
         if regained == Some(FormerPlace::Complete)

@@ -93,7 +93,7 @@ pub(super) struct Logged {
     stamp: u64,
     pub(super) command: Command,
     pub(super) placed: Placed,
-    answer: Answer,
+    pub(super) answer: Answer,
     /// The offset of the first record.
     offset: u64,
     records: Vec<Value>,

@@ -14,7 +14,7 @@ use crate::record::request::Answer;
 
 /// Whether `exchange` asks for a switch. `kafka::takeover` judges those, and their retries.
 pub(super) fn is_step(exchange: &Exchange) -> bool {
-    ["/take_over_kafka", "/hand_back_kafka", "/freeze_kafka", "/thaw_kafka"]
+    ["/take_over_kafka", "/hand_back_kafka", "/freeze_kafka", "/thaw_kafka", "/confirm_stopped"]
         .contains(&exchange.path())
 }
 

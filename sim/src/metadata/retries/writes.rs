@@ -152,8 +152,8 @@ mod tests {
             ["alter_scram_user", "enable_kafka", "start_job", "alter_job", "cordon_brokers"];
         let precautions = ["alter_guard_rails"];
         let in_takeover = ["freeze_kafka", "hand_back_kafka", "take_over_kafka", "thaw_kafka"];
-        // No scenario retires a signpost. The route shares its code for keys with a takeover.
-        let untried = ["retire_signposts"];
+        // No scenario sends these with keys. They share their code for keys with a takeover.
+        let untried = ["confirm_stopped", "retire_signposts"];
         let document: Value = serde_json::from_str(yakt::http::openapi()).unwrap();
         let paths = document["paths"].as_object().unwrap().iter();
         let keyed = paths.filter(|(_, it)| it.to_string().contains("\"Idempotency-Key\""));

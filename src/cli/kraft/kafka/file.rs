@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::env::text_file::read_bytes;
-use crate::kraft::kafka::{SecurityProtocol, parse_properties};
+use crate::kraft::kafka::{SecurityProtocol, numbered_properties};
 use crate::kraft::metadata::GuardRails;
 use crate::kraft::metadata::ListenerName;
 
@@ -74,6 +74,8 @@ const PROVIDED: &str = "YAKt runs no config providers; write the value into a co
 pub(super) struct ControllerFile {
     path: PathBuf,
     settings: BTreeMap<String, String>,
+    /// The line of each setting.
+    lines: BTreeMap<String, usize>,
     /// The listener whose settings count.
     pub(super) listener: Option<ListenerName>,
     unhonoured: RefCell<BTreeMap<String, String>>,
@@ -93,8 +95,12 @@ impl ControllerFile {
     pub(super) fn read(path: &Path, chosen: Option<&ListenerName>) -> Result<Self, String> {
         let bytes = read_bytes(path).map_err(|error| error.to_string())?;
         let settings =
-            parse_properties(&bytes).map_err(|why| format!("{}: {why}", path.display()))?;
-        let mut file = Self { path: path.to_owned(), settings, ..Self::default() };
+            numbered_properties(&bytes).map_err(|why| format!("{}: {why}", path.display()))?;
+        let (lines, settings) = settings
+            .into_iter()
+            .map(|(key, (line, value))| ((key.clone(), line), (key, value)))
+            .unzip();
+        let mut file = Self { path: path.to_owned(), settings, lines, ..Self::default() };
         let names: Vec<_> = items(file.text(NAMES)?.unwrap_or_default(), ',').collect();
         let lack =
             || file.fault(NAMES, "it is missing; give the file of one of Kafka's controllers");
@@ -136,12 +142,24 @@ impl ControllerFile {
     /// The same file, read for another `listener`. Its refusals prevent no takeover.
     pub(super) fn for_listener(&self, listener: ListenerName) -> Self {
         let (path, settings) = (self.path.clone(), self.settings.clone());
-        Self { path, settings, listener: Some(listener), ..Self::default() }
+        Self {
+            path,
+            settings,
+            lines: self.lines.clone(),
+            listener: Some(listener),
+            ..Self::default()
+        }
     }
 
     /// The message for a setting with which the node cannot start.
     pub(super) fn fault(&self, key: &str, reason: &str) -> String {
-        format!("{}: {key}: {reason}", self.path.display())
+        let line = self.lines.get(key).map(|line| format!(" (line {line})")).unwrap_or_default();
+        format!("{}: {key}: {reason}{line}", self.path.display())
+    }
+
+    /// The line of `key`, and the file.
+    pub(super) fn place(&self, key: &str) -> String {
+        format!("line {} of {}", self.lines.get(key).unwrap_or(&0), self.path.display())
     }
 
     /// Notes a setting that prevents a takeover.

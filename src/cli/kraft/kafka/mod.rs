@@ -5,6 +5,7 @@
 //! | file | job |
 //! |---|---|
 //! | `file` | finds a setting, and lists those that YAKt cannot honour |
+//! | `slips` | the lines that would silently have another effect than they seem to |
 //! | `security` | the protocol, the authorizer and the secret of tokens |
 //! | `sasl`, `jaas` | mechanisms and passwords |
 //! | `stores`, `keystore`, `decrypt` | certificates and keys |
@@ -23,6 +24,7 @@ mod jaas;
 mod keystore;
 mod sasl;
 mod security;
+mod slips;
 mod stores;
 
 use self::file::ControllerFile;
@@ -138,6 +140,11 @@ impl Flags {
         options.session_timeout = session.unwrap_or(options.session_timeout);
         security.apply(self.kafka_security_protocol, file, &mut options)?;
         (options.properties, options.unhonoured) = file.summary();
+        options.malformed = slips::malformed(file, &options.properties);
+        if self.kafka_session_timeout.is_some() {
+            options.malformed.remove("broker.session.timeout.ms");
+        }
+        options.warnings = slips::warnings(file);
         Ok(options)
     }
 

@@ -8,6 +8,7 @@
 //! the other members then answer. It is no part of the state, so digests, backups and the quota do
 //! not see it.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -65,8 +66,14 @@ const PEER_LIMIT: Duration = Duration::from_millis(1_200);
 /// Longest wait for this node's files. Fetches at a hung disk must not use up the connections.
 const DISK_LIMIT: Duration = Duration::from_secs(10);
 
-/// Asks a member for its [published](Archive::publish) options. Every other request is an offset.
+/// Asks a member for its [published](Archive::publish) options.
 pub(super) const PROFILE_REQUEST: &[u8] = b"the profile of this node";
+
+/// Asks a member for the faults that it has found. Version 4. Every other request is an offset.
+pub(super) const NEWS_REQUEST: &[u8] = b"the news of this node";
+
+/// The answers to these two requests.
+type Published = Arc<Mutex<BTreeMap<&'static [u8], Bytes>>>;
 
 /// The open archive.
 struct Store<E> {
@@ -75,7 +82,7 @@ struct Store<E> {
     ring: Arc<tokio::sync::Mutex<Ring>>,
     /// The first error of the disk. The content of the files is unknown afterwards.
     failure: OnceLock<String>,
-    profile: Arc<OnceLock<Bytes>>,
+    published: Published,
 }
 
 impl<E: Env> Store<E> {
@@ -143,8 +150,8 @@ impl<E: Env> AnyCompanion for Store<E> {
 
     fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
         Box::pin(async move {
-            if request == PROFILE_REQUEST {
-                return Ok(self.profile.get().cloned().unwrap_or_default());
+            if request == PROFILE_REQUEST || request == NEWS_REQUEST {
+                return Ok(self.published.lock().get(&*request).cloned().unwrap_or_default());
             }
             let from = decode_versioned(&request).map_err(io::Error::other)?;
             self.with_files(move |ring| Ok(encode_versioned(&ring.read(from, PEER_BUDGET)?).into()))
@@ -166,14 +173,14 @@ pub(super) enum Found {
 pub(super) struct Archive<E: Env> {
     node: Node<E>,
     own: Arc<OnceLock<Weak<Store<E>>>>,
-    profile: Arc<OnceLock<Bytes>>,
+    published: Published,
 }
 
 impl<E: Env> Archive<E> {
     /// Makes `node` keep an archive, from its start on.
     pub(super) fn of(node: &Node<E>) -> Self {
-        let archive = Self { node: node.clone(), own: Arc::default(), profile: Arc::default() };
-        let profile = Arc::clone(&archive.profile);
+        let archive = Self { node: node.clone(), own: Arc::default(), published: Arc::default() };
+        let published = Arc::clone(&archive.published);
         let (env, own) = (node.env().clone(), Arc::clone(&archive.own));
         node.accompany(Box::new(move |cluster, open| {
             // A restore or a recovery changes the id, so the frames of the former history are dropped.
@@ -190,7 +197,7 @@ impl<E: Env> Archive<E> {
                 backlog,
                 ring,
                 failure,
-                profile: Arc::clone(&profile),
+                published: Arc::clone(&published),
             });
             own.get_or_init(|| Arc::downgrade(&store));
             Ok(store)
@@ -198,9 +205,9 @@ impl<E: Env> Archive<E> {
         archive
     }
 
-    /// Sets the answer to [`PROFILE_REQUEST`]. The archive sends it, because a node has one companion.
-    pub(super) fn publish(&self, profile: Bytes) {
-        self.profile.get_or_init(|| profile);
+    /// Sets the answer to `request`. The archive sends it, because a node has one companion.
+    pub(super) fn publish(&self, request: &'static [u8], answer: Bytes) {
+        self.published.lock().insert(request, answer);
     }
 
     /// Looks for the records from `from` on, at least up to the end of a batch.

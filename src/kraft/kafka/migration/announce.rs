@@ -8,15 +8,15 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::calls::Peer;
+use super::calls::{ANONYMOUS, Peer};
 use super::turn::{Halt, Turn};
 use crate::env::{Env, rt};
 use crate::kraft::kafka::number::{int, long};
-use crate::kraft::kafka::protocol::METADATA_TOPIC;
-use crate::kraft::kafka::protocol::election::{Begin, BeginQuorumEpochRequest, BeginTopic};
 use crate::kraft::kafka::protocol::quorum::Leader;
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{BrokerStatus, KafkaVoter, METADATA_VERSION, State, Switch};
+use crate::kraft::metadata::{
+    BrokerStatus, KafkaVoter, METADATA_VERSION, Phase, Position, State, Switch, named,
+};
 
 /// Pause between two announcements to one controller.
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -26,24 +26,34 @@ const STRAYLESS_LEVEL: u16 = 29;
 
 impl<E: Env> Turn<'_, E> {
     /// Keeps announcing to each voter, and notes the answers.
-    pub(super) async fn announce(&self) -> Infallible {
+    async fn announce(&self) -> Infallible {
         join_all(self.front.old_voters().into_iter().map(|voter| self.announce_to(voter))).await;
         std::future::pending().await
+    }
+
+    /// Announces during `work`.
+    pub(super) async fn announcing<T: Send>(&self, work: impl Future<Output = T> + Send) -> T {
+        let rt::Select2::First(done) = rt::race::<E, _, _>(work, self.announce()).await;
+        done
     }
 
     async fn announce_to(&self, voter: KafkaVoter) {
         let mut peer = Peer::new(self.front, voter.addr());
         loop {
             if let Some(epoch) = self.epoch_for(&voter) {
-                match self.begin_epoch(&mut peer, &voter, epoch).await {
+                let answer = self.tell(&mut peer, &voter, epoch).await;
+                let (mut sight, now) = (self.front.sight.lock(), rt::now::<E>());
+                match answer {
                     Ok(leader) => {
-                        self.front
-                            .sight
-                            .lock()
-                            .signposts
-                            .insert(voter.id, (rt::now::<E>(), leader));
+                        sight.signposts.insert(voter.id, (now, leader));
+                        sight.silent.remove(&voter.id);
+                        sight.fetched.entry(voter.id).or_insert(now);
                     }
-                    Err(error) => tracing::debug!(error, "one of Kafka's controllers is silent"),
+                    Err(error) => {
+                        tracing::debug!(error, "one of Kafka's controllers is silent");
+                        sight.silent.insert(voter.id);
+                        sight.fetched.remove(&voter.id);
+                    }
                 }
             }
             rt::sleep::<E>(INTERVAL).await;
@@ -63,29 +73,62 @@ impl<E: Env> Turn<'_, E> {
             .then_some(now.epoch)
     }
 
-    async fn begin_epoch(
+    /// Announces `epoch`, unless `voter` follows a rival. Returns the leader that it follows.
+    ///
+    /// A voter exits when it hears of a second leader of its epoch. A later epoch would depose the rival
+    /// unseen, with its changes. So the first request of each epoch only reads.
+    async fn tell(
         &self,
         peer: &mut Peer<'_, E>,
         voter: &KafkaVoter,
-        leader_epoch: i32,
+        epoch: i32,
     ) -> Result<Leader, String> {
-        let own = &self.front.own;
-        let begin = Begin {
-            index: 0,
-            voter_directory: voter.directory,
-            leader_id: int(own.id),
-            leader_epoch,
+        let own = Leader { id: int(self.front.own.id), epoch };
+        let follows =
+            self.front.sight.lock().signposts.get(&voter.id).is_some_and(|it| it.1 == own);
+        if !follows && self.look(State::phase) == Phase::Leading {
+            // A controller that denies the read may still obey.
+            match peer.fetch(ANONYMOUS, 0, Position::default(), 0).await {
+                Ok((answer, _)) if self.is_rival(&answer.leader) => return Ok(answer.leader),
+                Err(error) if !peer.is_connected() => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(peer.begin_epoch(voter, epoch, vec![render::endpoint(&self.front.own)]).await?.0)
+    }
+
+    /// Whether Kafka has elected `leader` since the takeover. In an earlier epoch than the present one, an
+    /// unknown id is that of a removed node.
+    fn is_rival(&self, leader: &Leader) -> bool {
+        let Some(now) = self.front.leadership().filter(|now| now.is_own) else { return false };
+        let Some(own) = now.view.state.kafka().map(|it| &it.succession) else { return false };
+        let is_later = own.taken_at.is_some_and(|it| leader.epoch > it.epoch);
+        let is_voter = own.voters.iter().any(|it| int(it.id) == leader.id);
+        leader.id >= 0
+            && !self.front.is_node(leader.id)
+            && (leader.epoch >= now.epoch || (is_later && is_voter))
+    }
+
+    /// Describes a second quorum that a running signpost follows, and says which side to stop.
+    pub(super) fn rival(&self) -> Option<String> {
+        let running = self.front.running_signposts();
+        let answers = self.front.sight.lock().signposts.clone();
+        let leaders = running.iter().filter_map(|id| Some(&answers.get(id)?.1));
+        let Leader { id, epoch } =
+            leaders.filter(|it| self.is_rival(it)).max_by_key(|it| it.epoch)?;
+        let brokers = self.front.heard_brokers();
+        let advice = if brokers.is_empty() {
+            "no broker uses the nodes, so stop the nodes".to_owned()
+        } else {
+            format!(
+                "the nodes still serve {}, so stop Kafka's controllers",
+                named("broker", brokers)
+            )
         };
-        let request = BeginQuorumEpochRequest {
-            cluster_id: self.front.known_cluster_id(),
-            voter_id: int(voter.id),
-            topics: vec![BeginTopic { name: METADATA_TOPIC.to_owned(), partitions: vec![begin] }],
-            endpoints: vec![render::endpoint(own)],
-        };
-        let response = peer.call(&request, 1).await?;
-        peer.check(response.error)?;
-        let begun = peer.only(response.topics.into_iter().flat_map(|it| it.partitions))?;
-        Ok(Leader { id: begun.leader_id, epoch: begun.leader_epoch })
+        Some(format!(
+            "Kafka's controller {id} leads a second quorum in epoch {epoch}; {advice}, and follow \
+             \"Two quorums\" in docs/kafka/rescue.md"
+        ))
     }
 
     /// The answer to an announcement that has the highest epoch, if that is above `epoch`.
@@ -145,18 +188,22 @@ impl<E: Env> Turn<'_, E> {
 
     /// Raises the epoch for strays, and when a signpost has a later one. A voter of Kafka 3.9 that
     /// has missed the seal keeps standing.
-    pub(super) async fn stay_ahead(&self) -> Result<(), Halt> {
+    pub(super) async fn stay_ahead(&self) -> Result<Infallible, Halt> {
         loop {
             rt::sleep::<E>(INTERVAL).await;
+            if let Some(rival) = self.rival() {
+                self.report(&rival);
+                continue;
+            }
+            self.front.sight.lock().trouble = None;
             if let Some(epoch) = self.epoch_with_strays() {
                 self.take(Switch::Outbid(epoch)).await?;
             }
             let epoch = self.front.leadership().filter(|now| now.is_own).map(|now| now.epoch);
-            match epoch.and_then(|epoch| self.answer_above(epoch)) {
-                Some(Leader { id: ..0, epoch }) => self.take(Switch::Outbid(epoch)).await?,
-                Some(Leader { id, epoch }) if !self.front.is_node(id) => self.report(&format!(
-                    "Kafka's controller {id} leads in the later epoch {epoch}; stop one of the quorums")),
-                _ => self.front.sight.lock().trouble = None,
+            if let Some(Leader { id: ..0, epoch }) =
+                epoch.and_then(|epoch| self.answer_above(epoch))
+            {
+                self.take(Switch::Outbid(epoch)).await?;
             }
         }
     }

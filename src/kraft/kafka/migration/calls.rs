@@ -1,4 +1,4 @@
-//! The reads that YAKt sends to Kafka's controllers.
+//! The requests that YAKt sends to Kafka's controllers.
 
 use std::time::Duration;
 
@@ -10,20 +10,24 @@ use super::parse::Parser;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::number::{int, long};
+use crate::kraft::kafka::protocol::election::{Begin, BeginQuorumEpochRequest, BeginTopic};
 use crate::kraft::kafka::protocol::quorum::{
-    DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse, FetchPartition,
-    FetchRequest, FetchTopic, FetchedPartition, Leader, PartitionIndex, Quorum, QuorumTopic,
-    ReplicaState,
+    DescribeClusterRequest, DescribeQuorumRequest, DescribeQuorumResponse, Endpoint,
+    FetchPartition, FetchRequest, FetchTopic, FetchedPartition, Leader, NodeEndpoint,
+    PartitionIndex, Quorum, QuorumTopic, ReplicaState,
 };
 use crate::kraft::kafka::protocol::{METADATA_TOPIC, METADATA_TOPIC_ID, Request, code};
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{Host, KafkaVoter, Position};
+use crate::kraft::metadata::{Host, KafkaMode, KafkaVoter, Position};
 
 /// Longest wait for an answer.
 pub(super) const CALL_LIMIT: Duration = Duration::from_secs(5);
 
 /// Longest wait for further controllers, once a survey has a useful answer.
 const STRAGGLER_LIMIT: Duration = Duration::from_millis(100);
+
+/// Longest wait for a host to refuse a connection.
+const REFUSAL_LIMIT: Duration = Duration::from_millis(500);
 
 /// The size of the answers that a shadow asks for. A larger batch comes whole.
 pub(super) const ANSWER_BYTES: i32 = 1 << 20;
@@ -119,6 +123,37 @@ impl<'a, E: Env> Peer<'a, E> {
             partition,
             leader.and_then(|it| Some(it.host.parse::<Host>().ok()?.with_port(it.port))),
         ))
+    }
+
+    /// Tells `voter` that this node leads in `epoch`. Returns the leader that it then follows, and that
+    /// leader's address.
+    pub(super) async fn begin_epoch(
+        &mut self,
+        voter: &KafkaVoter,
+        epoch: i32,
+        endpoints: Vec<Endpoint>,
+    ) -> Result<(Leader, Option<NodeEndpoint>), String> {
+        let begin = Begin {
+            index: 0,
+            voter_directory: voter.directory,
+            leader_id: int(self.front.own.id),
+            leader_epoch: epoch,
+        };
+        let request = BeginQuorumEpochRequest {
+            cluster_id: self.front.known_cluster_id(),
+            voter_id: int(voter.id),
+            topics: vec![BeginTopic { name: METADATA_TOPIC.to_owned(), partitions: vec![begin] }],
+            endpoints,
+        };
+        let response = self.call(&request, 1).await?;
+        self.check(response.error)?;
+        let begun = self.only(response.topics.into_iter().flat_map(|it| it.partitions))?;
+        // Another server at this address must not answer for the voter.
+        let named = response
+            .endpoints
+            .into_iter()
+            .find(|it| it.id == begun.leader_id && begun.error == code::NONE);
+        Ok((Leader { id: begun.leader_id, epoch: begun.leader_epoch }, named))
     }
 
     /// The one partition of an answer.
@@ -236,6 +271,24 @@ impl<E: Env> Front<E> {
         }
     }
 
+    /// Whether the address of `voter` has no process of Kafka: its host refuses connections, or a node has
+    /// taken it.
+    pub(super) async fn is_dead(&self, voter: &KafkaVoter) -> bool {
+        let (node, addr) = (self.service.node(), voter.addr());
+        let has_address =
+            |it: &KafkaMode| it.controllers().any(|it| it.host.with_port(it.port) == addr);
+        if node.image().is_some_and(|it| it.state.kafka().is_some_and(has_address)) {
+            return true;
+        }
+        // A firewall may refuse the connections to a voter that runs.
+        let fetches = self.observers.end_of(int(voter.id), CALL_LIMIT).is_some();
+        if fetches || !self.sight.lock().silent.contains(&voter.id) {
+            return false;
+        }
+        let dialed = rt::timeout::<E, _>(REFUSAL_LIMIT, rt::dial(node.env(), &addr)).await;
+        matches!(dialed, Some(Err(error)) if error.kind() == std::io::ErrorKind::ConnectionRefused)
+    }
+
     /// Whether this Kafka id is that of a node, and of no voter of Kafka.
     pub(super) fn is_node(&self, id: i32) -> bool {
         let view = self.service.node().image();
@@ -251,11 +304,15 @@ impl<E: Env> Front<E> {
         addrs.extend_from_slice(&self.options.shadow);
         addrs.sort();
         addrs.dedup();
-        let Survey { answers, leader, error, .. } = self.survey(addrs).await;
+        let Survey { answers, leader, error, .. } = self.survey(addrs.clone()).await;
         match (leader.filter(|it| it.1 != self.options.addr), error) {
             (Some((_, addr)), _) => Ok(Peer::new(self, addr)),
             (None, Some(error)) if answers == 0 => Err(error),
-            (None, _) => Err("Kafka's controllers have no leader".to_owned()),
+            (None, _) => Err(format!(
+                "Kafka's controllers have no leader; a majority of them must run, and be able to \
+                 connect to each other at {}",
+                addrs.join(",")
+            )),
         }
     }
 

@@ -1,5 +1,6 @@
 //! Wins the election of Kafka's voters.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -8,6 +9,7 @@ use futures_util::stream::FuturesUnordered;
 
 use super::calls::{CALL_LIMIT, Peer};
 use super::pending::Pending;
+use super::seal;
 use super::shadow::{Fetched, Follower};
 use super::turn::{Halt, Packer, Turn};
 use crate::env::{Env, rt};
@@ -17,7 +19,8 @@ use crate::kraft::kafka::protocol::batch::EncodedRecord;
 use crate::kraft::kafka::protocol::election::{Candidacy, VoteRequest, VoteTopic};
 use crate::kraft::kafka::protocol::records::{LeaderChangeRecord, LogRecord, VoterKey};
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{BrokerId, Claim, KafkaMode, KafkaVoter, Position, State, Switch};
+use crate::kraft::kafka::sight::seal::ClaimProbes;
+use crate::kraft::metadata::{BrokerId, Claim, KafkaVoter, Position, State, Switch};
 
 /// A takeover gives up if it has won no election in this time.
 const STANDING_LIMIT: Duration = Duration::from_secs(30);
@@ -36,7 +39,7 @@ const DRAINS_MAX: usize = 16;
 const MARGIN_MIN: u64 = 11_000;
 
 /// The largest [margin]. A wider seal could be stored too late for the won election.
-const MARGIN_MAX: u64 = 1 << 16;
+pub(super) const MARGIN_MAX: u64 = 1 << 16;
 
 /// The records of a seal, at most. They take 5 MiB, and a batch holds 8.
 const SEAL_RECORDS_MAX: u64 = 1 << 18;
@@ -62,6 +65,12 @@ impl<E: Env> Turn<'_, E> {
         };
         if rt::timeout::<E, _>(STANDING_LIMIT, attempts).await == Some(true) {
             return Ok(());
+        }
+        if self.look(|state| state.takeover().is_some_and(|it| it.is_irrevocable)) {
+            return Err(format!(
+                "{reason}. Kafka has committed the seal, so see docs/kafka/interrupted.md"
+            )
+            .into());
         }
         // If a seal was stored after all, it has ended this turn, and this step is refused.
         self.take(Switch::Release { setback: Some(reason) }).await
@@ -193,7 +202,7 @@ impl<E: Env> Turn<'_, E> {
         Ok((voted.is_granted && voted.leader_epoch == epoch).then_some(voter.id))
     }
 
-    /// Stores the `pending` records, and a seal of the won `epoch` after them.
+    /// Stores the `pending` records, and after them a seal of the won `epoch` and its cover.
     pub(super) async fn seal(
         &self,
         pending: Pending,
@@ -207,9 +216,8 @@ impl<E: Env> Turn<'_, E> {
             voters: self.front.old_voters().iter().map(|it| key(it.id)).collect(),
             granting: granting.iter().copied().map(key).collect(),
         };
-        let filler = LeaderChangeRecord { leader: change.leader, ..Default::default() };
-        let [first, filler] =
-            [change, filler].map(|it| EncodedRecord::of(&LogRecord::LeaderChange(it)));
+        let (first, filler) =
+            (EncodedRecord::of(&LogRecord::LeaderChange(change)), seal::filler(self.front.own.id));
         let (view, start) = (self.front.service.node().image(), pending.end().end);
         let own = view.as_ref().and_then(|it| it.state.kafka()).map(|it| &it.succession);
         let is_first = own.is_none_or(|it| it.tail.is_none());
@@ -218,17 +226,22 @@ impl<E: Env> Turn<'_, E> {
             (self.front.sight.lock().reach.max(start) + margin).max(own.map_or(0, |it| it.reach));
         let mut seal = vec![first];
         seal.extend((start..reach.min(start + SEAL_RECORDS_MAX)).map(|_| filler.clone()));
-        let nodes = view.iter().filter_map(|it| it.state.kafka()).flat_map(KafkaMode::controllers);
-        seal.extend(render::dynamic_quorum(&render::voters(nodes)));
+        seal.extend(view.iter().flat_map(|it| render::dynamic_quorum(&seal::voters(&it.state))));
         drop(view);
         let (from, claim) = (pending.start(), Claim { epoch, node: self.front.own.node });
-        let packer = Packer::new::<E>().with(pending.sealed(epoch, seal))?;
+        let packer = Packer::new::<E>().with(pending.sealed(epoch, [seal, vec![filler]]))?;
+        {
+            let seals = &mut self.front.sight.lock().seals;
+            if seals.readings(epoch).is_none() {
+                seals.claim = Some(ClaimProbes { epoch, readings: BTreeMap::new() });
+            }
+        }
         self.deliver(packer, |parcel| Switch::Seal { from, claim, parcel }).await
     }
 }
 
-/// The records of a first seal. Kafka must read it even after a cut that YAKt has not seen: see
-/// [`serve`](super::serve). A deposed leader may have fenced a broker, which changes each partition.
+/// The records of a first seal. It outreaches the usual cuts, so a deaf voter seldom holds a seal.
+/// A deposed leader may have fenced a broker, which changes each partition.
 fn margin(state: &State) -> u64 {
     (MARGIN_MIN + state.partition_count() as u64).min(MARGIN_MAX)
 }

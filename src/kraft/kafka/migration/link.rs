@@ -101,7 +101,10 @@ impl<E: Env> Front<E> {
         Ok(link)
     }
 
-    async fn calling_transport(&self, protocol: SecurityProtocol) -> io::Result<Transport> {
+    pub(in crate::kraft::kafka) async fn calling_transport(
+        &self,
+        protocol: SecurityProtocol,
+    ) -> io::Result<Transport> {
         let (own, env) = (self.transport(), self.service.node().env());
         if !protocol.has_tls() {
             return Ok(Transport::default());

@@ -7,6 +7,9 @@
 //! |---|---|
 //! | `drive`, `turn` | the leader's work in each phase; its way into the log |
 //! | `shadow`, `election`, `announce` | follows Kafka's leader; wins the votes; calls the voters |
+//! | `claim` | brings a seal, or the voters of a handback, to a majority |
+//! | `seal` | the records of a seal, and the proof that each voter has read them |
+//! | `arrivals` | waits for the brokers after a takeover, or hands back |
 //! | `serve` | answers readers whose logs Kafka has written |
 //! | `checks` | the obstacles to each step of the operator |
 //! | `folder`, `fold` | import and export; a state from files |
@@ -20,14 +23,17 @@ pub mod folder;
 pub(super) mod link;
 
 mod announce;
+mod arrivals;
 mod calls;
 mod checks;
+mod claim;
 mod drive;
 mod election;
 mod fold;
 mod parse;
 mod pending;
 mod salvage;
+mod seal;
 mod serve;
 mod shadow;
 #[cfg(test)]
@@ -35,4 +41,4 @@ mod tests;
 mod turn;
 mod wide;
 
-pub(super) use self::serve::{Fit, fit, is_rescued, tail_from};
+pub(super) use self::serve::{Fit, fit, is_rescued, tail_of};

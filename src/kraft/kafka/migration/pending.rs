@@ -23,7 +23,7 @@ fn decoded(record: &EncodedRecord) -> Result<LogRecord, String> {
     })
 }
 
-fn inherited(fact: Fact, epoch: i32, record: EncodedRecord) -> Inherited {
+pub(super) fn inherited(fact: Fact, epoch: i32, record: EncodedRecord) -> Inherited {
     let EncodedRecord { control, value, ends_batch } = record;
     Inherited {
         fact,
@@ -132,12 +132,16 @@ impl Pending {
         self.records
     }
 
-    /// All records, and then the batch `seal` in `epoch`. Like every new leader, it aborts an open
-    /// transaction. The seal is last, so that every shorter log reads it after a cut.
-    pub(super) fn sealed(mut self, epoch: i32, seal: Vec<EncodedRecord>) -> Vec<Inherited> {
+    /// All records, and then `batches` in `epoch`. Like every new leader, it first aborts an open
+    /// transaction.
+    pub(super) fn sealed(
+        mut self,
+        epoch: i32,
+        batches: impl IntoIterator<Item = Vec<EncodedRecord>>,
+    ) -> Vec<Inherited> {
         let abort = LogRecord::AbortTransaction(TransactionRecord::default());
         let abort = self.abort().then(|| vec![EncodedRecord::of(&abort)]);
-        for mut batch in abort.into_iter().chain([seal]) {
+        for mut batch in abort.into_iter().chain(batches) {
             if let Some(last) = batch.last_mut() {
                 last.ends_batch = true;
             }

@@ -3,14 +3,16 @@
 //! After a cut of its log, a running server of Kafka ignores the control batches below its former
 //! end. One that ignored a seal would stay a voter. So a log is cut only if a seal ends after it.
 
-use crate::env::Env;
+use std::ops::Range;
+
+use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::leadership::Leadership;
 use crate::kraft::kafka::number::{int, long, millis};
 use crate::kraft::kafka::protocol::batch::BatchWriter;
 use crate::kraft::kafka::protocol::quorum::FetchPartition;
 use crate::kraft::kafka::render;
-use crate::kraft::metadata::{KafkaChange, Phase, Position, RecordOffset, State, Switch};
+use crate::kraft::metadata::{KafkaChange, Phase, Position, RecordOffset, State, Switch, seal_end};
 
 /// A diverged log that is this much longer than ours belongs to another history.
 const OVERHANG_MAX: u64 = 1 << 24;
@@ -47,7 +49,7 @@ pub(in crate::kraft::kafka) fn fit(state: &State, asked: &FetchPartition) -> Fit
     let snapshot = |sound: u64| Fit::Snapshot(sound.try_into().unwrap_or_default());
     // A reader applies only the records below its high watermark, which it tells from version 18 on.
     let told = u64::try_from(asked.high_watermark).ok().filter(|it| *it <= theirs.end);
-    let sealed = tail.map(|it| it.end).or(taken_at).unwrap_or_default().end;
+    let sealed = seal_end(tail.map(|it| it.end).or(taken_at).unwrap_or_default());
     let shared = match tail {
         _ if is_rescued(state, asked) => return snapshot(told.unwrap_or(theirs.end)),
         _ if theirs.end > applied + OVERHANG_MAX => return Fit::Continues,
@@ -67,14 +69,15 @@ pub(in crate::kraft::kafka) fn fit(state: &State, asked: &FetchPartition) -> Fit
     }
 }
 
-/// The batches of the sealed tail, from the offset `from` on. They come in one answer, because a
+/// The batches of the sealed tail with the offsets `wanted`. They come in one answer, because a
 /// voter may read only the last seal.
-pub(in crate::kraft::kafka) fn tail_from(state: &State, from: u64) -> Option<Vec<u8>> {
+pub(in crate::kraft::kafka) fn tail_of(state: &State, wanted: Range<u64>) -> Option<Vec<u8>> {
     let tail = state.kafka()?.succession.tail.as_ref()?;
-    let (mut writer, mut offsets) = (BatchWriter::new(long(from), 0), state.next_offset().get()..);
-    for piece in tail.pieces.iter().filter(|_| from < tail.end.end) {
+    let (mut writer, mut offsets) =
+        (BatchWriter::new(long(wanted.start), 0), state.next_offset().get()..);
+    for piece in tail.pieces.iter().filter(|_| wanted.start < wanted.end.min(tail.end.end)) {
         for (record, _) in
-            piece.records().ok()?.into_iter().zip(&mut offsets).filter(|it| it.1 >= from)
+            piece.records().ok()?.into_iter().zip(&mut offsets).filter(|it| wanted.contains(&it.1))
         {
             let record = record.original?;
             writer.enter_epoch(record.epoch);
@@ -115,11 +118,13 @@ impl<E: Env> Front<E> {
         fit: &Fit,
     ) -> bool {
         let state = &now.view.state;
-        let Some(own) =
-            state.kafka().map(|it| &it.succession).filter(|it| it.phase != Phase::Leading)
-        else {
+        let Some(own) = state.kafka().map(|it| &it.succession) else { return true };
+        if let Some(voter) = own.voters.iter().find(|it| int(it.id) == reader) {
+            self.sight.lock().fetched.insert(voter.id, rt::now::<E>());
+        }
+        if own.phase == Phase::Leading {
             return true;
-        };
+        }
         let voter = own.voters.iter().find(|it| {
             int(it.id) == reader && (it.directory.is_nil() || it.directory == asked.directory)
         });
@@ -127,13 +132,17 @@ impl<E: Env> Front<E> {
         if let Some(voter) = voter.filter(|_| position(asked) == end) {
             self.sight.lock().arrived.insert(voter.id, now.epoch);
         }
+        let voters_end = if own.tail.is_some() { seal_end(end) } else { end.end };
         match own.phase {
-            _ if matches!(fit, Fit::Snapshot(_)) && position(asked).end >= end.end => {
+            _ if matches!(fit, Fit::Snapshot(_)) && position(asked).end >= voters_end => {
                 let mut sight = self.sight.lock();
                 sight.reach = sight.reach.max(position(asked).end);
                 false
             }
-            Phase::Sealing(_) => voter.is_some(),
+            // A seal leaves only a process that can probe its readers.
+            Phase::Sealing(claim) => {
+                voter.is_some() && self.sight.lock().seals.readings(claim.epoch).is_some()
+            }
             _ => *fit != Fit::Continues || position(asked).end < end.end,
         }
     }

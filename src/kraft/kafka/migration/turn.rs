@@ -6,7 +6,7 @@ use crate::codec::encoded_len;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::{Front, Trouble};
 use crate::kraft::metadata::{
-    Inherited, KafkaChange, Parcel, Piece, Position, RejectionCode, Switch,
+    Inherited, KafkaChange, Parcel, Piece, Position, RejectionCode, State, Switch,
 };
 use crate::machine::COMMAND_BYTES_MAX;
 use crate::node::ProposeError;
@@ -18,6 +18,9 @@ const STEP_LIMIT: Duration = Duration::from_mins(5);
 
 /// Pause before a step is proposed again, until its turn is dropped.
 const REFUSAL_PAUSE: Duration = Duration::from_millis(20);
+
+/// Pause between two looks at the term, the turn, or the voters.
+pub(super) const LOOK_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Largest size of a piece. The rest of a command is for its other fields.
 const PIECE_BYTES_MAX: usize = COMMAND_BYTES_MAX - (1 << 10);
@@ -91,7 +94,35 @@ impl<E: Env> Turn<'_, E> {
 
     /// The end of the log, with a sealed tail.
     pub(super) fn position(&self) -> Position {
-        self.front.service.node().image().map(|it| it.state.sealed_position()).unwrap_or_default()
+        self.look(State::sealed_position)
+    }
+
+    /// Reads the applied state. The default stands in while the node has none.
+    pub(super) fn look<T: Default>(&self, see: impl FnOnce(&State) -> T) -> T {
+        self.front.service.node().image().map(|it| see(&it.state)).unwrap_or_default()
+    }
+
+    /// Returns whether `condition` has become true within `limit`.
+    pub(super) async fn wait_until(
+        &self,
+        limit: Duration,
+        condition: impl Fn() -> bool + Send + Sync,
+    ) -> bool {
+        let waiting = async {
+            while !condition() {
+                rt::sleep::<E>(LOOK_INTERVAL).await;
+            }
+        };
+        rt::timeout::<E, _>(limit, waiting).await.is_some()
+    }
+
+    /// Enters an epoch that this node leads, and in which no voter was probed.
+    pub(super) async fn raise_epoch(&self) -> Result<i32, Halt> {
+        let epoch = || self.front.leadership().filter(|now| now.is_own).map(|now| now.epoch);
+        let lost = || "this node has stopped leading".to_owned();
+        let before = epoch().ok_or_else(lost)?;
+        self.take(Switch::Outbid(before)).await?;
+        Ok(epoch().filter(|after| *after > before).ok_or_else(lost)?)
     }
 
     /// Shows why this phase makes no progress.

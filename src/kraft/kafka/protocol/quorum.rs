@@ -14,6 +14,8 @@ messages! {
         supported: Vec<FeatureLevels> [3..] {0},
         finalized_epoch: i64 [3..] {1} = -1,
         finalized: Vec<FinalizedFeature> [3..] {2},
+        // YAKt's own tag, which only another node gets: whether the request has named this node.
+        is_addressee: bool [3..] {10_000},
     }
     ApiRange { key: i16, min: i16, max: i16 }
     FeatureLevels { name: String, min: i16, max: i16 }

@@ -10,13 +10,20 @@ use crate::raft::Term;
 /// The settings of a process, or `None` if its authorizer denies them.
 pub(in crate::kraft::kafka) type Answer = Result<Option<Settings>, String>;
 
+/// A combined node is asked in both roles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::kraft::kafka) enum Role {
+    Controller,
+    Broker,
+}
+
 /// One process of Kafka.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::kraft::kafka) struct Process {
     pub(in crate::kraft::kafka) id: BrokerId,
     pub(in crate::kraft::kafka) incarnation: Option<Uuid>,
     pub(in crate::kraft::kafka) addrs: Vec<String>,
-    pub(in crate::kraft::kafka) is_broker: bool,
+    pub(in crate::kraft::kafka) role: Role,
 }
 
 /// The leader's memory for one term and phase. `I` is a monotonic clock's instant.

@@ -100,6 +100,8 @@ pub enum KafkaChange {
     InstallLeaders(ChosenLeaders),
     /// Notes that a broker has followed another history than the rescued one. Version 4.
     NoteDivergence(Incarnation, DivergentFetch),
+    /// Notes a leader that no broker has reached. `None` clears these notes. Version 4.
+    NoteUnreached(Option<NodeId>),
 }
 
 /// The plain values of the settings that Kafka's controller reads from its file, by name.

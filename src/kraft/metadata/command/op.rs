@@ -92,6 +92,7 @@ pub(crate) enum Note {
     Settings(Fallbacks),
     GuardRails(GuardRailsChange),
     Silences(Vec<(Incarnation, u32)>),
+    Unreached(Option<NodeId>),
 }
 
 /// The start of Kafka mode.
@@ -178,6 +179,7 @@ impl<'a> From<&'a KafkaChange> for Order<'a> {
             KafkaChange::Switch { turn, step } => Op::Switch(*turn, step),
             KafkaChange::NoteSettings(all) => Op::Note(Note::Settings(all.clone())),
             KafkaChange::AlterGuardRails(it) => Op::Note(Note::GuardRails(it.clone())),
+            KafkaChange::NoteUnreached(node) => Op::Note(Note::Unreached(*node)),
             KafkaChange::RaiseEpoch => Op::Note(Note::RaiseEpoch),
             KafkaChange::NoteSnapshot(uuid) => Op::Note(Note::Snapshot(*uuid)),
             KafkaChange::NoteSilences(all) => Op::Note(Note::Silences(all.clone())),

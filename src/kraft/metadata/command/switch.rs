@@ -87,4 +87,56 @@ pub enum Switch {
     Forget(Vec<BrokerId>),
     /// Writes this many no-ops.
     Pad(u16),
+    /// Notes that these voters have read a seal. Version 4.
+    Prove(Vec<BrokerId>),
+    /// Appends another seal while YAKt leads: the first of the two `records` `fillers` times, and then
+    /// the second. Version 4.
+    Reseal {
+        records: Piece,
+        fillers: u16,
+    },
+    /// Stands again, because a leader of Kafka has committed a seal that it has not read. Version 4.
+    StandAgain,
+    /// Notes the first heartbeat of a broker since the takeover. Version 4.
+    Arrive(BrokerId),
+    /// Like `Yield`, because brokers have not arrived. Version 4.
+    Retreat {
+        voters: Vec<KafkaVoter>,
+        node: NodeId,
+    },
+    /// Lets the sessions of the brokers that have not arrived expire. Version 4.
+    StopWaiting,
+    /// The operator confirms that the processes of these controllers and brokers have ended. Version 4.
+    ConfirmStopped(Vec<BrokerId>),
+}
+
+impl Switch {
+    /// The first version of the machine that has this step.
+    pub(in crate::kraft::metadata) const fn version(&self) -> u32 {
+        match self {
+            Self::Shadow
+            | Self::Meet { .. }
+            | Self::Receive(_)
+            | Self::Inherit { .. }
+            | Self::Stand
+            | Self::Seal { .. }
+            | Self::Lead
+            | Self::Release { .. }
+            | Self::Yield { .. }
+            | Self::Reclaim(_)
+            | Self::Freeze(_)
+            | Self::Thaw
+            | Self::Confirm
+            | Self::Outbid(_)
+            | Self::Forget(_)
+            | Self::Pad(_) => 3,
+            Self::Prove(_)
+            | Self::Reseal { .. }
+            | Self::StandAgain
+            | Self::Arrive(_)
+            | Self::Retreat { .. }
+            | Self::StopWaiting
+            | Self::ConfirmStopped(_) => 4,
+        }
+    }
 }

@@ -31,6 +31,19 @@ fn plain(name: &str, value: &str) -> Option<Result<String, String>> {
 }
 
 impl Fallbacks {
+    /// The allowed values of a setting that the controller uses, if `value` is none of them.
+    #[cfg(feature = "cli")]
+    pub(crate) fn fault_of(name: &str, value: &str) -> Option<String> {
+        if UNITS.iter().any(|(_, other, _)| *other == name) {
+            return value
+                .trim()
+                .parse::<i64>()
+                .is_err()
+                .then(|| "expected a whole number".to_owned());
+        }
+        plain(name, value)?.err()
+    }
+
     /// The settings of `file` that the controller uses. Also returns the reasons why it cannot obey
     /// some. A bad default for the brokers' logs is only omitted, because it decides nothing here.
     pub(crate) fn choose(

@@ -325,7 +325,7 @@ impl Decider<'_> {
     }
 
     /// The step that elects leaders for the leaderless partitions of a broker that became active.
-    fn returning(&self, broker: BrokerId) -> Option<Step> {
+    pub(super) fn returning(&self, broker: BrokerId) -> Option<Step> {
         let slots: Vec<_> = self.state.partitions.leaderless_of(broker).collect();
         (!slots.is_empty()).then(|| Step::rows(RowChange::Return, slots))
     }

@@ -70,7 +70,7 @@ pub(crate) use self::jobs::{Flight, HeldRate, Jobs, PartitionKey, Side, StoredJo
 pub use self::kafka::KafkaMode;
 #[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
 pub use self::kafka::Phase;
-pub(crate) use self::kafka::{Divergence, Succession, Tail};
+pub(crate) use self::kafka::{Divergence, SealProof, Succession, Tail, seal_end};
 pub(super) use self::log::Entries;
 use self::log::Log;
 pub(super) use self::min_isr::MIN_ISR;

@@ -1,7 +1,7 @@
 //! The observations that a leader leaves for later leaders, and the settings that only nodes read.
 //! They take no offset, and no reader of records sees them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +12,8 @@ use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, BrokerStatus, Fallbacks, GuardRails, Incarnation, Note, RecordOffset, Timestamp, Uuid,
 };
+use crate::machine::Since;
+use crate::raft::NodeId;
 
 /// Each broker id has at most one note of a kind. A note ends with its incarnation.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -22,6 +24,9 @@ pub(super) struct Notes {
     outdated: Arc<BTreeMap<BrokerId, Uuid>>,
     fallbacks: Arc<Fallbacks>,
     guard_rails: Arc<GuardRails>,
+    /// The nodes that have led in vain since a broker last reached a leader.
+    #[serde(with = "Since::<4>")]
+    unreached: BTreeSet<NodeId>,
 }
 
 impl State {
@@ -32,6 +37,11 @@ impl State {
 
     pub(crate) fn fallbacks(&self) -> &Fallbacks {
         &self.notes.fallbacks
+    }
+
+    #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
+    pub(crate) const fn unreached_nodes(&self) -> &BTreeSet<NodeId> {
+        &self.notes.unreached
     }
 
     /// The limits for changes of topics.
@@ -69,6 +79,12 @@ impl State {
             }
             Note::GuardRails(change) => {
                 self.notes.guard_rails = self.guard_rails().with(change).into();
+            }
+            Note::Unreached(None) => self.notes.unreached.clear(),
+            Note::Unreached(Some(node)) => {
+                self.notes.unreached.insert(*node);
+                // The brokers may have sent every heartbeat, so the next leader owes them a whole session.
+                self.forget_silences();
             }
             Note::Snapshot(uuid) => {
                 let id = self.brokers.id_of_latest(uuid);

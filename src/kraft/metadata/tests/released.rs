@@ -34,6 +34,7 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
         vec![
             KafkaChange::InstallLeaders(chosen),
             KafkaChange::NoteDivergence(broker, DivergentFetch::Ahead),
+            KafkaChange::NoteUnreached(Some(1)),
         ],
         vec![],
     )

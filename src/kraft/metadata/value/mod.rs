@@ -25,3 +25,9 @@ pub use self::text::{
 
 /// The text that replaces a value which the reader may not see.
 pub(super) const HIDDEN: &str = "[hidden]";
+
+/// For example `broker 5`, or `brokers 5,6`.
+pub(crate) fn named(kind: &str, ids: impl IntoIterator<Item: ToString>) -> String {
+    let ids: Vec<_> = ids.into_iter().map(|id| id.to_string()).collect();
+    format!("{kind}{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(","))
+}

@@ -104,7 +104,9 @@ impl State {
         let (topic, claimants) =
             (self.topics[row.topic()].clone(), marked.chain(lists.last_leader).collect());
         let brokers = lists.all.iter().filter_map(|id| self.brokers.latest(*id));
-        let last_change = brokers.map(|it| it.timestamp).fold(row.stamp(), Timestamp::max);
+        let arrival = self.takeover().and_then(|it| it.last_arrival);
+        let last_change =
+            brokers.map(|it| it.timestamp).chain(arrival).fold(row.stamp(), Timestamp::max);
         let rival = awaited.iter().copied().find(|id| self.has_diverged(*id));
         Some(Vacancy {
             topic,

@@ -20,7 +20,7 @@ impl<E: Env> Service<E> {
     pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
         let deadline = Deadline::from_now();
         let state = &self.read_with_time(consistency).await?.state;
-        let report = self.leaders_report(state, consistency, &deadline).await;
+        let report = self.report_for_health(state, consistency, &deadline).await;
         step_aside(problems::take_long(state)).await;
         let fenced = state.brokers().filter(|it| !it.fields.is_active());
         let troubles = state.partition_troubles();

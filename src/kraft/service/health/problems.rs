@@ -1,14 +1,14 @@
 //! The conditions of Kafka mode that need an operator.
 //!
-//! They follow from the replicated state, and during a migration from the leader's report. Each ends
+//! They follow from the replicated state, and from the leader's report. Each ends
 //! by itself when its cause is gone. They feed `/describe_health`, and so `yakt health` and the
 //! console. They also feed the metric `yakt_kafka_problems`.
 
 use crate::kraft::api::KafkaProblem;
 use crate::kraft::metadata::{BrokerId, Divergence, State};
 use crate::kraft::service::jobs;
-use crate::kraft::service::migration::examiner::Report;
-use crate::kraft::service::migration::status;
+use crate::kraft::service::migration;
+use crate::kraft::service::migration::preflight::Report;
 
 /// Largest number of reported problems of one kind.
 const REPORTED_MAX: usize = 20;
@@ -47,7 +47,9 @@ fn by_kind(
     report: Option<&Report>,
 ) -> impl Iterator<Item = (&'static str, Vec<String>)> {
     let stored = KINDS.iter().map(|(kind, search)| (*kind, found(state, *search).collect()));
-    stored.chain(status::problems(state, report))
+    let reported = migration::problems::all(state, report)
+        .map(|(kind, all)| (kind, all.into_iter().take(REPORTED_MAX).collect()));
+    stored.chain(reported)
 }
 
 pub(super) fn all(state: &State, report: Option<&Report>) -> Vec<KafkaProblem> {

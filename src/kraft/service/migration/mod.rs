@@ -7,20 +7,22 @@
 use std::sync::Weak;
 use std::time::Duration;
 
-pub(super) use self::examiner::Duties;
-use self::examiner::{Examiner, Report, Verdict, Wish};
+pub(super) use self::preflight::Duties;
+use self::preflight::{MigrationRequest, Preflight, Report, Verdict};
 use super::deadline::Deadline;
 use super::signing::Command;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{ExportedController, KafkaMigration};
+use crate::kraft::controller::FencingGuard;
 use crate::kraft::metadata::{
     BrokerId, KafkaChange, KafkaMode, KafkaVoter, Phase, Rejection, RejectionCode, State, Switch,
 };
 use crate::machine::{self, Applied, Replicated};
 use crate::node::{Consistency, ProposeError, ReadError};
 
-pub(crate) mod examiner;
+pub(crate) mod preflight;
+pub(super) mod problems;
 pub(super) mod status;
 
 /// Largest number of controllers in a request.
@@ -41,11 +43,11 @@ fn obstacle(text: impl Into<String>) -> Rejection {
     Rejection::new(RejectionCode::HarmsKafka, text)
 }
 
-fn check_ids(ids: &[BrokerId], min: usize) -> Result<(), ServiceError> {
+fn check_ids(field: &str, ids: &[BrokerId], min: usize) -> Result<(), ServiceError> {
     if !(min..=CONTROLLERS_MAX).contains(&ids.len())
         || (1..ids.len()).any(|n| ids[..n].contains(&ids[n]))
     {
-        let text = format!("controllers: expected 1 to {CONTROLLERS_MAX} different ids");
+        let text = format!("{field}: expected 1 to {CONTROLLERS_MAX} different ids");
         return Err(ServiceError::Invalid(text));
     }
     Ok(())
@@ -65,30 +67,32 @@ fn is_repeated(state: &Replicated<State>, options: &WriteOptions) -> Result<bool
     }
 }
 
-/// Whether `wish` needs no further step. Fails if the phase does not allow it.
-fn is_granted(state: &State, wish: &Wish) -> Result<bool, Rejection> {
+/// Whether `request` needs no further step. Fails if the phase does not allow it.
+fn is_granted(state: &State, request: &MigrationRequest) -> Result<bool, Rejection> {
     let kafka = mode(state)?;
     let own = &kafka.succession;
     let is_voter = |id: &BrokerId| own.voters.iter().any(|it| it.id == *id);
-    match (wish, own.phase) {
-        (Wish::TakeOver, Phase::Leading) if !own.has_inherited => Err(obstacle(
+    match (request, own.phase) {
+        (MigrationRequest::TakeOver, Phase::Leading) if !own.has_inherited => Err(obstacle(
             "this cluster has never been a shadow; start new nodes with --kafka-shadow",
         )),
-        (Wish::TakeOver, Phase::Leading) => Ok(!own.is_muted),
-        (Wish::HandBack(_), Phase::Leading) if own.is_muted => {
+        (MigrationRequest::TakeOver, Phase::Leading) => Ok(!own.is_muted),
+        (MigrationRequest::HandBack(_), Phase::Leading) if own.is_muted => {
             Err(obstacle("this cluster was restored; confirm it with `yakt kafka takeover` first"))
         }
-        (Wish::HandBack(ids), Phase::Returning(_) | Phase::Shadow)
+        (MigrationRequest::HandBack(ids), Phase::Returning(_) | Phase::Shadow)
             if ids.is_empty() || (ids.len() == own.voters.len() && ids.iter().all(is_voter)) =>
         {
             Ok(true)
         }
-        (Wish::TakeOver, Phase::Standing | Phase::Sealing(_)) | (Wish::Thaw, Phase::Leading) => {
-            Ok(true)
-        }
-        (Wish::TakeOver, Phase::Shadow) | (Wish::Thaw, Phase::Frozen(_)) => Ok(false),
-        (Wish::Retire(ids), Phase::Leading) => Ok(!ids.iter().any(is_voter)
-            && kafka.registered_controllers().all(|it| !ids.contains(&it.id))),
+        (MigrationRequest::TakeOver, Phase::Standing | Phase::Sealing(_))
+        | (MigrationRequest::Thaw, Phase::Leading) => Ok(true),
+        (MigrationRequest::TakeOver, Phase::Shadow)
+        | (MigrationRequest::Thaw, Phase::Frozen(_)) => Ok(false),
+        (MigrationRequest::Retire(ids), Phase::Leading) => state.check_arrivals().map(|()| {
+            !ids.iter().any(is_voter)
+                && kafka.registered_controllers().all(|it| !ids.contains(&it.id))
+        }),
         _ => state.check_control().map(|()| false),
     }
 }
@@ -100,7 +104,7 @@ impl<E: Env> Service<E> {
     ///
     /// [`RejectionCode::HarmsKafka`] with one obstacle per line. See also [`ServiceError`].
     pub async fn take_over_kafka(&self, options: WriteOptions) -> Outcome {
-        self.grant(Wish::TakeOver, options).await
+        self.grant(MigrationRequest::TakeOver, options).await
     }
 
     /// Begins a handback to `controllers`. Without any, all that observe YAKt become voters.
@@ -113,8 +117,8 @@ impl<E: Env> Service<E> {
         controllers: Vec<BrokerId>,
         options: WriteOptions,
     ) -> Outcome {
-        check_ids(&controllers, 0)?;
-        self.grant(Wish::HandBack(controllers), options).await
+        check_ids("controllers", &controllers, 0)?;
+        self.grant(MigrationRequest::HandBack(controllers), options).await
     }
 
     /// Lifts the freeze, unless the export is seen in use.
@@ -123,7 +127,7 @@ impl<E: Env> Service<E> {
     ///
     /// See [`take_over_kafka`](Self::take_over_kafka).
     pub async fn thaw_kafka(&self, options: WriteOptions) -> Outcome {
-        self.grant(Wish::Thaw, options).await
+        self.grant(MigrationRequest::Thaw, options).await
     }
 
     /// Stops telling `controllers` who leads, and drops their registrations.
@@ -136,8 +140,41 @@ impl<E: Env> Service<E> {
         controllers: Vec<BrokerId>,
         options: WriteOptions,
     ) -> Outcome {
-        check_ids(&controllers, 1)?;
-        self.grant(Wish::Retire(controllers), options).await
+        check_ids("controllers", &controllers, 1)?;
+        self.grant(MigrationRequest::Retire(controllers), options).await
+    }
+
+    /// Takes the operator's word that the processes of these controllers and brokers have ended. The
+    /// takeover then waits for none of them.
+    pub(crate) async fn confirm_stopped(
+        &self,
+        ids: Vec<BrokerId>,
+        options: WriteOptions,
+    ) -> Outcome {
+        check_ids("ids", &ids, 1)?;
+        let deadline = Deadline::from_now();
+        let state = &self.read_for_switch(&options).await?.state;
+        if is_repeated(state, &options)? {
+            return self.take(state, None, options, &deadline).await;
+        }
+        let own = &mode(state)?.succession;
+        let is_known = |id: &BrokerId| {
+            own.voters.iter().any(|it| it.id == *id)
+                || own.takeover.proofs.contains_key(id)
+                || state.broker(&(*id).into()).is_some()
+        };
+        if let Some(id) = ids.iter().find(|id| !is_known(id)) {
+            return Err(obstacle(format!(
+                "{id} is the id of neither a voter of Kafka nor a broker"
+            ))
+            .into());
+        }
+        let is_open = state
+            .unproven_voters()
+            .into_iter()
+            .chain(state.unarrived_brokers())
+            .any(|id| ids.contains(&id));
+        self.take(state, is_open.then_some(Switch::ConfirmStopped(ids)), options, &deadline).await
     }
 
     /// Stops all changes durably, for an export to `controllers`.
@@ -150,7 +187,7 @@ impl<E: Env> Service<E> {
         controllers: Vec<ExportedController>,
         options: WriteOptions,
     ) -> Outcome {
-        check_ids(&controllers.iter().map(|it| it.id).collect::<Vec<_>>(), 1)?;
+        check_ids("controllers", &controllers.iter().map(|it| it.id).collect::<Vec<_>>(), 1)?;
         let deadline = Deadline::from_now();
         let state = &self.read_for_switch(&options).await?.state;
         if is_repeated(state, &options)? {
@@ -174,7 +211,7 @@ impl<E: Env> Service<E> {
             (!is_frozen || voters != kafka.succession.voters).then_some(Switch::Freeze(voters));
         // Another export replaces the first one, which must be unused, as for a thaw.
         if is_frozen && step.is_some() {
-            self.examine(state, Wish::Thaw, &deadline).await?;
+            self.examine(state, MigrationRequest::Thaw, &deadline).await?;
         }
         self.take(state, step, options, &deadline).await
     }
@@ -193,37 +230,38 @@ impl<E: Env> Service<E> {
         Ok(view)
     }
 
-    /// The step for `wish`, unless the leader finds an obstacle.
+    /// The step for `request` and its warnings, unless the leader finds an obstacle.
     async fn examine(
         &self,
         state: &State,
-        wish: Wish,
+        request: MigrationRequest,
         deadline: &Deadline<E>,
-    ) -> Result<Switch, ServiceError> {
+    ) -> Result<(Switch, Vec<String>), ServiceError> {
         let turn = mode(state)?.succession.turn;
-        match examiner::verdict(self.node(), turn, wish, deadline.left()).await? {
-            Verdict::Take(step) => Ok(step),
+        match preflight::verdict(self.node(), turn, request, deadline.left()).await? {
+            Verdict::Take(step) => Ok((step, Vec::new())),
+            Verdict::Warn(step, warnings) => Ok((step, warnings)),
             Verdict::Obstacles(all) => Err(obstacle(all.join("\n")).into()),
             Verdict::Later => Err(ReadError::NoLeader.into()),
         }
     }
 
-    async fn grant(&self, wish: Wish, options: WriteOptions) -> Outcome {
+    async fn grant(&self, request: MigrationRequest, options: WriteOptions) -> Outcome {
         let deadline = Deadline::from_now();
         let state = &self.read_for_switch(&options).await?.state;
-        if is_repeated(state, &options)? || is_granted(state, &wish)? {
+        if is_repeated(state, &options)? || is_granted(state, &request)? {
             return self.take(state, None, options, &deadline).await;
         }
-        let step = self.examine(state, wish.clone(), &deadline).await?;
+        let (step, warnings) = self.examine(state, request.clone(), &deadline).await?;
         let outcome = self.take(state, Some(step), options.clone(), &deadline).await;
         if let Err(ServiceError::Rejected(_)) = outcome {
             // Another request may have taken the same step during the checks.
             let state = &self.node().read(Consistency::Linearizable, deadline.left()).await?.state;
-            if is_granted(state, &wish)? {
+            if is_granted(state, &request)? {
                 return self.take(state, None, options, &deadline).await;
             }
         }
-        outcome
+        outcome.map(|now| KafkaMigration { warnings, ..now })
     }
 
     /// Takes `step` in the turn of `state`, and describes the move afterwards.
@@ -259,15 +297,45 @@ impl<E: Env> Service<E> {
         consistency: Consistency,
         deadline: &Deadline<E>,
     ) -> Option<Report> {
-        let turn = Some(state.kafka()?.succession.turn).filter(|turn| *turn > 0)?;
+        state.kafka().filter(|it| it.succession.turn > 0)?;
+        self.ask_for_report(state, consistency, deadline).await
+    }
+
+    /// Like [`leaders_report`](Self::leaders_report), also for a cluster that has never moved.
+    pub(super) async fn report_for_health(
+        &self,
+        state: &State,
+        consistency: Consistency,
+        deadline: &Deadline<E>,
+    ) -> Option<Report> {
+        let mut report = if state.proves_takeovers() {
+            self.ask_for_report(state, consistency, deadline).await
+        } else {
+            self.leaders_report(state, consistency, deadline).await
+        };
+        // The leader learns of this node's settings late, and only from version 4 on.
+        for line in self.0.duties.report(state)?.details.bad_settings {
+            report.get_or_insert_default().details.bad_settings.insert(line);
+        }
+        report
+    }
+
+    async fn ask_for_report(
+        &self,
+        state: &State,
+        consistency: Consistency,
+        deadline: &Deadline<E>,
+    ) -> Option<Report> {
+        let turn = state.kafka()?.succession.turn;
         let limit = if consistency == Consistency::Stale { STALE_LIMIT } else { Duration::MAX };
-        let asking = examiner::report(self.node(), deadline.left().min(limit));
+        let asking = preflight::report(self.node(), state, deadline.left().min(limit));
         Box::pin(asking).await.filter(|it| it.turn == turn)
     }
 
-    /// Lets `examiner` answer while this node leads.
+    /// Lets the `listener` for Kafka answer questions and guard fencings, while this node leads.
     #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
-    pub(crate) fn examine_with(&self, examiner: Weak<dyn Examiner>) {
-        self.0.duties.examiner.get_or_init(|| examiner);
+    pub(crate) fn consult<L: Preflight + FencingGuard + 'static>(&self, listener: Weak<L>) {
+        self.0.duties.controller.guard_by(listener.clone());
+        self.0.duties.preflight.get_or_init(|| listener);
     }
 }

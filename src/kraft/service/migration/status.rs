@@ -1,11 +1,12 @@
 //! The state of a move, from the replicated phase and the leader's report.
 
-use super::examiner::{Report, SETTLING};
+use super::preflight::{Report, SETTLING};
+use super::problems;
 use crate::kraft::api::{ForeignController, KafkaMigration, MigrationPhase};
-use crate::kraft::metadata::{BrokerId, KafkaMode, KafkaVoter, Phase, State};
+use crate::kraft::metadata::{BrokerId, KafkaMode, KafkaVoter, Phase, SealProof, State};
 use crate::metrics::Scrape;
 
-const fn phase(phase: Phase) -> MigrationPhase {
+pub(super) const fn phase(phase: Phase) -> MigrationPhase {
     match phase {
         Phase::Leading => MigrationPhase::Leading,
         Phase::Shadow => MigrationPhase::Shadow,
@@ -33,13 +34,30 @@ pub(super) fn described(
     let own = &kafka.succession;
     let is_shadow = own.phase == Phase::Shadow;
     let of_shadow = report.filter(|_| is_shadow);
+    let may_lead = |id: &BrokerId| {
+        state.proves_takeovers()
+            && !own.takeover.holds_back(*id)
+            && report.is_none_or(|it| !it.details.dead.contains(id))
+    };
+    let mut warnings = report.map(|it| it.details.warnings.clone()).unwrap_or_default();
+    if !state.proves_takeovers() && !state.unproven_voters().is_empty() {
+        warnings.push(
+            "an old controller may have missed the seal; the nodes check that after `yakt upgrade`"
+                .to_owned(),
+        );
+    }
     KafkaMigration {
         phase: phase(own.phase),
         turn: own.turn,
         end_offset: state.next_offset(),
         lag: of_shadow.and_then(|it| it.lag),
         behind_ms: of_shadow.and_then(|it| it.behind?.as_millis().try_into().ok()),
-        trouble: report.and_then(|it| it.trouble.clone()),
+        trouble: report
+            .and_then(|it| it.trouble.clone())
+            .or_else(|| problems::dead_end(state, report)),
+        absent_brokers: state.unarrived_brokers().collect(),
+        unproven_controllers: state.unproven_voters().into_iter().filter(may_lead).collect(),
+        warnings,
         setback: own.setback.clone(),
         muted: own.is_muted,
         kafka_leader: own.leader.filter(|_| is_shadow).map(|(id, _)| id),
@@ -65,61 +83,11 @@ fn controller(
         id: voter.id,
         address: voter.addr(),
         running,
+        idle: report.is_some_and(|it| it.details.idle.contains(&voter.id)),
+        sealed: kafka.succession.takeover.proofs.get(&voter.id) == Some(&SealProof::Read),
         needed_by: brokers().filter(|id| needs(id) == Some(true)).collect(),
         assumed_for: brokers().filter(|id| needs(id).is_none()).collect(),
     }
-}
-
-/// Each kind of problem, with the present ones.
-pub(in crate::kraft::service) fn problems(
-    state: &State,
-    report: Option<&Report>,
-) -> [(&'static str, Vec<String>); 6] {
-    let now = migration(state, report);
-    let trouble = report.and_then(|it| it.trouble.as_deref());
-    let phase = phase(state.phase());
-    let when = |holds: bool, text: String| Vec::from_iter(holds.then_some(text));
-    let is_behind = state.kafka_position().end == 0
-        || report.is_some_and(|it| it.behind.unwrap_or(it.age) >= SETTLING);
-    let is_switching = matches!(
-        phase,
-        MigrationPhase::Standing | MigrationPhase::Sealing | MigrationPhase::Returning
-    );
-    let signposts = now.iter().flat_map(|it| &it.controllers);
-    let silent = signposts.filter(|it| it.is_needed() && it.running == Some(false)).map(|ForeignController { id, address, .. }| {
-        format!(
-            "controller {id} at {address} does not answer, but brokers may need it to find YAKt's \
-             leader; start it, or run `yakt kafka retire {id}` if it is gone for good"
-        )
-    });
-    let frozen = "the cluster is frozen, and accepts no change; start Kafka's controllers on the \
-                  export, or delete the export and run `yakt kafka thaw`";
-    let muted = "the cluster was restored, so the old controllers do not learn who leads; unless it \
-                 was handed back since, confirm it with `yakt kafka takeover`";
-    let lagging = format!("the shadow is out of date: {}", trouble.unwrap_or("it is catching up"));
-    let remedy =
-        trouble.unwrap_or("a majority of Kafka's controllers must run, and reach the nodes");
-    let unfinished = format!("the switch is still in the phase {phase}: {remedy}");
-    [
-        ("frozen", when(phase == MigrationPhase::Frozen, frozen.to_owned())),
-        ("lagging_shadow", when(phase == MigrationPhase::Shadow && is_behind, lagging)),
-        (
-            "muted",
-            when(
-                phase == MigrationPhase::Leading && now.as_ref().is_some_and(|it| it.muted),
-                muted.to_owned(),
-            ),
-        ),
-        (
-            "rival_quorum",
-            Vec::from_iter(trouble.filter(|_| phase == MigrationPhase::Leading).map(str::to_owned)),
-        ),
-        ("silent_signpost", silent.collect()),
-        (
-            "unfinished_switch",
-            when(is_switching && report.is_some_and(|it| it.age >= SETTLING), unfinished),
-        ),
-    ]
 }
 
 /// Only the leader has a `report`.

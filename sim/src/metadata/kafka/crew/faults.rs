@@ -72,7 +72,16 @@ impl Crew {
         let both = |other: String| [(other.clone(), host(id)), (host(id), other)];
         match fault {
             Fault::Cut => nodes.flat_map(both).collect(),
-            Fault::Deaf => nodes.map(|node| (node, host(id))).collect(),
+            Fault::Split => self
+                .site
+                .setup
+                .controllers
+                .clone()
+                .filter(|it| *it != id)
+                .map(host)
+                .flat_map(both)
+                .collect(),
+            Fault::Deaf | Fault::Refusing => nodes.map(|node| (node, host(id))).collect(),
             Fault::Refused => nodes.map(|node| (host(id), node)).collect(),
             Fault::Isolate => peers.flat_map(both).collect(),
             Fault::Slow => nodes.chain(peers).flat_map(both).collect(),
@@ -94,7 +103,7 @@ impl Crew {
         for (from, to) in self.links(id, fault) {
             match fault {
                 Fault::Slow => world.net().set_latency(&from, &to, SLOW),
-                Fault::Refused => {
+                Fault::Refused | Fault::Refusing => {
                     world.net().refuse(&from, &to);
                     world.net().reset_connections(&from, &to);
                 }
@@ -141,7 +150,7 @@ impl Crew {
         for (from, to) in self.links(id, fault) {
             match fault {
                 Fault::Slow => world.net().reset_latency(&from, &to),
-                Fault::Refused => world.net().admit(&from, &to),
+                Fault::Refused | Fault::Refusing => world.net().admit(&from, &to),
                 _ => world.net().unblock(&from, &to),
             }
         }
@@ -159,6 +168,7 @@ impl Crew {
 
     /// Ends all faults, but leaves a buried controller down.
     pub(in super::super) fn mend_all(&self) {
+        (1..=self.site.cluster.size()).for_each(|node| self.site.route(node));
         let faults = self.faults.lock().clone();
         for (id, fault) in faults.into_iter().filter(|it| it.1 != Fault::Bury) {
             self.mend(id, Some(fault));

@@ -12,12 +12,13 @@ use super::configs::Values;
 use super::ledger::{DATA, key};
 use super::plan::{Action, Fault};
 use super::requests;
-use super::site::Site;
+use super::site::{Site, pause};
 use crate::cluster::service::Pinned;
 use crate::load::Session;
 use crate::load::operation::Operation;
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
+use crate::world::runtime::spawn;
 
 mod admin;
 mod end;
@@ -89,6 +90,14 @@ impl Crew {
                     rt::sleep::<SimEnv>(Duration::from_millis(millis)).await;
                     self.mend(broker, Some(fault));
                 }
+            }
+            Action::Misroute { node, millis } => {
+                let site = Arc::clone(&self.site);
+                site.misroute(node);
+                drop(spawn(async move {
+                    pause(millis).await;
+                    site.route(node);
+                }));
             }
             Action::Mend { broker } => self.mend(broker, None),
             Action::Create { topic, replicas, configs } => {

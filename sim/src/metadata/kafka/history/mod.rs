@@ -77,6 +77,11 @@ impl History {
         &self.quorum.1
     }
 
+    /// Whether replica `id` takes the nodes for the voters.
+    pub(super) fn has_seal(&self, id: i32) -> bool {
+        self.disks.get(&id).is_some_and(Disk::is_sealed)
+    }
+
     /// Whether Kafka's controllers are unable to elect a leader.
     pub(super) fn is_sealed(&self) -> bool {
         let sealed = self.voters().iter().filter_map(|id| self.disks.get(id));

@@ -10,10 +10,6 @@ use super::log::Position;
 use super::replica::{FETCH_TIMEOUT, Replica, Role, now};
 use super::setup::{directory, is_node};
 
-/// A takeover's promise assumes that a replica has restarted, if Kafka's own leader has just cut
-/// more records off its log. YAKt cannot see such a cut.
-const CUT_MAX: usize = 10_000;
-
 impl Replica {
     /// The leader to fetch from. Without one, the replica asks the addresses in its file.
     pub(crate) fn source(&self) -> Option<Endpoint> {
@@ -78,6 +74,9 @@ impl Replica {
             return Ok(());
         }
         self.log.append(answer.records.unwrap_or_default())?;
+        if self.setup.has_ambushes {
+            sometimes!("a voter of Kafka stores a seal without reading it", self.has_missed_seal());
+        }
         if self.log.position().epoch > self.epoch {
             return Err(format!("in epoch {}, it gets a batch of a later one", self.epoch));
         }
@@ -95,21 +94,11 @@ impl Replica {
         if end.min(at.end_offset) < floor {
             return Err(format!("it must truncate below its high watermark {floor}: {at:?}"));
         }
-        let needs_restart = self.needs_restart_after_cut(end);
         self.log.truncate(end);
-        if needs_restart {
-            self.log.reopen();
-        }
         if self.setup.has_ambushes {
             sometimes!("a seal is cut off", !was_voter && self.is_voter());
         }
         Ok(())
-    }
-
-    fn needs_restart_after_cut(&self, end: i64) -> bool {
-        let batches = self.log.batches_from(end).iter().filter_map(|it| it.batch.as_ref());
-        let cut = batches.flat_map(|it| &it.records).filter(|it| it.control_type().is_none());
-        cut.count() > CUT_MAX && !self.leader.is_some_and(is_node)
     }
 
     fn raise_high_watermark(&mut self, told: i64) -> Result<(), String> {
@@ -143,11 +132,7 @@ impl Replica {
                 self.log.position()
             ));
         }
-        let needs_restart = self.needs_restart_after_cut(id.end);
         self.log.install(id, bytes.into())?;
-        if needs_restart {
-            self.log.reopen();
-        }
         self.raise_high_watermark(id.end)
     }
 }

@@ -11,7 +11,7 @@ use yakt::kraft::kafka::protocol::records::Voter;
 use yakt::metadata::Uuid;
 
 use super::log::{Log, Position};
-use super::setup::{Setup, address, directory, endpoint};
+use super::setup::{Setup, address, directory, endpoint, is_node};
 use crate::world::env::SimEnv;
 
 pub(super) const FETCH_TIMEOUT: i64 = 2_000;
@@ -62,6 +62,8 @@ pub(crate) struct Replica {
     pub(crate) leader: Option<i32>,
     pub(crate) voted: Option<i32>,
     pub(crate) leader_endpoint: Option<Endpoint>,
+    /// The length of the list from which it has that endpoint.
+    leader_listeners: usize,
     pub(crate) role: Role,
     /// The number of roles so far. An answer counts only in the role that has asked.
     pub(crate) turn: u64,
@@ -82,6 +84,7 @@ impl Replica {
             leader: None,
             voted: None,
             leader_endpoint: None,
+            leader_listeners: 0,
             role: Role::Unattached,
             turn: 0,
             tenure: Tenure::default(),
@@ -95,6 +98,7 @@ impl Replica {
         self.log.reopen();
         self.high_watermark = None;
         self.leader_endpoint = self.leader.and_then(|id| self.endpoint_of(id));
+        self.leader_listeners = self.leader.map_or(0, |id| self.listeners_of(id).len());
         self.enter(match () {
             () if self.leader == Some(self.id) => Role::Resigned,
             () if self.leader_endpoint.is_some() => Role::Follower,
@@ -122,7 +126,26 @@ impl Replica {
     }
 
     pub(crate) fn endpoint_of(&self, voter: i32) -> Option<Endpoint> {
-        self.voters().iter().find(|it| it.id == voter)?.endpoints.first().cloned()
+        self.usable(&self.listeners_of(voter))
+    }
+
+    fn listeners_of(&self, voter: i32) -> Vec<Endpoint> {
+        self.voters()
+            .iter()
+            .find(|it| it.id == voter)
+            .map(|it| it.endpoints.clone())
+            .unwrap_or_default()
+    }
+
+    /// The one with the name of this replica's own listener.
+    fn usable(&self, listeners: &[Endpoint]) -> Option<Endpoint> {
+        listeners.iter().find(|it| it.name == endpoint(self.id).name).cloned()
+    }
+
+    /// Whether it has stored a seal without reading it, and could still stand.
+    pub(crate) fn has_missed_seal(&self) -> bool {
+        self.is_voter()
+            && self.log.last().voters.iter().flat_map(|it| &**it).any(|it| is_node(it.id))
     }
 
     /// The address for other requests than fetches. Kafka takes it from the voters in its log.
@@ -276,12 +299,12 @@ impl Replica {
         &mut self,
         voter: i32,
         asked: &Begin,
-        endpoint: Option<Endpoint>,
+        listeners: Vec<Endpoint>,
     ) -> Result<i16, String> {
         if asked.leader_epoch < self.epoch {
             return Ok(code::FENCED_LEADER_EPOCH);
         }
-        self.learn(&Leader { id: asked.leader_id, epoch: asked.leader_epoch }, endpoint)?;
+        self.learn(&Leader { id: asked.leader_id, epoch: asked.leader_epoch }, listeners)?;
         Ok(if self.is_addressed(voter, asked.voter_directory) {
             code::NONE
         } else {
@@ -302,10 +325,10 @@ impl Replica {
         if named.epoch > self.epoch
             || [code::FENCED_LEADER_EPOCH, code::NOT_LEADER_OR_FOLLOWER].contains(&error)
         {
-            return self.learn(named, endpoint).map(|()| false);
+            return self.learn(named, Vec::from_iter(endpoint)).map(|()| false);
         }
         if self.leader.is_none() {
-            self.learn(named, endpoint)?;
+            self.learn(named, Vec::from_iter(endpoint))?;
         }
         if error == code::INVALID_REQUEST {
             Err("its request is called invalid".to_owned())
@@ -321,7 +344,8 @@ impl Replica {
         is_new && named.id >= 0 && self.endpoint_of(named.id).is_none()
     }
 
-    fn learn(&mut self, named: &Leader, endpoint: Option<Endpoint>) -> Result<(), String> {
+    /// Within an epoch, it adopts only a longer list of `listeners` (`maybeTransition`).
+    fn learn(&mut self, named: &Leader, listeners: Vec<Endpoint>) -> Result<(), String> {
         if named.id < 0 {
             if named.epoch > self.epoch {
                 self.detach(named.epoch);
@@ -331,20 +355,22 @@ impl Replica {
         if named.id == self.id && (self.role != Role::Leader || named.epoch > self.epoch) {
             return Err(format!("it is wrongly named the leader of epoch {}", named.epoch));
         }
-        if endpoint.is_none() && self.needs_endpoint(named) {
+        if listeners.is_empty() && self.needs_endpoint(named) {
             return Err(format!("{named:?} has no endpoint"));
         }
         if named.epoch > self.epoch {
             self.enter_epoch(named.epoch);
         }
-        let endpoint = endpoint.or_else(|| self.endpoint_of(named.id));
+        let listeners = if listeners.is_empty() { self.listeners_of(named.id) } else { listeners };
         match self.leader {
             Some(id) if id != named.id => {
                 return Err(format!("both {id} and {} lead epoch {}", named.id, named.epoch));
             }
-            Some(_) if self.leader_endpoint.is_some() || endpoint.is_none() => {}
+            Some(id) if id == self.id || listeners.len() <= self.leader_listeners => {}
             _ => {
-                self.leader_endpoint = endpoint;
+                self.leader_endpoint =
+                    Some(self.usable(&listeners).ok_or("its leader lacks its listener")?);
+                self.leader_listeners = listeners.len();
                 self.leader = Some(named.id);
                 self.enter(Role::Follower);
             }

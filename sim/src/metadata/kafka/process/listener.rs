@@ -166,15 +166,15 @@ impl Process {
 
     fn begin_epoch(
         &self,
-        mut request: election::BeginQuorumEpochRequest,
+        request: election::BeginQuorumEpochRequest,
     ) -> election::BeginQuorumEpochResponse {
         let asked = &request.topics[0].partitions[0];
         self.site.judge(|it| {
             it.named(&quorum::Leader { id: asked.leader_id, epoch: asked.leader_epoch })
         });
-        let error = self.site.try_step(self.id, |it| {
-            it.begin_epoch(request.voter_id, asked, request.endpoints.pop())
-        });
+        let error = self
+            .site
+            .try_step(self.id, |it| it.begin_epoch(request.voter_id, asked, request.endpoints));
         let (error, leader) =
             (error.unwrap_or(code::UNKNOWN_SERVER_ERROR), self.look(Replica::current));
         let partitions = vec![election::Begun {

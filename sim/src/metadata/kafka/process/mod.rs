@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::{join, join_all};
 use yakt::env::rt;
+use yakt::kraft::kafka::ID_OFFSET;
 use yakt::kraft::kafka::protocol::brokers::BrokerListener;
 use yakt::kraft::kafka::protocol::controllers::ControllerRegistrationRequest;
 use yakt::kraft::kafka::protocol::election::{
@@ -81,6 +82,7 @@ impl Process {
 
     fn link(&self) -> Link {
         Link::new(self.env.clone(), Arc::clone(&self.site))
+            .named(format!("raft-client-{}", self.id))
     }
 
     /// The addresses in its file: those of Kafka's controllers, if there are any.
@@ -165,8 +167,9 @@ impl Process {
             return pending().await;
         }
         // Nor can a node prevent the exit of a replica whose log lacks its stored leader, and which
-        // then asks that leader first. The operator follows the manual.
+        // then asks that leader of Kafka first. The operator follows the manual.
         if error == code::NONE
+            && node_of(from).is_none()
             && self.file().iter().any(|it| it == from)
             && self
                 .look(|it| it.turn == turn && it.role == Role::Unattached && it.current() == named)
@@ -306,12 +309,17 @@ impl Process {
             }
         }
         let (named, committed) = ((answer.error, answer.leader.clone()), answer.high_watermark);
+        // Kafka repeats a fetch immediately, and a leader's first answer only introduces it.
+        let is_introduced = named.0 == code::NOT_LEADER_OR_FOLLOWER
+            && node_of(from).is_some_and(|node| {
+                i64::from(named.1.id) == i64::from(ID_OFFSET) + node.cast_signed()
+            });
         let counts =
             self.hear(turn, from, named, endpoints.collect(), |it| it.take_records(answer)).await;
         if let Some(mut disk) = disk.map(|it| it.lock()).filter(|it| it.applied == committed) {
             disk.process.installs = Some(installs);
         }
-        Some(counts)
+        Some(counts || is_introduced)
     }
 
     async fn download(

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{Notify, oneshot};
 use yakt::raft::{LogEntry, NodeId, Reply};
@@ -35,12 +36,16 @@ use crate::record::{Violation, hosts};
 mod elections;
 mod follower;
 mod replicas;
+mod stale;
 
 pub(super) const CLUSTER_ID: &str = "c2ltdWxhdGVkLWthZmthIQ";
 
+/// The port of a node's listener for brokers.
+pub(super) const PORT: u16 = 5092;
+
 /// The address of a node's listener for brokers.
 pub(super) fn listener(node: NodeId) -> String {
-    format!("{}:5092", hosts::host(node))
+    format!("{}:{PORT}", hosts::host(node))
 }
 
 /// The judge of the nodes' answers, and those of their consequences.
@@ -51,6 +56,7 @@ pub(in crate::metadata) struct Judges {
     pub(super) epochs: Epochs,
     pub(super) history: History,
     has_history: bool,
+    stale: stale::StaleBrokers,
     disks: Arc<[Mutex<Disk>]>,
     /// The copy that the next state must have come from.
     pub(super) imported: Option<Image>,
@@ -72,6 +78,7 @@ impl Judges {
             disputed: BTreeMap::new(),
             disks: Arc::default(),
             has_history: false,
+            stale: stale::StaleBrokers::default(),
         }
     }
 
@@ -84,6 +91,9 @@ impl Judges {
     fn observe(&mut self, replica: &Replica) -> Result<(), String> {
         if self.has_history {
             self.history.observe(replica)?;
+            if self.history.has_seal(replica.id) {
+                self.stale.release(replica.id);
+            }
         }
         for (end, image) in self.history.contents.range(self.ledger.end + 1..) {
             self.ledger.inherited(image, *end);
@@ -115,6 +125,16 @@ impl BrokerJudge for Judges {
             // The judge of the answers demands a cause for the nodes' own deletions.
             self.history.present.retain(|it| !is_own || image.topic_id(it).is_some());
             self.history.shown(end, image.clone())?;
+        }
+        if let Some((last, _)) = oracle
+            .newest()
+            .filter(|(it, _)| it.index == index && it.answer.is_ok() && self.has_history)
+        {
+            self.stale.applied(Duration::from_nanos(nanos()), &last.command.content, image)?;
+            // A broker that has missed a handback still knows the nodes.
+            (1..=BROKERS)
+                .filter(|id| self.history.has_seal(*id))
+                .for_each(|id| self.stale.release(id));
         }
         if is_own {
             self.ledger.applied(image, end, state.active_version().machine);
@@ -175,6 +195,19 @@ impl Site {
 
     pub(super) fn has_controllers(&self) -> bool {
         !self.setup.controllers.is_empty()
+    }
+
+    /// Makes the Kafka address of `node` lead to a broker's host, which lacks that port.
+    pub(super) fn misroute(&self, node: NodeId) {
+        let (net, own) = (self.cluster.world().net(), hosts::host(node));
+        net.redirect((&own, PORT), &host(1));
+        for id in self.ids() {
+            net.reset_connections(&own, &host(id));
+        }
+    }
+
+    pub(super) fn route(&self, node: NodeId) {
+        self.cluster.world().net().redirect((&hosts::host(node), PORT), &hosts::host(node));
     }
 
     /// The disk of replica `id`, if that is a broker.

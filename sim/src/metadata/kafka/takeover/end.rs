@@ -4,11 +4,18 @@
 //! 2. The leading side takes a change. The brokers are active, and they and the nodes show it.
 //! 3. A handback and a takeover succeed, and fence no broker. Check 2 holds after each.
 //! 4. The shadow between them refuses a change, and sends only reads.
+//! 5. In some runs, a firewall keeps a broker from the nodes. They hand back, and it is not fenced.
+//! 6. In some runs, a node with a wrong address is named, and gets the lead. No broker is fenced.
+//! 7. Every running signpost is proven, and the health names no lack of contact.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde_json::json;
+
+use super::super::disk::below;
 use super::super::kraft::now;
+use super::super::plan::Fault;
 use super::super::site::{BROKERS, pause};
 use super::driver::SwitchDriver;
 use super::operator::{ATTEMPT_INTERVAL, Operator};
@@ -49,12 +56,19 @@ struct End {
     driver: Arc<SwitchDriver>,
     operator: Operator,
     writer: Writer,
+    /// Whether a check has a fault of its own.
+    keeps_faults: bool,
 }
 
 impl End {
     fn new(env: SimEnv, driver: Arc<SwitchDriver>) -> Self {
         let site = Arc::clone(&driver.crew.site);
-        Self { writer: Writer::new(&env, &site), operator: Operator::new(env, site), driver }
+        Self {
+            writer: Writer::new(&env, &site),
+            operator: Operator::new(env, site),
+            driver,
+            keeps_faults: false,
+        }
     }
 
     async fn go_on(&mut self, deadline: i64, promise: &str, lack: &str) -> Result<(), Violation> {
@@ -68,7 +82,10 @@ impl End {
             )));
         }
         // A handback under way may need the buried controller.
-        self.driver.mend_all();
+        if !self.keeps_faults && self.driver.mend_all().is_some() {
+            // Without it, no majority may cover a further seal. The next attempt repeats a failure.
+            drop(self.operator.restart_unproven().await);
+        }
         pause(ATTEMPT_INTERVAL).await;
         Ok(())
     }
@@ -76,7 +93,7 @@ impl End {
     async fn check(mut self) -> Result<(), Violation> {
         let site = Arc::clone(&self.driver.crew.site);
         self.driver.mend_all();
-        let mut phase = eventually!(self, "a switch ends", self.operator.phase().await);
+        let mut phase = eventually!(self, "a switch ends", self.operator.outcome().await);
         if phase == "frozen" {
             self.switch(phase, "leading").await?;
             phase = "leading";
@@ -108,11 +125,76 @@ impl End {
                 other => Err(format!("{other:?}")),
             }
         );
+        let trial = buried.is_none().then(|| below(6));
+        if trial == Some(0) {
+            self.check_firewall().await?;
+        }
         self.switch("shadow", "leading").await?;
         self.check_service().await?;
-
+        if trial == Some(1) && site.cluster.size() > 1 {
+            self.check_wrong_address().await?;
+        }
+        if buried.is_none() {
+            eventually!(self, "the signposts are proven", self.check_signposts().await);
+        }
         site.history(|it| it.is_calm = false);
+        Ok(())
+    }
 
+    async fn check_firewall(&mut self) -> Result<(), Violation> {
+        self.keeps_faults = true;
+        self.driver.crew.begin(2, Fault::Refused);
+        eventually!(self, "a switch begins", self.operator.leave("shadow", &[]).await);
+        eventually!(
+            self,
+            "the nodes hand back for a broker behind a firewall",
+            match self.operator.status().await {
+                Ok(("shadow", status))
+                    if status["setback"].to_string().contains("broker 2 did not") =>
+                    Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        );
+        self.check_service().await?;
+        self.keeps_faults = false;
+        Ok(())
+    }
+
+    async fn check_wrong_address(&mut self) -> Result<(), Violation> {
+        let site = Arc::clone(&self.driver.crew.site);
+        let node = site.cluster.wait_for_leader().await? % site.cluster.size() + 1;
+        self.keeps_faults = true;
+        site.misroute(node);
+        eventually!(
+            self,
+            "a wrong address is named",
+            match self.operator.problems("wrong_address").await.as_deref() {
+                Ok([one]) if one.starts_with(&format!("node {node}:")) => Ok(()),
+                other => Err(format!("{other:?}")),
+            }
+        );
+        let transfer = Request::post("/cluster/leader", json!({ "node": node }));
+        eventually!(self, "the lead moves", self.operator.send(&transfer).await);
+        self.check_service().await?;
+        self.keeps_faults = false;
+        site.route(node);
+        Ok(())
+    }
+
+    async fn check_signposts(&mut self) -> Result<(), String> {
+        let (_, status) = self.operator.status().await?;
+        let site = &self.driver.crew.site;
+        for id in site.history(|it| it.voters().to_vec()) {
+            let mut all = status["controllers"].as_array().into_iter().flatten();
+            if !(site.history(|it| it.has_seal(id))
+                && all.any(|it| it["id"] == id && it["sealed"] == true))
+            {
+                return Err(format!("controller {id} is not sealed in {status}"));
+            }
+        }
+        for kind in ["idle_signpost", "silent_signpost", "unproven_seal", "wrong_address"] {
+            self.operator.problems(kind).await?.pop().map_or(Ok(()), Err)?;
+        }
         Ok(())
     }
 
@@ -126,7 +208,7 @@ impl End {
         eventually!(
             self,
             "a switch without faults succeeds",
-            self.operator.phase().await.and_then(is_reached)
+            self.operator.outcome().await.and_then(is_reached)
         );
         Ok(())
     }

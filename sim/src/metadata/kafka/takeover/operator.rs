@@ -59,6 +59,10 @@ impl Operator {
 
     /// The phase, unless a switch is under way.
     pub(super) async fn phase(&mut self) -> Result<&'static str, String> {
+        Ok(self.status().await?.0)
+    }
+
+    pub(super) async fn status(&mut self) -> Result<(&'static str, Value), String> {
         let status = &self.send(&Request::get("/describe_kafka")).await?["migration"];
         if self.site.setup.has_ambushes {
             yakt::sometimes!("a takeover falls back", status["setback"].is_string());
@@ -66,6 +70,7 @@ impl Operator {
         ["shadow", "leading", "frozen"]
             .into_iter()
             .find(|it| status["phase"] == *it && !(*it == "frozen" && self.is_exported()))
+            .map(|phase| (phase, status.clone()))
             .ok_or_else(|| format!("the status is {status}"))
     }
 
@@ -75,9 +80,54 @@ impl Operator {
         let request = match phase {
             "shadow" => Request::post("/take_over_kafka", json!({})),
             "frozen" => Request::post("/thaw_kafka", json!({})),
-            _ => Request::post("/hand_back_kafka", json!({ "controllers": controllers })),
+            _ => {
+                self.confirm_stopped().await?;
+                Request::post("/hand_back_kafka", json!({ "controllers": controllers }))
+            }
         };
         self.send(&request).await.map(drop)
+    }
+
+    /// Confirms the end of the voters that are down.
+    async fn confirm_stopped(&mut self) -> Result<(), String> {
+        let mut ids = self.site.history(|it| it.voters().to_vec());
+        ids.retain(|id| !self.site.cluster.world().is_running(&host(*id)));
+        if ids.is_empty() {
+            return Ok(());
+        }
+        self.send(&Request::post("/confirm_stopped", json!({ "ids": ids }))).await.map(drop)
+    }
+
+    /// The messages of the problems of this `kind`.
+    pub(super) async fn problems(&mut self, kind: &str) -> Result<Vec<String>, String> {
+        let health = self.send(&Request::get("/describe_health")).await?;
+        let all =
+            health["problems"].as_array().into_iter().flatten().filter(|it| it["kind"] == kind);
+        Ok(all.filter_map(|it| Some(it["message"].as_str()?.to_owned())).collect())
+    }
+
+    /// Follows the advice of the health about the voters that are held back.
+    pub(super) async fn restart_unproven(&mut self) -> Result<(), String> {
+        for message in self.problems("unproven_seal").await? {
+            let named = self
+                .site
+                .setup
+                .controllers
+                .clone()
+                .filter(|id| message.contains(&format!("--stopped {id}`")));
+            named.for_each(|id| self.site.kill(id));
+        }
+        self.confirm_stopped().await
+    }
+
+    /// Like [`phase`](Self::phase). A takeover is under way until all brokers have arrived.
+    pub(super) async fn outcome(&mut self) -> Result<&'static str, String> {
+        let (phase, status) = self.status().await?;
+        if status["absentBrokers"] == json!([]) {
+            Ok(phase)
+        } else {
+            Err(format!("the status is {status}"))
+        }
     }
 
     pub(super) async fn command(mut self, action: Action) {

@@ -31,6 +31,9 @@ const FAULT_MILLIS_MAX: u64 = 12_000;
 /// Largest number of independent faults of nodes.
 const NODE_FAULTS_MAX: usize = 8;
 
+/// The largest generated cut. It needs five seals. A written schedule can have any size.
+const CUT_RECORDS_MAX: u64 = 100_000;
+
 /// A topic that no story has.
 const TYPED_TOPIC: u32 = 1_000;
 
@@ -225,6 +228,18 @@ pub(in crate::metadata) fn add_switches(schedule: &mut FullSchedule) {
     if rng.random() {
         add(0, vec![Action::UseKeys.into()]);
     }
+    if rng.random_ratio(1, 3) {
+        add(spread(rng, START_MILLIS / 2, end), draw_cut(rng));
+    }
+    if rng.random_ratio(1, 3) {
+        // A one-way firewall, up to the end of the faults.
+        let (victims, fault) = (
+            Victims::Replica(draw_replica(rng)),
+            pick(rng, &[Fault::Refused, Fault::Refused, Fault::Refusing]),
+        );
+        let at = spread(rng, START_MILLIS / 2, end);
+        add(at, vec![Action::Break { victims, fault, millis: end - at }.into()]);
+    }
 }
 
 /// The number of a replica. Each is equally likely among three, five or seven.
@@ -239,9 +254,11 @@ fn draw_length(rng: &mut SeededRng) -> u64 {
 }
 
 fn draw_fault(rng: &mut SeededRng, victims: Victims) -> Step {
-    use Fault::{Cut, Deaf, Isolate, Kill, LosePower, Pause, Refused, Slow};
-    let fault =
-        pick(rng, &[Kill, Kill, LosePower, Pause, Cut, Cut, Deaf, Refused, Refused, Isolate, Slow]);
+    use Fault::{Cut, Deaf, Isolate, Kill, LosePower, Pause, Refused, Refusing, Slow};
+    let fault = pick(
+        rng,
+        &[Kill, Kill, LosePower, Pause, Cut, Cut, Deaf, Refused, Refused, Refusing, Isolate, Slow],
+    );
     Action::Break { victims, fault, millis: draw_length(rng) }.into()
 }
 
@@ -255,6 +272,18 @@ fn draw_burst(rng: &mut SeededRng) -> Vec<Step> {
         steps.push(draw_fault(rng, Victims::Leader));
     }
     steps
+}
+
+/// Kafka's next leader cuts a burst off the log of this one, and perhaps off those of the brokers. They
+/// then overlook a seal of that length.
+fn draw_cut(rng: &mut SeededRng) -> Vec<Step> {
+    let fault = pick(rng, &[Fault::Isolate, Fault::Split]);
+    let count = spread(rng, 5_000, CUT_RECORDS_MAX).try_into().unwrap_or_default();
+    vec![
+        Action::Break { victims: Victims::Leader, fault, millis: rng.random_range(3_500..6_000) }
+            .into(),
+        Action::Burst(count).into(),
+    ]
 }
 
 /// One replica falls behind, and the shadow needs a snapshot. So YAKt lacks that replica's records.

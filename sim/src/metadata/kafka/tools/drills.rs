@@ -15,7 +15,7 @@ use yakt::kraft::kafka::protocol::security::{
 };
 use yakt::kraft::kafka::protocol::{Request, encode_request, resource};
 
-use super::super::judge::CLIENT_ID_AT;
+use super::super::link::with_client_id;
 use super::super::release::Release;
 use super::super::requests::{configure, modern_controller};
 use super::access::{HOSTS, TINY_RATE, USERS};
@@ -32,11 +32,6 @@ const CLIENT_ID: &str = "drill";
 
 pub(super) fn newest<R: Request>(request: &R) -> Frame {
     encode_request(request, *R::API.versions.end(), 0)
-}
-
-fn with_client_id(frame: &[u8], id: &str) -> Frame {
-    let length = u16::try_from(id.len()).expect("a short id").to_be_bytes();
-    [&frame[..CLIENT_ID_AT], &length, id.as_bytes(), &frame[CLIENT_ID_AT + length.len()..]].concat()
 }
 
 impl Draw {

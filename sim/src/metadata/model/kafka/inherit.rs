@@ -60,13 +60,14 @@ impl Model {
         self.heritage().is_some_and(|it| it.is_frozen)
     }
 
-    /// The kinds of problem that depend on the leader's contact with Kafka's controllers.
+    /// The kinds of problem that depend on the leader's contact with controllers and nodes.
     pub(crate) fn possible_problems(&self) -> &'static [&'static str] {
         match self.heritage() {
             Some(it) if it.is_passive && !it.is_frozen => {
-                &["lagging_shadow", "silent_signpost", "unfinished_switch"]
+                &["lagging_shadow", "silent_signpost", "unfinished_switch", "wrong_address"]
             }
-            Some(_) => &["silent_signpost"],
+            Some(_) => &["idle_signpost", "silent_signpost", "unproven_seal", "wrong_address"],
+            None if self.compares_logs() => &["wrong_address"],
             None => &[],
         }
     }
@@ -80,10 +81,14 @@ impl Model {
         let is_note = matches!(
             content,
             Proposed::Kafka(
-                K::NoteSilences(_) | K::NoteSnapshot(_) | K::RaiseEpoch | K::AlterGuardRails(_)
+                K::NoteSilences(_)
+                    | K::NoteSnapshot(_)
+                    | K::NoteUnreached(_)
+                    | K::RaiseEpoch
+                    | K::AlterGuardRails(_)
             )
         );
-        self.is_passive() && !is_note
+        (self.is_passive() && !is_note) || self.awaits_arrival(content)
     }
 
     /// Whether `content` needs [`inherit`](Self::inherit).
@@ -103,6 +108,9 @@ impl Model {
                 model.load_stamped(&result.state, &json!(rest.resets));
                 model.load_snapshot(&result.state);
                 model.load_marks(rest);
+                if let Proposed::Kafka(K::Switch { step, .. }) = &command.content {
+                    model.follow_arrivals(step);
+                }
                 if matches!(command.content, Proposed::Kafka(K::Switch { step: Switch::Lead, .. }))
                 {
                     model.doubt_users();
@@ -136,7 +144,7 @@ impl Model {
                 Switch::Lead | Switch::Thaw => (own.is_passive, own.is_frozen) = (false, false),
                 Switch::Shadow => (own.is_passive, own.is_frozen) = (true, false),
                 Switch::Freeze(_) => (own.is_passive, own.is_frozen) = (true, true),
-                Switch::Yield { .. } | Switch::Release { .. } => {
+                Switch::Yield { .. } | Switch::Retreat { .. } | Switch::Release { .. } => {
                     (own.is_passive, own.is_frozen) = (true, false);
                     self.give_up_jobs();
                 }

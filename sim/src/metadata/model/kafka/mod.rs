@@ -5,6 +5,7 @@
 //! | `records` | the records and the snapshot that brokers must get |
 //! | `configs`, `known_configs` | the rules for configs, and the configs for which the model knows them |
 //! | `inherit` | the records of Kafka's controllers, and of an import |
+//! | `arrivals` | the brokers for which a takeover waits |
 //! | `security` | ACLs, SCRAM users, quotas and delegation tokens |
 //! | `users` | the transactions around the records of SCRAM users |
 
@@ -22,6 +23,7 @@ use super::features::{ELR, KRAFT, first_level};
 use super::partitions::Partition;
 use super::{Answer, Model, NO_OP, Placed, Route};
 
+mod arrivals;
 pub(super) mod configs;
 pub(crate) mod inherit;
 pub(crate) mod known_configs;
@@ -60,6 +62,7 @@ pub(crate) struct Kafka {
     security: Security,
     /// `None` if the cluster has written all its records itself.
     heritage: Option<inherit::Heritage>,
+    arrivals: arrivals::Arrivals,
     /// Whether the next no-op writes all SCRAM users again.
     repeats_users: bool,
 }
@@ -107,6 +110,7 @@ impl Model {
             .chain(is_ignored.then_some("ignored_acl"))
             .chain(outdated.map(|_| "outdated_broker"))
             .chain(self.is_frozen().then_some("frozen"))
+            .chain(self.unheard_brokers().into_iter().map(|_| "absent_broker"))
             .chain(blocked)
             .collect()
     }
@@ -168,6 +172,7 @@ impl Model {
             K::InstallLeaders(change) => self.install_leaders(change),
             _ if self.kafka.is_none() => Err("kafka_mode_off"),
             K::NoteDivergence(broker, fetch) => self.note_divergence(*broker, *fetch),
+            K::NoteUnreached(_) => Ok(None),
             K::RaiseEpoch => {
                 self.mode().epoch_base = RAISED_BASE_MIN.max(self.mode().epoch_base + 1);
                 Ok(None)

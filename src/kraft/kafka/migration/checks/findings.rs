@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::kraft::metadata::named;
 use crate::node::REQUEST_DEADLINE;
 
 /// Longest wait of a check for other processes. The rest of the request's time is for the step.
@@ -31,6 +32,8 @@ pub(super) struct Findings {
     all: BTreeMap<(&'static str, String), BTreeSet<u64>>,
     /// Whether an obstacle needs the operator, however long it waits.
     pub(super) are_lasting: bool,
+    /// The dangers that do not prevent the step.
+    pub(super) warnings: Vec<String>,
 }
 
 impl Findings {
@@ -59,11 +62,7 @@ impl Findings {
     /// One line for each obstacle, such as `nodes 1,2: …`.
     pub(super) fn lines(&self) -> Vec<String> {
         let lines = self.all.iter().map(|((kind, text), ids)| {
-            match &ids.iter().map(u64::to_string).collect::<Vec<_>>()[..] {
-                [] => text.clone(),
-                [id] => format!("{kind} {id}: {text}"),
-                ids => format!("{kind}s {}: {text}", ids.join(",")),
-            }
+            if ids.is_empty() { text.clone() } else { format!("{}: {text}", named(kind, ids)) }
         });
         lines.collect()
     }

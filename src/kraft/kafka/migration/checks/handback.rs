@@ -14,7 +14,7 @@ use crate::kraft::kafka::front::{Front, each};
 use crate::kraft::kafka::migration::calls::Peer;
 use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::observers::wall_clock_ms;
-use crate::kraft::kafka::sight::inquiry::Process;
+use crate::kraft::kafka::sight::inquiry::{Process, Role};
 use crate::kraft::metadata::{
     BrokerId, KRAFT_VERSION, KafkaMode, KafkaVoter, RegisteredController, State,
 };
@@ -38,9 +38,10 @@ impl<E: Env> Front<E> {
         }
         let ids = ids.union(&required).copied().collect();
         let mut voters = Vec::new();
-        for (id, voter) in
-            each(ids, |id: BrokerId| async move { (id, self.next_voter(kafka, id).await) }).await
-        {
+        let trying =
+            each(ids, |id: BrokerId| async move { (id, self.next_voter(kafka, id).await) });
+        let (tried, ()) = join(trying, self.check_held_back(kafka, found)).await;
+        for (id, voter) in tried {
             match voter {
                 Ok(voter) => voters.push(voter),
                 // A controller that runs may not have found a new leader yet.
@@ -63,6 +64,36 @@ impl<E: Env> Front<E> {
         voters
     }
 
+    /// The voters of a handback that the nodes begin by themselves, or its obstacles.
+    pub(in crate::kraft::kafka::migration) async fn check_retreat(
+        &self,
+    ) -> Result<Vec<KafkaVoter>, String> {
+        let (view, found) =
+            (self.service.node().image().ok_or("the node has no state")?, &mut Findings::default());
+        let kafka = view.state.kafka().ok_or("Kafka mode is off")?;
+        let voters = self.check_handback(&view.state, kafka, &[], found).await;
+        let obstacles = found
+            .lines()
+            .join(". ")
+            .replace(OR_CHOOSE, "or use `yakt kafka handback --controllers`");
+        if obstacles.is_empty() { Ok(voters) } else { Err(obstacles) }
+    }
+
+    /// Kafka's leader would give a deaf voter every record. That voter could then be elected by the former
+    /// voters, beside the leader of the new ones. A dead voter is not deaf when it returns.
+    async fn check_held_back(&self, kafka: &KafkaMode, found: &mut Findings) {
+        let own = &kafka.succession;
+        let held: Vec<_> =
+            own.voters.iter().filter(|it| own.takeover.holds_back(it.id)).cloned().collect();
+        let asking =
+            each(held, |it: KafkaVoter| async move { (!self.is_dead(&it).await).then_some(it.id) });
+        for id in asking.await.into_iter().flatten() {
+            found.passing(Controller(id), format!(
+                "it may run without having read the seal; let it reach the nodes, or end its process \
+                 and add --stopped {id}"));
+        }
+    }
+
     async fn next_voter(&self, kafka: &KafkaMode, id: BrokerId) -> Result<KafkaVoter, String> {
         let now_ms = wall_clock_ms(self.service.node().env());
         let replica = self
@@ -72,6 +103,9 @@ impl<E: Env> Front<E> {
             .find(|it| it.id == int(id) && is_recent(it.fetched_ms, now_ms));
         let replica =
             replica.ok_or("no recent fetch from YAKt's leader; start such a controller")?;
+        if kafka.succession.takeover.holds_back(id) {
+            return Err("held back until it has read the seal; wait".to_owned());
+        }
         if !is_recent(replica.caught_up_ms, now_ms) {
             return Err("lagging behind YAKt's leader; wait".to_owned());
         }
@@ -98,8 +132,12 @@ impl<E: Env> Front<E> {
             .collect();
         places.dedup();
         let tried = each(places, |voter: KafkaVoter| async move {
-            let process =
-                Process { id, incarnation: None, addrs: vec![voter.addr()], is_broker: false };
+            let process = Process {
+                id,
+                incarnation: None,
+                addrs: vec![voter.addr()],
+                role: Role::Controller,
+            };
             let mut peer = Peer::new(self, voter.addr());
             let rights = rt::timeout::<E, _>(ASK_LIMIT, peer.check_rights());
             let (settings, rights) = join(self.settings_of(&process, ASK_LIMIT), rights).await;

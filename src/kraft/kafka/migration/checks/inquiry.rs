@@ -14,10 +14,10 @@ use crate::kraft::kafka::KafkaOptions;
 use crate::kraft::kafka::front::{Front, each};
 use crate::kraft::kafka::protocol::admin::{ConfigQuery, DescribeConfigsRequest};
 use crate::kraft::kafka::protocol::{code, resource};
-use crate::kraft::kafka::sight::inquiry::{Answer, Inquiry, Process};
+use crate::kraft::kafka::sight::inquiry::{Answer, Inquiry, Process, Role};
 use crate::kraft::kafka::sight::settings::Settings;
-use crate::kraft::metadata::{BrokerId, Fallbacks, KafkaChange, Phase, State};
-use crate::kraft::service::examiner::SETTLING;
+use crate::kraft::metadata::{BrokerId, Fallbacks, KafkaChange, KafkaMode, Phase, State};
+use crate::kraft::service::preflight::SETTLING;
 use crate::node::REQUEST_DEADLINE;
 
 /// Pause between two looks at the state.
@@ -32,6 +32,11 @@ const PAUSE_MAX: Duration = Duration::from_mins(5);
 /// The settings with the addresses at which a broker looks for the leader, by precedence.
 pub(super) const ADDRESS_LISTS: [&str; 2] =
     ["controller.quorum.bootstrap.servers", "controller.quorum.voters"];
+
+/// Whether the nodes have controlled this cluster, so that brokers may have their addresses.
+pub(super) fn has_led(state: &State) -> bool {
+    state.kafka().is_some_and(|it| it.epochs.is_raised() || it.first_offset().get() > 0)
+}
 
 impl<E: Env> Front<E> {
     pub(super) async fn keep_inquiring(&self) -> Infallible {
@@ -68,13 +73,16 @@ impl<E: Env> Front<E> {
     }
 
     /// Whether every running process of Kafka has had the time to find this leader.
-    pub(super) fn has_settled(&self) -> bool {
+    pub(in crate::kraft::kafka::migration) fn has_settled(&self) -> bool {
         self.age() >= SETTLING
     }
 
-    /// The voters of a shadow, or the brokers of a cluster with signposts.
+    /// The voters of a shadow, and the brokers of a cluster that has led beside Kafka's controllers.
     pub(super) fn processes(&self, state: &State) -> Vec<Process> {
-        let Some(kafka) = state.kafka().filter(|it| !it.succession.voters.is_empty()) else {
+        let has_controllers = |it: &&KafkaMode| {
+            !it.succession.voters.is_empty() || it.registered_controllers().next().is_some()
+        };
+        let Some(kafka) = state.kafka().filter(has_controllers) else {
             return Vec::new();
         };
         let voters = kafka.succession.voters.iter().map(|voter| Process {
@@ -84,7 +92,7 @@ impl<E: Env> Front<E> {
                 .find(|it| it.id == voter.id)
                 .map(|it| it.incarnation),
             addrs: vec![voter.addr()],
-            is_broker: false,
+            role: Role::Controller,
         });
         // The password for the controllers is not for the brokers' listeners.
         let protocol =
@@ -94,11 +102,17 @@ impl<E: Env> Front<E> {
                 broker.is_active() && Some(it.security_protocol.as_str()) == protocol.as_deref()
             });
             let addrs = usable.map(|it| it.host.with_port(it.port)).collect();
-            Process { id: broker.broker_id, incarnation: Some(broker.uuid), addrs, is_broker: true }
+            Process {
+                id: broker.broker_id,
+                incarnation: Some(broker.uuid),
+                addrs,
+                role: Role::Broker,
+            }
         });
+        let brokers = brokers.filter(|it| !it.addrs.is_empty());
         match state.phase() {
-            Phase::Shadow => voters.collect(),
-            Phase::Leading => brokers.filter(|it| !it.addrs.is_empty()).collect(),
+            Phase::Shadow => voters.chain(brokers.filter(|_| has_led(state))).collect(),
+            Phase::Leading => brokers.collect(),
             _ => Vec::new(),
         }
     }
@@ -133,7 +147,7 @@ impl<E: Env> Front<E> {
     }
 
     pub(super) async fn settings_of(&self, process: &Process, limit: Duration) -> Answer {
-        let keys = process.is_broker.then(|| ADDRESS_LISTS.map(str::to_owned).into());
+        let keys = (process.role == Role::Broker).then(|| ADDRESS_LISTS.map(str::to_owned).into());
         let resources =
             vec![ConfigQuery { kind: resource::BROKER, name: process.id.to_string(), keys }];
         let request =
@@ -158,11 +172,12 @@ impl<E: Env> Front<E> {
         rt::timeout::<E, _>(limit, Box::pin(asking)).await.ok_or_else(late)?
     }
 
-    /// The answers of the present [`processes`](Self::processes).
-    pub(super) fn answers(&self, state: &State) -> BTreeMap<BrokerId, Answer> {
+    /// The answers of the present [`processes`](Self::processes) with this `role`.
+    pub(super) fn answers(&self, state: &State, role: Role) -> BTreeMap<BrokerId, Answer> {
         let (processes, inquiry) = (self.processes(state), self.inquiry.lock());
         processes
             .iter()
+            .filter(|it| it.role == role)
             .filter_map(|it| Some((it.id, inquiry.answers.get(it)?.0.clone())))
             .collect()
     }
@@ -170,6 +185,9 @@ impl<E: Env> Front<E> {
     /// As in Kafka, the settings of the active controller count.
     fn fallbacks(&self, state: &State) -> Fallbacks {
         let mut given = Fallbacks::choose(&self.options.properties).0;
+        // A slip in the file must not reset a setting, such as the one that protects topics.
+        let stored = state.fallbacks().given.clone().into_iter();
+        given.extend(stored.filter(|(name, _)| self.options.malformed.contains_key(name)));
         let timeout = self.options.session_timeout;
         if given.contains_key(Fallbacks::SESSION)
             || (state.has_inherited() && timeout != KafkaOptions::new("").session_timeout)
@@ -180,7 +198,8 @@ impl<E: Env> Front<E> {
             .kafka()
             .filter(|_| state.phase() == Phase::Shadow)
             .and_then(|it| it.succession.leader);
-        let shown = leader.and_then(|(id, _)| self.answers(state).remove(&id)?.ok()?);
+        let shown =
+            leader.and_then(|(id, _)| self.answers(state, Role::Controller).remove(&id)?.ok()?);
         let adopted = shown
             .map_or_else(|| state.fallbacks().adopted.clone(), |it| Fallbacks::choose(&it.own).0);
         Fallbacks { given, adopted }

@@ -11,15 +11,19 @@
 //! | `findings` | collects the obstacles |
 
 use std::convert::Infallible;
+use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
+
+use futures_util::future::join;
 
 use self::findings::Findings;
 use crate::codec::encode_versioned;
 use crate::env::{Env, rt};
+use crate::kraft::kafka::archive::PROFILE_REQUEST;
 use crate::kraft::kafka::front::Front;
 use crate::kraft::metadata::{KafkaMode, Phase, State, Switch};
-use crate::kraft::service::examiner::{Examiner, Report, Verdict, Wish};
+use crate::kraft::service::preflight::{Details, MigrationRequest, Preflight, Report, Verdict};
 use crate::node::ServiceFuture;
 
 mod findings;
@@ -43,12 +47,12 @@ const LATER_PAUSE: Duration = Duration::from_millis(250);
 impl<E: Env> Front<E> {
     /// Answers the questions of the service and of other nodes from now on.
     pub(in crate::kraft::kafka) async fn serve_checks(self: &Arc<Self>) -> Infallible {
-        self.service.examine_with(Arc::<Self>::downgrade(self));
+        self.service.consult(Arc::<Self>::downgrade(self));
         // The profile depends on the addresses that the node has bound.
         while !self.service.node().is_ready() {
             rt::sleep::<E>(START_INTERVAL).await;
         }
-        self.archive.publish(encode_versioned(&self.profile()).into());
+        self.archive.publish(PROFILE_REQUEST, encode_versioned(&self.profile()).into());
         Box::pin(self.keep_inquiring()).await
     }
 
@@ -66,27 +70,32 @@ impl<E: Env> Front<E> {
         &self,
         state: &State,
         kafka: &KafkaMode,
-        wish: Wish,
+        request: MigrationRequest,
         found: &mut Findings,
     ) -> Switch {
-        match wish {
-            Wish::TakeOver if state.phase() == Phase::Leading => {
+        match request {
+            MigrationRequest::TakeOver if state.phase() == Phase::Leading => {
                 self.check_unrivalled(kafka, found).await;
                 Switch::Confirm
             }
-            Wish::TakeOver => {
+            MigrationRequest::TakeOver => {
                 self.check_takeover(state, kafka, found).await;
                 Switch::Stand
             }
-            Wish::HandBack(ids) => Switch::Yield {
-                voters: self.check_handback(state, kafka, &ids, found).await,
-                node: self.own.node,
-            },
-            Wish::Thaw => {
+            MigrationRequest::HandBack(ids) => {
+                let (voters, ()) = join(
+                    self.check_handback(state, kafka, &ids, found),
+                    self.inquire_brokers(state),
+                )
+                .await;
+                found.warnings.extend(self.dangers_under_kafka(state, &voters));
+                Switch::Yield { voters, node: self.own.node }
+            }
+            MigrationRequest::Thaw => {
                 self.check_unrivalled(kafka, found).await;
                 Switch::Thaw
             }
-            Wish::Retire(ids) => {
+            MigrationRequest::Retire(ids) => {
                 self.check_retirement(state, &ids, found).await;
                 Switch::Forget(ids)
             }
@@ -94,22 +103,43 @@ impl<E: Env> Front<E> {
     }
 }
 
-impl<E: Env> Examiner for Front<E> {
+impl<E: Env> Preflight for Front<E> {
     fn report(&self, state: &State) -> Report {
         let (age, running, needs) = (self.age(), self.running_signposts(), self.needs(state));
+        let under_kafka =
+            state.kafka().filter(|_| state.phase() == Phase::Shadow && inquiry::has_led(state));
+        let (dead, stranded) = {
+            let sight = self.sight.lock();
+            (sight.seals.dead.clone(), sight.stranded.clone())
+        };
+        let details = Details {
+            idle: self.idle_signposts(state),
+            dead,
+            unproven: self.overdue_proofs(state),
+            stranded,
+            wrong_addresses: self.wrong_addresses(),
+            bad_settings: self.bad_settings(),
+            warnings: under_kafka
+                .map(|it| self.dangers_under_kafka(state, &it.succession.voters))
+                .unwrap_or_default(),
+        };
         let sight = self.sight.lock();
         Report {
             turn: state.kafka().map_or(0, |it| it.succession.turn),
             age,
             lag: sight.high_watermark.map(|it| it.saturating_sub(state.kafka_position().end)),
             behind: sight.caught_up.map(|at| rt::now::<E>() - at),
-            trouble: sight.trouble.clone(),
+            // The work notices the end of its turn a moment later.
+            trouble: sight.trouble.clone().filter(|_| {
+                sight.phase.as_ref().map(discriminant) == Some(discriminant(&state.phase()))
+            }),
             running,
             needs,
+            details,
         }
     }
 
-    fn examine(&self, turn: u64, wish: Wish) -> ServiceFuture<'_, Verdict> {
+    fn examine(&self, turn: u64, request: MigrationRequest) -> ServiceFuture<'_, Verdict> {
         Box::pin(async move {
             let wait = self.book_check();
             rt::sleep::<E>(wait.unwrap_or(LATER_PAUSE)).await;
@@ -122,10 +152,14 @@ impl<E: Env> Examiner for Front<E> {
             let (has_settled, mut found) = (self.has_settled(), Findings::default());
             let Some(view) = current() else { return Verdict::Later };
             let Some(kafka) = view.state.kafka() else { return Verdict::Later };
-            let step = self.check(&view.state, kafka, wish, &mut found).await;
+            let step = self.check(&view.state, kafka, request, &mut found).await;
             let obstacles = found.lines();
             if obstacles.is_empty() {
-                return Verdict::Take(step);
+                return if view.state.proves_takeovers() {
+                    Verdict::Warn(step, found.warnings)
+                } else {
+                    Verdict::Take(step)
+                };
             }
             if (found.are_lasting || has_settled) && current().is_some() {
                 return Verdict::Obstacles(obstacles);

@@ -95,7 +95,12 @@ impl<E: Env> Front<E> {
                 .map(ToString::to_string)
                 .collect(),
             file: options.properties.clone(),
-            unhonoured: options.unhonoured.clone(),
+            unhonoured: options
+                .unhonoured
+                .clone()
+                .into_iter()
+                .chain(options.malformed.clone())
+                .collect(),
         }
     }
 }
@@ -179,7 +184,9 @@ impl Profile {
     pub(super) fn faults(&self, leader: &Self) -> Vec<String> {
         let ignored =
             self.unhonoured.iter().map(|(name, why)| format!("{}: {why}", name.escape_debug()));
-        let ignored = ignored.chain(Fallbacks::choose(&self.file).1);
+        let mut rest = self.file.clone();
+        rest.retain(|name, _| !self.unhonoured.contains_key(name));
+        let ignored = ignored.chain(Fallbacks::choose(&rest).1);
         let mut all: Vec<_> = ignored.map(|it| format!("--kafka-properties has {it}")).collect();
         if self.authorizer.is_some() || self.protocols != "PLAINTEXT" {
             all.extend(

@@ -1,4 +1,4 @@
-//! Finds the signposts that brokers need.
+//! Finds the signposts that brokers need, and those that do not work.
 //!
 //! A broker looks for a new leader only at the addresses in its file. It needs no signpost if they
 //! name a majority of the nodes, because one of these knows the leader whenever there is one.
@@ -9,8 +9,10 @@ use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
 use super::inquiry::ADDRESS_LISTS;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
+use crate::kraft::kafka::sight::inquiry::Role;
 use crate::kraft::kafka::sight::settings::items;
-use crate::kraft::metadata::{BrokerId, KafkaMode, Phase, State};
+use crate::kraft::metadata::{BrokerId, GuardRails, KafkaMode, KafkaVoter, Phase, State, named};
+use crate::kraft::service::preflight::SETTLING;
 use crate::node::MemberStatus;
 
 /// The form in which `[ID@]HOST:PORT` is compared.
@@ -48,17 +50,85 @@ impl<E: Env> Front<E> {
             return BTreeMap::new();
         };
         let members = self.service.node().status().nodes;
-        let needs = self.answers(state).into_iter().filter_map(|(id, answer)| {
-            let settings = answer.ok()??;
-            Some((
-                id,
-                needed(kafka, &members, ADDRESS_LISTS.iter().find_map(|it| settings.get(it))?)?,
-            ))
-        });
-        needs.collect()
+        let lists = self.address_lists(state).into_iter();
+        lists.filter_map(|(id, list)| Some((id, needed(kafka, &members, &list)?))).collect()
     }
 
-    pub(super) fn running_signposts(&self) -> Vec<BrokerId> {
+    /// The addresses in the file of each broker that has shown them.
+    fn address_lists(&self, state: &State) -> BTreeMap<BrokerId, String> {
+        let lists = self.answers(state, Role::Broker).into_iter().filter_map(|(id, answer)| {
+            let settings = answer.ok()??;
+            Some((id, ADDRESS_LISTS.iter().find_map(|it| settings.get(it))?.to_owned()))
+        });
+        lists.collect()
+    }
+
+    pub(super) async fn inquire_brokers(&self, state: &State) {
+        rt::timeout::<E, _>(ASK_LIMIT, self.inquire(self.processes(state), ASK_LIMIT)).await;
+    }
+
+    /// The warnings for a cluster that returns to these `voters`, or has returned.
+    pub(super) fn dangers_under_kafka(&self, state: &State, voters: &[KafkaVoter]) -> Vec<String> {
+        let (lists, addrs) =
+            (self.address_lists(state), voters.iter().map(KafkaVoter::addr).collect::<Vec<_>>());
+        let names_voter = |list: &str| {
+            items(list).any(|item| addrs.iter().any(|addr| plain(addr) == plain(item)))
+        };
+        let lost: Vec<_> =
+            lists.iter().filter(|(_, list)| !names_voter(list)).map(|it| *it.0).collect();
+        let unread: Vec<_> = state
+            .brokers()
+            .map(|it| it.fields.broker_id)
+            .filter(|id| !lists.contains_key(id))
+            .collect();
+        let remedy = format!(
+            "Keep the nodes running until each broker has restarted with \
+             controller.quorum.bootstrap.servers={}",
+            addrs.join(",")
+        );
+        let mut all = Vec::new();
+        for (ids, finding) in [
+            (lost, "the file names none of Kafka's voters, so"),
+            (unread, "the file is unknown; if it names only the nodes,"),
+        ] {
+            all.extend((!ids.is_empty()).then(|| format!(
+            "{}: {finding} Kafka's next election fences such a broker once the nodes stop. {remedy}", named("broker", ids))));
+        }
+        if *state.guard_rails() != GuardRails::default() {
+            all.push("guard rails end under Kafka's controllers: they protect no topic, and limit no change".to_owned());
+        }
+        all
+    }
+
+    /// The signposts that have answered for a while without fetching.
+    pub(super) fn idle_signposts(&self, state: &State) -> Vec<BrokerId> {
+        let (mut all, sight) = (self.running_signposts(), self.sight.lock());
+        let is_idle = |id: &BrokerId| {
+            sight.fetched.get(id).is_some_and(|at| rt::now::<E>() - *at >= SETTLING)
+        };
+        all.retain(|id| state.phase() == Phase::Leading && is_idle(id));
+        all
+    }
+
+    /// Names each former voter whose proof of the seal needs the operator.
+    pub(super) fn overdue_proofs(&self, state: &State) -> Vec<String> {
+        let due = self.sight.lock().seals.due.clone();
+        let is_overdue =
+            |id: &BrokerId| due.get(id).is_some_and(|at| rt::now::<E>() - *at >= SETTLING);
+        let text = |id| {
+            let is_held = state.takeover().is_some_and(|it| it.holds_back(id));
+            let effect =
+                if is_held { "gets no further records" } else { "could become a second leader" };
+            format!(
+                "controller {id} has not shown that it has read the seal, so it {effect}; let all old \
+                 controllers and the nodes reach each other, or end its process and run \
+                 `yakt kafka takeover --stopped {id}`"
+            )
+        };
+        state.unproven_voters().into_iter().filter(is_overdue).map(text).collect()
+    }
+
+    pub(in crate::kraft::kafka::migration) fn running_signposts(&self) -> Vec<BrokerId> {
         let (sight, now) = (self.sight.lock(), rt::now::<E>());
         sight
             .signposts
@@ -76,7 +146,7 @@ impl<E: Env> Front<E> {
         ids: &[BrokerId],
         found: &mut Findings,
     ) {
-        rt::timeout::<E, _>(ASK_LIMIT, self.inquire(self.processes(state), ASK_LIMIT)).await;
+        self.inquire_brokers(state).await;
         let running = self.running_signposts();
         for (broker, needed) in self.needs(state) {
             let has_another = needed.iter().any(|id| running.contains(id) && !ids.contains(id));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::future::{join_all, join3};
+use futures_util::future::{join_all, join4};
 
 use super::findings::Culprit::{Broker, Cluster, Controller, Node};
 use super::findings::{ASK_LIMIT, CURRENT, Findings, is_recent};
@@ -13,7 +13,8 @@ use crate::kraft::kafka::archive::PROFILE_REQUEST;
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::number::{checked, int, long};
 use crate::kraft::kafka::protocol::quorum::Quorum;
-use crate::kraft::metadata::{BrokerId, BrokerStatus, KafkaMode, State};
+use crate::kraft::kafka::sight::inquiry::Role;
+use crate::kraft::metadata::{BrokerId, BrokerStatus, KafkaMode, State, named};
 use crate::machine::Machine;
 
 impl<E: Env> Front<E> {
@@ -23,16 +24,29 @@ impl<E: Env> Front<E> {
         kafka: &KafkaMode,
         found: &mut Findings,
     ) {
-        let (quorum, others, ()) = join3(
+        let mut voters = self.processes(state);
+        voters.retain(|it| it.role == Role::Controller);
+        let (quorum, others, (), ()) = join4(
             rt::timeout::<E, _>(ASK_LIMIT, Box::pin(self.describe_old_quorum())),
             join_all(self.service.node().ask_companions(PROFILE_REQUEST, ASK_LIMIT)),
-            self.inquire(self.processes(state), ASK_LIMIT),
+            self.inquire(voters, ASK_LIMIT),
+            self.try_addresses_now(),
         )
         .await;
         let others = others.iter().flatten().filter_map(|it| decode_versioned(it).ok());
         let profiles: Vec<Profile> = others.chain([self.profile()]).collect();
         self.check_nodes(state, kafka, &profiles, found);
         self.check_shadow(found);
+        found.warnings.extend_from_slice(&self.options.warnings);
+        for (node, fault) in self.doubtful_addresses() {
+            found.passing(Node(node), fault);
+        }
+        if !state.proves_takeovers() {
+            found.lasting(
+                Cluster,
+                ["the active version cannot prove a takeover; run `yakt upgrade`"],
+            );
+        }
         if state.kafka_position().end == 0 {
             return found.passing(Cluster, "the shadow has no record yet; check --kafka-shadow");
         }
@@ -107,7 +121,7 @@ impl<E: Env> Front<E> {
         profiles: &[Profile],
         found: &mut Findings,
     ) {
-        let answers = self.answers(state);
+        let answers = self.answers(state, Role::Controller);
         match kafka.succession.leader.and_then(|(id, _)| answers.get(&id)) {
             Some(Ok(_)) => {}
             Some(Err(why)) => found.passing(
@@ -152,6 +166,12 @@ fn check_quorum(state: &State, kafka: &KafkaMode, quorum: &Quorum, found: &mut F
                 "down or lagging; a majority of Kafka's voters must run, and be current",
             );
         }
+    } else if !behind.is_empty() {
+        found.warnings.push(format!(
+            "{}: down or lagging. That can prevent a fallback: if another voter cannot reach the \
+             nodes, neither side leads until one of them is repaired. Start all voters first",
+            named("controller", behind)
+        ));
     }
     let kept_from = kafka.succession.kept_from;
     for broker in state.brokers().map(|it| &it.fields) {

@@ -216,7 +216,7 @@ impl Shadow {
         let pending = std::mem::replace(&mut self.pending, Pending::new(parser(), from));
         let seal =
             EncodedRecord::of(&LogRecord::LeaderChange(records::LeaderChangeRecord::default()));
-        self.deliver(pending.sealed(epoch, vec![seal]), |parcel| Switch::Seal {
+        self.deliver(pending.sealed(epoch, [vec![seal]]), |parcel| Switch::Seal {
             from,
             claim,
             parcel,

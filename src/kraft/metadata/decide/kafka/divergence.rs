@@ -62,7 +62,7 @@ impl Decider<'_> {
         row: &Row,
         code: RejectionCode,
     ) -> Result<(), Rejection> {
-        row.lists().leader.filter(|id| self.state.has_diverged(*id)).map_or(Ok(()), |id| {
+        row.lists().leader.filter(|id| self.state.misses_records(*id)).map_or(Ok(()), |id| {
             let message = format!("its leader, broker {id}, gets no metadata, and would go on leading; see `yakt health`");
             Err(Rejection::new(code, message))
         })

@@ -7,8 +7,8 @@ use crate::kraft::metadata::decide::{Decider, Decision};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{Entry, Row, Slot, State, Tail, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, Claim, FeatureLevelRecord, KafkaVoter, METADATA_VERSION, Op, Parcel, Phase,
-    RecordOffset, Rejection, RejectionCode, Switch, Timestamp, level,
+    BrokerId, Claim, Election, FeatureLevelRecord, JobChange, KafkaVoter, METADATA_VERSION, Op,
+    Parcel, Phase, RecordOffset, Rejection, RejectionCode, Switch, Timestamp, level, named,
 };
 
 /// The states of an unfinished migration from `ZooKeeper`.
@@ -47,6 +47,18 @@ impl State {
                  export, `yakt kafka thaw` lifts the freeze"
             }
         }))
+    }
+
+    /// Refuses a change that a handback could not undo, or that needs every broker's log.
+    pub(crate) fn check_arrivals(&self) -> Result<(), Rejection> {
+        self.check_control()?;
+        if self.absent_brokers().next().is_none() {
+            return Ok(());
+        }
+        let absent = named("broker", self.absent_brokers());
+        Err(refusal(format!(
+            "the takeover still waits for {absent}; try again, and see `yakt health`"
+        )))
     }
 
     /// The reasons why YAKt cannot control the inherited metadata, each with its repair.
@@ -100,6 +112,17 @@ impl Decider<'_> {
             Op::Announce(new) if self.state.seal_uses(self.now, new.id) => {
                 self.state.check_control()
             }
+            Op::Switch(_, Switch::Forget(_) | Switch::Freeze(_))
+                if self.state.phase() == Phase::Leading =>
+            {
+                self.state.check_arrivals()
+            }
+            Op::ElectLeaders(it) if it.election == Election::Unclean => self.state.check_arrivals(),
+            Op::Job(JobChange::Start { .. })
+            | Op::UpdateFeature(_)
+            | Op::UpdateFeatures(_)
+            | Op::Repair(_)
+            | Op::InstallLeaders(_) => self.state.check_arrivals(),
             Op::Note(_) | Op::Switch(..) | Op::Announce(_) | Op::Retire(_) => Ok(()),
             _ => self.state.check_control(),
         }
@@ -121,17 +144,19 @@ impl Decider<'_> {
             Switch::Seal { claim, parcel, .. } => {
                 Some(self.sealed(*claim, parcel).map_err(obstacle)?)
             }
-            Switch::Yield { voters, .. } | Switch::Freeze(voters) => {
+            Switch::Reseal { records, .. } => records.records().map(|_| None).map_err(obstacle)?,
+            Switch::Yield { voters, .. }
+            | Switch::Retreat { voters, .. }
+            | Switch::Freeze(voters) => {
                 self.state.jobs().obstacle_to_leaving().map(obstacle).map_or(Ok(()), Err)?;
                 self.state.unfinished_rescue().map(obstacle).map_or(Ok(()), Err)?;
                 check_voters(voters).map(|()| None)?
             }
             _ => None,
         };
-        let mut decision =
-            Decision { answer: None, steps: [Step::Switch(Box::new(step.clone()), tail)].into() };
-        if matches!(step, Switch::Lead | Switch::Thaw) {
-            // The nodes may have changed without a record.
+        let mut decision = Decision { answer: None, steps: self.steps_of(step, tail).into() };
+        if matches!(step, Switch::Lead | Switch::Thaw | Switch::Reseal { .. }) {
+            // The nodes may have changed without a record, and a seal has a further listener.
             let controllers = &self.kafka()?.controllers;
             if !controllers.is_empty() {
                 decision.write(Entry::Controllers(Arc::clone(controllers)));
@@ -143,6 +168,22 @@ impl Decider<'_> {
         }
         decision.steps.extend((*step == Switch::Lead).then_some(Step::Mend(None)));
         Ok(decision)
+    }
+
+    /// `step`, and the elections of the partitions that have waited for the brokers whose absence it ends.
+    fn steps_of(&self, step: &Switch, tail: Option<Arc<Tail>>) -> Vec<Step> {
+        let own = Step::Switch(Box::new(step.clone()), tail);
+        let elections = self.state.unarrived_brokers().filter_map(|id| self.returning(id));
+        match step {
+            // Kafka would elect such a broker only after a fencing. The voters must be the last record.
+            Switch::Yield { .. } | Switch::Retreat { .. } => {
+                let first = Step::Switch(Box::new(Switch::StopWaiting), None);
+                [first].into_iter().chain(elections).chain([own]).collect()
+            }
+            Switch::Arrive(id) => [own].into_iter().chain(self.returning(*id)).collect(),
+            Switch::ConfirmStopped(_) => [own].into_iter().chain(elections).collect(),
+            _ => vec![own],
+        }
     }
 
     fn allows(&self, step: &Switch) -> Result<bool, Rejection> {
@@ -169,11 +210,22 @@ impl Decider<'_> {
             (Leading, Switch::Outbid(epoch)) => {
                 !own.is_muted && kafka.epochs.has_room_after(*epoch)
             }
-            (Leading, Switch::Yield { .. }) => !own.is_muted,
+            (Leading, Switch::Yield { .. } | Switch::Reseal { .. }) => !own.is_muted,
+            (Leading, Switch::Retreat { .. }) => !own.takeover.absent.is_empty(),
             (Shadow, Switch::Stand)
-            | (Sealing(_), Switch::Lead)
+            | (Sealing(_), Switch::Lead | Switch::Prove(_) | Switch::StandAgain)
             | (Standing | Sealing(_) | Returning(_) | Frozen(_), Switch::Release { .. })
-            | (Leading, Switch::Freeze(_) | Switch::Confirm | Switch::Forget(_) | Switch::Pad(_))
+            | (
+                Leading,
+                Switch::Freeze(_)
+                | Switch::Confirm
+                | Switch::Forget(_)
+                | Switch::Pad(_)
+                | Switch::Prove(_)
+                | Switch::Arrive(_)
+                | Switch::StopWaiting
+                | Switch::ConfirmStopped(_),
+            )
             | (Frozen(_), Switch::Freeze(_) | Switch::Thaw) => true,
             _ => false,
         })

@@ -80,7 +80,8 @@ const fn action_of(step: &Switch) -> Option<Action> {
         Switch::Shadow => Action::ShadowKafka,
         Switch::Stand => Action::TakeOverKafka,
         Switch::Lead => Action::LeadKafka,
-        Switch::Yield { .. } => Action::HandBackKafka,
+        Switch::Yield { .. } | Switch::Retreat { .. } => Action::HandBackKafka,
+        Switch::ConfirmStopped(_) => Action::ConfirmStopped,
         Switch::Release { .. } => Action::ReleaseKafka,
         Switch::Reclaim(_) => Action::ReclaimKafka,
         Switch::Freeze(_) => Action::FreezeKafka,
@@ -92,7 +93,12 @@ const fn action_of(step: &Switch) -> Option<Action> {
         | Switch::Seal { .. }
         | Switch::Confirm
         | Switch::Outbid(_)
-        | Switch::Pad(_) => return None,
+        | Switch::Pad(_)
+        | Switch::Prove(_)
+        | Switch::Reseal { .. }
+        | Switch::StandAgain
+        | Switch::Arrive(_)
+        | Switch::StopWaiting => return None,
     })
 }
 

@@ -79,6 +79,7 @@ words! {
     AdvanceJob = "advance_job",
     EndJob = "end_job",
     RefuseBroker = "refuse_broker",
+    ConfirmStopped = "confirm_stopped",
 }
 
 words! {

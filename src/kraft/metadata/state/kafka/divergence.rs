@@ -60,7 +60,7 @@ impl State {
 
     /// Whether a broker is active, and would hear of an election.
     pub(crate) fn is_electable(&self, broker: BrokerId) -> bool {
-        self.brokers.is_active(broker) && !self.has_diverged(broker)
+        self.brokers.is_active(broker) && !self.misses_records(broker)
     }
 
     pub(crate) fn set_divergence(&mut self, broker: BrokerId, divergence: Option<Divergence>) {

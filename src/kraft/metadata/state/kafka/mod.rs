@@ -29,11 +29,13 @@ mod reimport;
 mod resume;
 mod security;
 mod succession;
+mod takeover;
 
 pub(crate) use self::divergence::Divergence;
 #[allow(unreachable_pub, reason = "the feature `inspect` exports it")]
 pub use self::succession::Phase;
 pub(crate) use self::succession::{Succession, Tail};
+pub(crate) use self::takeover::{SealProof, seal_end};
 
 type ClientConfigs = OrdMap<ClientResource, BTreeMap<ConfigName, ConfigValue>>;
 
@@ -268,6 +270,14 @@ impl State {
                 if broker.is_active() && broker.broker_epoch >= kafka.first_offset {
                     kafka.awaited.remove(&id);
                 }
+                let takeover = &mut kafka.succession.takeover;
+                if broker.is_closed()
+                    || self.brokers.latest(id).is_none_or(|it| it.fields.uuid != broker.uuid)
+                {
+                    takeover.forget_broker(id);
+                } else if !broker.is_active() && takeover.absent.remove(&id) {
+                    takeover.missing.insert(id);
+                }
             }
             Entry::Plain(Record::RemoveTopic(topic)) => {
                 if let Some(number) = self.topics.number(&topic.fields.uuid) {
@@ -346,7 +356,7 @@ impl State {
     pub(in crate::kraft::metadata) fn can_lead(&self, row: &Row, broker: BrokerId) -> bool {
         self.brokers.is_active(broker)
             && self.is_online(row, broker)
-            && (!self.has_diverged(broker) || row.lists().leader == Some(broker))
+            && (!self.misses_records(broker) || row.lists().leader == Some(broker))
     }
 
     /// Whether the last record is YAKt's own. Kafka spreads one change over several batches.

@@ -9,12 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use super::KafkaMode;
 use super::epochs::Epochs;
+use super::takeover::Takeover;
 use crate::kraft::metadata::record::Controllers;
 use crate::kraft::metadata::state::{Entry, State};
 use crate::kraft::metadata::{
     BrokerId, Claim, KafkaClusterId, KafkaVoter, Parcel, Piece, Position, RecordOffset, Switch,
-    Timestamp,
+    Timestamp, named,
 };
+use crate::machine::Since;
 
 /// The part that YAKt plays.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +49,11 @@ pub(crate) struct Tail {
 }
 
 /// The phase, and the knowledge about Kafka's controllers.
+///
+/// - `turn` rises with each change of the phase, and with each claim. A step of another turn is refused.
+/// - `tail` exists only in `Sealing`, and ends in the claimed epoch. No broker gets it before `Leading`.
+/// - The nodes write records of their own only in `Leading`, and in the step that ends it.
+/// - `reach` never falls, because a voter that was cut back ignores a seal below its former end.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Succession {
     pub(crate) phase: Phase,
@@ -74,7 +81,7 @@ pub(crate) struct Succession {
     pub(crate) settled_from: u64,
     /// The highest end of a seal, even of one that Kafka has cut off.
     pub(crate) reach: u64,
-    /// The end of the last seal.
+    /// The end of the tail with which YAKt began to lead.
     pub(crate) taken_at: Option<Position>,
     /// The position from which the cluster was rescued, unless it was restored since.
     pub(crate) rescued: Option<Position>,
@@ -85,6 +92,8 @@ pub(crate) struct Succession {
     /// The id of an unfinished parcel, and its pieces.
     inbox: (u64, Vec<Piece>),
     pub(crate) tail: Option<Arc<Tail>>,
+    #[serde(with = "Since::<4>")]
+    pub(crate) takeover: Takeover,
 }
 
 impl Succession {
@@ -188,6 +197,11 @@ impl State {
         if own.has_inherited {
             own.kept_from = position.end;
         }
+        // All brokers return by the rules of a restore. Only the proofs about the signposts still hold.
+        let former = std::mem::take(&mut own.takeover);
+        if matches!(own.phase, Phase::Leading | Phase::Frozen(_)) {
+            own.takeover.proofs = former.proofs;
+        }
         match own.phase {
             Phase::Leading => (own.is_muted, own.rescued) = (!own.voters.is_empty(), None),
             Phase::Frozen(_) => (own.is_muted, own.rescued) = (!own.signposts.is_empty(), None),
@@ -255,18 +269,35 @@ impl State {
                 self.apply_tail(now);
                 self.doubt_users();
             }
-            Switch::Yield { .. } | Switch::Release { .. } => self.give_up_jobs(now),
+            Switch::Yield { .. } | Switch::Retreat { .. } | Switch::Release { .. } => {
+                self.give_up_jobs(now);
+            }
+            Switch::Reseal { records, fillers } => {
+                self.reseal(now, records, *fillers).expect("the decision has read these records");
+            }
             _ => {}
         }
         // Brokers cannot send heartbeats to a cluster that does not lead.
         if self.phase() != Phase::Leading {
             self.forget_silences();
         }
+        self.change_phase(now, step, tail);
+        self.follow_takeover(now, step);
+    }
+
+    fn change_phase(&mut self, now: Timestamp, step: &Switch, tail: Option<Arc<Tail>>) {
         let position = self.kafka_position();
         let Some(kafka) = &mut self.kafka else { return };
         let own = &mut kafka.succession;
         match step {
-            Switch::Shadow | Switch::Inherit { .. } | Switch::Pad(_) => {}
+            Switch::Shadow
+            | Switch::Inherit { .. }
+            | Switch::Pad(_)
+            | Switch::Prove(_)
+            | Switch::Reseal { .. }
+            | Switch::Arrive(_)
+            | Switch::StopWaiting
+            | Switch::ConfirmStopped(_) => {}
             Switch::Meet { cluster_id, voters, leader } => {
                 kafka.cluster_id = KafkaClusterId::standing_for(cluster_id);
                 kafka.cluster_id_text = cluster_id.as_str().into();
@@ -276,7 +307,7 @@ impl State {
                 }
             }
             Switch::Receive(parcel) => own.receive(parcel),
-            Switch::Stand => {
+            Switch::Stand | Switch::StandAgain => {
                 own.enter(Phase::Standing);
                 own.setback = None;
             }
@@ -296,7 +327,15 @@ impl State {
                 own.setback.clone_from(setback);
                 (own.signposts, own.is_muted) = Default::default();
             }
-            Switch::Yield { voters, node } => {
+            Switch::Yield { voters, node } | Switch::Retreat { voters, node } => {
+                let missing = std::mem::take(&mut own.takeover.missing);
+                if matches!(step, Switch::Retreat { .. }) {
+                    own.setback = Some(format!(
+                        "the nodes handed back, because {} did not arrive; let every broker connect to \
+                         every node, or wait until Kafka has fenced a dead one",
+                        named("broker", missing)
+                    ));
+                }
                 // Before the first raise, a lagging node names later terms as epochs. Kafka's
                 // leaders must not get the same numbers.
                 kafka.epochs.raise();

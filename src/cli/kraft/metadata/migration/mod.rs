@@ -2,13 +2,15 @@
 //!
 //! A command only begins its step, and then watches. The nodes complete a switch without it.
 
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use serde_json::json;
 
-use super::{Common, Failure, ids, jobs, print, table};
+pub(in crate::cli) use self::status::{described, summary};
+use super::{Common, Failure, ids, jobs, print};
 use crate::cli::exit::Reported;
 use crate::cli::remote::needs_newer_node;
 use crate::env::TokioEnv;
@@ -16,18 +18,30 @@ use crate::kraft::api::{ForeignController, KafkaMigration, MigrationPhase};
 use crate::kraft::client::{Client, ClientError};
 use crate::kraft::metadata::BrokerId;
 
+mod status;
+
 /// Pause between two looks at a switch.
 const INTERVAL: Duration = Duration::from_millis(100);
+
+/// A trouble is printed after this time. Kafka's own election takes up to 4 s.
+const USUAL_SWITCH: Duration = Duration::from_secs(8);
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
     /// Check a shadow, and take the lead from Kafka's controllers
-    Takeover(Wait),
+    Takeover {
+        #[command(flatten)]
+        stopped: Stopped,
+        #[command(flatten)]
+        wait: Wait,
+    },
     /// Return the lead to Kafka's controllers, and become their shadow
     Handback {
         /// The new voters [default: the former ones, and all other controllers that observe]
         #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = id)]
         controllers: Vec<BrokerId>,
+        #[command(flatten)]
+        stopped: Stopped,
         #[command(flatten)]
         wait: Wait,
     },
@@ -50,9 +64,28 @@ pub(crate) struct Wait {
     timeout: u32,
 }
 
+#[derive(clap::Args)]
+pub(crate) struct Stopped {
+    /// Confirm that the processes of these silent controllers or brokers have ended; --yes does not
+    #[arg(long, value_name = "ID,…", value_delimiter = ',', value_parser = id)]
+    stopped: Vec<BrokerId>,
+}
+
+/// Prints each warning and each trouble once.
+#[derive(Default)]
+struct Notices(BTreeSet<String>);
+
+impl Notices {
+    fn show<'a>(&mut self, label: &str, texts: impl IntoIterator<Item = &'a String>) {
+        for text in texts.into_iter().filter(|text| self.0.insert((*text).clone())) {
+            print::notice(format_args!("{label}: {}\n", print::line(text)));
+        }
+    }
+}
+
 fn id(text: &str) -> Result<BrokerId, &'static str> {
     let id = text.trim().parse::<u32>().ok().and_then(|id| id.try_into().ok());
-    id.ok_or("expected the node.id of a controller")
+    id.ok_or("expected the node.id of a controller or a broker")
 }
 
 const fn is_unanswered(error: &ClientError) -> bool {
@@ -61,11 +94,68 @@ const fn is_unanswered(error: &ClientError) -> bool {
 
 impl Command {
     fn deadline(&self) -> Instant {
-        let (Self::Takeover(wait)
+        let (Self::Takeover { wait, .. }
         | Self::Handback { wait, .. }
         | Self::Thaw(wait)
         | Self::Retire { wait, .. }) = self;
         Instant::now() + Duration::from_secs(wait.timeout.into())
+    }
+
+    /// Sends the confirmation of `--stopped`, if there is one.
+    async fn confirm_stopped(&self, client: &Client<TokioEnv>) -> Result<(), ClientError> {
+        match self {
+            Self::Takeover { stopped, .. } | Self::Handback { stopped, .. }
+                if !stopped.stopped.is_empty() =>
+            {
+                client.confirm_stopped(&stopped.stopped).await.map(drop)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn request(&self, client: &Client<TokioEnv>) -> Result<KafkaMigration, ClientError> {
+        self.confirm_stopped(client).await?;
+        match self {
+            Self::Takeover { .. } => client.take_over_kafka().await,
+            Self::Handback { controllers, .. } => client.hand_back_kafka(controllers).await,
+            Self::Thaw(_) => client.thaw_kafka().await,
+            Self::Retire { controllers, .. } => client.retire_signposts(controllers).await,
+        }
+    }
+
+    /// Watches the step that has begun, until it is complete.
+    async fn watch(
+        &self,
+        client: &Client<TokioEnv>,
+        mut now: KafkaMigration,
+        deadline: Instant,
+    ) -> Result<KafkaMigration, Failure> {
+        let (mut troubles, begun) = (Notices::default(), Instant::now());
+        loop {
+            // The nodes know only from now on for which processes they wait.
+            if now.phase == MigrationPhase::Leading {
+                match self.confirm_stopped(client).await {
+                    Err(error) if !is_unanswered(&error) => return Err(error.into()),
+                    _ => {}
+                }
+            }
+            if self.is_done(&now)? {
+                return Ok(now);
+            }
+            if Instant::now() >= deadline {
+                let last = described(&now);
+                return Err(format!("the outcome is unknown, and the nodes go on; repeat the command to wait for them\n{last}").into());
+            }
+            if begun.elapsed() >= USUAL_SWITCH {
+                troubles.show("trouble", &now.trouble);
+            }
+            tokio::time::sleep(INTERVAL).await;
+            match client.kafka_status().await {
+                Ok(status) => now = status.migration.unwrap_or(now),
+                Err(error) if is_unanswered(&error) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
     }
 
     /// Sends the request until a leader has judged it.
@@ -76,13 +166,7 @@ impl Command {
         deadline: Instant,
     ) -> Result<KafkaMigration, Failure> {
         loop {
-            let answer = match self {
-                Self::Takeover(_) => client.take_over_kafka().await,
-                Self::Handback { controllers, .. } => client.hand_back_kafka(controllers).await,
-                Self::Thaw(_) => client.thaw_kafka().await,
-                Self::Retire { controllers, .. } => client.retire_signposts(controllers).await,
-            };
-            match answer {
+            match self.request(client).await {
                 Ok(now) => return Ok(now),
                 Err(error) if is_unanswered(&error) && Instant::now() < deadline => {}
                 Err(error) if is_unanswered(&error) => {
@@ -103,10 +187,10 @@ impl Command {
     /// `None` if the step is under way, or done.
     fn question(&self, now: &KafkaMigration) -> Option<&'static str> {
         Some(match (self, now.phase) {
-            (Self::Takeover(_), MigrationPhase::Shadow) => {
+            (Self::Takeover { .. }, MigrationPhase::Shadow) => {
                 "Take the lead from Kafka's controllers?"
             }
-            (Self::Takeover(_), _) if now.muted => {
+            (Self::Takeover { .. }, _) if now.muted => {
                 "This cluster was restored. If Kafka's controllers have led since its state, their \
                  changes will be lost. Confirm that they have not?"
             }
@@ -129,11 +213,16 @@ impl Command {
     fn is_done(&self, now: &KafkaMigration) -> Result<bool, String> {
         use MigrationPhase::{Leading, Returning, Sealing, Shadow, Standing};
         match (self, now.phase) {
-            (Self::Thaw(_) | Self::Retire { .. }, _) | (Self::Takeover(_), Leading) => Ok(true),
-            (Self::Takeover(_), Standing | Sealing) | (Self::Handback { .. }, Returning) => {
+            (Self::Thaw(_) | Self::Retire { .. }, _) => Ok(true),
+            (Self::Takeover { .. }, Leading) => match &now.trouble {
+                Some(trouble) => Err(format!("YAKt leads, but {}", print::line(trouble))),
+                None => Ok(now.absent_brokers.is_empty() && now.unproven_controllers.is_empty()),
+            },
+            (Self::Takeover { .. }, Returning) if now.setback.is_some() => Ok(false),
+            (Self::Takeover { .. }, Standing | Sealing) | (Self::Handback { .. }, Returning) => {
                 Ok(false)
             }
-            (Self::Takeover(_), Shadow) => Err(format!(
+            (Self::Takeover { .. }, Shadow) => Err(format!(
                 "the takeover fell back, and YAKt is a shadow again: {}",
                 print::line(now.setback.as_deref().unwrap_or("see the log of its leader"))
             )),
@@ -150,7 +239,9 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
     // The given node may die during the switch.
     let mut remote = common.remote.open()?;
     let members = remote.client().cluster().await?.nodes;
-    if members.iter().filter(|it| it.voter).count() < 3 && matches!(command, Command::Takeover(_)) {
+    if members.iter().filter(|it| it.voter).count() < 3
+        && matches!(command, Command::Takeover { .. })
+    {
         print::notice("YAKt has fewer than three nodes, so it tolerates no failure.\n");
     }
     remote.addrs.extend(members.into_iter().map(|it| it.http));
@@ -160,10 +251,12 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
             &jobs::all(&client.clone().with_stale_reads()).await?.cordoned_brokers,
         );
     }
+    let mut warnings = Notices::default();
     let is_thaw = matches!(command, Command::Thaw(_));
     if common.dry_run || common.asks() || (is_thaw && !common.yes) {
         let now =
             command.send(common, &client.clone().validating_only(), command.deadline()).await?;
+        warnings.show("warning", &now.warnings);
         match command.question(&now) {
             _ if common.dry_run => {
                 return common
@@ -176,19 +269,9 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
         }
     }
     let deadline = command.deadline();
-    let mut now = command.send(common, &client, deadline).await?;
-    while !command.is_done(&now)? {
-        if Instant::now() >= deadline {
-            let last = summary(&now);
-            return Err(format!("the outcome is unknown, and the nodes go on; repeat the command to wait for them\n{last}").into());
-        }
-        tokio::time::sleep(INTERVAL).await;
-        match client.kafka_status().await {
-            Ok(status) => now = status.migration.unwrap_or(now),
-            Err(error) if is_unanswered(&error) => {}
-            Err(error) => return Err(error.into()),
-        }
-    }
+    let now = command.send(common, &client, deadline).await?;
+    warnings.show("warning", &now.warnings);
+    let now = command.watch(&client, now, deadline).await?;
     if let Command::Retire { controllers, .. } = &command {
         let text =
             format!("YAKt uses no signpost among {}.\n{}", ids(controllers), described(&now));
@@ -200,92 +283,4 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
         ""
     };
     common.print_change(&now, summary(&now) + hint)
-}
-
-/// The phase in one line, with the lag of a shadow.
-pub(in crate::cli) fn summary(now: &KafkaMigration) -> String {
-    let meaning = match now.phase {
-        MigrationPhase::Leading if now.muted => {
-            "restored; confirm with `yakt kafka takeover`".into()
-        }
-        MigrationPhase::Leading => "YAKt controls the cluster".into(),
-        MigrationPhase::Shadow => {
-            let lag = now.lag.map_or_else(|| "unknown".to_owned(), |it| it.to_string());
-            let current = now.behind_ms.map(|ms| format!(", last current {ms} ms ago"));
-            format!(
-                "Kafka's controllers lead; offset {}, lag {lag}{}",
-                now.end_offset,
-                current.unwrap_or_default()
-            )
-        }
-        MigrationPhase::Frozen => {
-            "exported; `yakt kafka thaw` lifts the freeze of an unused export".into()
-        }
-        MigrationPhase::Returning => "a handback is under way".into(),
-        _ => "a takeover is under way".into(),
-    };
-    format!("{}: {meaning}", now.phase)
-}
-
-/// The lines of `yakt kafka status`.
-pub(super) fn described(now: &KafkaMigration) -> String {
-    let mut lines = vec![format!("phase {}", summary(now))];
-    lines.extend(now.trouble.iter().map(|it| format!("trouble: {}", print::line(it))));
-    lines.extend(
-        now.setback.iter().map(|it| format!("the last takeover fell back: {}", print::line(it))),
-    );
-    match now.phase {
-        _ if now.controllers.is_empty() => {}
-        MigrationPhase::Leading => lines.extend(signposts(&now.controllers)),
-        _ => lines.push(table::table(
-            ["controller", "address", "role"],
-            now.controllers.iter().map(|it| {
-                let role = if now.kafka_leader == Some(it.id) { "leader" } else { "voter" };
-                [it.id.to_string(), it.address.clone(), role.to_owned()]
-            }),
-        )),
-    }
-    lines.join("\n")
-}
-
-fn signposts(all: &[ForeignController]) -> Vec<String> {
-    let rows = all.iter().map(|it| {
-        let state = it.running.map_or("-", |runs| if runs { "running" } else { "silent" });
-        [
-            it.id.to_string(),
-            it.address.clone(),
-            state.to_owned(),
-            ids(&it.needed_by),
-            ids(&it.assumed_for),
-        ]
-    });
-    let mut lines = vec![table::table(
-        ["signpost", "address", "state", "needed by brokers", "assumed for"],
-        rows,
-    )];
-    if all.iter().any(|it| !it.assumed_for.is_empty()) {
-        lines.push(
-            "A need is assumed where YAKt cannot read a broker's addresses, or does not know them."
-                .to_owned(),
-        );
-    }
-    let chosen = |is_needed| {
-        Some(
-            all.iter().filter(|it| it.is_needed() == is_needed).map(|it| it.id).collect::<Vec<_>>(),
-        )
-        .filter(|it| !it.is_empty())
-        .map(|it| ids(&it))
-    };
-    lines.extend(chosen(true).map(|ids| format!(
-        "Keep the controllers {ids} running: brokers look for a new leader only where their files say.\n\
-         To retire these signposts:\n\
-         1. In each broker's file, remove controller.quorum.voters, and set process.roles and\n   \
-         controller.quorum.bootstrap.servers as `yakt kafka config` prints them. Do not format again.\n\
-         2. Restart the brokers, one at a time.\n\
-         3. Run `yakt kafka retire {ids}`. If it succeeds, stop them. A handback then needs new ones."
-    )));
-    lines.extend(chosen(false).map(|ids| format!(
-        "No broker needs the controllers {ids}. Keep them for a handback, or run `yakt kafka retire {ids}` and stop them."
-    )));
-    lines
 }

@@ -3,7 +3,7 @@
 //! Only that listener talks to Kafka's controllers. Nodes ask only while version 3 is active, so no
 //! earlier release gets a question.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -23,12 +23,21 @@ use crate::raft::Term;
 /// The start of a question. No request of the [`Controller`] begins so.
 const MARK: &[u8] = b"\0migration";
 
+/// The nodes hand back when they have listened this long for a broker that has not arrived.
+pub(crate) const ARRIVAL_LIMIT: Duration = Duration::from_secs(15);
+
+/// If they cannot, they stop waiting after this time. It lets the operator stop that broker, and
+/// bounds the outage of a dead broker's partitions.
+pub(crate) const ABSENCE_LIMIT: Duration = Duration::from_mins(2);
+
+const _: () = assert!(SETTLING.as_secs() < ARRIVAL_LIMIT.as_secs(), "a handback needs its checks");
+
 /// Kafka's controllers elect a leader, or find a new one of YAKt, well within this time.
 pub(crate) const SETTLING: Duration = Duration::from_secs(10);
 
 /// A step that the operator asks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) enum Wish {
+pub(crate) enum MigrationRequest {
     TakeOver,
     HandBack(Vec<BrokerId>),
     Thaw,
@@ -43,6 +52,8 @@ pub(crate) enum Verdict {
     Obstacles(Vec<String>),
     /// The phase has changed, or the leader is too new to judge.
     Later,
+    /// Like `Take`, with the dangers that the operator should know. Version 4.
+    Warn(Switch, Vec<String>),
 }
 
 /// The leader's observations.
@@ -58,27 +69,48 @@ pub(crate) struct Report {
     pub(crate) running: Vec<BrokerId>,
     /// The signposts that each broker needs, if its settings are known.
     pub(crate) needs: BTreeMap<BrokerId, Vec<BrokerId>>,
+    /// Release 0.4.0 cannot read them, so they travel beside the report.
+    #[serde(skip)]
+    pub(crate) details: Details,
+}
+
+/// The observations that other nodes get from version 4 on. Each text names its repair.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Details {
+    /// The signposts that answer, but fetch nothing.
+    pub(crate) idle: Vec<BrokerId>,
+    /// The unproven voters whose hosts refuse connections.
+    pub(crate) dead: BTreeSet<BrokerId>,
+    /// The voters whose proof of the seal is overdue.
+    pub(crate) unproven: Vec<String>,
+    /// The obstacles to the handback that absent brokers call for.
+    pub(crate) stranded: Option<String>,
+    pub(crate) wrong_addresses: Vec<String>,
+    pub(crate) bad_settings: BTreeSet<String>,
+    pub(crate) warnings: Vec<String>,
 }
 
 #[derive(Serialize, Deserialize)]
 enum Question {
     Report,
-    Verdict(u64, Wish),
+    Verdict(u64, MigrationRequest),
+    /// The report, and its details. Version 4.
+    Details,
 }
 
 /// The listener for Kafka, as the service knows it.
-pub(crate) trait Examiner: Send + Sync {
+pub(crate) trait Preflight: Send + Sync {
     fn report(&self, state: &State) -> Report;
 
-    /// Checks `wish`, which the phase of `turn` allows.
-    fn examine(&self, turn: u64, wish: Wish) -> ServiceFuture<'_, Verdict>;
+    /// Checks `request`, which the phase of `turn` allows.
+    fn examine(&self, turn: u64, request: MigrationRequest) -> ServiceFuture<'_, Verdict>;
 }
 
-/// The [`Controller`] of a node, and its [`Examiner`] if it has one.
+/// The [`Controller`] of a node, and its [`Preflight`] if it has one.
 pub(in crate::kraft::service) struct Duties<E: Env> {
     pub(in crate::kraft::service) controller: Controller<E>,
     pub(in crate::kraft::service) planner: Arc<Planner<E>>,
-    pub(super) examiner: OnceLock<Weak<dyn Examiner>>,
+    pub(super) preflight: OnceLock<Weak<dyn Preflight>>,
 }
 
 fn without_listener() -> String {
@@ -90,24 +122,24 @@ impl<E: Env> Duties<E> {
         Arc::new(Self {
             controller: Controller::default(),
             planner: Arc::default(),
-            examiner: OnceLock::new(),
+            preflight: OnceLock::new(),
         })
     }
 
-    fn examiner(&self) -> Option<Arc<dyn Examiner>> {
-        self.examiner.get()?.upgrade()
+    fn preflight(&self) -> Option<Arc<dyn Preflight>> {
+        self.preflight.get()?.upgrade()
     }
 
-    /// This node's own observations. `None` if the cluster has never moved.
+    /// This node's own observations. `None` outside Kafka mode.
     pub(in crate::kraft::service) fn report(&self, state: &State) -> Option<Report> {
-        let turn = Some(state.kafka()?.succession.turn).filter(|turn| *turn > 0)?;
+        let turn = state.kafka()?.succession.turn;
         let blind = || Report {
             turn,
             age: SETTLING,
             trouble: state.check_control().is_err().then(without_listener),
             ..Report::default()
         };
-        Some(self.examiner().map_or_else(blind, |it| it.report(state)))
+        Some(self.preflight().map_or_else(blind, |it| it.report(state)))
     }
 }
 
@@ -127,12 +159,16 @@ impl<E: Env> LeaderService<E, State> for Duties<E> {
             return self.controller.answer(node, term, request);
         };
         Box::pin(async move {
-            Bytes::from(match (question, self.examiner()) {
+            Bytes::from(match (question, self.preflight()) {
                 (Question::Report, _) => {
                     encode_versioned(&node.image().and_then(|it| self.report(&it.state)))
                 }
-                (Question::Verdict(turn, wish), Some(it)) => {
-                    encode_versioned(&it.examine(turn, wish).await)
+                (Question::Details, _) => {
+                    let report = node.image().and_then(|it| self.report(&it.state));
+                    encode_versioned(&report.as_ref().map(|it| (it, &it.details)))
+                }
+                (Question::Verdict(turn, request), Some(it)) => {
+                    encode_versioned(&it.examine(turn, request).await)
                 }
                 (Question::Verdict(..), None) => {
                     encode_versioned(&Verdict::Obstacles(vec![without_listener()]))
@@ -156,16 +192,26 @@ impl Question {
 }
 
 /// `None` if no leader answers within `limit`.
-pub(super) async fn report<E: Env>(node: &Node<E, State>, limit: Duration) -> Option<Report> {
-    decode_versioned(&node.ask_leader(Question::Report.encoded(), limit).await.ok()?).ok()?
+pub(super) async fn report<E: Env>(
+    node: &Node<E, State>,
+    state: &State,
+    limit: Duration,
+) -> Option<Report> {
+    if !state.proves_takeovers() {
+        return decode_versioned(&node.ask_leader(Question::Report.encoded(), limit).await.ok()?)
+            .ok()?;
+    }
+    let answer = node.ask_leader(Question::Details.encoded(), limit).await.ok()?;
+    let (report, details) = decode_versioned::<Option<(Report, Details)>>(&answer).ok()??;
+    Some(Report { details, ..report })
 }
 
 pub(super) async fn verdict<E: Env>(
     node: &Node<E, State>,
     turn: u64,
-    wish: Wish,
+    request: MigrationRequest,
     limit: Duration,
 ) -> Result<Verdict, ReadError> {
-    let answer = node.ask_leader(Question::Verdict(turn, wish).encoded(), limit).await?;
+    let answer = node.ask_leader(Question::Verdict(turn, request).encoded(), limit).await?;
     decode_versioned(&answer).map_err(|_| ReadError::NoLeader)
 }

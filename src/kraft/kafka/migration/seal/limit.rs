@@ -1,0 +1,72 @@
+//! Gives an unproven voter no record after a seal.
+//!
+//! The voter then waits where it can be probed. If it is deaf and stands, every voter with a later
+//! record refuses it (Raft §5.4.1).
+
+use crate::env::{Env, rt};
+use crate::kraft::kafka::front::Front;
+use crate::kraft::kafka::leadership::Leadership;
+use crate::kraft::kafka::migration::Fit;
+use crate::kraft::kafka::number::checked;
+use crate::kraft::kafka::protocol::quorum::FetchPartition;
+use crate::kraft::kafka::sight::seal::{Reading, Stop};
+use crate::kraft::metadata::{BrokerId, Phase, State, seal_end};
+
+impl<E: Env> Front<E> {
+    /// The end of the last seal that `voter` may get. `None` if it may get every record.
+    pub(super) fn limit_of(&self, state: &State, voter: BrokerId) -> Option<u64> {
+        let (own, seals) = (&state.kafka()?.succession, &mut self.sight.lock().seals);
+        if let Phase::Sealing(claim) = own.phase {
+            let reading = seals.readings(claim.epoch).and_then(|all| all.get(&voter).copied());
+            return (reading != Some(Reading::Read)).then(|| seal_end(state.sealed_position()));
+        }
+        if own.takeover.holds_back(voter) {
+            return Some(seal_end(own.taken_at?).max(seals.covered));
+        }
+        let after = seals.paused.get(&voter).filter(|_| own.phase == Phase::Leading)?;
+        Some(own.takeover.resealed_at).filter(|end| end > after)
+    }
+
+    /// The [limit](Self::limit_of) of `reader`. Also notes a reader that has reached it.
+    pub(in crate::kraft::kafka) fn limit_for(
+        &self,
+        now: &Leadership<E>,
+        reader: i32,
+        asked: &FetchPartition,
+        fit: &Fit,
+    ) -> Option<u64> {
+        let end = asked.offset.unsigned_abs();
+        if end == 0 {
+            // Only a new directory is empty, because Kafka cuts no committed record.
+            self.note_sealed(reader);
+        }
+        let limit = self.limit_of(&now.view.state, checked(reader)?)?;
+        if matches!(fit, Fit::Continues | Fit::InTail) && end >= limit {
+            self.note_stop(
+                reader,
+                if end == limit { Stop::AtSeal(limit) } else { Stop::NeedsSeal },
+            );
+        }
+        Some(limit)
+    }
+
+    pub(in crate::kraft::kafka) fn note_stop(&self, reader: i32, stop: Stop) {
+        self.sight
+            .lock()
+            .seals
+            .stops
+            .extend(checked(reader).map(|id| (id, (rt::now::<E>(), stop))));
+    }
+
+    /// Notes that the server `id` is not deaf. A registration or a heartbeat shows that, because Kafka
+    /// sends those only to one of the voters that it has read.
+    pub(in crate::kraft::kafka) fn note_sealed(&self, id: i32) {
+        let unproven =
+            self.service.node().image().map(|it| it.state.unproven_voters()).unwrap_or_default();
+        self.sight
+            .lock()
+            .seals
+            .shown
+            .extend(checked::<BrokerId>(id).filter(|id| unproven.contains(id)));
+    }
+}

@@ -1,0 +1,113 @@
+//! Whether brokers can reach the nodes at their advertised addresses. Version 4.
+//!
+//! A wrong address does no harm until its node leads. That leader hears no heartbeat, and would fence
+//! every broker.
+//!
+//! | file | job |
+//! |---|---|
+//! | `addresses` | the nodes try each other's addresses, and the leader collects their news |
+//! | `passing` | a leader that no broker reaches passes the lead on |
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use self::addresses::{Attempt, News};
+use super::front::Front;
+use super::number::checked;
+use crate::env::{Env, rt};
+use crate::kraft::metadata::BrokerId;
+use crate::kraft::service::preflight::SETTLING;
+use crate::raft::{NodeId, Term};
+use crate::sync::Mutex;
+
+mod addresses;
+mod passing;
+
+/// Pause between two looks at the other nodes.
+const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Largest number of brokers whose requests are remembered.
+const CONTACTS_MAX: usize = 10_000;
+
+/// One node's observations under the leader of one term. `I` is a monotonic clock's instant.
+struct Observations<I> {
+    term: Term,
+    /// The last heartbeat or registration of each broker.
+    contacts: BTreeMap<BrokerId, I>,
+    /// This node's last attempt at the address of each other node.
+    attempts: BTreeMap<NodeId, Attempt<I>>,
+    /// The answers of the running members to the leader.
+    news: BTreeMap<NodeId, News>,
+}
+
+impl<I> Observations<I> {
+    const fn new(term: Term) -> Self {
+        Self { term, contacts: BTreeMap::new(), attempts: BTreeMap::new(), news: BTreeMap::new() }
+    }
+}
+
+pub(super) struct Reach<E: Env> {
+    seen: Mutex<Observations<rt::Instant<E>>>,
+    /// Held while the lead is passed on, so that no fencing overtakes that.
+    passing: tokio::sync::Mutex<()>,
+}
+
+impl<E: Env> Default for Reach<E> {
+    fn default() -> Self {
+        Self { seen: Mutex::new(Observations::new(0)), passing: tokio::sync::Mutex::default() }
+    }
+}
+
+impl<E: Env> Front<E> {
+    /// Calls `work` with the observations of the present term.
+    fn observed<T>(&self, work: impl FnOnce(&mut Observations<rt::Instant<E>>) -> T) -> T {
+        let node = self.service.node();
+        let term = node.leading_term().or_else(|| Some(node.known_leader()?.1));
+        let mut seen = self.reach.seen.lock();
+        if let Some(term) = term.filter(|term| *term > seen.term) {
+            *seen = Observations::new(term);
+        }
+        work(&mut seen)
+    }
+
+    /// Notes a heartbeat or a registration of `broker` at this leader.
+    pub(super) fn note_contact(&self, broker: i32) {
+        self.note_sealed(broker);
+        self.observed(|seen| {
+            if seen.contacts.len() == CONTACTS_MAX {
+                seen.contacts.pop_last();
+            }
+            seen.contacts.extend(checked(broker).map(|id| (id, rt::now::<E>())));
+        });
+    }
+
+    /// Whether `broker` has reached this leader recently.
+    pub(super) fn has_heard(&self, broker: BrokerId) -> bool {
+        self.observed(|seen| {
+            seen.contacts.get(&broker).is_some_and(|at| rt::now::<E>() - *at <= SETTLING)
+        })
+    }
+
+    pub(super) fn heard_brokers(&self) -> Vec<BrokerId> {
+        let mut all: Vec<_> = self.observed(|seen| seen.contacts.keys().copied().collect());
+        all.retain(|id| self.has_heard(*id));
+        all
+    }
+
+    /// Whether any broker has reached this leader in its term.
+    fn is_reached(&self) -> bool {
+        self.observed(|seen| !seen.contacts.is_empty())
+    }
+
+    pub(super) async fn watch_addresses(&self) -> Infallible {
+        loop {
+            self.publish_news();
+            rt::sleep::<E>(INTERVAL).await;
+            self.try_due_addresses().await;
+            if let Some(term) = self.service.node().leading_term() {
+                self.review_lead(term).await;
+            }
+        }
+    }
+}

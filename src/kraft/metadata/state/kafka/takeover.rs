@@ -1,0 +1,162 @@
+//! The parts of the last takeover that are proven, and those that are still open. Version 4.
+//!
+//! `docs/decisions/0014-one-log-two-quorums.md` has the argument.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::Phase;
+use crate::kraft::metadata::rules::Rule;
+use crate::kraft::metadata::state::State;
+use crate::kraft::metadata::{
+    BrokerId, Fact, Inherited, Original, Piece, Position, Switch, Timestamp,
+};
+
+/// The reason why one of Kafka's former voters can never lead again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum SealProof {
+    /// It has read a seal, or is a new process that will. So it does not stand.
+    Read,
+    /// The nodes keep its log shorter than those of a majority. So it does not win.
+    HeldBack,
+}
+
+/// The open ends of a takeover.
+///
+/// - While YAKt leads, `proofs` has every voter that the takeover has replaced, also a retired one. A
+///   takeover under version 3 leaves it empty. Only `HeldBack` changes to `Read`, never the reverse.
+/// - An `absent` broker is active, and YAKt leads. The broker may run with its last metadata from
+///   Kafka. So it is not fenced, and neither gains nor loses a leadership.
+/// - Only the step that begins to lead adds to `absent`. So the nodes hand back at most once.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Takeover {
+    pub(crate) proofs: BTreeMap<BrokerId, SealProof>,
+    /// The end of the first seal in the tail.
+    pub(crate) first_seal: Option<Position>,
+    /// The end of the last seal that YAKt has appended while it led.
+    pub(crate) resealed_at: u64,
+    /// Whether Kafka has committed a seal. Its brokers then look for the nodes, so no fallback helps.
+    pub(crate) is_irrevocable: bool,
+    /// The brokers that were active at the takeover, and have sent the nodes no heartbeat since.
+    pub(crate) absent: BTreeSet<BrokerId>,
+    /// The same, after the nodes have stopped waiting.
+    pub(crate) missing: BTreeSet<BrokerId>,
+    /// The last time that a broker stopped being absent. An earlier comparison has skipped its logs.
+    pub(crate) last_arrival: Option<Timestamp>,
+}
+
+impl Takeover {
+    pub(super) fn forget_broker(&mut self, id: BrokerId) {
+        self.absent.remove(&id);
+        self.missing.remove(&id);
+    }
+
+    pub(crate) fn holds_back(&self, voter: BrokerId) -> bool {
+        self.proofs.get(&voter) == Some(&SealProof::HeldBack)
+    }
+}
+
+/// The end of the seal in a tail that ends at `tail`. One record follows the seal: its *cover*.
+pub(crate) const fn seal_end(tail: Position) -> u64 {
+    tail.end.saturating_sub(1)
+}
+
+impl State {
+    /// Whether the active version has the steps that prove a takeover.
+    pub(crate) const fn proves_takeovers(&self) -> bool {
+        self.rules.has(Rule::ProvenTakeovers)
+    }
+
+    pub(crate) fn takeover(&self) -> Option<&Takeover> {
+        Some(&self.kafka()?.succession.takeover)
+    }
+
+    /// The brokers for which the takeover waits.
+    pub(crate) fn absent_brokers(&self) -> impl Iterator<Item = BrokerId> {
+        self.takeover().into_iter().flat_map(|it| it.absent.iter().copied())
+    }
+
+    /// The same, and those for which it has waited in vain.
+    pub(crate) fn unarrived_brokers(&self) -> impl Iterator<Item = BrokerId> {
+        self.takeover().into_iter().flat_map(|it| it.absent.union(&it.missing).copied())
+    }
+
+    pub(crate) fn is_absent(&self, broker: BrokerId) -> bool {
+        self.takeover().is_some_and(|it| it.absent.contains(&broker))
+    }
+
+    /// Whether `broker` may run without getting the records of this cluster.
+    pub(crate) fn misses_records(&self, broker: BrokerId) -> bool {
+        self.has_diverged(broker) || self.is_absent(broker)
+    }
+
+    /// Kafka's former voters that are not known to have read a seal, while YAKt leads.
+    pub(crate) fn unproven_voters(&self) -> BTreeSet<BrokerId> {
+        let own = self.kafka().map(|it| &it.succession).filter(|it| it.phase == Phase::Leading);
+        let Some(own) = own else { return BTreeSet::new() };
+        let proofs = &own.takeover.proofs;
+        let all = own.voters.iter().map(|it| it.id).chain(proofs.keys().copied());
+        all.filter(|id| proofs.get(id) != Some(&SealProof::Read)).collect()
+    }
+
+    /// Applies the part of `step` that concerns the [`Takeover`], after the other part.
+    pub(super) fn follow_takeover(&mut self, now: Timestamp, step: &Switch) {
+        let (tail, unproven) = (self.sealed_position(), self.unproven_voters());
+        let active = self.brokers().map(|it| &it.fields).filter(|it| it.is_active());
+        let active = (*step == Switch::Lead).then(|| active.map(|it| it.broker_id).collect());
+        let Some(kafka) = self.kafka.as_mut().filter(|_| self.rules.has(Rule::ProvenTakeovers))
+        else {
+            return;
+        };
+        let (voters, own) = (&kafka.succession.voters, &mut kafka.succession.takeover);
+        let absent = own.absent.len();
+        match step {
+            Switch::Seal { .. } => {
+                // A leader of Kafka may have cut an earlier seal off.
+                own.proofs.clear();
+                own.first_seal.get_or_insert(Position { end: seal_end(tail), ..tail });
+            }
+            Switch::Prove(ids) => own.proofs.extend(ids.iter().map(|id| (*id, SealProof::Read))),
+            Switch::Lead => {
+                for voter in voters {
+                    own.proofs.entry(voter.id).or_insert(SealProof::HeldBack);
+                }
+                (own.absent, own.is_irrevocable) = (active.unwrap_or_default(), false);
+            }
+            Switch::StandAgain => *own = Takeover { is_irrevocable: true, ..Takeover::default() },
+            Switch::Release { .. } => *own = Takeover::default(),
+            Switch::Arrive(id) => own.forget_broker(*id),
+            Switch::StopWaiting => own.missing.append(&mut own.absent),
+            Switch::ConfirmStopped(ids) => {
+                for id in ids {
+                    own.forget_broker(*id);
+                    own.proofs.extend(unproven.contains(id).then_some((*id, SealProof::Read)));
+                }
+            }
+            _ => {}
+        }
+        if own.absent.len() < absent {
+            own.last_arrival = Some(now);
+        }
+    }
+
+    /// Appends one control batch in the present epoch: see [`Switch::Reseal`].
+    pub(super) fn reseal(
+        &mut self,
+        now: Timestamp,
+        records: &Piece,
+        fillers: u16,
+    ) -> Result<(), String> {
+        let epoch = self.kafka().and_then(|it| it.epochs.of_term(self.term)).unwrap_or(i32::MAX);
+        for (record, count) in records.records()?.into_iter().zip([fillers, 1]) {
+            let original = record.original.map(|it| Original { epoch, ..it });
+            let record = Inherited { fact: Fact::Nothing, original };
+            (0..count).try_for_each(|_| self.inherit(now, record.clone()))?;
+        }
+        if let Some(kafka) = &mut self.kafka {
+            kafka.succession.takeover.resealed_at = self.next_offset.get();
+        }
+        Ok(())
+    }
+}

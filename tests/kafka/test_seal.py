@@ -1,0 +1,131 @@
+"""A takeover proves that no voter of Kafka can lead again, whatever was cut off its log."""
+
+import os
+import re
+import signal
+import time
+from pathlib import Path
+
+import wire
+from firewall import FirewallCase
+from harness import MARKS, PROGRAM, slow, until
+
+
+class SealCase(FirewallCase):
+    session_ms = 120_000
+
+    def start_with_a_deaf_voter(self, release):
+        """Kafka cuts 21,000 records off the log of its former leader, which this returns."""
+        # The leader must not resign before it has written them.
+        self.start_gated(release, further="controller.quorum.fetch.timeout.ms=5000")
+        deaf = self.kafka_leader()
+        log = max((deaf.directory / "__cluster_metadata-0").glob("*.log"))
+        size = log.stat().st_size + 21_000 * 50
+        self.bar([deaf], self.controllers)
+        self.bar([*self.controllers, *self.brokers], [deaf])
+        for _ in range(3):
+            self.addCleanup(wire.begin_quotas(deaf.controller_addr, f"lost-{next(MARKS)}", 7000).close)
+        until("the leader has the records", lambda: log.stat().st_size > size)
+        until("the others elect", lambda: self.kafka_leader() is not deaf)
+        self.heal()
+        deaf.wait_for("Truncated to offset")
+        self.create_in_kafka(next(MARKS), self.brokers)
+        self.wait_until_ready("takeover")
+        return deaf
+
+    def has_read_the_seal(self, server):
+        return re.findall(r"Latest set of voters is \D*(\d+)", server.output())[-1:] == ["3001"]
+
+    def assert_no_election_without_the_nodes(self):
+        begins = [len(it.output()) for it in self.controllers]
+        self.nodes[1].child.send_signal(signal.SIGSTOP)
+        time.sleep(12)  # A voter would stand after at most 7 s.
+        self.nodes[1].child.send_signal(signal.SIGCONT)
+        for controller, begin in zip(self.controllers, begins, strict=True):
+            self.assertNotIn("transition to Leader", controller.output()[begin:])
+        self.create_in_kafka(next(MARKS), self.brokers)
+        self.assert_no_faults(*self.servers.values())
+
+    def wait_for_proofs(self):
+        until("all voters are proven", lambda: all(it.get("sealed") for it in self.migration()["controllers"]))
+        self.assertTrue(all(map(self.has_read_the_seal, self.controllers)))
+
+
+class DeafVoter(SealCase):
+    def test_the_seal_grows_until_it_is_read_on_4_4(self):
+        self.take_over("4.4.0")
+
+    @slow
+    def test_the_seal_grows_until_it_is_read_on_3_9(self):
+        self.take_over("3.9.2")
+
+    def take_over(self, release):
+        deaf = self.start_with_a_deaf_voter(release)
+        self.expect("takeover", 0, "YAKt controls the cluster")
+        self.wait_for_proofs()
+        self.assertRegex(self.nodes[1].output(), rf"controller={deaf.number} .*Missed")
+        self.assert_no_election_without_the_nodes()
+        self.wait_until_healthy()
+
+
+@slow
+class SilentVoter(SealCase):
+    def test_a_deaf_voter_that_sleeps_through_the_takeover_cannot_win(self):
+        deaf = self.start_with_a_deaf_voter("3.9.2")
+        deaf.child.send_signal(signal.SIGSTOP)
+        self.expect("takeover", 0, "YAKt controls the cluster")
+        others = ",".join(str(it.number) for it in self.controllers if it is not deaf)
+        self.expect(f"handback --yes --controllers {others}", 1, f"add --stopped {deaf.number}")
+        # It can fetch, but cannot be probed.
+        self.bar([self.nodes[1]], [deaf])
+        deaf.child.send_signal(signal.SIGCONT)
+        self.assertIn(f"--stopped {deaf.number}", self.problem("unproven_seal"))
+        self.assertFalse(self.has_read_the_seal(deaf))
+        self.assert_no_election_without_the_nodes()
+        self.heal()
+        self.wait_for_proofs()
+        self.assert_no_election_without_the_nodes()
+
+    def test_a_confirmed_end_lets_a_handback_leave_a_voter_out(self):
+        self.start_gated()
+        self.controllers[2].kill()
+        self.wait_until_ready("takeover")
+        self.expect("takeover", 0, "YAKt controls the cluster")
+        self.expect("handback --controllers 0,1 --stopped 9", 1, "9 is the id of neither")
+        # Its relay accepts connections, so the nodes cannot know that it is dead.
+        self.expect("handback --controllers 0,1 --yes", 1, "add --stopped 2")
+        self.expect("handback --controllers 0,1 --stopped 2", 0, "Kafka's controllers lead")
+
+
+@slow
+class ReleasedSeal(SealCase):
+    def take_over_with_the_release(self):
+        self.program = Path(os.environ["YAKT_RELEASES"], "0.4.0", "yakt")
+        deaf = self.start_with_a_deaf_voter("3.9.2")
+        self.expect("takeover", 0, "leading")
+        self.create_in_kafka(next(MARKS), self.brokers)
+        self.assertFalse(self.has_read_the_seal(deaf))
+        self.nodes[1].command[0] = PROGRAM
+        return deaf
+
+    def test_an_upgrade_seals_the_voter_that_0_4_0_has_missed(self):
+        deaf = self.take_over_with_the_release()
+        deaf.child.send_signal(signal.SIGSTOP)
+        self.create_in_kafka(next(MARKS), self.brokers)
+        self.restart_node(self.nodes[1])
+        self.expect("status", 0, "after `yakt upgrade`")
+        self.yakt("upgrade")
+        self.expect("takeover", 1, f"controller {deaf.number} .* could become a second leader")
+        deaf.child.send_signal(signal.SIGCONT)
+        self.wait_for_proofs()
+        self.assert_no_election_without_the_nodes()
+        self.wait_until_healthy()
+
+    def test_a_rival_is_named_and_no_controller_exits(self):
+        deaf = self.take_over_with_the_release()
+        self.nodes[1].kill()
+        until("the deaf voter leads", lambda: self.kafka_leader() is deaf)
+        self.restart_node(self.nodes[1])
+        self.assertRegex(self.problem("rival_quorum"), rf"controller {deaf.number} leads a second quorum.*so stop ")
+        self.expect("takeover", 1, "second quorum")
+        self.assert_no_faults(*self.controllers)
