@@ -30,7 +30,7 @@ from protocol import Refused
 from quorum import Kafka, Quorum, Yakt
 
 LIMIT_SECONDS = 600
-# The pretended brokers send only one heartbeat. A leader that waits for the shared cores stays the leader.
+# The pretended brokers send one heartbeat to each side. A leader that waits for the shared cores stays the leader.
 SETTINGS = "broker.session.timeout.ms=3600000\ncontroller.quorum.fetch.timeout.ms=30000"
 
 
@@ -78,7 +78,7 @@ def catch_up(name: str, quorum: Quorum, node: int, topic: int) -> Figures:
     yield "… memory, MB", quorum.megabytes(node)
 
 
-def takeover(kafka: Kafka, yakt: Yakt) -> Figures:
+def takeover(kafka: Kafka, yakt: Yakt, brokers: Sessions) -> Figures:
     """One client creates topic after topic, and tries the next node of both quorums after an error."""
     command = [yakt.program, "kafka", "takeover", "--addr", f"127.0.0.1:{yakt.port(1) - 1}"]
 
@@ -98,6 +98,8 @@ def takeover(kafka: Kafka, yakt: Yakt) -> Figures:
                 number = create_topic(*target)
                 created[number] = time.monotonic()
                 if target[0] is yakt and not has_switched:
+                    brokers.quorum = yakt
+                    brokers.send_heartbeats()
                     end, has_switched = time.monotonic() + REST_SECONDS, True
                 continue
             target = next(targets)
@@ -113,7 +115,8 @@ def takeover(kafka: Kafka, yakt: Yakt) -> Figures:
 def measure(kafka: Kafka, yakt: Yakt, options: argparse.Namespace) -> Figures:
     kafka.start()
     with kafka.connect(kafka.leader(whole=True)) as leader:
-        Sessions(kafka, BROKERS).close()
+        brokers = Sessions(kafka, BROKERS)
+        brokers.close()
         fill(leader, options.partitions)
     last = create_topic(kafka, kafka.leader())
     for node in kafka.nodes:
@@ -128,7 +131,7 @@ def measure(kafka: Kafka, yakt: Yakt, options: argparse.Namespace) -> Figures:
     for node in yakt.nodes:
         wait_for_topic(yakt, node, last)
     time.sleep(REST_SECONDS)
-    yield from takeover(kafka, yakt)
+    yield from takeover(kafka, yakt, brokers)
 
 
 def main() -> None:

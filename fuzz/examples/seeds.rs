@@ -341,6 +341,7 @@ const POSTS: &[(&str, &str, &str)] = &[
     ("enable-kafka", "/enable_kafka", "{}"),
     ("take-over-kafka", "/take_over_kafka", "{}"),
     ("hand-back-kafka", "/hand_back_kafka", r#"{"controllers":[100]}"#),
+    ("confirm-stopped", "/confirm_stopped", r#"{"ids":[100]}"#),
     ("retire-signposts", "/retire_signposts", r#"{"controllers":[100]}"#),
     (
         "freeze-kafka",

@@ -1,5 +1,6 @@
 import java.io.FileReader;
 import java.time.Duration;
+import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
@@ -99,8 +100,14 @@ public class Load {
         new KafkaConsumer<>(settings, new LongDeserializer(), new LongDeserializer())) {
       consumer.subscribe(List.of(TOPIC));
       var next = new long[consumer.partitionsFor(TOPIC).size()];
+      var seen = new HashMap<List<Long>, Long>();
       while (LongStream.of(next).anyMatch(it -> it < committed)) {
         for (var message : consumer.poll(Duration.ofMillis(200))) {
+          // After the loss of its coordinator, a consumer returns to its committed offsets.
+          var place = List.of((long) message.partition(), message.offset());
+          if (message.value().equals(seen.put(place, message.value()))) {
+            continue;
+          }
           long expected = next[message.partition()]++;
           if (message.value() != expected) {
             throw new AssertionError("expected " + expected + ", but read " + message);

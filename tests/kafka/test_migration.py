@@ -162,7 +162,8 @@ class InterruptedMigration(MigrationCase):
 
     def pass_on(self, node, data, send):
         """Kills the node when it first sends the record of the new voters."""
-        if self.is_blocked:
+        # The nodes still reach each other.
+        if self.is_blocked and b"metadata.version" not in data:
             raise ConnectionResetError
         with self.relaying:
             # That record has the listener of each voter. Other answers name at most the leader's.
@@ -184,8 +185,12 @@ class InterruptedMigration(MigrationCase):
         self.freeze_and_move(lagging, topic, keeper)
         self.fatal_phase = fatal_phase
         switch = Process(self, command, self.kafka_command(command, "--yes")).start()
+        until("a node dies", lambda: self.fatal_phase is None, 180)
+        until("the phase ends", lambda: self.migration()["phase"] in ("leading", "shadow"), 180)
+        # A takeover is done only when this broker has arrived.
+        self.assertTrue((lagging.directory / f"{topic}-0").exists())
+        lagging.child.send_signal(signal.SIGCONT)
         switch.child.wait(180)
-        self.assertIsNone(self.fatal_phase, switch.output())
         [killed] = [it for it in self.nodes.values() if not it.runs()]
         outcome = self.migration()
         self.assertEqual(switch.child.returncode == 0, outcome["phase"] == goal, switch.output())
@@ -195,9 +200,6 @@ class InterruptedMigration(MigrationCase):
             self.assertEqual((outcome["phase"], bool(outcome["setback"])), ("shadow", True))
             self.wait_until_ready(command)
             run(self.kafka_command(command, "--yes"))
-
-        self.assertTrue((lagging.directory / f"{topic}-0").exists())
-        lagging.child.send_signal(signal.SIGCONT)
         self.check(goal)
         until("the broker gives up its replica", lambda: not (lagging.directory / f"{topic}-0").exists())
         self.assertEqual(keeper.offsets(topic), (0, 1))
@@ -220,7 +222,7 @@ class RescueManual(KraftCase):
         self.brokers[0].send("orders")
         shutil.copy(self.controllers[0].file, self.folder / "controller.properties")
         self.lose_the_controllers()
-        rescue, start = self.block("import", PAGE)
+        rescue, start = self.block("import", "kafka/rescue")
         self.must(rescue)
         node = Process(self, "node-1", self.shell(f"exec {start.replace('127.0.0.1:5010', self.addr(1))}")).start()
         self.create_in_kafka("rescued", self.brokers)
@@ -229,7 +231,7 @@ class RescueManual(KraftCase):
         node.stop()
         self.start_the_export()
         self.lose_the_controllers()
-        self.must(*self.block("export copies", PAGE))
+        self.must(*self.block("export copies", "kafka/rescue"))
         self.start_the_export()
         self.assertEqual([self.brokers[0].offsets(it) for it in ("orders", "rescued")], [(0, 1), (0, 0)])
         self.assert_no_faults(*self.servers.values())

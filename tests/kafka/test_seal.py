@@ -93,6 +93,7 @@ class SilentVoter(SealCase):
         self.expect("takeover", 0, "YAKt controls the cluster")
         self.expect("handback --controllers 0,1 --stopped 9", 1, "9 is the id of neither")
         # Its relay accepts connections, so the nodes cannot know that it is dead.
+        self.expect("handback --controllers 0,1 --stopped 2 --dry-run", 0, "all checks passed")
         self.expect("handback --controllers 0,1 --yes", 1, "add --stopped 2")
         self.expect("handback --controllers 0,1 --stopped 2", 0, "Kafka's controllers lead")
 

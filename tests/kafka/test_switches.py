@@ -22,7 +22,7 @@ class Switches(FirewallCase):
 
     def test_every_switch_survives_its_fault(self):
         seed = int(os.environ.get("YAKT_SEED", "1"))
-        print(f"\nagain: YAKT_SEED={seed} YAKT_SWITCHES={SWITCHES} tests/kafka/run -k test_switches")
+        print(f"\nagain: YAKT_SEED={seed} YAKT_SWITCHES={SWITCHES} tests/kafka/run -k Switches")
         self.random = random.Random(seed)
         self.start_gated(nodes=3, brokers=(0, 1), further="broker.heartbeat.interval.ms=2000")
         self.load = Load(self)

@@ -332,7 +332,7 @@ impl<E: Env> Front<E> {
 fn lost_history(state: &State) -> &'static str {
     if state.kafka().is_some_and(|kafka| kafka.succession.rescued.is_some()) {
         "has newer metadata than the rescue had; repeat `yakt kafka import` with --again and \
-         all folders, as docs/kafka/migration.md describes"
+         all folders, as docs/kafka/rescue.md describes"
     } else {
         "has metadata from before a restore or a recovery, or from another cluster; keep its \
          folder __cluster_metadata-0, and follow docs/kafka/restore.md"

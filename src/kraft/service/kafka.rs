@@ -9,7 +9,7 @@ use crate::http::sharing::step_aside;
 use crate::kraft::api::{HeartbeatAnswer, HeartbeatRequest, KafkaStatus};
 use crate::kraft::controller;
 use crate::kraft::metadata::{
-    Change, Incarnation, KafkaChange, KafkaClusterId, KafkaMode, Record, RecordOffset,
+    BrokerId, Change, Incarnation, KafkaChange, KafkaClusterId, KafkaMode, Record, RecordOffset,
     RegisterBroker, Rejection, RejectionCode, State, Switch, Uuid, level,
 };
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
@@ -111,6 +111,14 @@ impl<E: Env> Service<E> {
         let (deadline, broker_id) = (Deadline::from_now(), broker.broker_id);
         let state = &self.read(Consistency::Linearizable).await?.state;
         let live = state.broker(&broker_id.into()).filter(|live| !live.fields.is_closed());
+        // Two processes cannot share a directory or a port. So the one that a takeover has cut off is gone.
+        let directories = broker.session.as_ref().map_or(&[][..], |it| &it.log_dirs);
+        if live.map(|it| &it.fields).is_some_and(|it| {
+            (&it.broker_host, it.broker_port) == (&broker.host, broker.port)
+                || it.log_dirs.iter().any(|own| directories.contains(own))
+        }) {
+            self.note_arrival(state, broker_id).await?;
+        }
         let live = live.map(|it| Incarnation { broker_id, broker_epoch: it.fields.broker_epoch });
         let replaces = match live.filter(|live| is_from_lost_history(state, *live)) {
             Some(lost) => {
@@ -131,6 +139,19 @@ impl<E: Env> Service<E> {
         self.write_for_kafka(&change, WriteOptions::default()).await
     }
 
+    /// Ends the wait of a takeover for `broker`, if there is one.
+    async fn note_arrival(&self, state: &State, broker: BrokerId) -> Result<(), ServiceError> {
+        let Some(kafka) =
+            state.kafka().filter(|_| state.unarrived_brokers().any(|id| id == broker))
+        else {
+            return Ok(());
+        };
+        let (turn, step) = (kafka.succession.turn, Switch::Arrive(broker));
+        self.write_for_kafka(&KafkaChange::Switch { turn, step }, WriteOptions::default())
+            .await
+            .map(drop)
+    }
+
     /// Renews the session of a Kafka broker, and notes its `failed` and `cordoned` log directories.
     pub(crate) async fn kafka_heartbeat(
         &self,
@@ -146,13 +167,8 @@ impl<E: Env> Service<E> {
         }
         let registered = state.broker(&broker.broker_id.into());
         // A broker takes the address for its heartbeats from its log, so it has fetched the seal.
-        if let Some(kafka) = state.kafka()
-            && state.unarrived_brokers().any(|id| id == broker.broker_id)
-            && registered.is_some_and(|it| it.fields.broker_epoch == broker.broker_epoch)
-        {
-            let (turn, step) = (kafka.succession.turn, Switch::Arrive(broker.broker_id));
-            self.write_for_kafka(&KafkaChange::Switch { turn, step }, WriteOptions::default())
-                .await?;
+        if registered.is_some_and(|it| it.fields.broker_epoch == broker.broker_epoch) {
+            self.note_arrival(state, broker.broker_id).await?;
         }
         let is_news = |it: &Uuid| registered.is_some_and(|b| b.fields.log_dirs.contains(it));
         let directories: Vec<_> = failed.into_iter().filter(is_news).collect();

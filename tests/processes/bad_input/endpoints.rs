@@ -327,9 +327,13 @@ fn setting_endpoints() -> Vec<Endpoint> {
 /// The endpoints that must name Kafka's controllers.
 fn migration_endpoints() -> Vec<Endpoint> {
     let exported = json!({"id": 1, "directory": UNKNOWN, "host": "h", "port": 1});
-    let endpoint = |path, one: Value| {
+    let endpoint = |path, names: &'static [&'static str], one: Value| {
         let bad = [bad_lists(), vec![json!([one, one])]].concat();
-        plain(path, json!({"controllers": [one]}), &["controllers"], vec![("controllers", bad)])
+        plain(path, json!({names[0]: [one]}), names, vec![(names[0], bad)])
     };
-    vec![endpoint("/retire_signposts", json!(1)), endpoint("/freeze_kafka", exported)]
+    vec![
+        endpoint("/retire_signposts", &["controllers"], json!(1)),
+        endpoint("/confirm_stopped", &["ids"], json!(1)),
+        endpoint("/freeze_kafka", &["controllers"], exported),
+    ]
 }

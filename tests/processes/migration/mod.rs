@@ -13,9 +13,10 @@ use crate::recorded::Recording;
 use crate::scratch::Directory;
 use crate::{procedure, scratch_dir, yakt};
 
+mod mistakes;
 mod voter;
 
-/// The broker sends no heartbeats, so its session must outlast a test.
+/// The broker's heartbeats pause with the voter, so its session must outlast a test.
 const FILE: &str = "process.roles=controller\ncontroller.listener.names=CONTROLLER\nbroker.session.timeout.ms=600000\n";
 
 const AUTHORIZER: &str =

@@ -1,4 +1,4 @@
-//! A scripted voter of Kafka. It is also the listener of broker 1.
+//! A scripted voter of Kafka. It is also the listener of broker 1, and sends its heartbeats.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -40,6 +40,10 @@ pub(super) struct Script {
     pub(super) asked: std::collections::BTreeSet<i16>,
     port: u16,
     leader_port: u16,
+    leader_host: String,
+    /// The number of the leader's endpoints that it holds, and that its log gives a voter.
+    endpoints: usize,
+    sealed_endpoints: usize,
     /// The last epoch and the end of its log.
     position: (i32, i64),
 }
@@ -143,11 +147,21 @@ fn observe(script: &Mutex<Script>) -> Option<()> {
     let stream = &mut TcpStream::connect(("127.0.0.1", port)).ok()?;
     send(stream, &encode_request(&request, 17, 0))?;
     let mut answer = decode_response::<quorum::FetchRequest>(&receive(stream)?, 17).ok()?.1;
+    let beat = brokers::BrokerHeartbeatRequest {
+        broker_id: 1,
+        broker_epoch: 1,
+        last_offset: offset - 1,
+        ..Default::default()
+    };
+    send(stream, &encode_request(&beat, 1, 1)).and_then(|()| receive(stream))?;
     let mut script = script.lock().ok()?;
     for batch in Batch::read_all(&answer.topics.pop()?.partitions.pop()?.records?).ok()? {
         script.position = (batch.epoch, batch.offset + i64::try_from(batch.records.len()).ok()?);
-        if matches!(batch.records.last()?, LogRecord::Voters(it) if it.voters[0].id == ID) {
-            script.lead(leader_epoch + 1);
+        if let LogRecord::Voters(it) = batch.records.last()? {
+            script.sealed_endpoints = it.voters[0].endpoints.len();
+            if it.voters[0].id == ID {
+                script.lead(leader_epoch + 1);
+            }
         }
     }
     Some(())
@@ -178,9 +192,22 @@ impl Script {
             53 => reply(frame, |it: election::BeginQuorumEpochRequest| {
                 let election::Begin { leader_id: id, leader_epoch: epoch, .. } =
                     it.topics[0].partitions[0];
+                let named = it.endpoints.iter().find(|it| it.name == "CONTROLLER");
+                let (count, port) = named
+                    .map_or((self.sealed_endpoints, self.leader_port), |own| {
+                        (it.endpoints.len(), own.port)
+                    });
+                let leader = quorum::Leader { id, epoch };
                 if epoch >= self.leader.epoch {
-                    (self.leader, self.leader_port) =
-                        (quorum::Leader { id, epoch }, it.endpoints[0].port);
+                    // Kafka exits when it hears of two leaders of one epoch.
+                    self.is_down |=
+                        epoch == self.leader.epoch && ![-1, id].contains(&self.leader.id);
+                    if leader != self.leader || count > self.endpoints {
+                        if let Some(own) = named {
+                            self.leader_host.clone_from(&own.host);
+                        }
+                        (self.leader, self.leader_port, self.endpoints) = (leader, port, count);
+                    }
                 }
                 let partitions = vec![election::Begun {
                     leader_id: self.leader.id,
@@ -189,6 +216,11 @@ impl Script {
                 }];
                 election::BeginQuorumEpochResponse {
                     topics: vec![election::BegunTopic { name: String::new(), partitions }],
+                    endpoints: vec![quorum::NodeEndpoint {
+                        id: self.leader.id,
+                        host: self.leader_host.clone(),
+                        port: self.leader_port,
+                    }],
                     ..Default::default()
                 }
             }),

@@ -1,4 +1,4 @@
-//! The brokers that a rescue has left out: "A broker was left out" in `docs/kafka/migration.md`.
+//! The brokers that a rescue has left out: "A broker was left out" in `docs/kafka/rescue.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 

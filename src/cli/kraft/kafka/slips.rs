@@ -8,7 +8,7 @@ use crate::quote::quoted;
 
 /// Security settings that a node ignores: the key, Kafka's default, and the node's behaviour.
 const IGNORED: [(&str, &str, &str); 9] = [
-    ("connection.failed.authentication.delay.ms", "100", "the node has its own delay"),
+    ("connection.failed.authentication.delay.ms", "100", "it does not slow failed logins down"),
     ("connections.max.reauth.ms", "0", "a connection never has to sign in again"),
     ("max.connection.creation.rate", "2147483647", "only --kafka-connections limits callers"),
     ("max.connections.per.ip", "2147483647", "only --kafka-connections limits callers"),

@@ -24,7 +24,7 @@ const ATTEMPT_LIMIT: Duration = Duration::from_millis(1_500);
 /// Pause before an address that works is tried again.
 const SUCCESS_PAUSE: Duration = Duration::from_secs(15);
 
-/// The same after TLS has failed. The other node logs each such attempt as a refusal.
+/// The pause doubles up to this time while only TLS fails. The other node logs each such attempt.
 const REFUSAL_PAUSE: Duration = Duration::from_mins(10);
 
 /// `yakt health` names an address after this many failures in a row. One may be a restart.
@@ -41,7 +41,8 @@ struct Failures {
 pub(super) struct Attempt<I> {
     addr: String,
     failures: Option<Failures>,
-    next: I,
+    at: I,
+    pause: Duration,
 }
 
 /// One node's answer to the leader.
@@ -63,7 +64,7 @@ impl<E: Env> Front<E> {
         }
     }
 
-    /// Returns the pause before the next attempt, or the reason of a failure.
+    /// Returns the longest pause before the next attempt, or the reason of a failure.
     async fn greet(&self, node: NodeId, addr: &str) -> Result<Duration, String> {
         let protocol = self.calling_protocol();
         let calling = async {
@@ -89,18 +90,20 @@ impl<E: Env> Front<E> {
         let result = rt::timeout::<E, _>(ATTEMPT_LIMIT, Box::pin(self.greet(node, &addr))).await;
         let result = result
             .unwrap_or_else(|| Err(format!("{addr} did not answer within {ATTEMPT_LIMIT:?}")));
-        let next = rt::now::<E>() + result.clone().unwrap_or_default();
         self.observed(|seen| {
-            let before =
-                seen.attempts.remove(&node).filter(|it| it.addr == addr).and_then(|it| it.failures);
-            let count = before.map_or(1, |it| it.count.saturating_add(1));
+            let before = seen.attempts.remove(&node).filter(|it| it.addr == addr);
+            let doubled =
+                before.as_ref().map(|it| 2 * it.pause).unwrap_or_default().max(SUCCESS_PAUSE);
+            let pause = doubled.min(result.clone().unwrap_or_default());
+            let count =
+                before.and_then(|it| it.failures).map_or(1, |it| it.count.saturating_add(1));
             let failures = result.err().map(|reason| Failures { count, reason });
-            seen.attempts.insert(node, Attempt { addr, failures, next });
+            seen.attempts.insert(node, Attempt { addr, failures, at: rt::now::<E>(), pause });
         });
     }
 
     /// The nodes that this one tries. Release 0.4.0 would not confirm its address.
-    fn targets(&self) -> Vec<(NodeId, String)> {
+    pub(super) fn targets(&self) -> Vec<(NodeId, String)> {
         let node = self.service.node();
         let Some(view) = node.image().filter(|it| it.state.proves_takeovers()) else {
             return Vec::new();
@@ -132,7 +135,9 @@ impl<E: Env> Front<E> {
         let (mut due, leads) = (self.targets(), self.service.node().leading_term().is_some());
         self.observed(|seen| {
             due.retain(|(node, addr)| {
-                let is_due = |last: &Attempt<_>| last.addr != *addr || rt::now::<E>() >= last.next;
+                let is_due = |last: &Attempt<rt::Instant<E>>| {
+                    last.addr != *addr || rt::now::<E>() - last.at >= last.pause
+                };
                 (!leads || seen.news.contains_key(node))
                     && seen.attempts.get(node).is_none_or(is_due)
             });
@@ -196,6 +201,15 @@ impl<E: Env> Front<E> {
                 .filter(|(_, it)| it.count >= count)
                 .map(|(node, it)| (node, text(&it.reason)))
                 .collect()
+        })
+    }
+
+    /// Whether other nodes run, and none has tried the address of this leader yet.
+    pub(in crate::kraft::kafka) fn is_untried(&self) -> bool {
+        self.observed(|seen| {
+            let has_tried =
+                |it: &News| it.term == seen.term && it.attempts.contains_key(&self.own.node);
+            !seen.news.is_empty() && !seen.news.values().any(has_tried)
         })
     }
 

@@ -24,8 +24,11 @@ use crate::sync::Mutex;
 mod addresses;
 mod passing;
 
-/// Pause between two looks at the other nodes.
+/// Pause between two questions to the other nodes.
 const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Pause between two looks for a new leader, or a new address.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Largest number of brokers whose requests are remembered.
 const CONTACTS_MAX: usize = 10_000;
@@ -82,17 +85,17 @@ impl<E: Env> Front<E> {
         });
     }
 
-    /// Whether `broker` has reached this leader recently.
+    /// Whether `broker` has reached this leader in its term.
     pub(super) fn has_heard(&self, broker: BrokerId) -> bool {
-        self.observed(|seen| {
-            seen.contacts.get(&broker).is_some_and(|at| rt::now::<E>() - *at <= SETTLING)
-        })
+        self.observed(|seen| seen.contacts.contains_key(&broker))
     }
 
+    /// The brokers that have reached this leader recently.
     pub(super) fn heard_brokers(&self) -> Vec<BrokerId> {
-        let mut all: Vec<_> = self.observed(|seen| seen.contacts.keys().copied().collect());
-        all.retain(|id| self.has_heard(*id));
-        all
+        self.observed(|seen| {
+            let recent = seen.contacts.iter().filter(|(_, at)| rt::now::<E>() - **at <= SETTLING);
+            recent.map(|(id, _)| *id).collect()
+        })
     }
 
     /// Whether any broker has reached this leader in its term.
@@ -103,7 +106,14 @@ impl<E: Env> Front<E> {
     pub(super) async fn watch_addresses(&self) -> Infallible {
         loop {
             self.publish_news();
-            rt::sleep::<E>(INTERVAL).await;
+            // The checks of a takeover wait until a follower has tried a new leader.
+            let (begun, known) =
+                (rt::now::<E>(), (self.observed(|seen| seen.term), self.targets()));
+            while rt::now::<E>() - begun < INTERVAL
+                && known == (self.observed(|seen| seen.term), self.targets())
+            {
+                rt::sleep::<E>(LOOK_INTERVAL).await;
+            }
             self.try_due_addresses().await;
             if let Some(term) = self.service.node().leading_term() {
                 self.review_lead(term).await;

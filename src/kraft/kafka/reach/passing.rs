@@ -1,7 +1,8 @@
 //! A new leader that no broker reaches passes the lead on before it fences.
 //!
 //! The brokers may all be dead, so the passing must end. Each leader first notes itself in the replicated
-//! state, and a noted node never passes. The first heartbeat at any leader clears the notes. Say that
+//! state. A noted node passes again only from an address that fails to one that works. The first
+//! heartbeat at any leader clears the notes. Say that
 //! node 2 of three has a wrong address, and that all brokers die as it is elected:
 //!
 //! | leader | noted before | it waits for | then |
@@ -42,15 +43,16 @@ fn successors(
 ) -> Vec<NodeId> {
     let working = voters - failing;
     let untried = &working - noted;
-    if !failing.contains(&own) {
-        return untried.into_iter().collect();
-    }
-    if working.is_empty() {
+    match (failing.contains(&own), noted.contains(&own)) {
+        // The round must not end here.
+        (true, _) if !working.is_empty() => {
+            untried.iter().chain(working.intersection(noted)).copied().collect()
+        }
+        (_, true) => Vec::new(),
         // A firewall between the nodes says nothing about the brokers.
-        return voters.difference(noted).copied().collect();
+        (true, false) => voters.difference(noted).copied().collect(),
+        (false, false) => untried.into_iter().collect(),
     }
-    // The round must not end here.
-    untried.iter().chain(working.intersection(noted)).copied().collect()
 }
 
 impl<E: Env> Front<E> {
@@ -82,8 +84,7 @@ impl<E: Env> Front<E> {
     async fn keeps_lead(&self, term: Term) -> bool {
         let (_alone, node) = (self.reach.passing.lock().await, self.service.node());
         let view = node.image().filter(|it| !self.is_reached() && expects_brokers(&it.state));
-        let noted = view.map(|it| it.state.unreached_nodes().clone());
-        let Some(noted) = noted.filter(|all| !all.contains(&node.id())) else { return true };
+        let Some(noted) = view.map(|it| it.state.unreached_nodes().clone()) else { return true };
         self.try_addresses_now().await;
         let runs = |id: &NodeId| {
             self.observed(|seen| seen.news.contains_key(id) && seen.attempts.contains_key(id))
@@ -146,5 +147,8 @@ mod tests {
         assert_eq!(next(&[2], &[1]), [3, 2]);
         assert_eq!(next(&[2, 3], &[1, 2]), [3]);
         assert_eq!(next(&[2], &[1, 2, 3]), [3]);
+        assert_eq!(next(&[1], &[]), [0; 0]);
+        assert_eq!(next(&[1], &[1, 2, 3]), [0; 0]);
+        assert_eq!(next(&[1, 2, 3], &[1, 2]), [3]);
     }
 }

@@ -97,7 +97,7 @@ pub enum Switch {
     },
     /// Stands again, because a leader of Kafka has committed a seal that it has not read. Version 4.
     StandAgain,
-    /// Notes the first heartbeat of a broker since the takeover. Version 4.
+    /// Notes that a broker has reached the nodes since the takeover. Version 4.
     Arrive(BrokerId),
     /// Like `Yield`, because brokers have not arrived. Version 4.
     Retreat {

@@ -83,7 +83,7 @@ fn diverged(state: &State) -> Found<'_> {
         Some(Divergence::Returning) => format!("broker {id} has dropped the metadata of another history; restart it, unless it is starting"),
         _ => format!(
             "broker {id} has other metadata than the rescue had, so it gets no records, and is never \
-             elected; follow \"A broker was left out\" in docs/kafka/migration.md"
+             elected; follow \"A broker was left out\" in docs/kafka/rescue.md"
         ),
     }))
 }

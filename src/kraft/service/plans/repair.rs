@@ -111,7 +111,7 @@ impl<E: Env> Service<E> {
         let lost: BTreeSet<_> = brokers.iter().copied().collect();
         let silences = controller::silences(self.node(), REQUEST_DEADLINE).await?;
         let state = &self.read(Consistency::Linearizable).await?.state;
-        state.check_control()?;
+        state.check_arrivals()?;
         state.check_goal(&JobGoal::Drain(lost.clone()))?;
         for broker in state.brokers().map(|it| &it.fields).filter(|it| lost.contains(&it.broker_id))
         {

@@ -168,7 +168,7 @@ impl Crew {
 
     /// Ends all faults, but leaves a buried controller down.
     pub(in super::super) fn mend_all(&self) {
-        (1..=self.site.cluster.size()).for_each(|node| self.site.route(node));
+        self.site.route(|_| true);
         let faults = self.faults.lock().clone();
         for (id, fault) in faults.into_iter().filter(|it| it.1 != Fault::Bury) {
             self.mend(id, Some(fault));

@@ -93,10 +93,10 @@ impl Crew {
             }
             Action::Misroute { node, millis } => {
                 let site = Arc::clone(&self.site);
-                site.misroute(node);
+                let fault = site.misroute(node);
                 drop(spawn(async move {
                     pause(millis).await;
-                    site.route(node);
+                    site.route(|it| it == fault);
                 }));
             }
             Action::Mend { broker } => self.mend(broker, None),

@@ -176,6 +176,8 @@ pub(in crate::metadata) struct Site {
     replicas: BTreeMap<i32, (Mutex<Replica>, Notify)>,
     /// The faults that wait for a moment. They receive the replica that has reached it.
     ambushes: Mutex<Vec<(Moment, oneshot::Sender<i32>)>>,
+    /// The node of each wrong address, until that fault ends.
+    misrouted: Mutex<Vec<Option<NodeId>>>,
 }
 
 impl Site {
@@ -190,7 +192,16 @@ impl Site {
         });
         let replica = |id| (id, (Mutex::new(Replica::new(id, setup.clone())), Notify::new()));
         let replicas = setup.controllers.clone().chain(1..=BROKERS).map(replica).collect();
-        Self { cluster, actors, setup, security, disks, replicas, ambushes: Mutex::default() }
+        Self {
+            cluster,
+            actors,
+            setup,
+            security,
+            disks,
+            replicas,
+            ambushes: Mutex::default(),
+            misrouted: Mutex::default(),
+        }
     }
 
     pub(super) fn has_controllers(&self) -> bool {
@@ -198,16 +209,29 @@ impl Site {
     }
 
     /// Makes the Kafka address of `node` lead to a broker's host, which lacks that port.
-    pub(super) fn misroute(&self, node: NodeId) {
+    /// Returns the number of this fault.
+    pub(super) fn misroute(&self, node: NodeId) -> usize {
         let (net, own) = (self.cluster.world().net(), hosts::host(node));
         net.redirect((&own, PORT), &host(1));
         for id in self.ids() {
             net.reset_connections(&own, &host(id));
         }
+        let mut all = self.misrouted.lock();
+        all.push(Some(node));
+        all.len() - 1
     }
 
-    pub(super) fn route(&self, node: NodeId) {
-        self.cluster.world().net().redirect((&hosts::host(node), PORT), &hosts::host(node));
+    /// Ends the faults of addresses whose numbers are `chosen`, unless they have ended.
+    pub(super) fn route(&self, chosen: impl Fn(usize) -> bool) {
+        let mut all = self.misrouted.lock();
+        for own in all
+            .iter_mut()
+            .enumerate()
+            .filter_map(|(at, it)| it.take_if(|_| chosen(at)))
+            .map(hosts::host)
+        {
+            self.cluster.world().net().redirect((&own, PORT), &own);
+        }
     }
 
     /// The disk of replica `id`, if that is a broker.

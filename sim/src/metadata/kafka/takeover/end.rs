@@ -177,7 +177,7 @@ impl End {
         eventually!(self, "the lead moves", self.operator.send(&transfer).await);
         self.check_service().await?;
         self.keeps_faults = false;
-        site.route(node);
+        site.route(|_| true);
         Ok(())
     }
 

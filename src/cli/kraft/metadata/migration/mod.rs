@@ -101,16 +101,19 @@ impl Command {
         Instant::now() + Duration::from_secs(wait.timeout.into())
     }
 
+    fn stopped(&self) -> &[BrokerId] {
+        match self {
+            Self::Takeover { stopped, .. } | Self::Handback { stopped, .. } => &stopped.stopped,
+            Self::Thaw(_) | Self::Retire { .. } => &[],
+        }
+    }
+
     /// Sends the confirmation of `--stopped`, if there is one.
     async fn confirm_stopped(&self, client: &Client<TokioEnv>) -> Result<(), ClientError> {
-        match self {
-            Self::Takeover { stopped, .. } | Self::Handback { stopped, .. }
-                if !stopped.stopped.is_empty() =>
-            {
-                client.confirm_stopped(&stopped.stopped).await.map(drop)
-            }
-            _ => Ok(()),
+        if self.stopped().is_empty() {
+            return Ok(());
         }
+        client.confirm_stopped(self.stopped()).await.map(drop)
     }
 
     async fn request(&self, client: &Client<TokioEnv>) -> Result<KafkaMigration, ClientError> {
@@ -173,7 +176,20 @@ impl Command {
                     return Err(format!("{error}; see `yakt kafka status`").into());
                 }
                 Err(ClientError::Refused { code, detail, .. }) if code == "harms_kafka" => {
-                    let all: Vec<_> = detail.lines().collect();
+                    // A dry run stores no confirmation, so the leader still asks for it.
+                    let is_confirmed = |line: &str| {
+                        common.dry_run
+                            && self
+                                .stopped()
+                                .iter()
+                                .any(|id| line.ends_with(&format!("--stopped {id}")))
+                    };
+                    let all: Vec<_> = detail.lines().filter(|line| !is_confirmed(line)).collect();
+                    if all.is_empty()
+                        && let Some(now) = client.kafka_status().await?.migration
+                    {
+                        return Ok(now);
+                    }
                     let text =
                         format!("Nothing was changed. Repair these first:\n- {}", all.join("\n- "));
                     common.print_answer(&json!({ "obstacles": all }), text)?;
@@ -250,6 +266,10 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
         jobs::warn_of_ending_cordons(
             &jobs::all(&client.clone().with_stale_reads()).await?.cordoned_brokers,
         );
+    }
+    if common.asks() && !common.dry_run {
+        // The checks before the question depend on it.
+        command.confirm_stopped(&client).await?;
     }
     let mut warnings = Notices::default();
     let is_thaw = matches!(command, Command::Thaw(_));

@@ -41,6 +41,12 @@ impl<E: Env> Front<E> {
         for (node, fault) in self.doubtful_addresses() {
             found.passing(Node(node), fault);
         }
+        if self.is_untried() {
+            found.passing(
+                Node(self.own.node),
+                "no other node has tried its Kafka address yet; wait",
+            );
+        }
         if !state.proves_takeovers() {
             found.lasting(
                 Cluster,
@@ -184,6 +190,14 @@ fn check_quorum(state: &State, kafka: &KafkaMode, quorum: &Quorum, found: &mut F
         let running = last.filter(|it| {
             broker.broker_status != BrokerStatus::Fenced || is_recent(it.fetched_ms, now_ms)
         });
+        if broker.is_active()
+            && last.is_some_and(|it| !is_recent(it.fetched_ms, now_ms))
+            && !stored.contains(&int(broker.broker_id))
+        {
+            found.warnings.push(format!(
+                "broker {}: active, but silent. The nodes hand back unless it returns, so wait until \
+                 Kafka has fenced it", broker.broker_id));
+        }
         if running.is_some_and(|it| it.end_offset < long(kept_from)) {
             let text = format!(
                 "behind offset {kept_from}, where the shadow's records begin; wait, or stop such a broker"

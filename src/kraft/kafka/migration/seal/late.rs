@@ -195,12 +195,17 @@ impl<E: Env> LateProofs<'_, E> {
         let (front, now) = (self.turn.front, rt::now::<E>());
         self.mute = self.turn.look(|state| {
             let own = state.kafka().map(|it| &it.succession);
-            let Some(seal) = own.and_then(|it| Some(it.taken_at?.end.max(it.takeover.resealed_at)))
-            else {
-                return BTreeMap::new();
-            };
-            let mute = state.brokers().map(|it| it.fields.broker_id).filter(|id| {
-                !front.has_heard(*id) && front.observers.end_of(int(*id), RECENT) > Some(seal)
+            let ends = own.and_then(|it| Some((it.taken_at?.end, it.takeover.resealed_at)));
+            let Some((taken_at, resealed_at)) = ends else { return BTreeMap::new() };
+            // A broker that stops can fetch for minutes after its last heartbeat.
+            let inherited = state
+                .brokers()
+                .map(|it| &it.fields)
+                .filter(|it| it.broker_epoch.get() < taken_at && !it.in_controlled_shutdown);
+            let unproven = inherited.filter(|it| !it.is_active() || state.is_absent(it.broker_id));
+            let mute = unproven.map(|it| it.broker_id).filter(|id| {
+                !front.has_heard(*id)
+                    && front.observers.end_of(int(*id), RECENT) > Some(taken_at.max(resealed_at))
             });
             mute.map(|id| (id, self.mute.get(&id).copied().unwrap_or(now))).collect()
         });

@@ -18,6 +18,7 @@ use crate::kraft::metadata::{
 };
 use crate::machine::{Extension, Machine, Progress, Snapshot};
 
+mod arrivals;
 mod inheriting;
 mod phases;
 mod salvaging;
@@ -226,6 +227,18 @@ impl Shadow {
     }
 
     fn take_over(&mut self) {
+        self.lead();
+        self.arrive();
+    }
+
+    fn arrive(&mut self) {
+        for id in self.state.absent_brokers().collect::<Vec<_>>() {
+            self.step(Switch::Arrive(id)).unwrap();
+        }
+    }
+
+    /// Takes over. No broker has arrived yet.
+    fn lead(&mut self) {
         self.step(Switch::Stand)
             .and_then(|()| self.seal(9))
             .and_then(|()| self.step(Switch::Lead))

@@ -1,7 +1,7 @@
 //! The steps between the phases, and the readers that each phase continues.
 
 use super::*;
-use crate::kraft::kafka::migration::{Fit, fit, is_rescued, tail_from};
+use crate::kraft::kafka::migration::{Fit, fit, is_rescued, tail_of};
 use crate::kraft::kafka::protocol::quorum::FetchPartition;
 use crate::kraft::metadata::Phase;
 
@@ -90,7 +90,7 @@ fn diverged_readers_are_cut_back_during_and_after_a_takeover() {
     shadow.step(Switch::Stand).unwrap();
     shadow.fetch(3, &[no_op(), no_op()]);
     shadow.seal(4).and_then(|()| shadow.seal(6)).unwrap();
-    let tail = Batch::read_all(&tail_from(&shadow.state, 6).unwrap()).unwrap();
+    let tail = Batch::read_all(&tail_of(&shadow.state, 6..u64::MAX).unwrap()).unwrap();
     assert!(tail.iter().map(|it| (it.epoch, it.offset)).eq([(3, 6), (4, 8), (6, 9)]));
     let snapshot = |sound: u64| Fit::Snapshot(sound.try_into().unwrap());
     let cut = |epoch, end| Fit::Diverges(Position { epoch, end });

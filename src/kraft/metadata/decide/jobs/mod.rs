@@ -17,7 +17,7 @@ use super::{Decider, Decision};
 use crate::kraft::metadata::limits::{ENDED_JOBS_MAX, HISTORY_WINDOW, OPEN_JOBS_MAX, REPLICAS_MAX};
 use crate::kraft::metadata::state::{Entry, Jobs, State};
 use crate::kraft::metadata::{
-    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, PartitionId,
+    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, Op, PartitionId,
     PartitionKey, Rejection, RejectionCode, StoredJob, Timestamp, TopicName,
 };
 
@@ -44,7 +44,7 @@ impl State {
         now: Timestamp,
         change: &JobChange,
     ) -> Result<Jobs, Rejection> {
-        self.check_control()?;
+        Decider { state: self, now }.check_phase(&Op::Job(change))?;
         Decider { state: self, now }.draft(change).map(|(jobs, _)| jobs)
     }
 
