@@ -18,6 +18,10 @@ const PATIENCE: Duration = Duration::from_secs(3);
 /// interrupts other brokers' downloads of a snapshot.
 const PATIENCE_MAX: Duration = Duration::from_mins(5);
 
+/// The same for a broker that has not arrived since a takeover. It loses messages until it learns of its
+/// fencing.
+const URGENT_PATIENCE_MAX: Duration = Duration::from_secs(15);
+
 struct Stray<I> {
     /// The first heartbeat after the last fetch, in `epoch`.
     since: I,
@@ -47,6 +51,12 @@ impl<I: openraft::Instant> Strays<I> {
             (stray.since, stray.epoch) = (now, epoch);
         }
         now.saturating_duration_since(stray.since)
+    }
+
+    pub(super) fn hurry(&self, broker: i32) {
+        if let Some(stray) = self.0.lock().get_mut(&broker) {
+            stray.patience = stray.patience.min(URGENT_PATIENCE_MAX);
+        }
     }
 
     /// Notes a heartbeat while this node leads in `epoch`. Returns whether to raise the epoch.

@@ -171,6 +171,7 @@ impl<E: Env> Turn<'_, E> {
         // Only a signpost can tell a broker the new epoch.
         if !replicas.is_empty() {
             replicas.extend(self.unheard_brokers(&lead.view.state));
+            lead.view.state.unarrived_brokers().for_each(|id| self.front.strays.hurry(int(id)));
         }
         let replica =
             replicas.into_iter().find(|id| self.front.strays.beat(*id, lead.epoch, now))?;

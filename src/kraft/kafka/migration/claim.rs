@@ -17,6 +17,7 @@ use super::pending::Pending;
 use super::seal::LENGTH_MAX;
 use super::turn::{Halt, LOOK_INTERVAL, Turn};
 use crate::env::{Env, rt};
+use crate::kraft::kafka::number::long;
 use crate::kraft::kafka::sight::seal::Reading;
 use crate::kraft::metadata::{BrokerId, Claim, KafkaVoter, State, Switch, seal_end};
 
@@ -267,10 +268,8 @@ impl<E: Env> Turn<'_, E> {
         if let Some(seal) = takeover.first_seal {
             let (answer, _) = leader.fetch(ANONYMOUS, epoch, seal, 0).await?;
             leader.check(answer.error)?;
-            // A snapshot that ends before the seal cannot contain it.
-            let is_cut = answer.diverging.epoch >= 0
-                || u64::try_from(answer.snapshot.end_offset).is_ok_and(|end| end < seal.end);
-            if takeover.is_irrevocable || !is_cut {
+            let continues = answer.diverging.epoch < 0 && answer.snapshot.end_offset < 0;
+            if takeover.is_irrevocable || (continues && answer.high_watermark > long(seal.end)) {
                 return self.take(Switch::StandAgain).await;
             }
         }

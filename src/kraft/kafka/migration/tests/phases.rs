@@ -54,6 +54,7 @@ fn a_snapshot_has_the_voters_of_the_log_while_the_nodes_change() {
         [Switch::Lead, freeze(), freeze(), Switch::Thaw, freeze(), Switch::Thaw, hand_back()];
     for (step, node) in steps.into_iter().zip(3..) {
         shadow.step(step).unwrap();
+        shadow.arrive();
         change_nodes(&mut shadow, node);
     }
 }
@@ -89,8 +90,9 @@ fn diverged_readers_are_cut_back_during_and_after_a_takeover() {
     let mut shadow = Shadow::new();
     shadow.step(Switch::Stand).unwrap();
     shadow.fetch(3, &[no_op(), no_op()]);
-    shadow.seal(4).and_then(|()| shadow.seal(6)).unwrap();
-    let tail = Batch::read_all(&tail_of(&shadow.state, 6..u64::MAX).unwrap()).unwrap();
+    // The last record stands for the cover.
+    [4, 6, 7].into_iter().try_for_each(|epoch| shadow.seal(epoch)).unwrap();
+    let tail = Batch::read_all(&tail_of(&shadow.state, 6..10).unwrap()).unwrap();
     assert!(tail.iter().map(|it| (it.epoch, it.offset)).eq([(3, 6), (4, 8), (6, 9)]));
     let snapshot = |sound: u64| Fit::Snapshot(sound.try_into().unwrap());
     let cut = |epoch, end| Fit::Diverges(Position { epoch, end });
@@ -118,7 +120,7 @@ fn own_batches_end_at_the_same_offsets_for_every_reader() {
         LogRecord::Partition(records::PartitionRecord { index, ..partition(&[1, 2]) })
     });
     shadow.commit(&more.chain([fence(1, 1)]).collect::<Vec<_>>()).unwrap();
-    shadow.take_over();
+    shadow.lead();
     let ends = |from| -> Vec<u64> {
         shadow
             .log(from)
