@@ -142,7 +142,7 @@ class BrokersFiles(FirewallCase):
         until("the broker knows the leader", lambda: broker.quorum_state()["leaderEpoch"] > 1 << 20)
         broker.kill()
         self.expect("takeover --stopped 5", 0, "YAKt controls the cluster")
-        self.assertEqual(command.child.wait(60), 0)
+        self.assertEqual((self.status(5), command.child.wait(60)), ("FENCED", 0))
         self.heal()
         self.settings = re.sub("controller.quorum.voters.*", "", self.settings)
         broker.configure("broker", f"controller.quorum.bootstrap.servers={self.addr(1, 3)}")

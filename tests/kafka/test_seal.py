@@ -95,7 +95,9 @@ class SilentVoter(SealCase):
         # Its relay accepts connections, so the nodes cannot know that it is dead.
         self.expect("handback --controllers 0,1 --stopped 2 --dry-run", 0, "all checks passed")
         self.expect("handback --controllers 0,1 --yes", 1, "add --stopped 2")
-        self.expect("handback --controllers 0,1 --stopped 2", 0, "Kafka's controllers lead")
+        self.expect("retire 2", 0, "no signpost among 2")
+        self.expect("handback", 1, "add --stopped 2")
+        self.expect("handback --stopped 2", 0, "Kafka's controllers lead")
 
 
 @slow
@@ -114,9 +116,10 @@ class ReleasedSeal(SealCase):
         deaf.child.send_signal(signal.SIGSTOP)
         self.create_in_kafka(next(MARKS), self.brokers)
         self.restart_node(self.nodes[1])
-        self.expect("status", 0, "after `yakt upgrade`")
+        self.expect("takeover", 1, "after `yakt upgrade`")
         self.yakt("upgrade")
         self.expect("takeover", 1, f"controller {deaf.number} .* could become a second leader")
+        self.expect(f"retire {deaf.number}", 1, "without having read the seal")
         deaf.child.send_signal(signal.SIGCONT)
         self.wait_for_proofs()
         self.assert_no_election_without_the_nodes()

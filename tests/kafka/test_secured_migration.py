@@ -3,7 +3,7 @@
 import shutil
 
 import wire
-from harness import MARKS, run, slow
+from harness import MARKS, run, slow, until
 from migration import MigrationCase
 
 
@@ -59,3 +59,27 @@ class SecuredMigration(MigrationCase):
             for user, error in ("alice", "ClusterAuthorization"), ("mallory", "SaslAuthentication"):
                 route = ["--bootstrap-controller", self.addr(self.leader(), 2), "--command-config"]
                 self.assertIn(error, self.tool("AclCommand", *route, self.client_file(user), "--list", check=False))
+
+
+@slow
+class LateVoterWithAcls(MigrationCase):
+    is_secured, session_ms = True, 30_000
+
+    def test_a_voter_that_starts_after_the_takeover_loads_the_acls_that_allow_its_probe(self):
+        self.start_kafka("3.9.2")
+        rights = "--operation ClusterAction --operation Describe --operation DescribeConfigs"
+        self.admin("AclCommand", f"--add --allow-principal User:alice --cluster {rights}")
+        file, settings = self.folder / "controller.properties", self.controllers[0].file.read_text()
+        file.write_text(settings.replace('"admin" password="admin-secret"', '"alice" password="alice-secret"'))
+        self.assertNotEqual(file.read_text(), settings)
+        self.start_shadow(1, "--kafka-properties", file)
+        late = self.controllers[2]
+        late.kill()
+        self.wait_until_ready("takeover")
+        run(self.kafka_command("takeover"))
+        others = ",".join(str(it.number) for it in self.controllers[:2])
+        warning = run(self.kafka_command("handback", "--dry-run", "--controllers", others))
+        self.assertIn(f"controller {late.number}: left out while silent", warning)
+        self.start_servers(late)
+        until("all voters are proven", lambda: all(it.get("sealed") for it in self.migration()["controllers"]))
+        self.assert_no_faults(*self.controllers)

@@ -11,7 +11,7 @@ use super::divergence::awaits_reset_note;
 use super::encoder;
 use super::front::{Front, Trouble};
 use super::leadership::Leadership;
-use super::migration::{Fit, fit, is_rescued};
+use super::migration::{Fit, fit, high_watermark, is_rescued};
 use super::number::{checked, int, long, millis, offset};
 use super::protocol::batch::{BatchWriter, EncodedRecord};
 use super::protocol::quorum::{
@@ -25,7 +25,7 @@ use super::sight::seal::Stop;
 use crate::env::{Env, rt};
 use crate::http::sharing::step_aside;
 use crate::kraft::metadata::{
-    BrokerId, BrokerStatus, KafkaChange, KafkaMode, Phase, RecordOffset, State, Timestamp,
+    BrokerId, BrokerStatus, KafkaChange, KafkaMode, RecordOffset, State, Timestamp,
 };
 use crate::kraft::service::WriteOptions;
 use crate::probe::{buggify, sometimes};
@@ -230,11 +230,8 @@ impl<E: Env> Front<E> {
         }
         self.strays.fetched(broker);
         let limit = self.limit_for(now, broker, asked, &fit);
-        // Kafka's last leader may have told a voter a higher one. And with a high watermark, a voter
-        // that has missed a seal could store its wrong voters in a snapshot, which outlasts a restart.
-        let is_open = limit.is_some() || matches!(state.phase(), Phase::Sealing(_));
-        let (high_watermark, limit) =
-            (if is_open { -1 } else { long(end) }, limit.unwrap_or(u64::MAX));
+        let high_watermark = high_watermark(state, from.get(), limit).map_or(-1, long);
+        let limit = limit.unwrap_or(u64::MAX);
         let answer = FetchedPartition { high_watermark, log_start_offset: long(first), ..answer };
         let records = match fit {
             Fit::Continues if from.get() >= limit => Some(Vec::new()),

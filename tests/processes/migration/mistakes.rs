@@ -24,7 +24,9 @@ fn a_malformed_setting_stops_a_new_node_and_a_takeover_but_no_member() {
         ("log.retention.hours=168 # a week", 2, "give it a line of its own"),
         ("log.cleanup.policy=compact;", 2, "log.cleanup.policy: line 4"),
         ("unclean.leader.election.enable=\"false\"", 2, "line 4"),
-        ("broker.session.timeout.ms=9000 # default", 2, "line 4"),
+        ("broker.session.timeout.ms=9000 # default", 2, "(line 4); a comment"),
+        ("super.users=\"User:a\"", 0, "super.users: quotes"),
+        ("create.topic.policy.class.name= # none", 0, "line 4 of file names no class; a comment"),
         (
             "connections.max.reauth.ms=60000",
             0,
@@ -42,6 +44,13 @@ fn a_malformed_setting_stops_a_new_node_and_a_takeover_but_no_member() {
         let mut command = procedure::yakt(&pair.cluster, &line.split(' ').collect::<Vec<_>>());
         ends(Process::start(&mut command, &folder.join(format!("{number}.log"))), code, expected);
     }
+
+    // At most one of the two leads.
+    write("connections.max.reauth.ms=60000");
+    for node in [1, 2] {
+        pair.start(node, "--kafka-properties=file");
+    }
+    pair.run(CHECK, 0, "nodes 1,2: line 4 of file: YAKt ignores");
 
     write("delete.topic.enable=false # never");
     pair.start(1, "--kafka-properties=file");

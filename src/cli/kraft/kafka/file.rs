@@ -154,7 +154,12 @@ impl ControllerFile {
     /// The message for a setting with which the node cannot start.
     pub(super) fn fault(&self, key: &str, reason: &str) -> String {
         let line = self.lines.get(key).map(|line| format!(" (line {line})")).unwrap_or_default();
-        format!("{}: {key}: {reason}{line}", self.path.display())
+        let repair = self.repair_of(key).map(|it| format!("; {it}")).unwrap_or_default();
+        format!("{}: {key}: {reason}{line}{repair}", self.path.display())
+    }
+
+    fn repair_of(&self, key: &str) -> Option<&'static str> {
+        super::slips::repair_of(self.settings.get(key)?)
     }
 
     /// The line of `key`, and the file.
@@ -170,7 +175,9 @@ impl ControllerFile {
     /// Refuses `key` if it names a class of the operator's, and returns whether it does.
     pub(super) fn refuse_plug_in(&self, key: &str) -> bool {
         let is_foreign = self.settings.get(key).is_some_and(|it| !BUILT_IN.contains(&trimmed(it)));
-        if is_foreign {
+        if let Some(repair) = self.repair_of(key).filter(|_| is_foreign) {
+            self.refuse(key, &format!("{} names no class; {repair}", self.place(key)));
+        } else if is_foreign {
             let reason = "YAKt runs no plug-ins; remove it from Kafka's controllers first";
             self.refuse(key, &format!("{reason}{}", GuardRails::hint_for(key)));
         }

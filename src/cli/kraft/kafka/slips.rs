@@ -29,6 +29,16 @@ const LENIENT: [&str; 4] = [
 
 const COMMENT: &str = "a comment after a value is part of that value, so give it a line of its own";
 
+const QUOTES: &str = "quotes are part of a value, so remove them";
+
+/// The repair of a value that is written as in another format.
+pub(super) fn repair_of(value: &str) -> Option<&'static str> {
+    if value.split_whitespace().any(|word| word.starts_with('#')) {
+        return Some(COMMENT);
+    }
+    value.starts_with(['"', '\'']).then_some(QUOTES)
+}
+
 fn has_comment(value: &str) -> bool {
     value.contains(['#', '!']) || value.contains("//")
 }
@@ -44,7 +54,8 @@ pub(super) fn malformed(
         if key.starts_with("log.") && (value.is_empty() || value.parse::<f64>().is_ok()) {
             return None;
         }
-        let repair = if has_comment(value) { COMMENT } else { "correct it" };
+        let repair =
+            if has_comment(value) { COMMENT } else { repair_of(value).unwrap_or("correct it") };
         Some((
             key.clone(),
             format!("{} says {}; {expected}; {repair}", file.place(key), quoted(value)),
@@ -64,8 +75,8 @@ pub(super) fn warnings(file: &ControllerFile) -> Vec<String> {
         set.map(move |key| format!("{}: YAKt ignores {key}; {effect}", file.place(&key)))
     });
     let lenient = LENIENT.iter().map(|name| file.of_listener(name));
-    let commented = lenient.filter(|key| {
-        value(key).is_some_and(|it| it.split_whitespace().any(|word| word.starts_with('#')))
+    let misread = lenient.filter_map(|key| {
+        Some(format!("{}: {key}: {}", file.place(&key), repair_of(value(&key)?)?))
     });
-    ignored.chain(commented.map(|key| format!("{}: {key}: {COMMENT}", file.place(&key)))).collect()
+    ignored.chain(misread).collect()
 }

@@ -282,7 +282,8 @@ impl<E: Env> Front<E> {
         }
         // A firewall may refuse the connections to a voter that runs.
         let fetches = self.observers.end_of(int(voter.id), CALL_LIMIT).is_some();
-        if fetches || !self.sight.lock().silent.contains(&voter.id) {
+        let is_signpost = self.old_voters().contains(voter);
+        if fetches || (is_signpost && !self.sight.lock().silent.contains(&voter.id)) {
             return false;
         }
         let dialed = rt::timeout::<E, _>(REFUSAL_LIMIT, rt::dial(node.env(), &addr)).await;

@@ -41,6 +41,9 @@ impl<E: Env> Front<E> {
                 continue;
             };
             tracing::info!(?phase, "working with Kafka's controllers");
+            if phase == Phase::Standing {
+                self.forget_contacts();
+            }
             let turn = Turn { front: self, term, number };
             let working = async {
                 while let Err(halt) = Box::pin(turn.work(phase)).await

@@ -41,4 +41,5 @@ mod tests;
 mod turn;
 mod wide;
 
+pub(super) use self::seal::high_watermark;
 pub(super) use self::serve::{Fit, fit, is_rescued, tail_of};

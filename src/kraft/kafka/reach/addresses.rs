@@ -5,6 +5,7 @@
 //! another process, such as `localhost`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
@@ -15,7 +16,7 @@ use crate::env::{Env, rt};
 use crate::kraft::kafka::archive::NEWS_REQUEST;
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::protocol::quorum::ApiVersionsRequest;
-use crate::kraft::metadata::KafkaMode;
+use crate::kraft::metadata::{KafkaMode, named};
 use crate::raft::{NodeId, Term};
 
 /// Longest wait for a node. The checks of a takeover wait for it too.
@@ -52,6 +53,12 @@ pub(super) struct News {
     term: Term,
     attempts: BTreeMap<NodeId, Option<Failures>>,
     bad_settings: Vec<String>,
+    warnings: Vec<String>,
+}
+
+fn is_local(addr: &str) -> bool {
+    addr.to_ascii_lowercase().starts_with("localhost:")
+        || addr.parse::<SocketAddr>().is_ok_and(|it| it.ip().to_canonical().is_loopback())
 }
 
 impl<E: Env> Front<E> {
@@ -78,12 +85,19 @@ impl<E: Env> Front<E> {
             // The nodes' certificates need to suit only the brokers, so an open port must suffice.
             Err(_)
                 if protocol.has_tls()
+                    && !self.leads_home(node, addr)
                     && rt::dial(self.service.node().env(), addr).await.is_ok() =>
             {
                 Ok(REFUSAL_PAUSE)
             }
             Err(reason) => Err(reason),
         }
+    }
+
+    /// Whether `addr` leads to this machine, although `node` runs on another one.
+    fn leads_home(&self, node: NodeId, addr: &str) -> bool {
+        let members = self.service.node().status().nodes;
+        is_local(addr) && members.iter().any(|it| it.id == node && !is_local(&it.raft))
     }
 
     async fn try_address(&self, node: NodeId, addr: String) {
@@ -160,6 +174,7 @@ impl<E: Env> Front<E> {
             term: seen.term,
             attempts: seen.attempts.iter().map(|(node, it)| (*node, it.failures.clone())).collect(),
             bad_settings: self.own_bad_settings().collect(),
+            warnings: self.options.warnings.clone(),
         });
         self.archive.publish(NEWS_REQUEST, encode_versioned(&news).into());
     }
@@ -173,6 +188,20 @@ impl<E: Env> Front<E> {
                 .chain(self.own_bad_settings())
                 .collect()
         })
+    }
+
+    /// The warnings about the files of this leader and of the other running members.
+    pub(in crate::kraft::kafka) fn setting_warnings(&self) -> Vec<String> {
+        let mut all = BTreeMap::<String, BTreeSet<NodeId>>::new();
+        self.observed(|seen| {
+            let others = seen.news.values().map(|it| (it.node, &it.warnings));
+            for (node, texts) in others.chain([(self.own.node, &self.options.warnings)]) {
+                for text in texts {
+                    all.entry(text.clone()).or_default().insert(node);
+                }
+            }
+        });
+        all.into_iter().map(|(text, nodes)| format!("{}: {text}", named("node", nodes))).collect()
     }
 
     /// The running nodes whose addresses have failed `count` times in a row, each with its repair. The

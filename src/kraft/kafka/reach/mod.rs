@@ -85,6 +85,11 @@ impl<E: Env> Front<E> {
         });
     }
 
+    /// A contact before a handback says nothing about the next takeover.
+    pub(super) fn forget_contacts(&self) {
+        self.observed(|seen| seen.contacts.clear());
+    }
+
     /// Whether `broker` has reached this leader in its term.
     pub(super) fn has_heard(&self, broker: BrokerId) -> bool {
         self.observed(|seen| seen.contacts.contains_key(&broker))

@@ -25,8 +25,9 @@ use crate::raft::{NodeId, Term};
 fn expects_brokers(state: &State) -> bool {
     let Some(kafka) = state.kafka().filter(|_| state.proves_takeovers()) else { return false };
     let is_late = |it: &RegisterBrokerRecord| {
-        kafka.is_lost(it.broker_epoch)
-            || (it.is_active() && kafka.succession.takeover.missing.contains(&it.broker_id))
+        it.is_active()
+            && (kafka.is_lost(it.broker_epoch)
+                || kafka.succession.takeover.missing.contains(&it.broker_id))
     };
     state.check_arrivals().is_ok()
         && !kafka.succession.is_muted

@@ -16,7 +16,8 @@ use crate::env::Env;
 use crate::kraft::api::{ExportedController, KafkaMigration};
 use crate::kraft::controller::FencingGuard;
 use crate::kraft::metadata::{
-    BrokerId, KafkaChange, KafkaMode, KafkaVoter, Phase, Rejection, RejectionCode, State, Switch,
+    BrokerId, Change, Incarnation, KafkaChange, KafkaMode, KafkaVoter, Phase, Rejection,
+    RejectionCode, State, Switch,
 };
 use crate::machine::{self, Applied, Replicated};
 use crate::node::{Consistency, ProposeError, ReadError};
@@ -168,6 +169,18 @@ impl<E: Env> Service<E> {
                 "{id} is the id of neither a voter of Kafka nor a broker"
             ))
             .into());
+        }
+        // The end of its absence would let a dead broker gain leaderships.
+        let stopped =
+            state.unarrived_brokers().filter(|id| ids.contains(id) && !options.validate_only);
+        for it in stopped.filter_map(|id| state.broker(&id.into())).map(|it| &it.fields) {
+            let broker = Incarnation { broker_id: it.broker_id, broker_epoch: it.broker_epoch };
+            match self.propose(Command::Plain(&Change::FenceBroker(broker)), None, &deadline).await
+            {
+                // A new process has replaced it, or the phase is over.
+                Ok(_) | Err(ServiceError::Rejected(_)) => {}
+                Err(error) => return Err(error),
+            }
         }
         let is_open = state
             .unproven_voters()

@@ -29,6 +29,11 @@ pub(in crate::kraft::service) fn all(
 
 /// The reasons why a takeover that leads will not complete without the operator.
 pub(super) fn dead_end(state: &State, report: Option<&Report>) -> Option<String> {
+    if !state.proves_takeovers() && !state.unproven_voters().is_empty() {
+        let text =
+            "an old controller may have missed the seal; the nodes check that after `yakt upgrade`";
+        return Some(text.to_owned());
+    }
     let stranded = report.and_then(|it| it.details.stranded.as_deref());
     let overdue =
         state.unarrived_brokers().filter(|id| stranded.is_some() || !state.is_absent(*id));
@@ -37,6 +42,15 @@ pub(super) fn dead_end(state: &State, report: Option<&Report>) -> Option<String>
         .map(|id| absence(state, id, stranded))
         .chain(unproven)
         .reduce(|all, next| all + ". " + &next)
+}
+
+/// The findings for the status that are no [`dead_end`].
+pub(super) fn warnings(state: &State, report: Option<&Report>) -> Vec<String> {
+    let Some(Report { details, .. }) = report else { return Vec::new() };
+    let awaited = state.absent_brokers().filter(|_| details.stranded.is_none());
+    let mut all = [&details.warnings[..], &details.wrong_addresses].concat();
+    all.extend(awaited.map(|id| absence(state, id, None)));
+    all
 }
 
 fn absence(state: &State, id: BrokerId, stranded: Option<&str>) -> String {

@@ -35,17 +35,9 @@ pub(super) fn described(
     let is_shadow = own.phase == Phase::Shadow;
     let of_shadow = report.filter(|_| is_shadow);
     let may_lead = |id: &BrokerId| {
-        state.proves_takeovers()
-            && !own.takeover.holds_back(*id)
-            && report.is_none_or(|it| !it.details.dead.contains(id))
+        !own.takeover.holds_back(*id) && report.is_none_or(|it| !it.details.dead.contains(id))
     };
-    let mut warnings = report.map(|it| it.details.warnings.clone()).unwrap_or_default();
-    if !state.proves_takeovers() && !state.unproven_voters().is_empty() {
-        warnings.push(
-            "an old controller may have missed the seal; the nodes check that after `yakt upgrade`"
-                .to_owned(),
-        );
-    }
+
     KafkaMigration {
         phase: phase(own.phase),
         turn: own.turn,
@@ -57,7 +49,7 @@ pub(super) fn described(
             .or_else(|| problems::dead_end(state, report)),
         absent_brokers: state.unarrived_brokers().collect(),
         unproven_controllers: state.unproven_voters().into_iter().filter(may_lead).collect(),
-        warnings,
+        warnings: problems::warnings(state, report),
         setback: own.setback.clone(),
         muted: own.is_muted,
         kafka_leader: own.leader.filter(|_| is_shadow).map(|(id, _)| id),

@@ -243,7 +243,7 @@ impl Command {
                 print::line(now.setback.as_deref().unwrap_or("see the log of its leader"))
             )),
             // Only a leader of Kafka tells a shadow its lag.
-            (Self::Handback { .. }, Shadow) => Ok(now.lag.is_some()),
+            (Self::Handback { .. }, Shadow) => Ok(now.lag.is_some() && now.trouble.is_none()),
             (_, phase) => {
                 Err(format!("another command has moved the cluster to the phase {phase}"))
             }

@@ -47,7 +47,12 @@ pub(in crate::cli) fn described(now: &KafkaMigration) -> String {
     lines.extend(now.warnings.iter().map(|it| format!("warning: {}", print::line(it))));
     match now.phase {
         _ if now.controllers.is_empty() => {}
-        MigrationPhase::Leading => lines.extend(signposts(&now.controllers)),
+        MigrationPhase::Leading => {
+            lines.extend(signposts(&now.controllers));
+            if now.absent_brokers.is_empty() {
+                lines.extend(retirement(&now.controllers));
+            }
+        }
         _ => lines.push(table::table(
             ["controller", "address", "role"],
             now.controllers.iter().map(|it| {
@@ -62,11 +67,11 @@ pub(in crate::cli) fn described(now: &KafkaMigration) -> String {
 fn signposts(all: &[ForeignController]) -> Vec<String> {
     let rows = all.iter().map(|it| {
         let state = match it.running {
-            None => "-",
+            None if it.sealed => "-",
             Some(false) => "silent",
             Some(true) if it.idle => "not fetching",
-            Some(true) if !it.sealed => "unproven",
-            Some(true) => "running",
+            Some(true) if it.sealed => "running",
+            _ => "unproven",
         };
         [
             it.id.to_string(),
@@ -86,6 +91,11 @@ fn signposts(all: &[ForeignController]) -> Vec<String> {
                 .to_owned(),
         );
     }
+    lines
+}
+
+fn retirement(all: &[ForeignController]) -> Vec<String> {
+    let mut lines = Vec::new();
     let chosen = |is_needed| {
         Some(
             all.iter().filter(|it| it.is_needed() == is_needed).map(|it| it.id).collect::<Vec<_>>(),

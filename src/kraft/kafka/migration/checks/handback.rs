@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use futures_util::future::join;
 
 use super::findings::Culprit::{Cluster, Controller};
-use super::findings::{ASK_LIMIT, Findings, is_recent};
+use super::findings::{ASK_LIMIT, CURRENT, Findings, is_recent};
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::{Front, each};
 use crate::kraft::kafka::migration::calls::Peer;
@@ -16,7 +16,7 @@ use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::observers::wall_clock_ms;
 use crate::kraft::kafka::sight::inquiry::{Process, Role};
 use crate::kraft::metadata::{
-    BrokerId, KRAFT_VERSION, KafkaMode, KafkaVoter, RegisteredController, State,
+    BrokerId, KRAFT_VERSION, KafkaMode, KafkaVoter, RegisteredController, State, named,
 };
 
 const OR_CHOOSE: &str = "or choose other voters with --controllers";
@@ -40,7 +40,14 @@ impl<E: Env> Front<E> {
         let mut voters = Vec::new();
         let trying =
             each(ids, |id: BrokerId| async move { (id, self.next_voter(kafka, id).await) });
-        let (tried, ()) = join(trying, self.check_held_back(kafka, found)).await;
+        let (tried, deaf) = join(trying, self.possibly_deaf(state, |_| true)).await;
+        // Kafka's leader would give a deaf voter every record. The former voters could then elect it, beside
+        // the leader of the new ones.
+        for id in deaf {
+            found.passing(Controller(id), format!(
+                "it may run without having read the seal; let it reach the nodes, or end its process \
+                 and add --stopped {id}"));
+        }
         for (id, voter) in tried {
             match voter {
                 Ok(voter) => voters.push(voter),
@@ -79,19 +86,36 @@ impl<E: Env> Front<E> {
         if obstacles.is_empty() { Ok(voters) } else { Err(obstacles) }
     }
 
-    /// Kafka's leader would give a deaf voter every record. That voter could then be elected by the former
-    /// voters, beside the leader of the new ones. A dead voter is not deaf when it returns.
-    async fn check_held_back(&self, kafka: &KafkaMode, found: &mut Findings) {
-        let own = &kafka.succession;
-        let held: Vec<_> =
-            own.voters.iter().filter(|it| own.takeover.holds_back(it.id)).cloned().collect();
+    /// The `chosen` former voters that lack a proof of the seal, and may run.
+    pub(super) async fn possibly_deaf(
+        &self,
+        state: &State,
+        chosen: impl Fn(BrokerId) -> bool,
+    ) -> Vec<BrokerId> {
+        let (own, unproven) = (
+            state.kafka().filter(|_| state.proves_takeovers()).map(|it| &it.succession),
+            state.unproven_voters(),
+        );
+        let mut voters =
+            own.map(|it| [&it.voters[..], &it.takeover.retired].concat()).unwrap_or_default();
+        voters.retain(|it| unproven.contains(&it.id) && chosen(it.id));
         let asking =
-            each(held, |it: KafkaVoter| async move { (!self.is_dead(&it).await).then_some(it.id) });
-        for id in asking.await.into_iter().flatten() {
-            found.passing(Controller(id), format!(
-                "it may run without having read the seal; let it reach the nodes, or end its process \
-                 and add --stopped {id}"));
-        }
+            each(
+                voters,
+                |it: KafkaVoter| async move { (!self.is_dead(&it).await).then_some(it.id) },
+            );
+        asking.await.into_iter().flatten().collect()
+    }
+
+    /// A stopped voter may have uncommitted records. When it returns, Kafka's leader cuts them off, which makes
+    /// it deaf to the seal and to the new voters.
+    pub(super) fn danger_of_stopped_voters(&self, state: &State) -> Option<String> {
+        let mut stopped = state.unproven_voters();
+        stopped.extend(self.old_voters().iter().map(|it| it.id));
+        stopped.retain(|id| self.observers.end_of(int(*id), CURRENT).is_none());
+        (!stopped.is_empty()).then(|| format!(
+        "{}: left out while silent. Delete the folder __cluster_metadata-0 of such a controller \
+         before it starts again, or it can take itself for a voter", named("controller", stopped)))
     }
 
     async fn next_voter(&self, kafka: &KafkaMode, id: BrokerId) -> Result<KafkaVoter, String> {

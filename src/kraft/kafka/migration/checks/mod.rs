@@ -89,6 +89,7 @@ impl<E: Env> Front<E> {
                 )
                 .await;
                 found.warnings.extend(self.dangers_under_kafka(state, &voters));
+                found.warnings.extend(self.danger_of_stopped_voters(state));
                 Switch::Yield { voters, node: self.own.node }
             }
             MigrationRequest::Thaw => {

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use futures_util::future::join;
+
 use super::findings::{ASK_LIMIT, CURRENT, Culprit, Findings};
 use super::inquiry::ADDRESS_LISTS;
 use crate::env::{Env, rt};
@@ -146,7 +148,16 @@ impl<E: Env> Front<E> {
         ids: &[BrokerId],
         found: &mut Findings,
     ) {
-        self.inquire_brokers(state).await;
+        // A voter that is held back stays so after its retirement.
+        let is_free =
+            |id| ids.contains(&id) && !state.takeover().is_some_and(|it| it.holds_back(id));
+        let ((), deaf) =
+            join(self.inquire_brokers(state), self.possibly_deaf(state, is_free)).await;
+        for id in deaf {
+            found.passing(Culprit::Controller(id), format!(
+                "it may run without having read the seal; let it reach the nodes, or end its process \
+                 and run `yakt kafka takeover --stopped {id}`"));
+        }
         let running = self.running_signposts();
         for (broker, needed) in self.needs(state) {
             let has_another = needed.iter().any(|id| running.contains(id) && !ids.contains(id));

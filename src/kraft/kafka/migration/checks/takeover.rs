@@ -37,7 +37,7 @@ impl<E: Env> Front<E> {
         let profiles: Vec<Profile> = others.chain([self.profile()]).collect();
         self.check_nodes(state, kafka, &profiles, found);
         self.check_shadow(found);
-        found.warnings.extend_from_slice(&self.options.warnings);
+        found.warnings.extend(self.setting_warnings());
         for (node, fault) in self.doubtful_addresses() {
             found.passing(Node(node), fault);
         }

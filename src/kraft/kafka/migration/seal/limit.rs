@@ -12,6 +12,27 @@ use crate::kraft::kafka::protocol::quorum::FetchPartition;
 use crate::kraft::kafka::sight::seal::{Reading, Stop};
 use crate::kraft::metadata::{BrokerId, Phase, State, seal_end};
 
+/// The high watermark for a reader whose log ends at `end`, and that has this `limit`.
+///
+/// A deaf voter must not get one after its last seal. It could store its wrong voters in a snapshot, which
+/// outlasts a restart. But a starting voter needs one to load its ACLs, and so to answer a probe. A
+/// voter exits if its high watermark falls, and Kafka has committed nothing after the start of the seal.
+pub(in crate::kraft::kafka) fn high_watermark(
+    state: &State,
+    end: u64,
+    limit: Option<u64>,
+) -> Option<u64> {
+    match (state.phase(), limit) {
+        (Phase::Sealing(_), _) => None,
+        (_, None) => Some(state.next_offset().get()),
+        (_, Some(_)) => {
+            let kafka = state.kafka().filter(|it| it.succession.takeover.first_seal.is_some())?;
+            let taken_at = kafka.succession.taken_at.filter(|it| seal_end(*it) == end)?;
+            Some(kafka.epochs.end_of(taken_at.epoch - 1, end)?.end)
+        }
+    }
+}
+
 impl<E: Env> Front<E> {
     /// The end of the last seal that `voter` may get. `None` if it may get every record.
     pub(super) fn limit_of(&self, state: &State, voter: BrokerId) -> Option<u64> {
@@ -59,10 +80,15 @@ impl<E: Env> Front<E> {
     }
 
     /// Notes that the server `id` is not deaf. A registration or a heartbeat shows that, because Kafka
-    /// sends those only to one of the voters that it has read.
+    /// sends those only to one of the voters that it has read. A node with the id of a former voter is
+    /// known to a deaf server too.
     pub(in crate::kraft::kafka) fn note_sealed(&self, id: i32) {
-        let unproven =
-            self.service.node().image().map(|it| it.state.unproven_voters()).unwrap_or_default();
+        let view = self
+            .service
+            .node()
+            .image()
+            .filter(|it| !it.state.former_voters().contains(&self.own.id));
+        let unproven = view.map(|it| it.state.unproven_voters()).unwrap_or_default();
         self.sight
             .lock()
             .seals

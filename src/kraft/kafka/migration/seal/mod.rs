@@ -13,6 +13,7 @@
 //! | `limit` | gives an unproven voter no record after a seal |
 //! | `late` | proves the voters that the takeover has not reached, and appends further seals |
 
+pub(in crate::kraft::kafka) use self::limit::high_watermark;
 use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::protocol::batch::EncodedRecord;
 use crate::kraft::kafka::protocol::quorum::Endpoint;

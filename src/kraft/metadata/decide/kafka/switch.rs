@@ -155,8 +155,7 @@ impl Decider<'_> {
             _ => None,
         };
         let mut decision = Decision { answer: None, steps: self.steps_of(step, tail).into() };
-        if matches!(step, Switch::Lead | Switch::Thaw | Switch::Reseal { .. }) {
-            // The nodes may have changed without a record, and a seal has a further listener.
+        if self.repeats_voters(step) {
             let controllers = &self.kafka()?.controllers;
             if !controllers.is_empty() {
                 decision.write(Entry::Controllers(Arc::clone(controllers)));
@@ -168,6 +167,19 @@ impl Decider<'_> {
         }
         decision.steps.extend((*step == Switch::Lead).then_some(Step::Mend(None)));
         Ok(decision)
+    }
+
+    /// Whether the record of the voters follows `step`.
+    fn repeats_voters(&self, step: &Switch) -> bool {
+        match step {
+            // The nodes may have changed without a record, and a seal has a further listener.
+            Switch::Lead | Switch::Thaw | Switch::Reseal { .. } => true,
+            // A deaf voter that was not held back may have its wrong voters in a snapshot after every seal.
+            Switch::ConfirmStopped(ids) => self.state.unproven_voters().into_iter().any(|id| {
+                ids.contains(&id) && !self.state.takeover().is_some_and(|it| it.holds_back(id))
+            }),
+            _ => false,
+        }
     }
 
     /// `step`, and the elections of the partitions that have waited for the brokers whose absence it ends.

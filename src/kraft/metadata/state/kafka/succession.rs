@@ -363,7 +363,11 @@ impl State {
             Switch::Confirm => own.is_muted = false,
             Switch::Outbid(epoch) => kafka.epochs.raise_above(*epoch),
             Switch::Forget(ids) => {
-                own.voters.retain(|voter| !ids.contains(&voter.id));
+                for voter in own.voters.extract_if(.., |voter| ids.contains(&voter.id)) {
+                    if own.takeover.holds_back(voter.id) {
+                        own.takeover.retired.push(voter);
+                    }
+                }
                 own.is_muted &= !own.voters.is_empty();
                 for id in ids {
                     kafka.registered.remove(id);

@@ -10,7 +10,7 @@ use super::Phase;
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::State;
 use crate::kraft::metadata::{
-    BrokerId, Fact, Inherited, Original, Piece, Position, Switch, Timestamp,
+    BrokerId, Fact, Inherited, KafkaVoter, Original, Piece, Position, Switch, Timestamp,
 };
 
 /// The reason why one of Kafka's former voters can never lead again.
@@ -32,6 +32,8 @@ pub(crate) enum SealProof {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Takeover {
     pub(crate) proofs: BTreeMap<BrokerId, SealProof>,
+    /// The voters that were retired while they were held back. A handback tries their addresses.
+    pub(crate) retired: Vec<KafkaVoter>,
     /// The end of the first seal in the tail.
     pub(crate) first_seal: Option<Position>,
     /// The end of the last seal that YAKt has appended while it led.
@@ -91,13 +93,18 @@ impl State {
         self.has_diverged(broker) || self.is_absent(broker)
     }
 
-    /// Kafka's former voters that are not known to have read a seal, while YAKt leads.
-    pub(crate) fn unproven_voters(&self) -> BTreeSet<BrokerId> {
+    /// The voters that the takeover has replaced, while YAKt leads.
+    pub(crate) fn former_voters(&self) -> BTreeSet<BrokerId> {
         let own = self.kafka().map(|it| &it.succession).filter(|it| it.phase == Phase::Leading);
         let Some(own) = own else { return BTreeSet::new() };
-        let proofs = &own.takeover.proofs;
-        let all = own.voters.iter().map(|it| it.id).chain(proofs.keys().copied());
-        all.filter(|id| proofs.get(id) != Some(&SealProof::Read)).collect()
+        own.voters.iter().map(|it| it.id).chain(own.takeover.proofs.keys().copied()).collect()
+    }
+
+    /// Those of them that are not known to have read a seal.
+    pub(crate) fn unproven_voters(&self) -> BTreeSet<BrokerId> {
+        let mut all = self.former_voters();
+        all.retain(|id| self.takeover().and_then(|it| it.proofs.get(id)) != Some(&SealProof::Read));
+        all
     }
 
     /// Applies the part of `step` that concerns the [`Takeover`], after the other part.
