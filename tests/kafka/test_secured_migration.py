@@ -67,7 +67,7 @@ class LateVoterWithAcls(MigrationCase):
 
     def test_a_voter_that_starts_after_the_takeover_loads_the_acls_that_allow_its_probe(self):
         self.start_kafka("3.9.2")
-        rights = "--operation ClusterAction --operation Describe --operation DescribeConfigs"
+        rights = "--operation ClusterAction --operation Alter --operation DescribeConfigs"
         self.admin("AclCommand", f"--add --allow-principal User:alice --cluster {rights}")
         file, settings = self.folder / "controller.properties", self.controllers[0].file.read_text()
         file.write_text(settings.replace('"admin" password="admin-secret"', '"alice" password="alice-secret"'))

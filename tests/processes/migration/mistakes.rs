@@ -50,6 +50,7 @@ fn a_malformed_setting_stops_a_new_node_and_a_takeover_but_no_member() {
     for node in [1, 2] {
         pair.start(node, "--kafka-properties=file");
     }
+    pair.cluster.wait_until_whole();
     pair.run(CHECK, 0, "nodes 1,2: line 4 of file: YAKt ignores");
 
     write("delete.topic.enable=false # never");

@@ -81,7 +81,7 @@ impl Model {
             }
             Switch::StopWaiting => own.are_awaited = false,
             Switch::Yield { .. } | Switch::Retreat { .. } | Switch::Release { .. } => {
-                own.unheard.clear()
+                own.unheard.clear();
             }
             _ => {}
         }
