@@ -8,7 +8,7 @@ from pathlib import Path
 
 import wire
 from firewall import FirewallCase
-from harness import MARKS, PROGRAM, slow, until
+from harness import MARKS, PROGRAM, run, slow, until
 
 
 class SealCase(FirewallCase):
@@ -125,11 +125,43 @@ class ReleasedSeal(SealCase):
         self.assert_no_election_without_the_nodes()
         self.wait_until_healthy()
 
-    def test_a_rival_is_named_and_no_controller_exits(self):
+    def start_two_quorums(self):
         deaf = self.take_over_with_the_release()
+        self.create_in_kafka("orders", self.brokers)
+        self.brokers[0].send("orders")
         self.nodes[1].kill()
         until("the deaf voter leads", lambda: self.kafka_leader() is deaf)
         self.restart_node(self.nodes[1])
         self.assertRegex(self.problem("rival_quorum"), rf"controller {deaf.number} leads a second quorum.*so stop ")
         self.expect("takeover", 1, "second quorum")
         self.assert_no_faults(*self.controllers)
+        for controller in self.controllers:
+            controller.kill()
+
+    def assert_one_quorum_has_the_message(self):
+        self.create_in_kafka(next(MARKS), self.brokers)
+        self.assertEqual(self.brokers[0].offsets("orders"), (0, 1))
+        self.assert_no_faults(*self.brokers)
+
+    def test_a_rival_is_named_and_the_nodes_go_on_without_it(self):
+        self.start_two_quorums()
+        broker = self.brokers[0]
+        broker.kill()
+        (broker.directory / "__cluster_metadata-0").rename(self.folder / "aside")
+        self.settings = re.sub("controller.quorum.voters.*", "", self.settings)
+        broker.configure("broker", f"controller.quorum.bootstrap.servers={self.addr(1, 3)}")
+        until("its session is over", lambda: self.status(5) == "FENCED", 180)
+        self.start_servers(broker)
+        self.expect("retire 0,1,2", 0, "no signpost")
+        self.assert_one_quorum_has_the_message()
+        self.wait_until_healthy()
+
+    def test_a_rescue_ends_two_quorums(self):
+        self.start_two_quorums()
+        node, data = self.nodes[1], self.folder / "rescued"
+        node.kill()
+        run([PROGRAM, "kafka", "import", *(it.directory for it in self.servers.values()), "--data", data, "--yes"])
+        addrs = ["--kafka", self.controllers[0].controller_addr, "--kafka-advertise", f"127.0.0.1:{self.port + 90}"]
+        node.command = [PROGRAM, "node", "-i", "1", "-a", self.addr(1), "--data", str(data), *addrs]
+        node.start()
+        self.assert_one_quorum_has_the_message()

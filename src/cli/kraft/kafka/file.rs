@@ -90,6 +90,19 @@ pub(super) fn items(list: &str, separator: char) -> impl Iterator<Item = &str> {
     list.split(separator).map(trimmed).filter(|it| !it.is_empty())
 }
 
+pub(super) const COMMENT: &str =
+    "a comment after a value is part of that value, so give it a line of its own";
+
+const QUOTES: &str = "quotes are part of a value, so remove them";
+
+/// The repair of a value that is written as in another format.
+pub(super) fn repair_of(value: &str) -> Option<&'static str> {
+    if value.split_whitespace().any(|word| word.starts_with('#')) {
+        return Some(COMMENT);
+    }
+    value.starts_with(['"', '\'']).then_some(QUOTES)
+}
+
 impl ControllerFile {
     /// `chosen` is the value of `--kafka-listener-name`.
     pub(super) fn read(path: &Path, chosen: Option<&ListenerName>) -> Result<Self, String> {
@@ -159,7 +172,7 @@ impl ControllerFile {
     }
 
     fn repair_of(&self, key: &str) -> Option<&'static str> {
-        super::slips::repair_of(self.settings.get(key)?)
+        repair_of(self.settings.get(key)?)
     }
 
     /// The line of `key`, and the file.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::file::ControllerFile;
+use super::file::{COMMENT, ControllerFile, repair_of};
 use crate::kraft::metadata::Fallbacks;
 use crate::quote::quoted;
 
@@ -26,18 +26,6 @@ const LENIENT: [&str; 4] = [
     "ssl.endpoint.identification.algorithm",
     "super.users",
 ];
-
-const COMMENT: &str = "a comment after a value is part of that value, so give it a line of its own";
-
-const QUOTES: &str = "quotes are part of a value, so remove them";
-
-/// The repair of a value that is written as in another format.
-pub(super) fn repair_of(value: &str) -> Option<&'static str> {
-    if value.split_whitespace().any(|word| word.starts_with('#')) {
-        return Some(COMMENT);
-    }
-    value.starts_with(['"', '\'']).then_some(QUOTES)
-}
 
 fn has_comment(value: &str) -> bool {
     value.contains(['#', '!']) || value.contains("//")

@@ -10,12 +10,11 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::calls::{ANONYMOUS, Peer, Survey};
-use super::drive::RETRY_PAUSE;
 use super::election::MARGIN_MAX;
 use super::parse::Parser;
 use super::pending::Pending;
 use super::seal::LENGTH_MAX;
-use super::turn::{Halt, LOOK_INTERVAL, Turn};
+use super::turn::{Halt, LOOK_INTERVAL, RETRY_PAUSE, Turn};
 use crate::env::{Env, rt};
 use crate::kraft::kafka::number::long;
 use crate::kraft::kafka::sight::seal::Reading;

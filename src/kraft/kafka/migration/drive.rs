@@ -7,7 +7,7 @@ use futures_util::future::try_join3;
 
 use super::claim::Direction;
 use super::shadow::Follower;
-use super::turn::{Halt, LOOK_INTERVAL, Turn};
+use super::turn::{Halt, LOOK_INTERVAL, RETRY_PAUSE, Turn};
 use crate::env::{Env, rt};
 use crate::kraft::kafka::front::Front;
 use crate::kraft::metadata::{Phase, Switch};
@@ -15,9 +15,6 @@ use crate::raft::Term;
 
 /// The work outlasts this much time without a majority. It may be in the middle of a large snapshot.
 const LAPSE_LIMIT: Duration = Duration::from_secs(1);
-
-/// Pause after a failure, and between two surveys.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
 impl<E: Env> Front<E> {
     /// The term, the turn and the phase, while this node leads beside Kafka's controllers.

@@ -9,7 +9,7 @@ use futures_util::stream::FuturesUnordered;
 
 use super::calls::{CALL_LIMIT, Peer};
 use super::pending::Pending;
-use super::seal;
+use super::seal_records;
 use super::shadow::{Fetched, Follower};
 use super::turn::{Halt, Packer, Turn};
 use crate::env::{Env, rt};
@@ -216,8 +216,10 @@ impl<E: Env> Turn<'_, E> {
             voters: self.front.old_voters().iter().map(|it| key(it.id)).collect(),
             granting: granting.iter().copied().map(key).collect(),
         };
-        let (first, filler) =
-            (EncodedRecord::of(&LogRecord::LeaderChange(change)), seal::filler(self.front.own.id));
+        let (first, filler) = (
+            EncodedRecord::of(&LogRecord::LeaderChange(change)),
+            seal_records::filler(self.front.own.id),
+        );
         let (view, start) = (self.front.service.node().image(), pending.end().end);
         let own = view.as_ref().and_then(|it| it.state.kafka()).map(|it| &it.succession);
         let is_first = own.is_none_or(|it| it.tail.is_none());
@@ -226,7 +228,9 @@ impl<E: Env> Turn<'_, E> {
             (self.front.sight.lock().reach.max(start) + margin).max(own.map_or(0, |it| it.reach));
         let mut seal = vec![first];
         seal.extend((start..reach.min(start + SEAL_RECORDS_MAX)).map(|_| filler.clone()));
-        seal.extend(view.iter().flat_map(|it| render::dynamic_quorum(&seal::voters(&it.state))));
+        seal.extend(
+            view.iter().flat_map(|it| render::dynamic_quorum(&seal_records::voters(&it.state))),
+        );
         drop(view);
         let (from, claim) = (pending.start(), Claim { epoch, node: self.front.own.node });
         let packer = Packer::new::<E>().with(pending.sealed(epoch, [seal, vec![filler]]))?;

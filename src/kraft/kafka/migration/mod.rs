@@ -8,7 +8,7 @@
 //! | `drive`, `turn` | the leader's work in each phase; its way into the log |
 //! | `shadow`, `election`, `announce` | follows Kafka's leader; wins the votes; calls the voters |
 //! | `claim` | brings a seal, or the voters of a handback, to a majority |
-//! | `seal` | the records of a seal, and the proof that each voter has read them |
+//! | `seal_records`, `seal` | the records of a seal; the proof that each voter has read them |
 //! | `arrivals` | waits for the brokers after a takeover, or hands back |
 //! | `serve` | answers readers whose logs Kafka has written |
 //! | `checks` | the obstacles to each step of the operator |
@@ -34,6 +34,7 @@ mod parse;
 mod pending;
 mod salvage;
 mod seal;
+mod seal_records;
 mod serve;
 mod shadow;
 #[cfg(test)]

@@ -107,7 +107,7 @@ impl Parser {
             LogRecord::UnregisterController(it) => Fact::RemoveController(number(it.id)?),
             LogRecord::ZkState(it) => Fact::ZkState(it.state),
             // Only a leader that has not read a seal can commit it, and that one counts the former voters.
-            LogRecord::Voters(it) if super::seal::is_seal(&it) => Fact::Nothing,
+            LogRecord::Voters(it) if super::seal_records::is_seal(&it) => Fact::Nothing,
             LogRecord::Voters(it) => {
                 let voters =
                     it.voters.iter().map(|it| self.voter(it.id, it.directory, &it.endpoints));

@@ -13,6 +13,9 @@ use crate::node::ProposeError;
 use crate::probe::buggify;
 use crate::raft::Term;
 
+/// Pause after a failure, and between two surveys.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
 /// Longest wait for a step. One may apply millions of partitions.
 const STEP_LIMIT: Duration = Duration::from_mins(5);
 

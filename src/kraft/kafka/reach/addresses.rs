@@ -9,15 +9,15 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use serde::{Deserialize, Serialize};
 
 use crate::codec::{decode_versioned, encode_versioned};
 use crate::env::{Env, rt};
 use crate::kraft::kafka::archive::NEWS_REQUEST;
 use crate::kraft::kafka::front::Front;
 use crate::kraft::kafka::protocol::quorum::ApiVersionsRequest;
+use crate::kraft::kafka::sight::reach::{Attempt, Failures, News};
 use crate::kraft::metadata::{KafkaMode, named};
-use crate::raft::{NodeId, Term};
+use crate::raft::NodeId;
 
 /// Longest wait for a node. The checks of a takeover wait for it too.
 const ATTEMPT_LIMIT: Duration = Duration::from_millis(1_500);
@@ -30,31 +30,6 @@ const REFUSAL_PAUSE: Duration = Duration::from_mins(10);
 
 /// `yakt health` names an address after this many failures in a row. One may be a restart.
 const FAILURES_NAMED: u32 = 2;
-
-/// The failed attempts in a row at one address.
-#[derive(Clone, Serialize, Deserialize)]
-struct Failures {
-    count: u32,
-    reason: String,
-}
-
-/// The last attempt at one node. `I` is a monotonic clock's instant.
-pub(super) struct Attempt<I> {
-    addr: String,
-    failures: Option<Failures>,
-    at: I,
-    pause: Duration,
-}
-
-/// One node's answer to the leader.
-#[derive(Serialize, Deserialize)]
-pub(super) struct News {
-    node: NodeId,
-    term: Term,
-    attempts: BTreeMap<NodeId, Option<Failures>>,
-    bad_settings: Vec<String>,
-    warnings: Vec<String>,
-}
 
 fn is_local(addr: &str) -> bool {
     addr.to_ascii_lowercase().starts_with("localhost:")

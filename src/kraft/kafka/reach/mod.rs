@@ -8,18 +8,15 @@
 //! | `addresses` | the nodes try each other's addresses, and the leader collects their news |
 //! | `passing` | a leader that no broker reaches passes the lead on |
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use self::addresses::{Attempt, News};
 use super::front::Front;
 use super::number::checked;
+use super::sight::reach::Observations;
 use crate::env::{Env, rt};
 use crate::kraft::metadata::BrokerId;
 use crate::kraft::service::preflight::SETTLING;
-use crate::raft::{NodeId, Term};
-use crate::sync::Mutex;
 
 mod addresses;
 mod passing;
@@ -32,35 +29,6 @@ const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Largest number of brokers whose requests are remembered.
 const CONTACTS_MAX: usize = 10_000;
-
-/// One node's observations under the leader of one term. `I` is a monotonic clock's instant.
-struct Observations<I> {
-    term: Term,
-    /// The last heartbeat or registration of each broker.
-    contacts: BTreeMap<BrokerId, I>,
-    /// This node's last attempt at the address of each other node.
-    attempts: BTreeMap<NodeId, Attempt<I>>,
-    /// The answers of the running members to the leader.
-    news: BTreeMap<NodeId, News>,
-}
-
-impl<I> Observations<I> {
-    const fn new(term: Term) -> Self {
-        Self { term, contacts: BTreeMap::new(), attempts: BTreeMap::new(), news: BTreeMap::new() }
-    }
-}
-
-pub(super) struct Reach<E: Env> {
-    seen: Mutex<Observations<rt::Instant<E>>>,
-    /// Held while the lead is passed on, so that no fencing overtakes that.
-    passing: tokio::sync::Mutex<()>,
-}
-
-impl<E: Env> Default for Reach<E> {
-    fn default() -> Self {
-        Self { seen: Mutex::new(Observations::new(0)), passing: tokio::sync::Mutex::default() }
-    }
-}
 
 impl<E: Env> Front<E> {
     /// Calls `work` with the observations of the present term.

@@ -7,6 +7,7 @@ use super::protocol::quorum::Leader;
 use crate::kraft::metadata::{BrokerId, Phase};
 
 pub(super) mod inquiry;
+pub(super) mod reach;
 pub(super) mod seal;
 pub(super) mod settings;
 

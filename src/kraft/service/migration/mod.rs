@@ -22,6 +22,7 @@ use crate::kraft::metadata::{
 use crate::machine::{self, Applied, Replicated};
 use crate::node::{Consistency, ProposeError, ReadError};
 
+mod advice;
 pub(crate) mod preflight;
 pub(super) mod problems;
 pub(super) mod status;

@@ -1,9 +1,10 @@
 //! The problems of a move between the quorums, and those that only the leader's report shows.
 
-use super::preflight::{ABSENCE_LIMIT, ARRIVAL_LIMIT, Details, Report, SETTLING};
+use super::advice::absence;
+use super::preflight::{Details, Report, SETTLING};
 use super::status::{migration, phase};
 use crate::kraft::api::{ForeignController, MigrationPhase};
-use crate::kraft::metadata::{BrokerId, State};
+use crate::kraft::metadata::State;
 
 /// Each kind of problem, with the present ones.
 pub(in crate::kraft::service) fn all(
@@ -25,49 +26,6 @@ pub(in crate::kraft::service) fn all(
         ("wrong_address", details.wrong_addresses.clone()),
     ];
     of_phase(state, report).into_iter().chain(observed)
-}
-
-/// The reasons why a takeover that leads will not complete without the operator.
-pub(super) fn dead_end(state: &State, report: Option<&Report>) -> Option<String> {
-    if !state.proves_takeovers() && !state.unproven_voters().is_empty() {
-        let text =
-            "an old controller may have missed the seal; the nodes check that after `yakt upgrade`";
-        return Some(text.to_owned());
-    }
-    let stranded = report.and_then(|it| it.details.stranded.as_deref());
-    let overdue =
-        state.unarrived_brokers().filter(|id| stranded.is_some() || !state.is_absent(*id));
-    let unproven = report.into_iter().flat_map(|it| it.details.unproven.clone());
-    overdue
-        .map(|id| absence(state, id, stranded))
-        .chain(unproven)
-        .reduce(|all, next| all + ". " + &next)
-}
-
-/// The findings for the status that are no [`dead_end`].
-pub(super) fn warnings(state: &State, report: Option<&Report>) -> Vec<String> {
-    let Some(Report { details, .. }) = report else { return Vec::new() };
-    let awaited = state.absent_brokers().filter(|_| details.stranded.is_none());
-    let mut all = [&details.warnings[..], &details.wrong_addresses].concat();
-    all.extend(awaited.map(|id| absence(state, id, None)));
-    all
-}
-
-fn absence(state: &State, id: BrokerId, stranded: Option<&str>) -> String {
-    let risk = "If it runs, it goes on leading after its fencing, and loses the messages that it \
-                acknowledges with acks=1";
-    let outlook = match stranded {
-        _ if !state.is_absent(id) => format!("the nodes no longer wait for it. {risk}"),
-        Some(obstacles) => format!(
-            "the nodes cannot hand back ({obstacles}). They fence it after {} s of silence. {risk}",
-            ABSENCE_LIMIT.as_secs()
-        ),
-        None => format!("the nodes hand back after {} s of silence", ARRIVAL_LIMIT.as_secs()),
-    };
-    format!(
-        "broker {id} has not arrived since the takeover, and {outlook}. Let it connect to every \
-         node, or stop it and run `yakt kafka takeover --stopped {id}`"
-    )
 }
 
 fn of_phase(state: &State, report: Option<&Report>) -> [(&'static str, Vec<String>); 6] {

@@ -1,7 +1,7 @@
 //! The state of a move, from the replicated phase and the leader's report.
 
+use super::advice;
 use super::preflight::{Report, SETTLING};
-use super::problems;
 use crate::kraft::api::{ForeignController, KafkaMigration, MigrationPhase};
 use crate::kraft::metadata::{BrokerId, KafkaMode, KafkaVoter, Phase, SealProof, State};
 use crate::metrics::Scrape;
@@ -46,10 +46,10 @@ pub(super) fn described(
         behind_ms: of_shadow.and_then(|it| it.behind?.as_millis().try_into().ok()),
         trouble: report
             .and_then(|it| it.trouble.clone())
-            .or_else(|| problems::dead_end(state, report)),
+            .or_else(|| advice::dead_end(state, report)),
         absent_brokers: state.unarrived_brokers().collect(),
         unproven_controllers: state.unproven_voters().into_iter().filter(may_lead).collect(),
-        warnings: problems::warnings(state, report),
+        warnings: advice::warnings(state, report),
         setback: own.setback.clone(),
         muted: own.is_muted,
         kafka_leader: own.leader.filter(|_| is_shadow).map(|(id, _)| id),

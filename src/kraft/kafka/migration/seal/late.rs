@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use super::LENGTH_MAX;
 use crate::env::{Env, rt};
 use crate::kraft::kafka::migration::pending::inherited;
+use crate::kraft::kafka::migration::seal_records;
 use crate::kraft::kafka::migration::turn::{Halt, Turn};
 use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::protocol::batch::EncodedRecord;
@@ -219,10 +220,12 @@ impl<E: Env> LateProofs<'_, E> {
     }
 
     async fn reseal(&mut self, fillers: u16) -> Result<(), Halt> {
-        let voters = self.turn.look(|state| Some(EncodedRecord::of(&super::voters(state))));
+        let voters = self.turn.look(|state| Some(EncodedRecord::of(&seal_records::voters(state))));
         let voters = voters.ok_or_else(|| "the node has no state".to_owned())?;
-        let records =
-            [super::filler(self.turn.front.own.id), EncodedRecord { ends_batch: true, ..voters }];
+        let records = [
+            seal_records::filler(self.turn.front.own.id),
+            EncodedRecord { ends_batch: true, ..voters },
+        ];
         // The machine gives them their epoch.
         let records = Piece::of(&records.map(|it| inherited(Fact::Nothing, 0, it)));
         tracing::info!(fillers, "appending another seal");

@@ -13,9 +13,9 @@
 //!
 //! The deaf voter then holds three endpoints, and would pass a second probe in this epoch.
 
-use super::spare;
 use crate::env::Env;
 use crate::kraft::kafka::migration::calls::Peer;
+use crate::kraft::kafka::migration::seal_records::spare;
 use crate::kraft::kafka::migration::turn::Turn;
 use crate::kraft::kafka::number::int;
 use crate::kraft::kafka::protocol::quorum::{Endpoint, Leader};
