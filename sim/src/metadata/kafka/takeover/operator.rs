@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::super::disk::below;
 use super::super::kraft::{directory, endpoint, host, now};
-use super::super::site::{Site, pause};
+use super::super::site::{BROKERS, Site, pause};
 use super::export;
 use super::plan::Action;
 use crate::load::client::Client;
@@ -123,6 +123,12 @@ impl Operator {
     /// Like [`phase`](Self::phase). A takeover is under way until all brokers have arrived.
     pub(super) async fn outcome(&mut self) -> Result<&'static str, String> {
         let (phase, status) = self.status().await?;
+        // The tools register further brokers, which end with the faults.
+        let absent = status["absentBrokers"].as_array().into_iter().flatten();
+        let ended: Vec<_> = absent.filter(|id| id.as_i64() > Some(BROKERS.into())).collect();
+        if !ended.is_empty() {
+            self.send(&Request::post("/confirm_stopped", json!({ "ids": ended }))).await?;
+        }
         if status["absentBrokers"] == json!([]) {
             Ok(phase)
         } else {
