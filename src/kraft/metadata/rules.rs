@@ -65,6 +65,8 @@ pub(super) enum Rule {
     EligibleWinners,
     /// A takeover keeps the proofs of its seal, and waits for the brokers.
     ProvenTakeovers,
+    /// A cancel is not unclean while a replica of an earlier target is in sync.
+    EarlierTargets,
 }
 
 impl Rule {
@@ -96,7 +98,8 @@ impl Rule {
             | Self::SeparatedUsers
             | Self::InheritedDirectories
             | Self::EligibleWinners
-            | Self::ProvenTakeovers => 4,
+            | Self::ProvenTakeovers
+            | Self::EarlierTargets => 4,
         }
     }
 }

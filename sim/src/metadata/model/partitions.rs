@@ -337,6 +337,11 @@ impl Model {
             next.origin = None;
             next.isr.retain(|id| next.replicas.contains(id));
             if next.isr.is_empty() {
+                if self.version >= 4
+                    && self.partitions[at].isr.iter().any(|id| next.removing.contains(id))
+                {
+                    return Err("invalid_assignment");
+                }
                 let first = self.least_harmed(&next, next.replicas.iter().copied());
                 let first =
                     first.filter(|_| self.unclean(change.topic)).ok_or("invalid_assignment")?;

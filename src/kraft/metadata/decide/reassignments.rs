@@ -63,7 +63,10 @@ impl Decider<'_> {
                 let heir = self
                     .fullest(row, origin.iter().copied())
                     .filter(|_| self.state.allows_unclean_leaders(topic));
-                cancel(&mut next, origin, heir)?;
+                // KRaft would keep a replica of an earlier target, and so lose no message.
+                let is_avoidable = self.state.rules.has(Rule::EarlierTargets)
+                    && lists.isr.iter().any(|id| !lists.adding.contains(id));
+                cancel(&mut next, origin, heir.filter(|_| !is_avoidable))?;
                 if self.has_only_lost_heirs(row, &next) {
                     let message = "the replicas that would lead have lost their directories, \
                                    so records would be lost";
