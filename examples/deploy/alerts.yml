@@ -68,6 +68,14 @@ groups:
         annotations:
           summary: "More than 1% of the syncs of {{ $labels.instance }} take over 100 ms."
 
+      # A node writes its next snapshot before it removes the last one.
+      - alert: YaktDiskNearlyFull
+        expr: yakt_disk_free_bytes < 0.1 * yakt_disk_total_bytes or yakt_disk_free_bytes < yakt_snapshot_bytes
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full. A node with a full disk stops."
+
       - alert: YaktServerErrors
         expr: >-
           sum by (job, instance) (rate(yakt_http_responses_total{status=~"5..", route!="/readyz"}[5m]))

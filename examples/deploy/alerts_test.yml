@@ -149,6 +149,31 @@ tests:
             exp_annotations:
               summary: "More than 1% of the syncs of a take over 100 ms."
 
+  - name: a disk is reported below a tenth of its size, or without room for a snapshot
+    interval: 1m
+    input_series:
+      - series: 'yakt_disk_free_bytes{job="yakt", instance="a"}'
+        values: 110x9 90x50
+      - series: 'yakt_disk_total_bytes{job="yakt", instance="a"}'
+        values: 1000x60
+      - series: 'yakt_disk_free_bytes{job="yakt", instance="b"}'
+        values: 300x60
+      - series: 'yakt_disk_total_bytes{job="yakt", instance="b"}'
+        values: 1000x60
+      - series: 'yakt_snapshot_bytes{job="yakt", instance="b"}'
+        values: 200x9 400x50
+    alert_rule_test:
+      - {alertname: YaktDiskNearlyFull, eval_time: 14m}
+      - alertname: YaktDiskNearlyFull
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: yakt, instance: a}
+            exp_annotations:
+              summary: "The disk of a is nearly full. A node with a full disk stops."
+          - exp_labels: {severity: warning, job: yakt, instance: b}
+            exp_annotations:
+              summary: "The disk of b is nearly full. A node with a full disk stops."
+
   - name: failed requests are reported, and failed probes are not
     interval: 1m
     input_series:

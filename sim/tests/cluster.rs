@@ -222,6 +222,25 @@ fn a_node_reports_its_disk_only_while_it_is_slow_or_hung() {
     });
 }
 
+#[test]
+fn a_node_warns_only_while_its_disk_is_nearly_full() {
+    simulate(1, || async {
+        let world = World::new(WorldConfig::default());
+        let disk = world.disk(&host(1));
+        let observed = world.start(&host(1), move |env| async move {
+            let options = NodeOptions::new(1, "n1:5010", http(1), "/data");
+            let node = yakt::node::Node::<_, yakt::metadata::Metadata>::new(env, options);
+            assert_eq!(node.warnings(), [""; 0]);
+            disk.inject(FaultKind::NoSpace);
+            assert!(node.warnings().concat().contains("nearly full disk: 0 of"));
+            assert_eq!(node.problems(), [""; 0]);
+            disk.clear(FaultKind::NoSpace);
+            assert_eq!(node.warnings(), [""; 0]);
+        });
+        observed.await.unwrap();
+    });
+}
+
 /// The founder of a cluster of 0.2.0 returns with the new program. It has applied no command, so it
 /// asks whether it must still activate a version. No entry reaches it until it is removed.
 #[test]

@@ -38,6 +38,7 @@ async fn contract<E: Env>(env: E, place: Place<'_>) {
     synced_bytes_are_read_back_by_the_next_opener(&env, &place);
     a_file_has_one_opener_at_a_time(&env, &place);
     reading_past_the_end_is_an_error(&env, &place);
+    a_disk_reports_its_space(&env, &place);
     blocking_work_runs_once_even_if_the_caller_gives_up(&env).await;
     a_worker_passes_on_the_result_of_its_work(&env).await;
     random_numbers_vary::<E>();
@@ -201,6 +202,11 @@ fn synced_bytes_are_read_back_by_the_next_opener<E: Env>(env: &E, place: &Place<
     let mut bytes = [1; 9];
     file.read(4999, &mut bytes).expect("read");
     assert_eq!(&bytes, b"\0durable\0", "unwritten bytes are zero");
+}
+
+fn a_disk_reports_its_space<E: Env>(env: &E, place: &Place<'_>) {
+    let space = env.disk_space(place.dir).expect("a known space");
+    assert!(0 < space.free_bytes && space.free_bytes < space.total_bytes, "{space:?}");
 }
 
 fn a_file_has_one_opener_at_a_time<E: Env>(env: &E, place: &Place<'_>) {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::exit::Reported;
 use super::remote::{Endpoints, Positional};
 use super::status::{
-    Liveness, SURVEY_LIMIT, Seen, different_clusters, of_addresses, reported, survey,
+    Liveness, SURVEY_LIMIT, Seen, different_clusters, of_addresses, reported, survey, warned,
 };
 use super::{Failure, print};
 use crate::node::{ClusterStatus, MemberStatus};
@@ -18,7 +18,8 @@ use crate::raft::NodeId;
 /// Check the nodes of a cluster.
 ///
 /// The exit code is 0 if all addresses belong to one cluster, and all nodes are ready and report no
-/// problem. Otherwise it is 1. A non-voter that is down only causes a warning.
+/// problem. Otherwise it is 1. A warning, such as a nearly full disk or a non-voter that is down,
+/// keeps the exit code 0.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -45,6 +46,8 @@ pub(super) struct Findings {
     /// The reason why the cluster does not serve.
     pub(super) outage: Option<String>,
     pub(super) problems: Vec<String>,
+    /// Advice. It does not change the exit code.
+    pub(super) warnings: Vec<String>,
     /// Further lines of the text.
     pub(super) lines: Vec<String>,
     /// A further member of the JSON.
@@ -81,11 +84,12 @@ pub(super) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
         problems.extend(idle_members(&remote, &cluster, &nodes).await);
     }
     problems.extend(current.outage);
+    let mut warnings = warned(&nodes);
     let up = nodes.values().filter(|it| it.liveness == Liveness::Up).count();
     for (id, node) in nodes.iter().filter(|(_, it)| it.liveness != Liveness::Up) {
         let text = format!("{id}: {}; see `{PROGRAM} status`", node.liveness);
         if cluster.nodes.iter().any(|it| it.id == *id && it.non_voter) {
-            print::notice(format_args!("warning: the non-voter {text}\n"));
+            warnings.push(format!("the non-voter {text}"));
         } else {
             problems.push(format!("node {text}"));
         }
@@ -93,10 +97,11 @@ pub(super) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
     problems.extend(reported(&nodes));
     problems.extend(open_nodes(&remote, &cluster).await);
     problems.extend(current.problems);
+    warnings.extend(current.warnings);
     if args.json {
         let mut answer = json!({
-            "healthy": problems.is_empty(), "problems": problems, "leader": cluster.leader,
-            "nodes": nodes.len(), "nodesUp": up,
+            "healthy": problems.is_empty(), "problems": problems, "warnings": warnings,
+            "leader": cluster.leader, "nodes": nodes.len(), "nodesUp": up,
         });
         if let Some((key, value)) = current.json {
             answer[key] = value;
@@ -109,6 +114,7 @@ pub(super) async fn run<S: Extension>(args: Args) -> Result<(), Failure> {
         print::result(format_args!("nodes:      {up} of {} up, {leader}", nodes.len()))?;
         current.lines.iter().try_for_each(print::result)?;
         problems.iter().try_for_each(|problem| print::result(format_args!("- {problem}")))?;
+        warnings.iter().try_for_each(|it| print::result(format_args!("warning: {it}")))?;
         for (id, _) in
             nodes.iter().filter(|(_, it)| it.liveness == Liveness::Up && it.problems.is_none())
         {

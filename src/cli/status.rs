@@ -50,6 +50,7 @@ pub(super) struct Seen {
     pub(super) liveness: Liveness,
     /// The problems that it reports. `None` if it does not answer this command.
     pub(super) problems: Option<Vec<String>>,
+    warnings: Vec<String>,
     matched: Option<u64>,
     /// A node that cannot reach it, and the failure.
     failure: Option<(NodeId, Unreachable)>,
@@ -71,7 +72,9 @@ pub(super) async fn survey(remote: &Endpoints, cluster: &ClusterStatus) -> BTree
     let judge = leader.unwrap_or(cluster);
     let seen = |member: &MemberStatus| {
         let known = judge.nodes.iter().find(|it| it.id == member.id).unwrap_or(member);
-        let problems = answers.iter().find(|it| it.node == member.id).map(|it| it.problems.clone());
+        let own = answers.iter().find(|it| it.node == member.id);
+        let problems = own.map(|it| it.problems.clone());
+        let warnings = own.map(|it| it.warnings.clone()).unwrap_or_default();
         let liveness = match (leader, problems.is_some(), &known.unreachable) {
             (Some(_), true, Some(_)) => Liveness::CutOff,
             (Some(_), _, None) | (None, true, _) => Liveness::Up,
@@ -82,7 +85,7 @@ pub(super) async fn survey(remote: &Endpoints, cluster: &ClusterStatus) -> BTree
             _ => Liveness::Down,
         };
         let failure = known.unreachable.clone().map(|failure| (judge.node, failure));
-        (member.id, Seen { liveness, problems, matched: known.matched, failure })
+        (member.id, Seen { liveness, problems, warnings, matched: known.matched, failure })
     };
     cluster.nodes.iter().map(seen).collect()
 }
@@ -115,11 +118,21 @@ pub(super) fn different_clusters(answers: &[(&str, ClusterStatus)]) -> Option<St
     })
 }
 
-/// The problems that the members report. Members with the same problem share a line.
+/// The problems that the members report.
 pub(super) fn reported(seen: &BTreeMap<NodeId, Seen>) -> Vec<String> {
+    by_sentence(seen, |node| node.problems.as_deref().unwrap_or_default())
+}
+
+/// The warnings that the members report.
+pub(super) fn warned(seen: &BTreeMap<NodeId, Seen>) -> Vec<String> {
+    by_sentence(seen, |node| &node.warnings)
+}
+
+/// Members with the same sentence share a line.
+fn by_sentence(seen: &BTreeMap<NodeId, Seen>, sentences: fn(&Seen) -> &[String]) -> Vec<String> {
     let mut nodes = BTreeMap::<_, Vec<_>>::new();
     for (id, node) in seen {
-        for problem in node.problems.iter().flatten() {
+        for problem in sentences(node) {
             nodes.entry(print::line(problem)).or_default().push(format!("node {id}"));
         }
     }
@@ -184,7 +197,8 @@ pub(super) async fn print(remote: &Endpoints, cluster: &ClusterStatus) -> Result
             ))?;
         }
     }
-    reported(&seen).into_iter().try_for_each(print::result)
+    let warnings = warned(&seen).into_iter().map(|warning| format!("warning: {warning}"));
+    reported(&seen).into_iter().chain(warnings).try_for_each(print::result)
 }
 
 /// One number of each end of `versions`, such as `4-5`.

@@ -54,6 +54,7 @@ use openraft::AsyncRuntime;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 mod caught;
+mod disk_space;
 mod named_file;
 mod pauses;
 pub(crate) mod text_file;
@@ -64,6 +65,7 @@ mod usage;
 pub(crate) use caught::note_place;
 pub(crate) use caught::{catch_bug, catch_bugs};
 pub use caught::{catch_panic, panic_message, panics_are_caught};
+pub use disk_space::DiskSpace;
 pub use named_file::NamedFile;
 pub(crate) use pauses::Pauses;
 pub use text_file::read_text;
@@ -199,6 +201,13 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
 
     /// The resources that this process uses, for metrics. `None` if they are not known.
     fn usage(&self) -> Option<Usage> {
+        None
+    }
+
+    /// The space of the disk that holds `dir`, for warnings and metrics. `None` if it is not known.
+    /// A node calls this from its tasks, so it must be quick.
+    fn disk_space(&self, dir: &Path) -> Option<DiskSpace> {
+        let _ = dir;
         None
     }
 

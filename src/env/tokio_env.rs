@@ -208,6 +208,10 @@ impl Env for TokioEnv {
         super::usage::read()
     }
 
+    fn disk_space(&self, dir: &Path) -> Option<super::DiskSpace> {
+        super::disk_space::read(dir)
+    }
+
     fn worker(&self, name: &str) -> io::Result<ThreadWorker> {
         let (jobs, queue) = mpsc::channel::<Job>();
         let work = move || queue.into_iter().for_each(|job| job());

@@ -109,7 +109,7 @@ pub fn cluster_routes<E: Env, M: Machine>() -> Vec<(&'static str, MethodRouter<N
 async fn status<E: Env, M: Machine>(
     State(node): State<Node<E, M>>,
 ) -> (Instance, Json<ClusterStatus>) {
-    (instance(&node), Json(ClusterStatus { problems: node.problems(), ..node.status() }))
+    (instance(&node), Json(node.with_problems(node.status())))
 }
 
 /// List the last elections that this node has seen

@@ -1,19 +1,24 @@
 //! The conditions of a node that need an operator, although the node may still serve.
 //!
 //! Each problem is one sentence with its remedy, and ends by itself when its cause is gone.
-//! `readiness` has the reasons for which a node does not serve.
+//! A warning has the same form, but is only advice: nothing has failed yet. `readiness` has the
+//! reasons for which a node does not serve.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use super::Node;
 use super::clock::wall;
 use super::member::Member;
 use super::timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE};
-use crate::env::{Env, rt};
+use super::{ClusterStatus, Node};
+use crate::env::{DiskSpace, Env, rt};
 use crate::machine::Machine;
 
 /// A quota or a limit counts as used up if less than one part in this many is free.
 const FREE_SHARE: u64 = 20;
+
+/// A disk is nearly full if less than one part in this many is free.
+const FREE_DISK_SHARE: u64 = 10;
 
 /// A small quota is used up with less room than this, in bytes. One object may need that much.
 const ROOM_BYTES_MIN: u64 = 1_024;
@@ -48,12 +53,42 @@ impl<E: Env, M: Machine> Node<E, M> {
         problems
     }
 
+    /// The conditions of this node that may become [problems](Self::problems), such as a nearly
+    /// full disk. Each is a sentence whose wording may change.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let snapshot_bytes = self.parts.setup.timings.snapshot_bytes.load(Ordering::Relaxed);
+        self.disk_space().and_then(|it| nearly_full_disk(it, snapshot_bytes)).into_iter().collect()
+    }
+
+    /// `status` with the problems and the warnings of this node.
+    pub(crate) fn with_problems(&self, status: ClusterStatus) -> ClusterStatus {
+        ClusterStatus { problems: self.problems(), warnings: self.warnings(), ..status }
+    }
+
+    pub(super) fn disk_space(&self) -> Option<DiskSpace> {
+        self.env().disk_space(&self.parts.setup.options.data)
+    }
+
     fn few_descriptors(&self) -> Option<String> {
         let usage = self.env().usage()?;
         let (open, limit) = (usage.files, usage.files_max);
         (limit.saturating_sub(open) < limit / FREE_SHARE)
             .then(|| format!("{open} of {limit} file descriptors are in use; raise `ulimit -n`"))
     }
+}
+
+/// A node writes its next snapshot before it removes the last one, so it needs room for both.
+fn nearly_full_disk(space: DiskSpace, snapshot_bytes: u64) -> Option<String> {
+    let (free, total) = (space.free_bytes, space.total_bytes);
+    (free < snapshot_bytes.max(total / FREE_DISK_SHARE)).then(|| {
+        format!(
+            "nearly full disk: {} of {} MiB are free, and a node with a full disk stops; free space \
+             on the disk of --data, or enlarge it",
+            free >> 20,
+            total >> 20
+        )
+    })
 }
 
 impl<E: Env> Member<E> {
@@ -100,5 +135,17 @@ impl<E: Env> Member<E> {
             )
         };
         self.shared.clocks.wrong(self.term(), voters, own).into_iter().map(describe).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_disk_is_nearly_full_below_a_tenth_or_without_room_for_a_snapshot() {
+        let warns = |free, snapshot| nearly_full_disk(DiskSpace::new(free, 1_000), snapshot);
+        assert_eq!([warns(100, 0), warns(300, 300), warns(1_000, 0)], [None, None, None]);
+        assert!([warns(0, 0), warns(99, 0), warns(300, 301)].iter().all(Option::is_some));
     }
 }

@@ -66,6 +66,10 @@ pub struct ClusterStatus {
     /// `/cluster/watch` report them. Absent if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<String>,
+    /// Advice of the answering node, such as a nearly full disk. The node is still healthy. Reported
+    /// like `problems`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl ClusterStatus {
@@ -82,6 +86,7 @@ impl ClusterStatus {
             active_version: None,
             permanent_id: None,
             problems: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 }
@@ -271,6 +276,7 @@ impl<E: Env> Member<E> {
             permanent_id: active
                 .map(|active| active.permanent_id().unwrap_or(self.identity.cluster)),
             problems: Vec::new(),
+            warnings: Vec::new(),
         }
     }
 

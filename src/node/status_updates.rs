@@ -25,7 +25,7 @@ impl<E: Env, M: Machine> Node<E, M> {
                 None => node.node_status(),
                 Some(last) => node.status_after(&last).await?,
             };
-            status.cluster.problems = node.problems();
+            status.cluster = node.with_problems(status.cluster);
             Some((status.clone(), (node, Some(status))))
         })
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use madsim::time::TimeHandle;
 use openraft::AsyncRuntime;
-use yakt::env::{Env, TaskWorker};
+use yakt::env::{DiskSpace, Env, TaskWorker};
 use yakt::sync::Mutex;
 
 use crate::world::clock::HostClock;
@@ -116,6 +116,10 @@ impl Env for SimEnv {
             task.await.map_err(io::Error::other)?;
             output.lock().take().ok_or_else(|| io::Error::other("the power failed during the work"))
         }
+    }
+
+    fn disk_space(&self, _: &Path) -> Option<DiskSpace> {
+        Some(self.disk.space())
     }
 
     fn worker(&self, _: &str) -> io::Result<TaskWorker<Self>> {

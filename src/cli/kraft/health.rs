@@ -35,6 +35,7 @@ impl Extension for Yakt {
         Ok(Findings {
             outage,
             problems: health.iter().flat_map(troubles).collect(),
+            warnings: Vec::new(),
             lines: health.iter().flat_map(lines).collect(),
             json: Some(("metadata", serde_json::to_value(health)?)),
         })

@@ -29,6 +29,7 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use rand::Rng;
+use yakt::env::DiskSpace;
 use yakt::sync::Mutex;
 
 use crate::world::rng::{SeededRng, draw_below, draw_duration};
@@ -48,6 +49,9 @@ use self::job::Job;
 /// The time that synchronous work on a disk takes by default, as on an SSD. All times in this range
 /// are equally likely.
 const LATENCY_DEFAULT: Range<Duration> = Duration::from_micros(100)..Duration::from_millis(2);
+
+/// The size that a disk reports. No run fills it: only [`FaultKind::NoSpace`] refuses a write.
+const CAPACITY_BYTES: u64 = 64 << 30;
 
 /// Which unsynced changes survive a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -417,6 +421,17 @@ impl SimDisk {
     #[must_use]
     pub fn stats(&self) -> DiskStats {
         self.lock().stats
+    }
+
+    /// The space that the disk reports to its host.
+    pub(crate) fn space(&self) -> DiskSpace {
+        let state = self.lock();
+        let used = if state.faults.contains(&FaultKind::NoSpace) {
+            CAPACITY_BYTES
+        } else {
+            state.files.values().map(|entry| entry.image.len() as u64).sum()
+        };
+        DiskSpace::new(CAPACITY_BYTES.saturating_sub(used), CAPACITY_BYTES)
     }
 
     /// The names of all files.

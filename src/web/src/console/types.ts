@@ -34,6 +34,7 @@ export interface Status {
   version: string;
   activeVersion?: Version;
   problems?: string[];
+  warnings?: string[];
   nodes: Member[];
 }
 

@@ -98,6 +98,7 @@ export function Health(): JSX.Element {
   const unseen = best.value?.leader === best.value?.node ? 0
     : members.value.filter((node) => !isDown(node) && lanes.value.get(node.id)?.spans.at(-1)?.state === "unseen").length;
   const troubled = [...statuses.value.values()].filter(({ problems }) => problems?.length).sort((a, b) => a.node - b.node);
+  const warned = [...statuses.value.values()].filter(({ warnings }) => warnings?.length).sort((a, b) => a.node - b.node);
   const [worst, ...others] = problemsOf(health, down, troubled.length);
   const isKnown = (health || !HAS_METADATA) && !error && best.value;
   const tone = worst || error ? "bad" : isKnown ? "good" : "";
@@ -117,6 +118,7 @@ export function Health(): JSX.Element {
           {health?.migration && <Phase {...health.migration} />}
           {health?.problems?.map(({ kind, message }) => <p><strong>{kind === BLOCKED_JOB ? <a href="#/moves">Jobs</a> : "Kafka"}:</strong> {plain(message)}</p>)}
           {troubled.flatMap(({ node, problems }) => problems?.map((problem) => <p><strong>Node {node}:</strong> {problem}</p>))}
+          {warned.flatMap(({ node, warnings }) => warnings?.map((warning) => <p><strong>Warning, node {node}:</strong> {warning}</p>))}
         </div>
       </header>
       <Failure error={error} />
