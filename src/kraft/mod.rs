@@ -12,10 +12,12 @@
 //! | `mover` | the next step of a drain, a rebalance or a change of a replication factor |
 //! | [`api`] | the requests of the operations |
 //! | [`metadata`] | the state machine |
+//! | `dates` | dates as people type them |
 
 pub mod api;
 pub mod client;
 pub mod controller;
+pub(crate) mod dates;
 pub mod http;
 #[cfg(feature = "kafka")]
 pub mod kafka;

@@ -36,7 +36,18 @@ fn every_node_names_each_change_once_even_after_a_restart() {
     assert_eq!(column("caller"), json!(["anonymous", "anonymous", null]));
     assert_eq!(entries(node, &format!("before={}", all[0]["id"])), json!([all[1]]));
     assert_eq!(entries(node, &format!("after={}", all[1]["id"])), json!([all[0]]));
-    for query in ["kind=topics", "action=drop", "limit=0", "limit=1001", "before=x", "since=x"] {
+    assert_eq!(entries(node, &format!("until={}", all[1]["timestamp"])), json!([all[1]]));
+    assert_eq!(entries(node, "since=2020-01-01T00:00:00Z&until=9999-12-31"), all);
+    assert_eq!(entries(node, "until=2020-01-01"), json!([]));
+    for query in [
+        "until=2026-02-30",
+        "kind=topics",
+        "action=drop",
+        "limit=0",
+        "limit=1001",
+        "before=x",
+        "since=x",
+    ] {
         Request::get(&format!("/get_history?{query}")).ask(node.http).expect(400);
     }
 
@@ -48,6 +59,16 @@ fn every_node_names_each_change_once_even_after_a_restart() {
     let shown = follow(&mut cluster, "history");
     assert_eq!([0, 1].map(|it| shown[it].lines().count()), [3, 2], "{shown:?}");
     assert!(shown[1].contains("topic orders  retention.ms: 1000 → (none)"), "{shown:?}");
+    let row = shown[1].lines().nth(1).expect("the deletion");
+    let date = &row[..row.find("UTC").expect("a date") + 3];
+    let addr = format!("--addr={}", cluster.node(1).http);
+    let quoted = ["history", &addr, "--since", date, "--until", date];
+    for args in [quoted.to_vec(), quoted.iter().flat_map(|it| it.split(' ')).collect()] {
+        assert!(succeeds(&cluster, &args).contains("delete_topic"), "{args:?}");
+    }
+    assert!(succeeds(&cluster, &["history", &addr, "--until=1d"]).contains("no change matches"));
+    let reversed = procedure::yakt(&cluster, &["history", "--since=1h", "--until=2h"]).output();
+    assert_eq!(reversed.unwrap().status.code(), Some(2));
     let wrong = procedure::yakt(&cluster, &["history", "--action", "drop"]).output().unwrap();
     assert_eq!(wrong.status.code(), Some(2));
     assert!(String::from_utf8_lossy(&wrong.stderr).contains("delete_topic"));

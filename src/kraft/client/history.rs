@@ -3,10 +3,23 @@
 use super::{Client, ClientError};
 use crate::env::Env;
 use crate::kraft::metadata::{HistoryPage, HistoryQuery};
+use crate::machine::STAMP_MAX_MICROS;
 
 fn path(query: &HistoryQuery) -> String {
-    let HistoryQuery { kind, name, action, caller, since, before, after, routine, limit } =
-        query.clone();
+    let HistoryQuery {
+        kind,
+        name,
+        action,
+        caller,
+        since,
+        until: _,
+        before: _,
+        after,
+        routine,
+        limit,
+    } = query.clone();
+    // Earlier releases would ignore `until`, but know `before`.
+    let before = query.end().map(|id| id.min(STAMP_MAX_MICROS));
     let pairs = [
         ("kind", kind),
         ("name", name),

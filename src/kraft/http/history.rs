@@ -2,12 +2,12 @@
 
 use axum::Json;
 use axum::extract::State;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 
 use super::extract::{Consistency, Query, exact_id};
 use super::schema::READ;
-use super::watch_query::since;
+use super::watch_query::{period, since};
 use crate::access::Need;
 use crate::env::Env;
 use crate::http::access::Principal;
@@ -37,10 +37,16 @@ pub(super) struct Filters {
     /// The caller. `User:` may be left out.
     #[param(nullable = false)]
     caller: Option<String>,
-    /// Only entries from this time on, in seconds since 1970.
+    /// Only entries from this time on, in seconds since 1970. A date such as
+    /// `2026-03-02T09:14:51Z` is understood too.
     #[param(value_type = Option<f64>)]
     #[serde(default, deserialize_with = "since")]
     since: Option<Timestamp>,
+    /// Only entries up to this time, given like `since`. A date includes its whole day, minute or
+    /// second.
+    #[param(value_type = Option<f64>)]
+    #[serde(default, deserialize_with = "until")]
+    until: Option<Timestamp>,
     /// Only entries with a lower `id`. Send the `next` of the previous page.
     #[param(nullable = false, maximum = 9_007_199_254_740_991_i64)]
     #[serde(default, deserialize_with = "exact_id")]
@@ -55,6 +61,10 @@ pub(super) struct Filters {
     /// The largest number of entries in the answer. 100 by default.
     #[param(value_type = Option<u32>, minimum = 1, maximum = 1000)]
     limit: Option<usize>,
+}
+
+fn until<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Timestamp>, D::Error> {
+    period(deserializer).map(|it| Some(it.last))
 }
 
 fn one_of(names: &[&str]) -> Schema {
@@ -85,7 +95,8 @@ pub(super) async fn list<E: Env>(
     reader: Principal,
     Query(filters, consistency, ..): Query<Filters, Consistency>,
 ) -> Result<Json<HistoryPage>, Problem> {
-    let Filters { kind, name, action, caller, since, before, after, routine, limit } = filters;
+    let Filters { kind, name, action, caller, since, until, before, after, routine, limit } =
+        filters;
     // An empty answer would say that nothing has happened.
     if caller.is_some()
         || kind.as_deref().is_some_and(|it| Kind::parse(it).is_ok_and(Kind::is_for_admins))
@@ -93,7 +104,8 @@ pub(super) async fn list<E: Env>(
         reader.require(Need::Admin)?;
     }
     let routine = routine == Some(true);
-    let query = HistoryQuery { kind, name, action, caller, since, before, after, routine, limit };
+    let query =
+        HistoryQuery { kind, name, action, caller, since, until, before, after, routine, limit };
     // A new cluster activates its version with its first entry, which this read causes.
     let view = consistency.read_with_time(&service).await?;
     step_aside(true).await;

@@ -9,6 +9,7 @@ use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
 use super::mgmt::history;
 use crate::http::extract::integer;
 use crate::kraft::api::uuids;
+use crate::kraft::dates::Period;
 use crate::kraft::metadata::{Record, RecordOffset, Timestamp, Uuid};
 use crate::kraft::service::{FeedStart, Origin, Selection};
 use crate::machine::HistoryId;
@@ -56,10 +57,18 @@ pub(super) struct WatchQuery {
 pub(super) fn since<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Option<Timestamp>, D::Error> {
+    period(deserializer).map(|it| Some(it.first))
+}
+
+/// Reads seconds since 1970, or a date.
+pub(super) fn period<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Period, D::Error> {
     let text = String::deserialize(deserializer)?;
     let stamp = text.parse().ok().and_then(Timestamp::from_seconds_f64);
-    stamp.map(Some).ok_or_else(|| {
-        D::Error::custom(format!("{} is not a poll offset (seconds)", quoted(&text)))
+    stamp.map(Period::at).or_else(|| Period::of_date(&text)).ok_or_else(|| {
+        let text = quoted(&text);
+        D::Error::custom(format!(
+            "{text} is not a poll offset (seconds), or a date such as 2026-03-02T09:14:51Z"
+        ))
     })
 }
 

@@ -1,12 +1,11 @@
 //! `yakt history`.
 
 use std::num::NonZeroUsize;
-use std::time::Duration;
 
-use super::{Common, Failure, counted, print, table};
+use super::{Common, Failure, counted, moments, print, table};
 use crate::cli::recovery::date;
 use crate::cli::remote::needs_newer_node;
-use crate::config::parse_duration;
+use crate::config::ConfigError;
 use crate::env::{Env, TokioEnv};
 use crate::kraft::client::{Client, ClientError};
 use crate::kraft::metadata::{
@@ -37,9 +36,14 @@ pub(crate) struct Args {
     /// Only changes by this token, certificate or user of Kafka
     #[arg(long, value_name = "NAME")]
     caller: Option<String>,
-    /// Only changes within this time, such as 2h or 7d
-    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
-    since: Option<Duration>,
+    /// Only changes from this time on: an age such as 2h or 7d, or a date such as 2026-03-02 or
+    /// 2026-03-02 09:14:51. A date without a zone is in UTC
+    // A pasted date has three words, and may lack its quotes.
+    #[arg(long, value_name = "TIME", num_args = 1..=3, action = clap::ArgAction::Set)]
+    since: Option<Vec<String>>,
+    /// Only changes up to this time. A date includes its whole day, minute or second
+    #[arg(long, value_name = "TIME", num_args = 1..=3, action = clap::ArgAction::Set)]
+    until: Option<Vec<String>>,
     /// Also show routine changes, such as those of ISRs
     #[arg(long)]
     routine: bool,
@@ -51,20 +55,30 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    fn query(&self) -> HistoryQuery {
+    fn query(&self) -> Result<HistoryQuery, ConfigError> {
+        let now = Timestamp::ZERO + TokioEnv.wall_clock();
+        let period = |flag: &str, words: Option<&[String]>| {
+            let parsed = words.map(|words| moments::parse(&words.join(" "), now)).transpose();
+            parsed.map_err(|why| ConfigError::Usage(format!("{flag}: {why}")))
+        };
+        let since = period("--since", self.since.as_deref())?.map(|it| it.first);
+        let until = period("--until", self.until.as_deref())?.map(|it| it.last);
+        if let Some((since, until)) = since.zip(until).filter(|(since, until)| since > until) {
+            let (since, until) = (date(since), date(until));
+            return Err(ConfigError::Usage(format!("--since {since} is after --until {until}")));
+        }
         let topic = self.topic.as_ref().map(|name| (Kind::Topic, name.to_string()));
         let (kind, name) = topic.or(self.broker.map(|id| (Kind::Broker, id.to_string()))).unzip();
-        HistoryQuery {
+        Ok(HistoryQuery {
             kind: kind.or(self.kind).map(|it| it.as_str().to_owned()),
             name,
             action: self.action.map(|it| it.as_str().to_owned()),
             caller: self.caller.clone(),
-            since: self
-                .since
-                .map(|age| Timestamp::ZERO + TokioEnv.wall_clock().saturating_sub(age)),
+            since,
+            until,
             routine: self.routine,
             ..HistoryQuery::default()
-        }
+        })
     }
 }
 
@@ -117,7 +131,7 @@ fn row(entry: &HistoryEntry, topic: Option<&str>) -> [String; 7] {
 }
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
-    let (query, common) = (args.query(), &args.common);
+    let (query, common) = (args.query()?, &args.common);
     let page = match fetch(&common.client().await?, query.clone(), args.limit.get()).await {
         Ok(page) => page,
         Err(error) => {

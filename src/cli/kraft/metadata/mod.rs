@@ -24,6 +24,7 @@ pub(super) mod jobs;
 pub(super) mod kafka;
 mod listing;
 pub(super) mod migration;
+mod moments;
 pub(super) mod moves;
 pub(super) mod partitions;
 mod plan;

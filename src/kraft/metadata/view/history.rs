@@ -23,6 +23,8 @@ pub struct HistoryQuery {
     pub caller: Option<String>,
     /// Only entries from this time on.
     pub since: Option<Timestamp>,
+    /// Only entries up to this time.
+    pub until: Option<Timestamp>,
     /// Only entries with a lower id.
     pub before: Option<u64>,
     /// Only entries with a higher id.
@@ -36,6 +38,11 @@ pub struct HistoryQuery {
 impl HistoryQuery {
     const LIMIT_DEFAULT: usize = 100;
     pub(crate) const LIMIT_MAX: usize = 1_000;
+
+    /// The id that all wanted entries are below, by `before` and `until`.
+    pub(crate) fn end(&self) -> Option<u64> {
+        self.before.into_iter().chain(self.until.map(|it| it.next().micros())).min()
+    }
 }
 
 /// A part of the history.
@@ -191,7 +198,7 @@ impl State {
                 HistoryQuery::LIMIT_MAX
             ));
         }
-        let end = Timestamp::from_micros(query.before.unwrap_or(u64::MAX));
+        let end = Timestamp::from_micros(query.end().unwrap_or(u64::MAX));
         let first = query.after.map(|id| Timestamp::from_micros(id).next()).max(query.since);
         // A reader who names an action wants it, even if it is routine.
         let wants_routine = query.routine || query.action.is_some();
