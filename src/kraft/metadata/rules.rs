@@ -65,6 +65,8 @@ pub(super) enum Rule {
     EligibleWinners,
     /// A takeover keeps the proofs of its seal, and waits for the brokers.
     ProvenTakeovers,
+    /// A repeated change does not push other changes out of the history.
+    FairHistory,
     /// A cancel is not unclean while a replica of an earlier target is in sync.
     EarlierTargets,
 }
@@ -95,6 +97,7 @@ impl Rule {
             | Self::LeaderNotes => 3,
             Self::ComparedLogs
             | Self::TypedValues
+            | Self::FairHistory
             | Self::SeparatedUsers
             | Self::InheritedDirectories
             | Self::EligibleWinners

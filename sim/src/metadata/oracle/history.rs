@@ -23,6 +23,12 @@ use crate::record::request::Answer;
 /// The version of the machine with which the history begins.
 const VERSION: u32 = 3;
 
+/// The version from which a command that changes no value is routine.
+const FAIR_VERSION: u32 = 4;
+
+/// The actions that may write records without changing a value.
+const REWRITING: [&str; 3] = ["alter_configs", "update_broker", "update_features"];
+
 /// The actions that no node takes by itself.
 const REQUESTED: [&str; 7] = [
     "create_topic",
@@ -174,6 +180,10 @@ pub(super) fn check_entry(last: &Logged, earlier: &[Logged]) -> Checked {
         &json!([entry.partitions, entry.unclean_elections]),
         &counts,
     )?;
+    if REWRITING.contains(&&*entry.action) {
+        let is_idle = last.version >= FAIR_VERSION && entry.changes.is_empty() && partitions == 0;
+        same("whether the entry is routine", &json!(entry.routine), &json!(is_idle))?;
+    }
     let mut secrets =
         entry.changes.iter().filter(|it| entry.kind == "user" || it.field.ends_with("password"));
     let shown = secrets.find(|it| it.before.iter().chain(&it.after).any(|it| it != "[hidden]"));

@@ -6,7 +6,7 @@ use crate::kraft::metadata::{
     AlterConfigs, ConfigChange, ConfigOperation, ConfigResource, DeleteTopic, HistoryEntry,
     HistoryPage, HistoryQuery, KafkaChange, KafkaResource,
 };
-use crate::machine::Snapshot;
+use crate::machine::{Extension, Progress, Snapshot};
 
 impl Cluster {
     fn page(&self, query: &HistoryQuery) -> HistoryPage {
@@ -68,6 +68,39 @@ fn floods_of_other_changes_are_bounded_and_push_out_no_deletion() {
     let pages = std::iter::successors(Some(cluster.page(&query)), next);
     let ids: Vec<_> = pages.flat_map(|it| it.entries).map(|it| it.id).collect();
     assert!(ids.len() == 5_000 && ids.is_sorted_by(|a, b| a > b));
+}
+
+/// Sets the default `name` 5,100 times to the `value` of each round, after a real change. Returns
+/// the fields of the changes of configs that are then shown, the newest first.
+fn shown_after_a_flood(version: u32, name: &str, value: fn(u32) -> u32) -> Vec<String> {
+    let mut cluster = Cluster::for_kafka().at_version(version);
+    let mut set = |name: &str, value: u32| {
+        let resource = KafkaResource::Cluster(ConfigResource::Broker(None));
+        let changes = setting(name, &value.to_string());
+        let change = KafkaChange::ForwardConfigs { resource, changes, is_whole: false };
+        // `extend` would write a snapshot in each round.
+        cluster.clock += 1;
+        let done = change.begin(&mut cluster.state, Timestamp::from_micros(cluster.clock));
+        assert!(matches!(done, Progress::Done(Ok(_))), "{change:?}");
+    };
+    set("log.segment.bytes", 5_000_000);
+    (0..5_100).for_each(|round| set(name, value(round)));
+    let next = |it: &HistoryPage| {
+        Some(cluster.page(&HistoryQuery { before: Some(it.next?), ..HistoryQuery::default() }))
+    };
+    let pages = std::iter::successors(Some(cluster.page(&HistoryQuery::default())), next);
+    let changes = pages.flat_map(|it| it.entries).filter(|it| it.action == "alter_configs");
+    changes.map(|it| it.changes.into_iter().map(|it| it.field).collect()).collect()
+}
+
+#[test]
+fn a_repeated_setting_pushes_out_no_other_change() {
+    let (real, repeated) = ("log.segment.bytes".to_owned(), "log.retention.ms");
+    let shown = shown_after_a_flood(4, repeated, |_| 60_000);
+    assert_eq!(shown[..2], [repeated, &real], "an equal value is routine");
+    assert!(shown_after_a_flood(4, repeated, |round| 60_000 + round).contains(&real));
+    assert!(shown_after_a_flood(4, "vault.password", |_| 1).contains(&real));
+    assert!(!shown_after_a_flood(3, repeated, |_| 60_000).contains(&real), "a closed version");
 }
 
 #[test]

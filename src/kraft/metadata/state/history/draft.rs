@@ -93,6 +93,13 @@ impl Draft {
         }
     }
 
+    /// Whether the command has only written values that were there before.
+    const fn changes_nothing(&self) -> bool {
+        matches!(self.action, Action::AlterConfigs | Action::UpdateFeatures | Action::UpdateBroker)
+            && self.fields == 0
+            && self.counts.partitions == 0
+    }
+
     /// Adds a field if its value changes.
     pub(super) fn compare<T: Display + PartialEq>(
         &mut self,
@@ -173,6 +180,14 @@ impl State {
         let is_unclean = draft.counts.unclean > 0 && draft.lane != Lane::Removals;
         let lane = if is_unclean { Lane::Unclean } else { draft.lane };
         let text = Bytes::copy_from_slice(&draft.text);
-        self.history.0[lane as usize].push(Event { stamp, counts: draft.counts, text });
+        let event = Event { stamp, counts: draft.counts, text };
+        let is_fair = self.rules.has(Rule::FairHistory);
+        let lane = if is_fair && draft.changes_nothing() { Lane::Routine } else { lane };
+        // The search for repeats reads the whole lane, which the most frequent commands must not.
+        let is_frequent = matches!(draft.action, Action::CreateTopic | Action::DeleteTopic);
+        if is_fair && lane != Lane::Routine && !is_frequent {
+            self.history.0[lane as usize].thin_repeats_of(&event);
+        }
+        self.history.0[lane as usize].push(event);
     }
 }

@@ -10,6 +10,7 @@
 //! | `subject` | the action and the object of each command |
 //! | `draft` | the event of the command that is being applied |
 //! | `fields` | the old and new values in each entry, without secrets |
+//! | `repeats` | the limit on the events of one repeated change |
 //! | `unrecorded` | the same for jobs, cordons and guard rails |
 //! | `topics` | the topics whose values do not fit into an event |
 //! | `unclean` | every recent unclean election, for the audit log |
@@ -23,6 +24,7 @@ use crate::kraft::metadata::Timestamp;
 
 mod draft;
 mod fields;
+mod repeats;
 mod subject;
 mod topics;
 mod unclean;
@@ -102,7 +104,7 @@ fn fields_in(mut text: &[u8]) -> impl Iterator<Item = Field<'_>> {
 pub(crate) struct Ring {
     events: ChunkedList<Event>,
     bytes: usize,
-    /// The stamp of the last event that was pushed out.
+    /// The stamp of the newest event that was pushed out.
     pub(crate) dropped: Option<Timestamp>,
 }
 
@@ -113,7 +115,7 @@ impl Ring {
         while self.events.len() > LANE_EVENTS_MAX || self.bytes > LANE_BYTES_MAX {
             let oldest = &self.events[0];
             self.bytes -= oldest.text.len();
-            self.dropped = Some(oldest.stamp);
+            self.dropped = self.dropped.max(Some(oldest.stamp));
             self.events.remove_first();
         }
     }
