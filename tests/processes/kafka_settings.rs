@@ -342,3 +342,17 @@ fn leaderships_return_only_as_the_settings_say() {
     site.succeeds("configs reset brokers auto.leader.rebalance.enable");
     wait_for("an election", || (site.get("/describe_health")["unbalanced"] == 0).then_some(()));
 }
+
+#[test]
+#[ignore = "tier 2"]
+fn the_bench_writes_in_kafka_mode_and_leaves_nothing() {
+    let site = Site::new(&[]);
+    site.refuses("bench --duration 0.2", "no broker is active");
+    site.join(1, 1);
+    site.refuses("bench --brokers 1", "leave out --brokers");
+    for load in ["--mix writes=1", "--mix writes=1,reads=1,mgmt=1 --preload 3"] {
+        let report = site.succeeds(&format!("bench --duration 0.5 {load}"));
+        assert!(report.contains("no errors") && report.contains(" 0 are missing"), "{report}");
+    }
+    assert_eq!(site.get("/describe_health")["topics"], 0);
+}

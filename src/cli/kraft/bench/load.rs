@@ -22,6 +22,9 @@ const NAME_BYTES: usize = 220;
 /// Pause of a worker after an error, or while there is no topic to read.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 
+/// The `retention.ms` of the first write in Kafka mode: one day. Each further write adds 1 ms.
+const RETENTION_MS: u64 = 86_400_000;
+
 /// When the workers stop.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stop {
@@ -34,9 +37,11 @@ pub(super) enum Stop {
 pub(super) struct Load {
     pub(super) remote: Endpoints,
     consistency: &'static str,
+    /// Whether a write changes a config: see `kafka`.
+    pub(super) is_kafka: bool,
     /// The beginning of every topic's name in this run.
     pub(super) prefix: String,
-    /// The next topic's sequence number.
+    /// The sequence number of the next write.
     next: AtomicU64,
     /// The sequence number of each topic whose creation was acknowledged.
     created: Mutex<Vec<u64>>,
@@ -51,6 +56,7 @@ impl Load {
         Self {
             remote,
             consistency,
+            is_kafka: false,
             prefix: format!("bench-{}", run_id().simple()),
             next: AtomicU64::new(0),
             created: Mutex::default(),
@@ -68,6 +74,14 @@ impl Load {
     /// Whether the creation of a topic was sent.
     pub(super) fn has_written(&self) -> bool {
         self.next.load(Ordering::Relaxed) > 0
+    }
+
+    pub(super) fn next_number(&self) -> u64 {
+        self.next.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub(super) fn note_created(&self, topic: u64) {
+        self.lock_created().push(topic);
     }
 
     /// The sequence numbers of the acknowledged topics.
@@ -136,8 +150,9 @@ impl Load {
             let kind = mix.nth(nth);
             let mut creating = None;
             let request = match kind {
+                Kind::Write if self.is_kafka => config_write(&self.name(0), self.next_number())?,
                 Kind::Write => {
-                    let topic = self.next.fetch_add(1, Ordering::Relaxed);
+                    let topic = self.next_number();
                     creating = Some(topic);
                     let body = format!("{{\"name\":\"{}\"}}", self.name(topic));
                     Request::post("/create_topic").body(body.into())?
@@ -162,13 +177,13 @@ impl Load {
             let sent = Instant::now();
             let answer = connection.send(request).await;
             let took = sent.elapsed();
-            let expected = if kind == Kind::Write { StatusCode::CREATED } else { StatusCode::OK };
+            let expected = if creating.is_some() { StatusCode::CREATED } else { StatusCode::OK };
             match answer {
                 Ok(answer) if answer.status() == expected => {
                     measured.answered(kind, took);
                     self.answered.fetch_add(1, Ordering::Relaxed);
                     if let Some(topic) = creating {
-                        self.lock_created().push(topic);
+                        self.note_created(topic);
                     }
                     if kind == Kind::Mgmt {
                         offset = next_offset(answer.body()).unwrap_or(offset);
@@ -208,6 +223,17 @@ impl Load {
 /// When `path` is malformed. This program only builds valid paths.
 pub(super) fn get(path: &str) -> Request<Bytes> {
     Request::get(path).body(Bytes::new()).expect("a path of this program is valid")
+}
+
+/// The write with this `number` in Kafka mode. Its value is new, so that it is a real change.
+fn config_write(topic: &str, number: u64) -> Result<Request<Bytes>, Failure> {
+    let value = (RETENTION_MS + number).to_string();
+    let body = serde_json::json!({
+        "resourceType": "TOPIC",
+        "resourceName": topic,
+        "configs": [{ "name": "retention.ms", "operation": "SET", "value": value }],
+    });
+    Ok(Request::post("/alter_configs").body(body.to_string().into())?)
 }
 
 /// The `offset` of an answer, as text.

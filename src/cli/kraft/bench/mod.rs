@@ -19,6 +19,7 @@ mod check;
 mod cleanup;
 mod cost;
 mod cpu;
+mod kafka;
 mod load;
 mod measurements;
 mod mix;
@@ -33,6 +34,9 @@ use mix::{Kind, Mix};
 /// Put load on a cluster and measure it.
 ///
 /// The connections are spread over all addresses. The topics of the run are deleted at its end.
+///
+/// In Kafka mode, a write changes a config of one topic, because thousands of new partitions would
+/// harm the brokers. That topic and each of --preload have one partition, so a broker must be active.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -94,8 +98,13 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if args.mix.has(Kind::Read) && !args.mix.has(Kind::Write) && args.preload == 0 {
         return Err("there is nothing to read: add writes to --mix, or give --preload".into());
     }
-    let load = Arc::new(Load::new(args.remote.open()?, args.read_consistency.name()));
+    let mut load = Load::new(args.remote.open()?, args.read_consistency.name());
     load.reach().await?;
+    load.is_kafka = kafka::is_on(&load.remote).await?;
+    if load.is_kafka && args.brokers.is_some() {
+        return Err("in Kafka mode, only Kafka's brokers can register; leave out --brokers".into());
+    }
+    let load = Arc::new(load);
     let measured = tokio::select! {
         measured = prepare_and_measure(&load, &args) => measured,
         stopped = asked_to_stop() => Err(stopped.map_or_else(Failure::from, |()| "interrupted".into())),
@@ -113,7 +122,13 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
 }
 
 async fn prepare_and_measure(load: &Arc<Load>, args: &Args) -> Result<(), Failure> {
-    if args.preload > 0 {
+    if load.is_kafka {
+        let writes = args.mix.has(Kind::Write);
+        kafka::create_topics(load, args.preload.max(writes.into()), args.connections).await?;
+        if writes {
+            print::notice("Kafka mode: each write changes a config of one topic\n");
+        }
+    } else if args.preload > 0 {
         let before = play(load, args, Mix::WRITES, Stop::After(args.preload)).await?;
         before.0.must_be_clean()?;
     }

@@ -1,0 +1,40 @@
+//! The load in Kafka mode.
+//!
+//! There, a topic needs partitions, and brokers keep files open for each. Thousands of new topics a
+//! second would soon stop them. So the topics are created before the measurement, and each write
+//! changes a config of the first one.
+
+use futures_util::{StreamExt, TryStreamExt, stream};
+
+use super::load::Load;
+use crate::cli::Failure;
+use crate::cli::remote::Endpoints;
+use crate::kraft::api::CreateTopicRequest;
+
+/// Whether the cluster serves Kafka's brokers.
+pub(super) async fn is_on(remote: &Endpoints) -> Result<bool, Failure> {
+    match remote.client().with_stale_reads().kafka_status().await {
+        Err(error) if error.code() == Some("unknown_endpoint") => Ok(false),
+        status => Ok(status?.cluster_id.is_some()),
+    }
+}
+
+/// Creates `count` topics with one partition each.
+pub(super) async fn create_topics(load: &Load, count: u64, parallel: u32) -> Result<(), Failure> {
+    let client = load.remote.client();
+    let replication_factor = match client.guard_rails().await {
+        Err(error) if error.code() == Some("unknown_endpoint") => None,
+        rails => rails?.min_replication_factor,
+    };
+    let create = async |_| -> Result<(), Failure> {
+        let number = load.next_number();
+        let mut request = CreateTopicRequest::new(load.name(number).parse()?);
+        (request.partitions, request.replication_factor) = (Some(1), replication_factor);
+        client.create_topic(&request).await.map_err(|error| {
+            format!("in Kafka mode, the load needs a topic with a partition: {error}")
+        })?;
+        load.note_created(number);
+        Ok(())
+    };
+    stream::iter(0..count).map(create).buffer_unordered(parallel as usize).try_collect().await
+}
