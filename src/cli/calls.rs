@@ -110,7 +110,7 @@ async fn propose<A: App>(
 }
 
 async fn follow<A: App>(remote: &Remote<A>, query: &A::Query) -> Result<(), Failure> {
-    let mut answers = remote.follow(query);
+    let mut answers = remote.clone().with_probes().follow(query);
     loop {
         let answer = answers.next().await.map_err(explain)?;
         if print::streamed(serde_json::to_string(&answer)?)?.is_break() {

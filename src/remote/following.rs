@@ -101,7 +101,7 @@ impl<A: App, E: Env> Follower<A, E> {
                 continue;
             };
             let mut newest = None;
-            if open.receive::<E>(&mut newest).await {
+            if self.remote.unless_silent(open.receive::<E>(&mut newest)).await == Some(true) {
                 self.remote.learn_members(rt::now::<E>() + ANSWER_LIMIT).await;
             } else {
                 self.remote.leave(open.asked);

@@ -41,6 +41,7 @@ mod error;
 pub(crate) mod events;
 mod following;
 mod pool;
+mod probes;
 mod service;
 #[cfg(feature = "tls")]
 pub(crate) mod settings;
@@ -91,6 +92,7 @@ struct Options {
     retries: bool,
     reads_stale: bool,
     only_validates: bool,
+    probes: bool,
 }
 
 impl<A> Remote<A> {
@@ -144,6 +146,7 @@ impl<A, E: Env> Remote<A, E> {
             retries: true,
             reads_stale: false,
             only_validates: false,
+            probes: false,
         };
         Self { env, pool: Arc::new(pool), options, app: PhantomData }
     }

@@ -2,11 +2,12 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use crate::client::Request;
-use crate::cluster::{Cluster, PATIENCE, Process, wait_for};
+use crate::cluster::{Cluster, PATIENCE, Process, wait_for, within};
 use crate::procedure;
 
 /// An open stream of events.
@@ -185,6 +186,26 @@ fn printed<const N: usize>(cluster: &Cluster, flags: &str) -> [Value; N] {
         let lines = log.lines().filter_map(|line| serde_json::from_str(line).ok());
         lines.take(N).collect::<Vec<_>>().try_into().ok()
     })
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn the_command_leaves_a_silent_node() {
+    let cluster = start(3);
+    let silent = cluster.follower();
+    let leader = cluster.node(cluster.leader()).http;
+    let addrs = format!("--addr={},{leader}", silent.http);
+    let mut command = procedure::yakt(&cluster, &["watch", &addrs]);
+    let watch = Process::start(&mut command, &cluster.directory.path().join("watch.log"));
+    let show = |name: &str| {
+        Request::post("/create_topic", &json!({ "name": name })).ask(leader).expect(201);
+        // Without probes, the watch stays with its node for 40 s.
+        within(Duration::from_secs(35), || watch.log().contains(name).then_some(())).expect(name);
+    };
+    show("before");
+    silent.signal("STOP");
+    show("after");
+    assert_eq!(watch.log().lines().count(), 2, "{}", watch.log());
 }
 
 #[test]

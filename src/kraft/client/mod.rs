@@ -101,6 +101,12 @@ impl<E: Env> Client<E> {
         Self::of(self.remote.with_stale_reads())
     }
 
+    /// Lets each [`Watch`] leave a silent node after 3 s: see [`Remote::with_probes`].
+    #[must_use]
+    pub fn with_probes(self) -> Self {
+        Self::of(self.remote.with_probes())
+    }
+
     /// Only checks each change, and answers as if it had been made.
     #[must_use]
     pub fn validating_only(self) -> Self {

@@ -57,8 +57,9 @@ pub enum Event {
 }
 
 /// Follows the records of the metadata. If the connection is lost, the watch continues from the
-/// same place, at any node. It leaves a silent node after 40 s. If the same [`Client`] also makes
-/// calls, such as a broker's heartbeats, they reveal a lost node sooner.
+/// same place, at any node. It leaves a silent node after 40 s, or after 3 s if the client has
+/// [probes](Client::with_probes). Other calls of the same [`Client`], such as a broker's heartbeats,
+/// also reveal a lost node sooner.
 ///
 /// ```no_run
 /// # async fn example(client: yakt::client::Client<yakt::env::TokioEnv>)
@@ -154,8 +155,11 @@ impl<E: Env> Watch<E> {
                     }
                     continue;
                 }
-                if self.receive().await {
-                    continue;
+                let (asked, client) = (open.asked, self.client.clone());
+                match client.unless_silent(self.receive()).await {
+                    Some(true) => continue,
+                    Some(false) => {}
+                    None => client.leave(asked),
                 }
                 self.open = None;
             }
@@ -249,7 +253,9 @@ impl<E: Env> Watch<E> {
     /// Asks a node for the records from the present offset on.
     async fn connect(&self, connection: Connection<E>) -> Result<Incoming, ClientError> {
         let path = format!("/watch/{}?{}", self.offset, self.query());
-        connection.events(build(Request::get(path), Bytes::new())?).await
+        let silent = ClientError::NoAnswer(format!("{}: the node is silent", connection.addr()));
+        let events = connection.events(build(Request::get(path), Bytes::new())?);
+        self.client.unless_silent(events).await.unwrap_or(Err(silent))
     }
 
     /// Reads an event, and notes its offset.

@@ -56,7 +56,7 @@ pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     if args.from.1.zip(args.history).is_some_and(|(one, other)| one != other) {
         return Err("--from and --history name different histories; pass only one".into());
     }
-    let client = args.common.client().await?;
+    let client = args.common.client().await?.with_probes();
     let remote = args.common.remote.open()?;
     if let Err(error @ ClientError::NoAnswer(_)) = remote.first_node().await.0.cluster().await {
         print::notice(format_args!("{error}; trying again\n"));
