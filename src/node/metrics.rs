@@ -61,7 +61,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         to.gauge("yakt_state_objects", "Objects in the state", objects);
         let help = "Limit on the size of the state while this node leads";
         to.gauge("yakt_quota_bytes", help, signed(self.quota()));
-        if let Some(space) = self.disk_space() {
+        if let Some(space) = self.parts.setup.disk_space() {
             let help = "Free space on the disk of the data directory";
             to.gauge("yakt_disk_free_bytes", help, signed(space.free_bytes));
             to.gauge("yakt_disk_total_bytes", "Size of that disk", signed(space.total_bytes));

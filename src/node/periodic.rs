@@ -7,6 +7,7 @@ use super::member::Member;
 use super::timing::{ADMIT_LIMIT, IDLE_TICK, PERIODIC_PAUSE, SURVEY_PAUSE};
 use crate::env::Env;
 use crate::env::rt::{self, Select2};
+use crate::quiet::Quiet;
 
 impl<E: Env> Member<E> {
     /// Does the regular work of a leader while this node leads, and watches the other members.
@@ -49,12 +50,19 @@ impl<E: Env> Member<E> {
     }
 
     /// Watches whether this node commits entries while it leads (see `leadership::stall`). Also
-    /// compares its state with that of every new leader, by a linearizable read.
+    /// compares its state with that of every new leader, by a linearizable read, and logs this node's
+    /// warnings.
     pub(super) async fn watch_progress(&self) -> Infallible {
         let mut pending = None;
         let (mut compared, mut seen) = (None, None);
+        let mut warnings = Quiet::default();
         loop {
             rt::sleep::<E>(PERIODIC_PAUSE).await;
+            if warnings.note(rt::now::<E>()).is_some() {
+                for warning in self.setup.warnings() {
+                    tracing::warn!("{warning}");
+                }
+            }
             self.check_progress(&mut pending).await;
             self.forget_earlier_versions().await;
             let leadership = self.leader().map(|leader| (self.term(), leader));

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::clock::wall;
 use super::member::Member;
+use super::setup::Setup;
 use super::timing::{CLOCK_LEAD_MAX, REQUEST_DEADLINE};
 use super::{ClusterStatus, Node};
 use crate::env::{DiskSpace, Env, rt};
@@ -57,8 +58,7 @@ impl<E: Env, M: Machine> Node<E, M> {
     /// full disk. Each is a sentence whose wording may change.
     #[must_use]
     pub fn warnings(&self) -> Vec<String> {
-        let snapshot_bytes = self.parts.setup.timings.snapshot_bytes.load(Ordering::Relaxed);
-        self.disk_space().and_then(|it| nearly_full_disk(it, snapshot_bytes)).into_iter().collect()
+        self.parts.setup.warnings()
     }
 
     /// `status` with the problems and the warnings of this node.
@@ -66,15 +66,22 @@ impl<E: Env, M: Machine> Node<E, M> {
         ClusterStatus { problems: self.problems(), warnings: self.warnings(), ..status }
     }
 
-    pub(super) fn disk_space(&self) -> Option<DiskSpace> {
-        self.env().disk_space(&self.parts.setup.options.data)
-    }
-
     fn few_descriptors(&self) -> Option<String> {
         let usage = self.env().usage()?;
         let (open, limit) = (usage.files, usage.files_max);
         (limit.saturating_sub(open) < limit / FREE_SHARE)
             .then(|| format!("{open} of {limit} file descriptors are in use; raise `ulimit -n`"))
+    }
+}
+
+impl<E: Env> Setup<E> {
+    pub(super) fn disk_space(&self) -> Option<DiskSpace> {
+        self.env.disk_space(&self.options.data)
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let snapshot_bytes = self.timings.snapshot_bytes.load(Ordering::Relaxed);
+        self.disk_space().and_then(|it| nearly_full_disk(it, snapshot_bytes)).into_iter().collect()
     }
 }
 

@@ -35,6 +35,7 @@ impl<E: Env> Member<E> {
                 Verdict::Fits(ticket) => return Ok(ticket),
                 Verdict::Exceeds(excess) if is_proved => {
                     *self.setup.refused_growth.lock() = Some((excess.growth, rt::now::<E>()));
+                    self.warn_of_quota(excess);
                     return Err(Some(excess));
                 }
                 // A later leader may have made room, or applied an earlier attempt of the proposal.
@@ -61,6 +62,15 @@ impl<E: Env> Member<E> {
             }
             proposal.clock = self.cluster_time();
         }
+    }
+
+    fn warn_of_quota(&self, Excess { size, growth, quota }: Excess) {
+        let detail = format!(
+            "the state takes {size} of {quota} bytes, and the write needs {growth}; delete data, or \
+             raise --quota on every node"
+        );
+        let cause = if growth > quota { "it exceeds the whole quota" } else { "the quota is full" };
+        self.setup.warn_of(cause, &detail);
     }
 
     fn verdict(&self, proposal: &Proposal, command: &dyn Any, term: Term) -> Verdict {

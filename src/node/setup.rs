@@ -1,5 +1,6 @@
 //! The parts of a node that exist before it has opened its directory.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 
 use tokio::sync::{Semaphore, SemaphorePermit, watch};
@@ -13,6 +14,7 @@ use super::requests::{InProgress, Requests};
 use crate::env::rt::{self, Select2};
 use crate::env::{Env, Listener};
 use crate::machine::Versions;
+use crate::quiet::Quiet;
 use crate::raft::network::{Entrance, Names};
 use crate::raft::storage::OpenFiles;
 use crate::raft::{NodeId, Timings};
@@ -22,8 +24,8 @@ use crate::transport::{TlsMode, Transport, is_exposed};
 /// proposals, because they would only wait.
 pub const PROPOSALS_MAX: usize = 8_192;
 
-/// Largest number of backups that a node holds in memory at the same time. Each is as large as a
-/// snapshot. With two, one stalled download does not block the next.
+/// Largest number of backups that a node sends at the same time. Each holds its bytes or a copy of
+/// the state. With two, one stalled download does not block the next.
 pub const BACKUPS_MAX: usize = 2;
 
 /// A node's environment and settings. They exist before the node starts.
@@ -46,6 +48,8 @@ pub(super) struct Setup<E: Env> {
     pub(super) requests: Requests,
     /// The growth of the last command that the quota refused, in bytes, and the time.
     pub(super) refused_growth: crate::sync::Mutex<Option<(u64, rt::Instant<E>)>>,
+    /// Limits the log lines about each cause of refused writes.
+    refusals: crate::sync::Mutex<BTreeMap<&'static str, Quiet<rt::Instant<E>>>>,
     /// The node was asked to stop, and takes no new requests.
     stop: watch::Sender<bool>,
     /// The node no longer answers its peers.
@@ -71,6 +75,7 @@ impl<E: Env> Setup<E> {
             files: OpenFiles::default(),
             requests: Requests::default(),
             refused_growth: crate::sync::Mutex::default(),
+            refusals: crate::sync::Mutex::default(),
             stop: watch::channel(false).0,
             halt: watch::channel(false).0,
             proposals: Semaphore::new(PROPOSALS_MAX),
@@ -103,7 +108,18 @@ impl<E: Env> Setup<E> {
 
     /// Counts one proposal as in progress until the permit is dropped.
     pub(super) fn proposal_permit(&self) -> Result<SemaphorePermit<'_>, ProposeError> {
-        self.proposals.try_acquire().map_err(|_| ProposeError::Overloaded)
+        self.proposals.try_acquire().map_err(|_| {
+            self.warn_of("the node is overloaded", &ProposeError::Overloaded);
+            ProposeError::Overloaded
+        })
+    }
+
+    /// Logs that a write was refused for `cause`, at most every 30 s.
+    pub(super) fn warn_of(&self, cause: &'static str, detail: &dyn std::fmt::Display) {
+        let noted = self.refusals.lock().entry(cause).or_default().note(rt::now::<E>());
+        if let Some(omitted_lines) = noted {
+            tracing::warn!(omitted_lines, "a write is refused, because {cause}: {detail}");
+        }
     }
 
     /// Counts one request as in progress, so that a clean stop waits for it. `None` if the node is

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::client::Request;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, wait_for};
 use crate::procedure::{refuses, succeeds};
 use crate::shared::broker;
 use crate::{scratch_dir, yakt};
@@ -30,6 +30,10 @@ fn a_quota_that_refuses_writes_is_reported_through_every_node_until_there_is_roo
     succeeds(&cluster, &health);
     assert_eq!(["a", "b", "c"].map(|name| create(name, 3_000)), [201, 201, 409]);
     refuses(&cluster, &health, "the quota is full");
+    assert_eq!(["d", "e"].map(|name| create(name, 3_000)), [409; 2]);
+    let warnings = || cluster.node(cluster.leader()).log().matches("the quota is full").count();
+    wait_for("a warning", || (warnings() > 0).then_some(()));
+    assert!(warnings() < 3, "each refusal has its own line");
     Request::new("DELETE", "/delete_topic/a").ask(follower).expect(200);
     succeeds(&cluster, &health);
 
