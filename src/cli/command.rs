@@ -178,8 +178,8 @@ pub(super) fn finish(
     result.map_or_else(|error| exit::failed(&*error), |()| ExitCode::SUCCESS)
 }
 
-/// Lowers the priority of this thread. The runtime of a node starts threads only to read and write
-/// snapshots, and no request waits for those.
+/// Lowers the priority of this thread. The runtime of a node starts threads for work that can wait,
+/// such as taking a snapshot. Work that readiness waits for has other threads: see `Env::urgent`.
 fn give_way() {
     // Other systems have one niceness for the whole process.
     #[cfg(target_os = "linux")]

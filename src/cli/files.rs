@@ -15,10 +15,23 @@ pub(super) const PUBLIC: u32 = 0o644;
 
 /// Replaces `file` in one step, and syncs it.
 pub(super) fn save(file: &Path, bytes: &[u8], mode: u32) -> io::Result<()> {
+    save_checked(file, bytes, mode, |_| Ok(()))
+}
+
+/// Like [`save`], but only if `check` accepts the written file. `bytes` are dropped before that.
+pub(super) fn save_checked(
+    file: &Path,
+    bytes: impl AsRef<[u8]>,
+    mode: u32,
+    check: impl FnOnce(File) -> io::Result<()>,
+) -> io::Result<()> {
     let partial = file.with_added_extension(format!("partial-{}", std::process::id()));
-    let mut out = OpenOptions::new().write(true).create_new(true).mode(mode).open(&partial)?;
-    let written = out.write_all(bytes).and_then(|()| out.sync_all());
-    if let Err(error) = written.and_then(|()| fs::rename(&partial, file)) {
+    let mut out =
+        OpenOptions::new().read(true).write(true).create_new(true).mode(mode).open(&partial)?;
+    let written = out.write_all(bytes.as_ref()).and_then(|()| out.sync_all());
+    drop(bytes);
+    if let Err(error) = written.and_then(|()| check(out)).and_then(|()| fs::rename(&partial, file))
+    {
         if let Err(kept) = fs::remove_file(&partial) {
             print::notice(format_args!("cannot remove {}: {kept}\n", partial.display()));
         }

@@ -6,24 +6,15 @@
 //! serde lets a field neither look ahead nor know its caller. So this module uses thread-local
 //! variables. Encoding and decoding never wait, so no other task can see their values.
 
-use std::cell::Cell;
 use std::fmt;
 use std::marker::PhantomData;
 
-use postcard::de_flavors::{Flavor, Slice};
 use serde::de::{self, DeserializeOwned, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, ser};
 
+use super::input::{MARK, SEEKS_MARK};
 use super::plain::{IS_PLAIN, NAME, plainly};
 use super::round_trip;
-
-/// The start of the self-describing form. It is a padded integer, which postcard never writes.
-const MARK: [u8; 4] = [0xd9, 0xd9, 0xf7, 0x00];
-
-thread_local! {
-    /// Whether the next four bytes are consumed only if they are the mark.
-    static SEEKS_MARK: Cell<bool> = const { Cell::new(false) };
-}
 
 /// Lets a stored field use all of serde: `tag`, `untagged`, `flatten`, `skip_serializing_if` and
 /// `serde_json::Value`.
@@ -114,53 +105,8 @@ impl<'de, T: DeserializeOwned> Visitor<'de> for EitherForm<T> {
         if start?.map(f32::to_le_bytes) != Some(MARK) {
             return parts.next_element()?.ok_or_else(missing);
         }
-        serde_json::from_str(parts.next_element()?.ok_or_else(missing)?).map_err(de::Error::custom)
-    }
-}
-
-/// postcard's input, which can look ahead for the mark.
-pub(super) struct Input<'a> {
-    all: &'a [u8],
-    left: Slice<'a>,
-    has_json: bool,
-}
-
-impl<'a> Input<'a> {
-    #[inline]
-    pub(super) fn new(all: &'a [u8]) -> Self {
-        Self { all, left: Slice::new(all), has_json: false }
-    }
-}
-
-impl<'a> Flavor<'a> for Input<'a> {
-    /// The unread bytes, and whether a value had the self-describing form.
-    type Remainder = (&'a [u8], bool);
-    type Source = &'a [u8];
-
-    #[inline]
-    fn pop(&mut self) -> postcard::Result<u8> {
-        self.left.pop()
-    }
-
-    #[inline]
-    fn size_hint(&self) -> Option<usize> {
-        self.left.size_hint()
-    }
-
-    #[inline]
-    fn try_take_n(&mut self, count: usize) -> postcard::Result<&'a [u8]> {
-        if count == MARK.len() && SEEKS_MARK.replace(false) {
-            let read = self.all.len() - self.size_hint().unwrap_or(0);
-            if !self.all[read..].starts_with(&MARK) {
-                return Ok(&[0; MARK.len()]);
-            }
-            self.has_json = true;
-        }
-        self.left.try_take_n(count)
-    }
-
-    #[inline]
-    fn finalize(self) -> postcard::Result<Self::Remainder> {
-        Ok((self.left.finalize()?, self.has_json))
+        // A stream would keep a borrowed text until the whole state is decoded.
+        let json: String = parts.next_element()?.ok_or_else(missing)?;
+        serde_json::from_str(&json).map_err(de::Error::custom)
     }
 }

@@ -20,6 +20,7 @@
 
 use std::any::type_name;
 use std::fmt::Display;
+use std::panic::AssertUnwindSafe;
 
 use postcard::ser_flavors::Size;
 use serde::Serialize;
@@ -27,10 +28,13 @@ use serde::de::DeserializeOwned;
 
 pub(crate) mod described;
 pub(crate) mod fingerprint;
+mod input;
 mod plain;
 pub(crate) mod round_trip;
+mod stream;
 mod version;
 
+pub(crate) use stream::Encoded;
 pub use version::{UnsupportedVersion, Version, Versions};
 
 /// The byte that begins every value of [`encode_versioned`].
@@ -247,6 +251,8 @@ pub fn decode_versioned<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeEr
 #[derive(Debug)]
 pub struct Parts<'a> {
     left: &'a [u8],
+    /// Takes the place of `left` if the bytes are read in pieces.
+    stream: Option<Box<AssertUnwindSafe<stream::Stream>>>,
     /// Whether a value so far had the self-describing form.
     pub(crate) has_json: bool,
     /// The number of unread bytes at a value that only a self-describing format could decode.
@@ -255,7 +261,7 @@ pub struct Parts<'a> {
 
 impl<'a> Parts<'a> {
     const fn new(left: &'a [u8]) -> Self {
-        Self { left, has_json: false, left_at_unnamed: None }
+        Self { left, stream: None, has_json: false, left_at_unnamed: None }
     }
 
     /// Checks the format version, and returns the parts that follow it.
@@ -281,9 +287,22 @@ impl<'a> Parts<'a> {
         bytes.strip_prefix(&[format]).map(Self::new)
     }
 
-    /// The bytes that were not decoded yet.
+    /// The bytes that were not decoded yet, of parts that are in memory as a whole.
     pub(crate) const fn rest(&self) -> &'a [u8] {
         self.left
+    }
+
+    /// The number of bytes that were not decoded yet.
+    fn len(&self) -> usize {
+        self.stream.as_ref().map_or(self.left.len(), |stream| stream.reader.len())
+    }
+
+    /// Takes the next `count` bytes as they are.
+    pub(crate) fn take_bytes(&mut self, count: usize) -> Option<&[u8]> {
+        match &mut self.stream {
+            Some(stream) => stream.reader.take(count),
+            None => self.left.split_off(..count),
+        }
     }
 
     /// Decodes the next field, or several fields as a tuple or a struct. The length of a sequence
@@ -294,11 +313,15 @@ impl<'a> Parts<'a> {
     /// [`DecodeError::Corrupt`].
     #[inline]
     pub fn take<T: DeserializeOwned>(&mut self) -> Result<T, DecodeError> {
-        let mut input = postcard::Deserializer::from_flavor(described::Input::new(self.left));
+        let mut blocks = stream::Blocks::default();
+        let pieces = self.stream.as_deref_mut().map(|AssertUnwindSafe(stream)| {
+            (&mut stream.reader, stream::Loans::new(&mut stream.block, &mut blocks))
+        });
+        let mut input = postcard::Deserializer::from_flavor(input::Input::new(self.left, pieces));
         let value = T::deserialize(&mut input);
         let (left, has_json) = input.finalize().map_err(DecodeError::corrupt)?;
-        let value = value.map_err(|error| self.failed(&error, left.len()))?;
-        self.left = left;
+        let value = value.map_err(|error| self.failed(&error, left))?;
+        self.left = &self.left[self.left.len() - left..];
         self.has_json |= has_json;
         Ok(value)
     }
@@ -310,8 +333,8 @@ impl<'a> Parts<'a> {
     }
 
     /// Whether every byte was decoded.
-    pub(crate) const fn is_empty(&self) -> bool {
-        self.left.is_empty()
+    pub(crate) fn is_empty(&self) -> bool {
+        self.len() == 0
     }
 
     /// Checks that every byte was decoded.
@@ -320,7 +343,7 @@ impl<'a> Parts<'a> {
     ///
     /// [`DecodeError::Corrupt`] when bytes are left.
     pub fn end(self) -> Result<(), DecodeError> {
-        match self.left.len() {
+        match self.len() {
             0 => Ok(()),
             left => Err(DecodeError::corrupt(format!("{left} bytes follow the value"))),
         }

@@ -14,7 +14,7 @@
 //! | name service | [`Env::lookup`] |
 //! | wall clock | [`Env::wall_clock`] |
 //! | disk | [`Env::open_disk`] returns one file: the database, or a part of the log |
-//! | blocking work | [`Env::blocking`] for rare work, [`Env::worker`] for frequent work |
+//! | blocking work | [`Env::blocking`] for rare work, [`Env::worker`] for frequent work, [`Env::urgent`] before a node is ready |
 //! | long computations of a request | [`Env::compute`] |
 //!
 //! No other module of the library reads a clock, starts a task or a thread, opens a file or a
@@ -129,6 +129,9 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
     /// The type that [`worker`](Self::worker) returns.
     type Worker: Worker;
 
+    /// Whether [`blocking`](Self::blocking) work runs on other threads, and so may wait for a task.
+    const HAS_THREADS: bool = false;
+
     /// Binds `addr`, a `HOST:PORT`.
     fn listen(&self, addr: &str) -> impl Future<Output = io::Result<Self::Listener>> + Send;
 
@@ -177,6 +180,19 @@ pub trait Env: Clone + Debug + Send + Sync + 'static {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> impl Future<Output = io::Result<T>> + Send;
+
+    /// Like [`blocking`](Self::blocking), for work that a node's readiness waits for. An environment
+    /// that gives blocking work a low priority should run this at the normal one.
+    ///
+    /// # Errors
+    ///
+    /// As [`blocking`](Self::blocking), or when the system cannot start another thread.
+    fn urgent<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = io::Result<T>> + Send {
+        self.blocking(work)
+    }
 
     /// Runs `work`, which may compute for a long time, but uses no disk. It may start tasks, set
     /// timers and use streams, as a task may. Returns `None` if the process is shutting down.

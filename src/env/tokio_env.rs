@@ -130,6 +130,8 @@ impl Env for TokioEnv {
     type Disk = NamedFile;
     type Worker = ThreadWorker;
 
+    const HAS_THREADS: bool = true;
+
     async fn listen(&self, addr: &str) -> io::Result<TcpListener> {
         TcpListener::bind(&self.lookup(addr).await?[..]).await
     }
@@ -195,6 +197,23 @@ impl Env for TokioEnv {
     ) -> impl Future<Output = io::Result<T>> + Send {
         let task = tokio::task::spawn_blocking(work);
         async move { task.await.map_err(io::Error::other) }
+    }
+
+    /// The work gets a new thread. The threads of tokio's pool may have lowered their priority, and
+    /// cannot raise it again without privileges.
+    fn urgent<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> impl Future<Output = io::Result<T>> + Send {
+        let (answer, answered) = oneshot::channel();
+        let started = self.worker("yakt-urgent").map(|worker| {
+            // The caller may have given up.
+            worker.run(work, |outcome| drop(answer.send(outcome)));
+        });
+        async move {
+            started?;
+            answered.await.map_err(io::Error::other)?
+        }
     }
 
     async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {

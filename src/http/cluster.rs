@@ -4,11 +4,15 @@
 //! node that removed itself answers with the last status that it knew. The status does not show
 //! snapshots, so the request for a snapshot is answered with 204 and no body.
 
+use std::convert::Infallible;
+
 use axum::Json;
+use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::{MethodRouter, delete, get, post};
+use futures_util::{StreamExt, stream};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use utoipa::{OpenApi, ToSchema};
@@ -27,7 +31,7 @@ use super::tokens;
 use super::validation::{self, Validation, WITHOUT_BODY};
 use crate::env::Env;
 use crate::machine::Machine;
-use crate::node::{ClusterStatus, Node, SeenElection};
+use crate::node::{ClusterStatus, Download, Node, SeenElection};
 
 /// The description of these endpoints.
 #[derive(OpenApi)]
@@ -352,7 +356,15 @@ async fn backup<E: Env, M: Machine>(
         (header::CONTENT_DISPOSITION, "attachment; filename=\"yakt.backup\""),
         (header::CACHE_CONTROL, "no-store"),
     ];
-    Ok((headers, node.backup().await?))
+    Ok(match node.download_backup(true).await? {
+        Download::Whole(bytes) => (headers, bytes).into_response(),
+        Download::Streamed(len, mut pieces) => {
+            // The length lets every client notice a backup that is cut off.
+            let pieces = stream::poll_fn(move |context| pieces.poll_recv(context));
+            let body = Body::from_stream(pieces.map(Ok::<_, Infallible>));
+            (headers, [(header::CONTENT_LENGTH, HeaderValue::from(len))], body).into_response()
+        }
+    })
 }
 
 /// Check that the process answers

@@ -18,7 +18,7 @@ use uuid::Uuid;
 use super::command::{Instruction, Label};
 use super::since::in_form;
 use super::{Machine, Replicated, Timestamp, Version, Versions, predecessor};
-use crate::codec::{self, DecodeError, FORMAT_VERSION, Parts, UnsupportedVersion};
+use crate::codec::{self, DecodeError, Encoded, FORMAT_VERSION, Parts, UnsupportedVersion};
 
 /// The part of a state that concerns versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,14 +46,16 @@ impl Active {
 
     /// Reads the start of a snapshot, for a program that supports `supported`. Returns the rest.
     pub(crate) fn read(
-        bytes: &[u8],
+        bytes: Encoded<'_>,
         supported: Versions,
     ) -> Result<(Self, Parts<'_>), DecodeError> {
-        let later = bytes.first().filter(|format| **format > FORMAT_VERSION);
-        let Some((format, mut parts)) =
-            later.and_then(|&format| Some((format, Parts::of_format(format, bytes)?)))
-        else {
-            return Ok((Self::FIRST, Parts::of(bytes)?));
+        let mut parts = bytes.parts();
+        let format = match parts.take_bytes(1).unwrap_or_default() {
+            &[format] if format > FORMAT_VERSION => format,
+            start => {
+                Parts::of(start)?;
+                return Ok((Self::FIRST, parts));
+            }
         };
         let version = Version::new(format, parts.take()?);
         supported.check(version)?;
@@ -195,8 +197,8 @@ impl<M: Machine> Replicated<M> {
     }
 
     /// Reads the start of a snapshot of this machine.
-    pub(super) fn read_active(bytes: &[u8]) -> Result<(Active, Parts<'_>), DecodeError> {
-        if predecessor::owns(bytes) {
+    pub(super) fn read_active(bytes: Encoded<'_>) -> Result<(Active, Parts<'_>), DecodeError> {
+        if bytes.format() == Some(predecessor::FORMAT) {
             return Err(predecessor::unsupported::<M>().into());
         }
         let (active, parts) = Active::read(bytes, Versions::of::<M>())?;

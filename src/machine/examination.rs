@@ -6,7 +6,7 @@ use super::since::in_form;
 use super::{Machine, Replicated};
 use crate::codec::fingerprint::{Walk, mix};
 use crate::codec::round_trip::{self, Verified, name_of};
-use crate::codec::{DecodeError, Parts, encoded_len};
+use crate::codec::{DecodeError, Encoded, Parts, encoded_len};
 use crate::env::catch_bug;
 
 /// A state of up to this many bytes is compared with its clone. The node waits meanwhile, for about
@@ -68,8 +68,8 @@ pub(crate) struct StateCopy<M> {
 
 impl<M: Machine> Replicated<M> {
     /// Like [`decode`](Self::decode), but a panic of the machine's reader is an error.
-    pub(crate) fn decode_caught(bytes: &[u8]) -> Result<Self, DecodeError> {
-        catch_bug(|| Self::decode(bytes))
+    pub(crate) fn decode_caught(bytes: Encoded<'_>) -> Result<Self, DecodeError> {
+        catch_bug(|| Self::decode_from(bytes))
             .map_err(|it| DecodeError::corrupt(format!("a panic: {it}")))?
     }
 
@@ -147,6 +147,16 @@ impl<M: Machine> StateCopy<M> {
         }
         let bytes = self.verify()?.bytes;
         Ok(Some(self.state.encode_around(bytes)))
+    }
+
+    /// The length of a snapshot that has more than `bytes_min` bytes, and no flaw that shows without
+    /// reading it back.
+    pub(crate) fn unread_len(&self, bytes_min: u64) -> Option<u64> {
+        let len = catch_bug(|| self.state.encoded_len()).ok().filter(|len| *len > bytes_min)?;
+        let is_plain = |walk: Walk| {
+            walk.first_gap.is_none() && self.original.is_none_or(|it| it == walk.fingerprint.values)
+        };
+        (self.state.is_exempt() || self.state.walk(u64::MAX).is_ok_and(is_plain)).then_some(len)
     }
 
     fn verify(&mut self) -> Result<Verified, StateFlaw> {

@@ -16,7 +16,7 @@ use super::{
     Active, Applied, CLOCK_MAX_MICROS, IDEMPOTENCY_ENTRIES_MAX, IdempotencyKey, Machine, Outcome,
     Progress, Proposal, STAMP_MAX_MICROS, Timestamp, Version,
 };
-use crate::codec::{self, DecodeError, Parts};
+use crate::codec::{self, DecodeError, Encoded, Parts};
 
 /// A digest hashes the state in pieces of this size, so it needs no copy of it.
 const DIGEST_PIECE_BYTES: usize = 4_096;
@@ -316,6 +316,11 @@ impl<M: Machine> Replicated<M> {
         in_form(machine, || codec::encode_as(format, &self.written())).0
     }
 
+    /// The length of [`encode`](Self::encode). 0 if that would fail.
+    pub(super) fn encoded_len(&self) -> u64 {
+        in_form(self.active_version().machine, || codec::encoded_len(&self.written())).0 as u64
+    }
+
     /// Passes the bytes of [`encode`](Self::encode) to `take`, in pieces of `piece_bytes` bytes.
     ///
     /// # Errors
@@ -339,6 +344,10 @@ impl<M: Machine> Replicated<M> {
     /// [`DecodeError::Corrupt`] when the bytes do not encode a state, or differ from the state's own
     /// encoding by more than their order.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        Self::decode_from(Encoded::Whole(bytes))
+    }
+
+    pub(super) fn decode_from(bytes: Encoded<'_>) -> Result<Self, DecodeError> {
         let (active, mut parts) = Self::read_active(bytes)?;
         let version = active.version.machine;
         let ReadHead { last_stamp, history, answered } = parts.take()?;
@@ -363,17 +372,17 @@ impl<M: Machine> Replicated<M> {
         state.check_envelope().map_err(DecodeError::corrupt)?;
         // Decoding accepts repeated entries, padded integers and some bytes of other types. JSON
         // has its own checks, and a later program may write more fields into it.
-        if !has_json && !state.encodes_like(bytes) {
+        if !has_json && !state.encodes_like(bytes.parts()) {
             return Err(DecodeError::corrupt("the bytes differ from the state's own encoding"));
         }
         Ok(state)
     }
 
     /// Whether this state has the bytes `found`. A hash map has the same bytes in another order.
-    fn encodes_like(&self, mut found: &[u8]) -> bool {
+    fn encodes_like(&self, mut found: Parts<'_>) -> bool {
         let mut surplus = [0_i64; 256];
         let compared = self.encode_in_pieces(DIGEST_PIECE_BYTES, |own| {
-            let other = found.split_off(..own.len()).ok_or(())?;
+            let other = found.take_bytes(own.len()).ok_or(())?;
             if own == other {
                 return Ok(());
             }

@@ -12,7 +12,7 @@ use crate::machine::command::Instruction;
 use crate::machine::examination::StateFlaw;
 use crate::machine::tokens::Tokens;
 use crate::machine::{Active, IdempotencyKey, Machine, Position, Replicated, Timestamp};
-use crate::raft::backup::{self, Header};
+use crate::raft::backup::{self, Header, Prepared};
 use crate::raft::machine_health::Examination;
 use crate::raft::{AppliedState, ClusterClock, EntryId, Membership};
 
@@ -22,7 +22,7 @@ pub(super) type AnyImage<E> = dyn AnyApplied<rt::Instant<E>>;
 /// Says whether a wait for an applied state is over.
 pub(super) type Condition<'a, I> = &'a (dyn Fn(&dyn AnyApplied<I>) -> bool + Sync);
 
-type BackupWork = Box<dyn FnOnce() -> Result<Vec<u8>, StateFlaw> + Send>;
+type BackupWork = Box<dyn FnOnce() -> Result<Prepared, StateFlaw> + Send>;
 
 /// A [`Replicated`] of any machine. Each method calls the one with its name.
 pub(super) trait AnyState: Any + Send + Sync {
@@ -39,8 +39,8 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn object_count(&self) -> usize;
     /// `instruction` is an [`Instruction`] of this machine.
     fn growth_bytes(&self, instruction: &dyn Any) -> u64;
-    /// Copies the state, and returns the work that encodes its backup.
-    fn backup(&self, header: Header) -> BackupWork;
+    /// Copies the state, and returns the work that prepares its backup.
+    fn backup(&self, header: Header, may_stream: bool) -> BackupWork;
 }
 
 /// The fields of an [`AppliedState`].
@@ -127,9 +127,9 @@ impl<M: Machine> AnyState for Replicated<M> {
         typed::<Instruction<M>>(instruction).growth_bytes(self)
     }
 
-    fn backup(&self, header: Header) -> BackupWork {
+    fn backup(&self, header: Header, may_stream: bool) -> BackupWork {
         let copy = self.copy();
-        Box::new(move || backup::encode(&header, copy?))
+        Box::new(move || backup::prepare(&header, copy?, may_stream))
     }
 }
 

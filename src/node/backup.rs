@@ -3,16 +3,27 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::error::{BackupError, ReadError};
 use super::member::Member;
 use super::read::Consistency;
 use super::timing::REQUEST_DEADLINE;
-use crate::env::Env;
+use crate::env::{Env, rt};
 use crate::machine::Timestamp;
 use crate::machine::examination::StateFlaw;
-use crate::raft::backup::Header;
+use crate::raft::backup::{Header, Prepared, Sink};
+
+/// The encoder of a streamed backup is at most this many pieces ahead of the download.
+const PIECES_AHEAD: usize = 16;
+
+/// A backup on its way to a caller.
+#[cfg_attr(not(feature = "http"), allow(dead_code, reason = "only HTTP streams a backup"))]
+pub(crate) enum Download {
+    Whole(Bytes),
+    /// Its length, and its pieces. After a failure, they end early.
+    Streamed(u64, mpsc::Receiver<Bytes>),
+}
 
 /// The bytes of a backup. They count towards [`BACKUPS_MAX`](super::BACKUPS_MAX) until they are dropped.
 struct Held {
@@ -27,8 +38,8 @@ impl AsRef<[u8]> for Held {
 }
 
 impl<E: Env> Member<E> {
-    /// See [`Node::backup`](super::Node::backup).
-    pub(super) async fn backup(&self) -> Result<Bytes, BackupError> {
+    /// See [`Node::backup`](super::Node::backup). The result is whole unless the caller `may_stream`.
+    pub(super) async fn backup(&self, may_stream: bool) -> Result<Download, BackupError> {
         let permit = Arc::clone(&self.shared.backups).try_acquire_owned();
         let permit = permit.map_err(|_| BackupError::Busy)?;
         // The time in the backup should be recent, also in an idle cluster.
@@ -48,14 +59,50 @@ impl<E: Env> Member<E> {
             last: image.applied().ok_or(ReadError::Starting)?,
             members: members.clone(),
         };
-        let encode = image.state().backup(header);
+        // Only reading the state back shows whether a known flaw has gone.
+        let may_stream = may_stream && self.log.health().faults().flaw.is_none();
+        let encode = image.state().backup(header, may_stream);
         drop(image);
-        let bytes = self.setup.env.blocking(encode).await;
-        let bytes = bytes.map_err(|error| BackupError::Failed(error.to_string()))?;
-        let bytes = bytes.map_err(|flaw| {
+        let prepared = self.setup.env.blocking(encode).await;
+        let prepared = prepared.map_err(|error| BackupError::Failed(error.to_string()))?;
+        let prepared = prepared.map_err(|flaw| {
             self.log.health().note_flaw(Some(flaw.clone()));
             BackupError::Failed(flaw.to_string())
         })?;
-        Ok(Bytes::from_owner(Held { bytes, _permit: permit }))
+        Ok(match prepared {
+            Prepared::Whole(bytes) => {
+                Download::Whole(Bytes::from_owner(Held { bytes, _permit: permit }))
+            }
+            Prepared::Streamed(len, write) => Download::Streamed(len, self.stream(write, permit)),
+        })
+    }
+
+    /// Runs `write` as blocking work, until it ends or the receiver is dropped.
+    fn stream(
+        &self,
+        write: impl FnOnce(Sink<'_>) -> Result<(), String> + Send + 'static,
+        permit: OwnedSemaphorePermit,
+    ) -> mpsc::Receiver<Bytes> {
+        // Without a thread, the work cannot wait for the download.
+        let room = if E::HAS_THREADS { PIECES_AHEAD } else { Semaphore::MAX_PERMITS };
+        let (sender, pieces) = mpsc::channel(room);
+        let work = move || {
+            let _permit = permit;
+            write(&mut |piece| {
+                let piece = Bytes::copy_from_slice(piece);
+                if E::HAS_THREADS {
+                    sender.blocking_send(piece).is_ok()
+                } else {
+                    sender.try_send(piece).is_ok()
+                }
+            })
+        };
+        let env = self.setup.env.clone();
+        rt::detach::<E>(async move {
+            if let Err(reason) = env.blocking(work).await.map_err(|it| it.to_string()).flatten() {
+                tracing::warn!(%reason, "a backup was cut off");
+            }
+        });
+        pieces
     }
 }

@@ -94,6 +94,7 @@ mod versions;
 pub(crate) mod warrant;
 
 use any_state::{typed, typed_image};
+pub(crate) use backup::Download;
 pub use elections::SeenElection;
 pub use error::{
     BackupError, MemberError, ProposeError, ReadError, RunError, SkipError, SnapshotError,
@@ -543,7 +544,15 @@ impl<E: Env, M: Machine> Node<E, M> {
     ///
     /// See [`BackupError`].
     pub async fn backup(&self) -> Result<bytes::Bytes, BackupError> {
-        self.member().ok_or(ReadError::Starting)?.backup().await
+        match self.download_backup(false).await? {
+            Download::Whole(bytes) => Ok(bytes),
+            Download::Streamed(..) => unreachable!("no stream was allowed"),
+        }
+    }
+
+    /// Like [`backup`](Self::backup). If the caller `may_stream`, a large backup comes in pieces.
+    pub(crate) async fn download_backup(&self, may_stream: bool) -> Result<Download, BackupError> {
+        self.member().ok_or(ReadError::Starting)?.backup(may_stream).await
     }
 
     /// Takes a snapshot of everything that this node has applied at the time of the call. Raft then

@@ -15,6 +15,7 @@ use uuid::Uuid;
 use super::types::{EntryId, NodeId, Peer};
 use super::{checksum, wire};
 use crate::codec::{self, DecodeError, Parts};
+use crate::env::catch_bug;
 use crate::machine::Machine;
 use crate::machine::examination::{StateCopy, StateFlaw};
 use crate::probe::buggify;
@@ -23,6 +24,13 @@ const MAGIC: &[u8; 8] = b"YAKtBack";
 
 /// Bytes before the header.
 const START_BYTES: usize = MAGIC.len() + size_of::<u64>();
+
+/// Bytes after the state.
+pub(crate) const END_BYTES: usize = checksum::CHECKSUM_BYTES;
+
+/// A larger state is sent while it is encoded. It is not read back, which would take memory for its
+/// bytes and for a second state.
+const READ_BACK_BYTES_MAX: u64 = 64 << 20;
 
 /// The state is encoded in pieces of this many bytes.
 const PIECE_BYTES: usize = 64 << 10;
@@ -70,12 +78,66 @@ impl From<DecodeError> for InvalidBackup {
     }
 }
 
-pub(crate) fn encode<M: Machine>(
+/// Takes the next piece of a backup. Returns false if no more are wanted.
+pub(crate) type Sink<'a> = &'a mut dyn FnMut(&[u8]) -> bool;
+
+/// A backup that is ready to be sent.
+pub(crate) enum Prepared {
+    Whole(Vec<u8>),
+    /// Its length, and the work that encodes it. After an error, the checksum is missing.
+    Streamed(u64, Box<dyn FnOnce(Sink<'_>) -> Result<(), String> + Send>),
+}
+
+/// Encodes a small state. A large one is only measured, if the caller `may_stream`.
+pub(crate) fn prepare<M: Machine>(
     header: &Header,
-    mut copy: StateCopy<M>,
-) -> Result<Vec<u8>, StateFlaw> {
-    let mut bytes = codec::encode_versioned_to([*MAGIC, [0; 8]].concat(), header);
-    let piece_bytes = if buggify!("a backup has tiny pieces") { 64 } else { PIECE_BYTES };
+    copy: StateCopy<M>,
+    may_stream: bool,
+) -> Result<Prepared, StateFlaw> {
+    let is_forced = M::HAS_TESTED_SNAPSHOTS && buggify!("a backup is streamed");
+    let bytes_min = if is_forced { 0 } else { READ_BACK_BYTES_MAX };
+    let Some(state_len) = may_stream.then(|| copy.unread_len(bytes_min)).flatten() else {
+        return encode(header, copy).map(Prepared::Whole);
+    };
+    let mut start = start_of(header);
+    let len = (start.len() + END_BYTES) as u64 + state_len;
+    start[MAGIC.len()..START_BYTES].copy_from_slice(&len.to_le_bytes());
+    let write = move |sink: Sink<'_>| {
+        let (mut hasher, mut left) = (checksum::hasher(MAGIC), len - END_BYTES as u64);
+        let changed = || "the length of the state's encoding has changed".to_owned();
+        // The error is `None` if the sink has had enough.
+        let mut send = |piece: &[u8]| -> Result<(), Option<String>> {
+            left = left.checked_sub(piece.len() as u64).ok_or_else(changed)?;
+            hasher.update(piece);
+            sink(piece).then_some(()).ok_or(None)
+        };
+        let sent = catch_bug(|| {
+            send(&start)?;
+            copy.state.encode_in_pieces(piece_bytes(), &mut send)
+        });
+        match sent? {
+            Err(reason) => reason.map_or(Ok(()), Err),
+            Ok(()) if left > 0 => Err(changed()),
+            Ok(()) => {
+                sink(&hasher.digest().to_le_bytes());
+                Ok(())
+            }
+        }
+    };
+    Ok(Prepared::Streamed(len, Box::new(write)))
+}
+
+/// The bytes before the state, with a length of 0.
+fn start_of(header: &Header) -> Vec<u8> {
+    codec::encode_versioned_to([*MAGIC, [0; 8]].concat(), header)
+}
+
+fn piece_bytes() -> usize {
+    if buggify!("a backup has tiny pieces") { 64 } else { PIECE_BYTES }
+}
+
+fn encode<M: Machine>(header: &Header, mut copy: StateCopy<M>) -> Result<Vec<u8>, StateFlaw> {
+    let (mut bytes, piece_bytes) = (start_of(header), piece_bytes());
     if let Some(verified) = copy.snapshot()? {
         bytes.reserve_exact(verified.len() + checksum::CHECKSUM_BYTES);
         bytes.extend(verified);
@@ -110,6 +172,38 @@ pub(crate) fn decode(bytes: &Bytes) -> Result<(Header, Bytes), InvalidBackup> {
 mod tests {
     use super::*;
     use crate::machine::Timestamp;
+
+    #[test]
+    fn a_large_backup_is_streamed_with_the_same_bytes() {
+        let mut state = crate::machine::Replicated::<Text>::default();
+        state.run(Timestamp::ZERO, &READ_BACK_BYTES_MAX);
+        let (last, members) = (EntryId::new_term_index(2, 9), openraft::Membership::default());
+        let header = Header { cluster: Uuid::max(), last, members };
+        let Ok(Prepared::Streamed(len, write)) = prepare(&header, state.copy().unwrap(), true)
+        else {
+            panic!("the backup is in memory");
+        };
+        let mut bytes = Vec::new();
+        let mut keep = |piece: &[u8]| {
+            bytes.extend_from_slice(piece);
+            piece.len() <= PIECE_BYTES
+        };
+        write(&mut keep).unwrap();
+        assert_eq!(bytes.len() as u64, len);
+        assert!(decode(&bytes.into()).unwrap().1 == state.encode(), "the states differ");
+    }
+
+    #[derive(Clone, Default, Serialize, Deserialize)]
+    struct Text(String);
+
+    impl Machine for Text {
+        type Command = u64;
+        type Output = ();
+
+        fn apply(&mut self, _: Timestamp, len: &u64) {
+            self.0 = "x".repeat(usize::try_from(*len).unwrap());
+        }
+    }
 
     #[test]
     fn a_backup_is_accepted_only_whole() {

@@ -12,7 +12,7 @@
 //!
 //! Checksums are not part of the versioned encoding. They are verified before the version is read.
 
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use xxhash_rust::xxh3::{Xxh3, xxh3_64, xxh3_64_with_seed};
 
 use super::open_error::OpenError;
 
@@ -34,6 +34,11 @@ pub(super) fn verify<'a>(key: &[u8], bytes: &'a [u8], name: &str) -> Result<&'a 
         .filter(|(value, found)| checksum(key, value) == u64::from_le_bytes(**found))
         .map(|(value, _)| value)
         .ok_or_else(|| OpenError::Corrupt(format!("{name}: the checksum does not match")))
+}
+
+/// Computes the checksum of a value that arrives in pieces.
+pub(super) fn hasher(key: &[u8]) -> Xxh3 {
+    Xxh3::with_seed(xxh3_64(key))
 }
 
 fn checksum(key: &[u8], bytes: &[u8]) -> u64 {

@@ -24,6 +24,7 @@
 //! | [`wire`] | the bytes of openraft's types |
 //! | [`state_machine`] | applies entries, takes and installs snapshots |
 //! | `machine_health`, `checkpoints`, `results` | faults of the machine, and the results that show them |
+//! | `progress` | log lines about long work on a snapshot |
 //! | `companion` | files that a service derives from the applied entries |
 //! | [`guard`] | refuses messages that contradict the data of this node |
 //! | [`candidacy`] | decides whether this node may stand for election |
@@ -73,6 +74,7 @@ pub(crate) mod observe;
 pub(crate) mod offline;
 mod open_error;
 mod open_files;
+mod progress;
 pub(crate) mod results;
 pub(crate) mod roles;
 #[cfg(feature = "inspect")]

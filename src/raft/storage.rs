@@ -61,7 +61,7 @@ impl<E: Env> Store<E> {
         let disk = open(FILE_NAME)?;
         let claimed = Arc::new(open(CLAIMED_NAME)?);
         let (mark, fresh) = (Arc::clone(&claimed), rt::random::<E>());
-        let opened = env.blocking(move || {
+        let opened = env.urgent(move || {
             let (database, identity, secret) =
                 database::catch_panic(|| open_database(disk, &*mark, fresh)).flatten()?;
             let mut log = OpenLog::<E>::open(open, secret, log_segment_bytes)?;
@@ -107,7 +107,7 @@ impl<E: Env> Store<E> {
     pub async fn claim(&mut self, identity: Identity) -> io::Result<()> {
         assert!(self.identity.is_none(), "the directory already belongs to a node");
         let (database, claimed) = (Arc::clone(&self.database), Arc::clone(&self.claimed));
-        self.env.blocking(move || claim(&database, &*claimed, &identity)).await??;
+        self.env.urgent(move || claim(&database, &*claimed, &identity)).await??;
         self.identity = Some(identity);
         Ok(())
     }
@@ -127,7 +127,7 @@ impl<E: Env> Store<E> {
         let database = Arc::clone(&self.database);
         let find =
             move || database::catch_panic(|| check_and_find_snapshot_end(&database)).flatten();
-        let snapshot = self.env.blocking(find).await??;
+        let snapshot = self.env.urgent(find).await??;
         check_no_gap(snapshot, self.log.purged())?;
         if observer.is_some() {
             let recovered = self.log.recovered(snapshot)?;

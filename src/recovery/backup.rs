@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use super::summary::{self, Summary};
 use super::{InvalidBackup, RecoveryError, blocking, fresh, origin};
+use crate::codec::Encoded;
 use crate::env::Env;
 use crate::machine::{Machine, Replicated};
 use crate::raft::offline::Directory;
@@ -73,8 +74,20 @@ impl Backup {
     ///
     /// When the backup belongs to another machine than `M`, or to a version outside its range.
     pub fn state<M: Machine>(&self) -> Result<Replicated<M>, Incompatible> {
-        Replicated::decode_caught(&self.state)
+        Self::decode(Encoded::Whole(&self.state))
+    }
+
+    /// Decodes the bytes of a backup's state.
+    pub(crate) fn decode<M: Machine>(state: Encoded<'_>) -> Result<Replicated<M>, Incompatible> {
+        Replicated::decode_caught(state)
             .map_err(|error| Incompatible::of("the backup".to_owned(), error))
+    }
+
+    /// The place of the state within the `len` bytes that this backup was read from.
+    #[cfg(feature = "app")]
+    pub(crate) fn state_within(&self, len: usize) -> std::ops::Range<usize> {
+        let end = len - backup::END_BYTES;
+        end - self.state.len()..end
     }
 
     /// Writes the directory `dir` for `node`, as the only voter of a new cluster with this state.

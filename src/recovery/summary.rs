@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use crate::codec::{DecodeError, Parts};
+use crate::codec::{DecodeError, Encoded, Parts};
 use crate::machine::{Active, Timestamp, Version, Versions, predecessor};
 use crate::raft::{NodeId, Peer, TermIndex};
 
@@ -52,7 +52,7 @@ pub(super) fn start_of(snapshot: &[u8]) -> Result<(Active, Timestamp), DecodeErr
     }
     let mut any = Versions::FIRST;
     any.newest = Version::new(Version::FORMAT_NEWEST, u32::MAX);
-    let (active, mut parts) = Active::read(snapshot, any)?;
+    let (active, mut parts) = Active::read(Encoded::Whole(snapshot), any)?;
     Ok((active, parts.take()?))
 }
 

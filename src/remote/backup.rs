@@ -33,6 +33,9 @@ impl<A, E: Env> Remote<A, E> {
         let answer = connection.stream(build(Request::get("/cluster/backup"), Bytes::new())?).await;
         let (head, mut body) = answer.map_err(|error| failed(&error))?.into_parts();
         let (total, mut bytes) = (body.size_hint().exact(), Vec::new());
+        // A growing buffer would be in memory twice while it is moved.
+        let room = total.map_or(0, |total| usize::try_from(total).unwrap_or(usize::MAX));
+        bytes.try_reserve_exact(room).map_err(|error| failed(&error))?;
         loop {
             let frame = rt::timeout::<E, _>(SILENCE_LIMIT, body.frame()).await;
             let Some(frame) = frame.ok_or_else(|| failed(&"the download has stalled"))? else {

@@ -13,6 +13,7 @@ mod client;
 mod cluster;
 #[path = "../processes/formats.rs"]
 mod formats;
+mod large;
 mod ledger;
 mod links;
 mod mistakes;

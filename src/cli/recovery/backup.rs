@@ -8,6 +8,7 @@ use super::target::Target;
 use super::{about, date, named};
 use crate::cli::remote::{self, needs_newer_node};
 use crate::cli::{Failure, Service, print};
+use crate::codec::Encoded;
 use crate::program_name::PROGRAM;
 use crate::recovery::Backup;
 
@@ -43,15 +44,17 @@ pub(in crate::cli) async fn run<S: Service>(
     bar.finish_and_clear();
     let bytes = downloaded.map_err(|error| needs_newer_node(error, addr))?;
     let backup = Backup::read(bytes.clone()).map_err(|error| format!("{addr}: {error}"))?;
-    if PROGRAM.is_of_service()
-        && let Err(reason) = backup.state::<S::Machine>()
-    {
-        return Err(
-            format!("nothing was written, as {PROGRAM} could not restore it: {reason}").into()
-        );
-    }
-    target.write(&bytes).map_err(|error| about(name, error))?;
-    let (summary, size) = (backup.summary(), HumanBytes(bytes.len() as u64));
+    let (summary, state) = (backup.summary().clone(), backup.state_within(bytes.len()));
+    let size = HumanBytes(bytes.len() as u64);
+    drop(backup);
+    let check = |state: Encoded<'_>| {
+        let refusal = PROGRAM.is_of_service().then(|| Backup::decode::<S::Machine>(state).err());
+        refusal.flatten().map_or(Ok(()), |reason| {
+            let text = format!("nothing was written, as {PROGRAM} could not restore it: {reason}");
+            Err(std::io::Error::other(text))
+        })
+    };
+    target.write(bytes, state, check).map_err(|error| about(name, error))?;
     let wrote = format!(
         "wrote {}: {size}, cluster {} up to index {}, {}",
         name.display(),

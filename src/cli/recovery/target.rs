@@ -2,12 +2,19 @@
 
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, IsTerminal, Write};
+use std::ops::Range;
 use std::os::fd::AsFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
+use std::os::unix::fs::{FileExt, FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
+use bytes::Bytes;
+
 use super::STANDARD_STREAM;
-use crate::cli::files::{PRIVATE, save};
+use crate::cli::files::{PRIVATE, save_checked};
+use crate::codec::Encoded;
+
+/// A written file is read in pieces of this many bytes.
+const PIECE_BYTES: usize = 1 << 20;
 
 pub(super) enum Target {
     /// A file, which appears only when it is complete.
@@ -56,11 +63,27 @@ impl Target {
         Ok(Self::Stream(stream))
     }
 
-    pub(super) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+    /// Writes `bytes`, if `check` accepts their part `state`. A file is checked from the disk, so
+    /// that the bytes and the decoded state are not in memory together.
+    pub(super) fn write(
+        &mut self,
+        bytes: Bytes,
+        state: Range<usize>,
+        check: impl FnOnce(Encoded<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
         match self {
-            Self::File(path) => save(path, bytes, PRIVATE),
+            Self::File(path) => save_checked(path, bytes, PRIVATE, |file| {
+                let len = state.len() as u64;
+                let piece = move |number: u32| {
+                    let start = state.start + number as usize * PIECE_BYTES;
+                    let mut piece = vec![0; PIECE_BYTES.min(state.end.saturating_sub(start))];
+                    file.read_exact_at(&mut piece, start as u64).map(|()| piece.into())
+                };
+                Encoded::in_pieces(len, piece, check)?
+            }),
             Self::Stream(stream) => {
-                stream.write_all(bytes)?;
+                check(Encoded::Whole(&bytes[state]))?;
+                stream.write_all(&bytes)?;
                 if stream.metadata()?.is_file() { stream.sync_all() } else { Ok(()) }
             }
         }

@@ -126,6 +126,10 @@ pub const SNAPSHOT_CHUNK_DEADLINE: Duration = Duration::from_secs(3);
 /// snapshot.
 pub const SNAPSHOT_INSTALL_DEADLINE: Duration = Duration::from_secs(30);
 
+/// That deadline is one second longer for each this many bytes. A busy machine needs minutes for a
+/// gigabyte, and a leader that gives up sends the whole snapshot again.
+pub(crate) const SNAPSHOT_INSTALL_BYTES_PER_SECOND: u64 = 4 << 20;
+
 /// Time after which a receiver drops an unfinished snapshot if the next chunk does not arrive. The
 /// leader may be gone.
 pub(crate) const SNAPSHOT_CHUNK_PATIENCE: Duration = SNAPSHOT_CHUNK_DEADLINE.saturating_mul(2);

@@ -14,6 +14,7 @@ use crate::codec;
 use crate::probe::buggify;
 use crate::raft::config::RaftOptions;
 use crate::raft::open_error::OpenError;
+use crate::raft::progress::Progress;
 
 /// The name of the database in the data directory.
 pub const FILE_NAME: &str = "yakt.redb";
@@ -153,10 +154,12 @@ fn rewrite(disk: &impl StorageBackend) -> io::Result<()> {
     let step =
         if buggify!("a database is rewritten in small steps") { 60 << 10 } else { REWRITE_BYTES };
     let mut chunk = vec![0; step];
+    let mut progress = Progress::begin("rewriting the database before its check", length);
     for offset in (0..length).step_by(step) {
         let bytes = usize::try_from(length - offset).unwrap_or(step).min(step);
         disk.read(offset, &mut chunk[..bytes])?;
         disk.write(offset, &chunk[..bytes])?;
+        progress.advance(bytes);
     }
     disk.sync_data()
 }

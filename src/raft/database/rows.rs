@@ -7,6 +7,7 @@
 
 use std::io;
 use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use redb::{
@@ -16,11 +17,12 @@ use redb::{
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3Default;
 
-use super::errors::{io_error, open_error};
+use super::errors::{catch_panic, io_error, open_error};
 use super::meta::{self, KEY_SNAPSHOT, META, get, put};
-use crate::codec;
+use crate::codec::{self, Encoded};
 use crate::raft::config::RaftOptions;
 use crate::raft::open_error::OpenError;
+use crate::raft::progress::Progress;
 use crate::raft::types::{EntryId, SnapshotMeta};
 use crate::raft::wire;
 
@@ -56,13 +58,57 @@ pub(super) fn save_snapshot(
     row_bytes: usize,
     write: impl FnOnce(&mut Rows<'_>) -> io::Result<()>,
 ) -> io::Result<bool> {
+    let Some(mut rows) = begin_snapshot(database, &meta, row_bytes)? else { return Ok(false) };
+    write(&mut rows)?;
+    rows.end(meta)?;
+    Ok(true)
+}
+
+/// Like [`save_snapshot`], but the snapshot replaces the present one only if `read` accepts it.
+/// `bytes` are dropped first, and `read` gets them from the disk. So they are never in memory
+/// together with their state.
+pub(super) fn save_if_accepted<T, R>(
+    database: &Database,
+    meta: SnapshotMeta,
+    row_bytes: usize,
+    bytes: Bytes,
+    read: impl FnOnce(Encoded<'_>) -> Result<T, R>,
+) -> io::Result<(bool, Result<T, R>)> {
+    let Some(mut rows) = begin_snapshot(database, &meta, row_bytes)? else {
+        return Ok((false, read(Encoded::Whole(&bytes))));
+    };
+    let len = bytes.len() as u64;
+    let mut progress = Progress::begin("saving the received snapshot", len);
+    for row in bytes.chunks(row_bytes) {
+        rows.push(row)?;
+        progress.advance(row.len());
+    }
+    drop(bytes);
+    rows.take_transaction()?.commit().map_err(io_error)?;
+    let table = database.begin_read().map_err(io_error)?.open_table(SNAPSHOT).map_err(io_error)?;
+    let written =
+        Saved { table, rows: rows.first..rows.next, len, checksum: rows.checksum.digest() };
+    let verdict = Arc::new(written).decode(read).map_err(io::Error::other)?;
+    if verdict.is_ok() {
+        rows.transaction = Some(begin(database)?);
+        rows.end(meta)?;
+    }
+    Ok((verdict.is_ok(), verdict))
+}
+
+/// Empties the half for the next snapshot. `None` if the present snapshot is at least as recent.
+fn begin_snapshot<'a>(
+    database: &'a Database,
+    meta: &SnapshotMeta,
+    row_bytes: usize,
+) -> io::Result<Option<Rows<'a>>> {
     let reading = database.begin_read().map_err(io_error)?.open_table(META).map_err(io_error)?;
     let present: Option<Described> = get(&reading, KEY_SNAPSHOT).map_err(io::Error::other)?;
     drop(reading);
     // While this snapshot was built, a newer one may have been installed, and the log purged up to
     // the newer one's end.
     if present.as_ref().is_some_and(|present| present.meta.last_log_id >= meta.last_log_id) {
-        return Ok(false);
+        return Ok(None);
     }
     let first_row = present.map_or(0, |present| present.first_row ^ HALF);
     let transaction = begin(database)?;
@@ -70,11 +116,7 @@ pub(super) fn save_snapshot(
     remove(&transaction, first_row)?;
     let checksum = Xxh3Default::new();
     let transaction = Some(transaction);
-    let mut rows =
-        Rows { database, row_bytes, transaction, first: first_row, next: first_row, checksum };
-    write(&mut rows)?;
-    rows.end(meta)?;
-    Ok(true)
+    Ok(Some(Rows { database, row_bytes, transaction, first: first_row, next: first_row, checksum }))
 }
 
 /// Writes the rows of a snapshot.
@@ -187,15 +229,46 @@ impl Saved {
     /// Reads all rows, and verifies their length and checksum.
     pub(super) fn check(&self) -> Result<(), OpenError> {
         let (mut found, mut len) = (Xxh3Default::new(), 0);
+        let mut progress = Progress::begin("checking the snapshot", self.len);
         for row in self.rows() {
             let row = self.row(row)?;
             found.update(row.value());
             len += row.value().len() as u64;
+            progress.advance(row.value().len());
         }
         if len != self.len {
             return Err(corrupt(&format!("the snapshot has {len} bytes, not {}", self.len)));
         }
         self.compare(found.digest())
+    }
+
+    /// Lets `read` see the bytes row by row. It gets the last row only if the checksum is correct.
+    pub(super) fn decode<T, R>(
+        self: Arc<Self>,
+        read: impl FnOnce(Encoded<'_>) -> Result<T, R>,
+    ) -> Result<Result<T, R>, OpenError> {
+        let (saved, mut found) = (Arc::clone(&self), Xxh3Default::new());
+        // A decoded state is compared with the bytes once more.
+        let mut progress = Progress::begin("decoding the snapshot", self.len).twice();
+        let row = move |number: u32| -> Result<Bytes, OpenError> {
+            let row = saved.rows.start + number;
+            let bytes = catch_panic(|| saved.read(row)).flatten()?;
+            if number == 0 {
+                found.reset();
+            }
+            found.update(&bytes);
+            if row + 1 == saved.rows.end {
+                saved.compare(found.digest())?;
+            }
+            progress.advance(bytes.len());
+            Ok(bytes)
+        };
+        let verdict = Encoded::in_pieces(self.len, row, read)?;
+        // A damaged row can end the decoding early. It must not pass for the data of another program.
+        if verdict.is_err() {
+            self.check()?;
+        }
+        Ok(verdict)
     }
 
     /// Compares the saved checksum with `found`, the checksum computed while reading the rows.

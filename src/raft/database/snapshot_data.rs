@@ -26,6 +26,11 @@ pub struct SnapshotData<E: Env> {
     rest: Option<Box<Rest<E>>>,
 }
 
+pub(super) enum Place {
+    Memory(Bytes),
+    Disk(Arc<Saved>),
+}
+
 struct Rest<E: Env> {
     env: E,
     saved: Arc<Saved>,
@@ -42,7 +47,7 @@ impl<E: Env> Rest<E> {
     /// because the rows may have been corrupted since the last check.
     async fn read(&mut self) -> io::Result<Bytes> {
         let (saved, row) = (Arc::clone(&self.saved), self.next);
-        let read = self.env.blocking(move || catch_panic(|| saved.read(row)).flatten());
+        let read = self.env.urgent(move || catch_panic(|| saved.read(row)).flatten());
         let bytes = read.await?.map_err(io::Error::other)?;
         self.found.update(&bytes);
         self.next += 1;
@@ -100,6 +105,11 @@ impl<E: Env> SnapshotData<E> {
             }
         }
         Ok(self.buffered.split_to(bytes_max.min(self.buffered.len())))
+    }
+
+    /// The place of the bytes, none of which may have been taken.
+    pub(super) fn into_place(self) -> Place {
+        self.rest.map_or(Place::Memory(self.buffered), |rest| Place::Disk(rest.saved))
     }
 
     /// Takes all remaining bytes.

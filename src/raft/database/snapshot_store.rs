@@ -7,8 +7,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use redb::Database;
 
 use super::errors::catch_panic;
-use super::rows::{PAGE_OVERHEAD, Rows, Saved, find_snapshot, load_snapshot, save_snapshot};
-use super::snapshot_data::SnapshotData;
+use super::rows::{
+    PAGE_OVERHEAD, Rows, Saved, find_snapshot, load_snapshot, save_if_accepted, save_snapshot,
+};
+use super::snapshot_data::{Place, SnapshotData};
+use crate::codec::Encoded;
 use crate::env::Env;
 use crate::raft::observe::{Observer, Step, Stored};
 use crate::raft::open_error::OpenError;
@@ -27,6 +30,8 @@ pub struct SnapshotStore<E: Env> {
     /// Whether [`latest`](Self::latest) has checked a snapshot, and no snapshot was found damaged
     /// since then.
     is_sound: Arc<AtomicBool>,
+    /// Whether readiness waits for [`save`](Self::save).
+    is_urgent: bool,
 }
 
 impl<E: Env> SnapshotStore<E> {
@@ -38,7 +43,12 @@ impl<E: Env> SnapshotStore<E> {
     ) -> Self {
         let row_bytes = page_bytes.saturating_sub(PAGE_OVERHEAD).max(1);
         let (saving, is_sound) = (Arc::default(), Arc::default());
-        Self { env, database, saving, observer, row_bytes, is_sound }
+        Self { env, database, saving, observer, row_bytes, is_sound, is_urgent: false }
+    }
+
+    /// This store, for a snapshot that is being installed.
+    pub(crate) fn urgently(&self) -> Self {
+        Self { is_urgent: true, ..self.clone() }
     }
 
     /// The environment of the store.
@@ -72,9 +82,41 @@ impl<E: Env> SnapshotStore<E> {
             }
             Ok(())
         };
-        let saved =
-            self.env.blocking(move || catch_panic(save).map_err(io::Error::other).flatten()).await;
+        let save = move || catch_panic(save).map_err(io::Error::other).flatten();
+        let saved = if self.is_urgent {
+            self.env.urgent(save).await
+        } else {
+            self.env.blocking(save).await
+        };
         saved.flatten().inspect_err(|error| {
+            tracing::error!(%error, "a snapshot cannot be saved; this node stops");
+        })
+    }
+
+    /// Lets `read` decode `data` from the disk, row by row. If `read` accepts a peer's snapshot, that
+    /// is then the latest one, and durable. Otherwise, and after a crash, the former one is whole.
+    pub(crate) async fn install<T: Send + 'static, R: Send + 'static>(
+        &self,
+        meta: &SnapshotMeta,
+        data: SnapshotData<E>,
+        read: impl FnOnce(Encoded<'_>) -> Result<T, R> + Send + 'static,
+    ) -> io::Result<Result<T, R>> {
+        let (store, meta, place) = (self.clone(), meta.clone(), data.into_place());
+        let install = move || match place {
+            Place::Disk(saved) => saved.decode(read).map_err(io::Error::other),
+            Place::Memory(bytes) => {
+                let _one_at_a_time = store.saving.lock();
+                let stored = [Stored::Snapshot(meta.last_log_id)];
+                let (is_saved, verdict) =
+                    save_if_accepted(&store.database, meta, store.row_bytes, bytes, read)?;
+                if is_saved {
+                    Observer::show(store.observer.as_ref(), Step::Stored(&stored));
+                }
+                Ok(verdict)
+            }
+        };
+        let install = move || catch_panic(install).map_err(io::Error::other).flatten();
+        self.env.urgent(install).await.flatten().inspect_err(|error| {
             tracing::error!(%error, "a snapshot cannot be saved; this node stops");
         })
     }
@@ -123,7 +165,7 @@ impl<E: Env> SnapshotStore<E> {
         + 'static,
     ) -> io::Result<Option<(SnapshotMeta, SnapshotData<E>)>> {
         let database = Arc::clone(&self.database);
-        let loaded = self.env.blocking(move || catch_panic(|| find(&database)).flatten());
+        let loaded = self.env.urgent(move || catch_panic(|| find(&database)).flatten());
         let loaded = loaded.await?.map_err(io::Error::other)?;
         Ok(loaded.map(|(meta, saved)| {
             (meta, SnapshotData::saved(self.env.clone(), saved, Arc::clone(&self.is_sound)))

@@ -16,7 +16,8 @@ use super::identity::{Identity, claim, condemn, mark_claimed};
 use super::meta::{KEY_IDENTITY, KEY_SECRET, KEY_SNAPSHOT, META};
 use super::open::open_database;
 use super::rows::{
-    PAGE_OVERHEAD, SNAPSHOT, check_and_find_snapshot_end, load_snapshot, save_snapshot,
+    PAGE_OVERHEAD, SNAPSHOT, check_and_find_snapshot_end, load_snapshot, save_if_accepted,
+    save_snapshot,
 };
 use crate::raft::config::RaftOptions;
 use crate::raft::memory_file::MemoryFile;
@@ -285,4 +286,37 @@ fn a_claimed_database_without_an_identity_is_refused() {
 fn a_panic_of_the_storage_engine_is_reported_as_damage() {
     let error = catch_panic(|| -> () { panic!("page {} is damaged", 7) }).expect_err("a panic");
     assert!(error.to_string().contains("page 7 is damaged"), "{error}");
+}
+
+#[test]
+fn a_received_snapshot_replaces_the_former_one_only_if_it_is_accepted() {
+    let (file, claimed) = written(100);
+    let meta = SnapshotMeta { last_log_id: Some(id(9)), last_membership: Membership::default() };
+    let received: Vec<u8> = (0..=255).collect();
+    for (verdict, end, len) in [(Err(()), 4, 100), (Ok(()), 9, 256)] {
+        let database = open(&file, &claimed).expect("open");
+        let bytes = received.clone().into();
+        let outcome = save_if_accepted(&database, meta.clone(), 10, bytes, |encoded| {
+            assert_eq!([encoded.whole(), encoded.whole()], [&received[..]; 2]);
+            // A crash at this moment finds the former snapshot.
+            assert_eq!(check_and_find_snapshot_end(&database).expect("read"), Some(id(4)));
+            verdict
+        });
+        assert_eq!(outcome.expect("the disk works"), (verdict.is_ok(), verdict));
+        drop(database);
+        let database = open(&file, &claimed).expect("open");
+        let (found, saved) = load_snapshot(&database).expect("whole").expect("a snapshot");
+        assert_eq!((found.last_log_id, saved.len()), (Some(id(end)), len));
+    }
+}
+
+#[test]
+fn rotten_rows_are_damage_whatever_their_reader_says() {
+    for reads_all in [false, true] {
+        let (_, mut saved) = load_snapshot(&database_with(25, 10)).expect("whole").expect("saved");
+        saved.checksum ^= 1;
+        let read =
+            Arc::new(saved).decode(|encoded| reads_all.then(|| encoded.whole().len()).ok_or(()));
+        assert!(matches!(read, Err(OpenError::Corrupt(_))), "{read:?}");
+    }
 }

@@ -80,6 +80,13 @@ impl<E: Env> LogStore<E> {
         &self.appended
     }
 
+    /// The encoded size of the entries from `index` on.
+    pub(crate) fn bytes_from(&self, index: u64) -> u64 {
+        let cached = self.cached();
+        let lengths = (cached.entries.first_index().unwrap_or(0)..).zip(cached.entries.lengths());
+        lengths.filter(|(at, _)| *at >= index).map(|(_, length)| length as u64).sum()
+    }
+
     /// The writer, which a stopping node closes.
     #[must_use]
     pub fn writer(&self) -> &Writer<E> {

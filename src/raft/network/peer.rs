@@ -27,9 +27,10 @@ use crate::probe::buggify;
 use crate::raft::any_machine::NodeSnapshot;
 use crate::raft::config::{
     APPEND_DEADLINE, COMMIT_NOTICE_DELAY_MAX, PIPELINE_DEPTH_MAX, PROBE_INTERVAL,
-    SNAPSHOT_CHUNK_DEADLINE, SNAPSHOT_INSTALL_DEADLINE,
+    SNAPSHOT_CHUNK_DEADLINE, SNAPSHOT_INSTALL_BYTES_PER_SECOND, SNAPSHOT_INSTALL_DEADLINE,
 };
 use crate::raft::database::SnapshotData;
+use crate::raft::progress::Progress;
 use crate::raft::types::{Ballot, NodeId, Peer, TypeConfig};
 
 type Rpc<E> = RPCError<TypeConfig<E>>;
@@ -169,6 +170,10 @@ impl<E: Env> PeerClient<E> {
         let mut left = data.len();
         let begin = Request::SnapshotBegin { vote, meta: Box::new(snapshot.meta), bytes: left };
         let mut limit = SNAPSHOT_CHUNK_DEADLINE;
+        let install_limit = SNAPSHOT_INSTALL_DEADLINE
+            + Duration::from_secs(left / SNAPSHOT_INSTALL_BYTES_PER_SECOND);
+        // The progress begins only when the peer answers, because a silent peer is tried often.
+        let (work, mut progress) = (format!("sending a snapshot to node {}", self.target), None);
         let mut answer = self.bulk.call(begin, limit).await;
         loop {
             match answer.map_err(|error| wrap(error, limit))? {
@@ -193,10 +198,11 @@ impl<E: Env> PeerClient<E> {
                 .into());
             }
             may_send()?;
+            progress.get_or_insert_with(|| Progress::begin(&*work, left)).advance(chunk.len());
             left = left.saturating_sub(chunk.len() as u64);
             // `begin` does not reconnect, because on a new connection the peer would not know which
             // snapshot the chunk belongs to.
-            limit = if left == 0 { SNAPSHOT_INSTALL_DEADLINE } else { SNAPSHOT_CHUNK_DEADLINE };
+            limit = if left == 0 { install_limit } else { SNAPSHOT_CHUNK_DEADLINE };
             let chunk = self.bulk.begin(Request::SnapshotChunk(chunk.to_vec()), limit);
             answer = self.with_probes(chunk, limit).await;
         }

@@ -14,6 +14,7 @@ use super::message::Response;
 use crate::env::Env;
 use crate::raft::any_machine::NodeSnapshot;
 use crate::raft::config::SNAPSHOT_BYTES_MAX;
+use crate::raft::progress::Progress;
 use crate::raft::types::{Ballot, EntryId, SnapshotMeta};
 use crate::sync::Mutex;
 
@@ -34,6 +35,7 @@ struct Transfer {
     meta: SnapshotMeta,
     bytes: u64,
     data: Vec<u8>,
+    progress: Progress,
     /// Whether all bytes have arrived. Raft then installs the snapshot.
     is_complete: bool,
 }
@@ -85,10 +87,17 @@ impl Receiving {
                 return Response::Unavailable(reason);
             }
         }
+        // The bytes of a replaced transfer make room first.
+        inner.current = None;
+        // A growing buffer would be in memory twice while it is moved.
+        let mut data = Vec::new();
+        if data.try_reserve_exact(usize::try_from(bytes).unwrap_or(usize::MAX)).is_err() {
+            return Response::Unavailable(format!("no memory for a snapshot of {bytes} bytes"));
+        }
         inner.number_last += 1;
-        let number = inner.number_last;
-        let (data, is_complete) = (Vec::new(), false);
-        inner.current = Some(Transfer { number, vote, meta, bytes, data, is_complete });
+        let (number, is_complete) = (inner.number_last, false);
+        let progress = Progress::begin("receiving a snapshot", bytes);
+        inner.current = Some(Transfer { number, vote, meta, bytes, data, progress, is_complete });
         drop(inner);
         self.number = Some(number);
         Response::SnapshotReceived
@@ -122,6 +131,7 @@ impl Receiving {
             ));
         }
         current.data.extend_from_slice(chunk);
+        current.progress.advance(chunk.len());
         if received < current.bytes {
             return Ok(None);
         }

@@ -96,7 +96,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         let replay = move || {
             Replay::run(snapshot.as_deref(), &entries, u64::MAX, &mut StoredResults::default())
         };
-        match self.snapshots.env().blocking(replay).await? {
+        match self.snapshots.env().urgent(replay).await? {
             Ok(state) => {
                 let current = self.current.draft();
                 (current.state, current.is_halted) = (state, false);

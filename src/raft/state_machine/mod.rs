@@ -23,7 +23,6 @@ use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::watch;
 
 use super::any_machine::NodeSnapshot;
-use super::breach::Breach;
 use super::cluster_clock::ClusterClock;
 use super::companion::Companion;
 use super::config::SNAPSHOT_LOG_BYTES;
@@ -42,6 +41,7 @@ use crate::machine::{Machine, Proposal, Replicated, Timestamp, Versions};
 
 mod builder;
 mod halting;
+mod loading;
 mod replay;
 mod witness;
 mod working;
@@ -301,20 +301,6 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
         Ok(Reply(Some(applied)))
     }
 
-    /// Compares a snapshot with the applied state. Returns a breach if the snapshot lacks the last
-    /// applied command or the last applied entry.
-    fn contradiction(&self, meta: &SnapshotMeta, state: &Replicated<M>) -> Option<Breach> {
-        let (position, applied) =
-            self.current.read(|current| (current.state.position(), current.applied));
-        if position.is_some_and(|ours| !state.continues(ours)) {
-            return Some(Breach::History { ours: position, theirs: state.position() });
-        }
-        let (ours, theirs) = applied.zip(meta.last_log_id)?;
-        let (ours, theirs) = (TermIndex::of(ours), TermIndex::of(theirs));
-        let is_missing = !state.may_contain(ours.term, ours.index);
-        is_missing.then_some(Breach::Snapshot { ours, theirs })
-    }
-
     fn publish(&mut self) {
         let now = rt::now::<E>();
         let observe = |it: &mut AppliedState<_, M>| it.clock.observe(it.state.last_stamp(), now);
@@ -407,20 +393,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         data: SnapshotData<E>,
     ) -> io::Result<()> {
         self.observe(Step::Installing(meta.last_log_id));
-        let data = data.whole().await?;
-        let (bytes, supported) = (data.clone(), self.supported);
-        let decoded = self.snapshots.env().blocking(move || Replay::<M>::of(&bytes, supported));
-        let Replay { state, former } =
-            decoded.await?.map_err(|error| self.refuse("the snapshot".to_owned(), error))?;
-        if let Some(breach) = self.contradiction(meta, &state) {
-            self.log.breaches().report(&breach);
-            return Err(io::Error::other(breach));
-        }
-        self.timings.snapshot_bytes.store(data.len() as u64, Ordering::Relaxed);
-        if let Some(companion) = self.companion.clone().filter(|_| self.next() > 0) {
-            companion.sync().await?;
-        }
-        self.snapshots.save(meta, move |rows| rows.push_all(&data)).await?;
+        let Replay { state, former } = Box::pin(self.load(meta, data)).await?;
         let (is_starting, clock) = self.current.read(|old| (old.applied.is_none(), old.clock));
         let membership = Arc::new(meta.last_membership.clone());
         self.current.replace(AppliedState {
@@ -435,8 +408,8 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         self.note_snapshot();
         if is_starting {
             // At startup, `appended` already includes the entries that were read from the disk.
-            // They count towards the next snapshot.
-            self.snapshotted_bytes = 0;
+            // Those after the snapshot count towards the next one.
+            self.snapshotted_bytes -= self.log.bytes_from(self.next()).min(self.snapshotted_bytes);
         }
         self.log.health().snapshotted_bytes.store(self.snapshotted_bytes, Ordering::Relaxed);
         self.current.read(|current| self.observe(Step::Installed(meta, &current.state)));

@@ -1,6 +1,6 @@
 //! Rebuilds a state from a snapshot and the commands after it, in any released format.
 
-use crate::codec::DecodeError;
+use crate::codec::{DecodeError, Encoded};
 use crate::env::catch_bug;
 use crate::machine::predecessor::{self, Predecessor};
 use crate::machine::{Applied, Machine, Outcome, Proposal, Replicated, Versions};
@@ -62,7 +62,9 @@ impl<M: Machine> Replay<M> {
     ) -> Result<Replicated<M>, Incompatible> {
         let of_snapshot = |error| Incompatible::of("the snapshot".to_owned(), error);
         let mut replay = match snapshot {
-            Some(bytes) => Self::of(bytes, Versions::of::<M>()).map_err(of_snapshot)?,
+            Some(bytes) => {
+                Self::of(Encoded::Whole(bytes), Versions::of::<M>()).map_err(of_snapshot)?
+            }
             None => Self { state: Replicated::before_log(), former: Former::default() },
         };
         let skips =
@@ -83,9 +85,9 @@ impl<M: Machine> Replay<M> {
     }
 
     /// Begins with `snapshot`, in a program that supports `supported`.
-    pub(crate) fn of(snapshot: &[u8], supported: Versions) -> Result<Self, DecodeError> {
-        if predecessor::owns(snapshot) {
-            let former = M::predecessor(Some(snapshot))?;
+    pub(crate) fn of(snapshot: Encoded<'_>, supported: Versions) -> Result<Self, DecodeError> {
+        if snapshot.format() == Some(predecessor::FORMAT) {
+            let former = M::predecessor(Some(&snapshot.whole()))?;
             return Ok(Self {
                 state: Replicated::succeeding(&*former)?,
                 former: Former(Some(former)),

@@ -1,9 +1,10 @@
 //! Records the result of each entry, for later starts and for the other nodes.
 
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use crate::codec::fingerprint::mix;
-use crate::env::Env;
+use crate::env::{Env, rt};
 use crate::machine::{Effect, Machine, Replicated, Timestamp, Version};
 use crate::raft::checkpoints::is_checkpoint;
 use crate::raft::incompatible::Incompatible;
@@ -11,11 +12,16 @@ use crate::raft::machine_health::Examination;
 use crate::raft::results::{Note, StoredResults};
 use crate::raft::storage::LogStore;
 
+/// A start that replays its log for long says so this often.
+const REPORT_PAUSE: Duration = Duration::from_secs(5);
+
 pub(super) struct Witness<E: Env> {
     log: LogStore<E>,
     pub(super) stored: StoredResults,
     /// The last index that the start of this node replays.
     replayed: u64,
+    /// When the progress of that replay was last logged.
+    reported: rt::Instant<E>,
     /// The hash of the outputs since the last checkpoint. `None` if one of them is unknown.
     outputs: Option<u64>,
 }
@@ -23,7 +29,7 @@ pub(super) struct Witness<E: Env> {
 impl<E: Env> Witness<E> {
     pub(super) fn new(log: LogStore<E>) -> Self {
         let (stored, replayed) = (log.take_results(), log.committed().map_or(0, |it| it.index));
-        Self { log, stored, replayed, outputs: Some(0) }
+        Self { log, stored, replayed, reported: rt::now::<E>(), outputs: Some(0) }
     }
 
     /// The state was replaced, so the outputs that have led to it are unknown.
@@ -38,6 +44,10 @@ impl<E: Env> Witness<E> {
         before: Timestamp,
         state: &Replicated<M>,
     ) -> Result<(), Incompatible> {
+        if index < self.replayed && rt::now::<E>() - self.reported >= REPORT_PAUSE {
+            self.reported = rt::now::<E>();
+            tracing::info!(index, last = self.replayed, "applying the log again");
+        }
         // A program that is refused later must leave no notes, or the old one would be refused too.
         let is_new = index > self.stored.last();
         self.stored.compare(index, state)?;
