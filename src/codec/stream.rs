@@ -44,7 +44,7 @@ impl<'a> Encoded<'a> {
         };
         let later = usize::try_from(len).unwrap_or(usize::MAX);
         let source = Arc::new(Mutex::new(source));
-        let reader = Reader { source, next: 0, later, piece: Bytes::new(), at: 0 };
+        let reader = Reader { source, next: 0, later, buffer: Vec::new(), at: 0 };
         let output = read(Encoded::Pieces(&reader));
         let failure = failure.lock().take();
         failure.map_or(Ok(output), Err)
@@ -101,8 +101,9 @@ pub(crate) struct Reader {
     next: u32,
     /// The number of bytes from that piece on.
     later: usize,
-    piece: Bytes,
-    /// The first unread byte of `piece`.
+    /// The latest pieces. New buffers would leave holes between the allocations of the state.
+    buffer: Vec<u8>,
+    /// The first unread byte of `buffer`.
     at: usize,
 }
 
@@ -110,7 +111,7 @@ impl Reader {
     /// The number of unread bytes.
     #[inline]
     pub(super) fn len(&self) -> usize {
-        self.piece.len() - self.at + self.later
+        self.buffer.len() - self.at + self.later
     }
 
     #[inline]
@@ -121,34 +122,33 @@ impl Reader {
     /// The next `count` bytes, which stay unread.
     #[inline]
     pub(super) fn peek(&mut self, count: usize) -> Option<&[u8]> {
-        if count > self.piece.len() - self.at {
+        if count > self.buffer.len() - self.at {
             self.gather(count)?;
         }
-        Some(&self.piece[self.at..self.at + count])
+        Some(&self.buffer[self.at..self.at + count])
     }
 
     #[inline]
     pub(super) fn take(&mut self, count: usize) -> Option<&[u8]> {
         self.peek(count)?;
         self.at += count;
-        Some(&self.piece[self.at - count..self.at])
+        Some(&self.buffer[self.at - count..self.at])
     }
 
-    /// Joins pieces until `piece` has `count` unread bytes.
+    /// Joins pieces until `buffer` has `count` unread bytes.
     #[cold]
     fn gather(&mut self, count: usize) -> Option<()> {
         // A damaged length must not read all pieces into memory.
         if count > self.len() {
             return None;
         }
-        let mut joined = self.piece[self.at..].to_vec();
-        while joined.len() < count {
+        self.buffer.drain(..std::mem::take(&mut self.at));
+        while self.buffer.len() < count {
             let piece = (self.source.lock())(self.next).filter(|it| !it.is_empty())?;
             self.later = self.later.checked_sub(piece.len())?;
             self.next += 1;
-            joined.extend_from_slice(&piece);
+            self.buffer.extend_from_slice(&piece);
         }
-        (self.piece, self.at) = (joined.into(), 0);
         Some(())
     }
 }

@@ -92,7 +92,8 @@ struct Options {
     retries: bool,
     reads_stale: bool,
     only_validates: bool,
-    probes: bool,
+    /// The silence after which a stream probes its node. `None` without probes.
+    probe_pause: Option<Duration>,
 }
 
 impl<A> Remote<A> {
@@ -146,7 +147,7 @@ impl<A, E: Env> Remote<A, E> {
             retries: true,
             reads_stale: false,
             only_validates: false,
-            probes: false,
+            probe_pause: None,
         };
         Self { env, pool: Arc::new(pool), options, app: PhantomData }
     }

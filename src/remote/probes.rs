@@ -20,7 +20,7 @@ impl<A, E: Env> Remote<A, E> {
     /// then leaves a node that hangs or has lost power after 3 s. Each takes a second connection.
     #[must_use]
     pub fn with_probes(mut self) -> Self {
-        self.options.probes = true;
+        self.options.probe_pause = Some(PROBE_PAUSE);
         self
     }
 
@@ -29,16 +29,14 @@ impl<A, E: Env> Remote<A, E> {
         &self,
         wait: impl Future<Output = T> + Send,
     ) -> Option<T> {
-        if !self.options.probes {
-            return Some(wait.await);
-        }
+        let Some(pause) = self.options.probe_pause else { return Some(wait.await) };
         let mut connection = self.new_connection().1.with_limit(PROBE_LIMIT);
         let silent = async move {
-            rt::sleep::<E>(PROBE_PAUSE).await;
+            rt::sleep::<E>(pause).await;
             while let Ok(probe) = build(Request::get("/healthz"), Bytes::new())
                 && connection.send(probe).await.is_ok()
             {
-                rt::sleep::<E>(PROBE_PAUSE).await;
+                rt::sleep::<E>(pause).await;
             }
         };
         match rt::race::<E, _, _>(wait, silent).await {

@@ -61,8 +61,11 @@ fn a_restart_a_backup_and_a_join_need_little_more_memory_than_the_state() {
     for command in commands.chain((0..10).map(|_| json!({ "Grow": STATE_MIB / 10 }))) {
         Request::post("/propose", &command).ask(addr).expect(200);
     }
-    let snapshot = Request::new("POST", "/cluster/snapshot");
-    within(LIMIT, || snapshot.send(addr).ok().filter(|it| it.status == 204)).unwrap();
+    // The snapshot takes longer than its request.
+    let status = Request::new("POST", "/cluster/snapshot").ask(addr).status;
+    assert!([204, 504].contains(&status), "{status}");
+    let metrics = || Request::get("/metrics").ask(addr).text();
+    within(LIMIT, || (!metrics().contains("yakt_raft_purged_index 0\n")).then_some(())).unwrap();
     assert!(cluster.terminate(1).success());
 
     start(&mut cluster, 1);
