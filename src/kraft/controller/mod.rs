@@ -52,6 +52,7 @@ pub(crate) use self::comparison::{Comparer, Comparison};
 #[cfg(feature = "kafka")]
 pub(crate) use self::comparison::{Gap, LogQuestion, LogReader};
 pub(crate) use self::elections::elect_preferred_leaders;
+use self::patience::patiently;
 use self::roll_call::Beats;
 pub(crate) use self::roll_call::RollCall;
 use self::sessions::Sessions;
@@ -69,6 +70,7 @@ use crate::sync::Mutex;
 mod comparison;
 mod elections;
 mod notes;
+mod patience;
 mod roll_call;
 mod sessions;
 mod unclean_log;
@@ -134,13 +136,16 @@ pub async fn heartbeat<E: Env>(
     beat(node, &Request::Heartbeat(heartbeat), limit).await
 }
 
-/// Like [`heartbeat`], for a heartbeat that came through Kafka's protocol.
+/// Like [`heartbeat`], for a heartbeat that came through Kafka's protocol. It outlasts `limit` while
+/// this node applies a large command: see [`patience`].
 pub(crate) async fn kafka_heartbeat<E: Env>(
     node: &Node<E, State>,
     heartbeat: HeartbeatRequest,
     limit: Duration,
 ) -> Result<HeartbeatAnswer, HeartbeatError> {
-    beat(node, &Request::KafkaHeartbeat(heartbeat), limit).await
+    let request = Request::KafkaHeartbeat(heartbeat);
+    let answer = patiently(node, limit, || (), |limit| beat(node, &request, limit)).await;
+    answer.unwrap_or(Err(ReadError::NoLeader.into()))
 }
 
 /// Refuses other heartbeats in Kafka mode. They could keep a dead broker in the ISRs.
@@ -487,10 +492,11 @@ impl<E: Env> Controller<E> {
             };
             // After the change, the broker has another status. The next iteration of this loop
             // returns the answer.
-            match node.propose_in(term, &change, CHANGE_LIMIT).await {
-                Ok(Ok(_)) => {}
-                Ok(Err(rejection)) => return Answer::Refused(rejection),
-                Err(_) => return Answer::Failed,
+            // A broker that waits for its answer is not silent.
+            let offset = heartbeat.metadata_offset;
+            let renew = || self.sessions(term, |all| all.renew(broker, rt::now::<E>(), offset));
+            if let Some(failure) = make_change(node, term, &change, renew).await {
+                return failure;
             }
         }
     }
@@ -510,6 +516,20 @@ impl<E: Env> Controller<E> {
     }
 }
 
+/// Makes the `change` of a heartbeat. Returns the heartbeat's answer if that fails.
+async fn make_change<E: Env>(
+    node: &Node<E, State>,
+    term: Term,
+    change: &Change,
+    on_delay: impl Fn() + Send + Sync,
+) -> Option<Answer> {
+    let propose = |limit| node.propose_in(term, change, limit);
+    match patiently(node, CHANGE_LIMIT, on_delay, propose).await {
+        Some(Ok(outcome)) => outcome.err().map(Answer::Refused),
+        Some(Err(_)) | None => Some(Answer::Failed),
+    }
+}
+
 /// Tells a broker to stop. An unfencing that is under way would follow this answer, so a fencing
 /// undoes it first.
 async fn dismiss<E: Env>(
@@ -519,12 +539,10 @@ async fn dismiss<E: Env>(
     stays_fenced: bool,
     is_caught_up: bool,
 ) -> Answer {
-    if !stays_fenced {
-        match node.propose_in(term, &Change::FenceBroker(broker), CHANGE_LIMIT).await {
-            Ok(Ok(_)) => {}
-            Ok(Err(rejection)) => return Answer::Refused(rejection),
-            Err(_) => return Answer::Failed,
-        }
+    if !stays_fenced
+        && let Some(failure) = make_change(node, term, &Change::FenceBroker(broker), || ()).await
+    {
+        return failure;
     }
     Answer::Heartbeat(HeartbeatAnswer { is_caught_up, is_fenced: true, should_shut_down: true })
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::patience::patiently;
 use super::{CHANGE_LIMIT, Controller, SEARCH_INTERVAL, expiring};
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{Incarnation, KafkaChange, State};
@@ -64,5 +65,6 @@ async fn propose<E: Env>(
     let millis = |silence: &Duration| u32::try_from(silence.as_millis()).unwrap_or(u32::MAX);
     let notes = notes.iter().map(|(broker, silence)| (*broker, millis(silence)));
     let change = KafkaChange::NoteSilences(notes.collect());
-    matches!(node.propose_extension_in(term, &change, CHANGE_LIMIT).await, Ok(Ok(_)))
+    let proposing = |limit| node.propose_extension_in(term, &change, limit);
+    matches!(patiently(node, CHANGE_LIMIT, || (), proposing).await, Some(Ok(Ok(_))))
 }

@@ -134,6 +134,15 @@ impl<E: Env, M: Machine> Node<E, M> {
         member.leading_term().filter(|_| member.knows_live_leader())
     }
 
+    /// Whether this node knows of committed entries that its readers do not see yet.
+    #[cfg(feature = "metadata")]
+    pub(crate) fn has_unapplied_commits(&self) -> bool {
+        self.member().is_some_and(|member| {
+            let committed = member.raft.metrics().borrow_watched().local_committed;
+            committed.map(|id| id.index) > member.images.borrow().applied().map(|id| id.index)
+        })
+    }
+
     /// Whether a majority confirms within `limit` that this node still leads in `term`. Then no
     /// other node led at the time of the call.
     pub async fn still_leads(&self, term: Term, limit: Duration) -> bool {
