@@ -1,4 +1,7 @@
 //! Serves the pieces of a snapshot. The next ones are encoded while a reader receives the last.
+//!
+//! The first pieces stay encoded for as long as their snapshot is offered. So a further broker gets
+//! a snapshot of up to a million partitions without any encoding.
 
 use std::collections::VecDeque;
 use std::io;
@@ -9,9 +12,16 @@ use tokio::sync::{OnceCell, Semaphore};
 
 use super::outline::Outline;
 use crate::env::{Env, rt};
+use crate::probe::buggify;
 use crate::sync::Mutex;
 
-/// The number of pieces in memory. Brokers that start together share them.
+/// The number of first pieces that are never dropped. Each takes a mebibyte.
+const LASTING_PIECES: usize = 128;
+
+/// The same on a simulated node, in some runs.
+const FEW_LASTING_PIECES: usize = 2;
+
+/// The number of further pieces in memory. Brokers that start together share them.
 const KEPT_PIECES: usize = 8;
 
 /// The number of pieces that are encoded before a reader asks for them.
@@ -22,14 +32,21 @@ const THREADS: usize = 2;
 
 pub(super) struct Download {
     outline: Outline,
-    /// The latest pieces, with their numbers.
+    lasting: Vec<Arc<OnceCell<Bytes>>>,
+    /// The latest of the other pieces, with their numbers.
     kept: Mutex<VecDeque<(usize, Arc<OnceCell<Bytes>>)>>,
     threads: Semaphore,
 }
 
 impl Download {
     pub(super) fn new(outline: Outline) -> Self {
-        Self { outline, kept: Mutex::default(), threads: Semaphore::new(THREADS) }
+        let is_few = buggify!("always: few pieces of a snapshot for Kafka stay encoded");
+        Self::keeping(outline, if is_few { FEW_LASTING_PIECES } else { LASTING_PIECES })
+    }
+
+    fn keeping(outline: Outline, lasting: usize) -> Self {
+        let lasting = outline.pieces_from(0).take(lasting).map(|_| Arc::default()).collect();
+        Self { outline, lasting, kept: Mutex::default(), threads: Semaphore::new(THREADS) }
     }
 
     pub(super) fn size(&self) -> usize {
@@ -51,6 +68,7 @@ impl Download {
         }
         // With many readers, an early piece would be dropped before its use.
         let next = pieces.map(|(number, _)| number).take(AHEAD_PIECES);
+        let next = next.filter(|it| self.lasting.get(*it).is_none_or(|cell| !cell.initialized()));
         for number in next.filter(|_| self.threads.available_permits() > 0) {
             let encoding = Arc::clone(self).piece(env.clone(), number);
             // After an error, the reader of this piece tries again.
@@ -70,6 +88,9 @@ impl Download {
 
     /// The place of a piece, and the memory of the piece that it displaces.
     fn cell(&self, number: usize) -> (Arc<OnceCell<Bytes>>, Option<Vec<u8>>) {
+        if let Some(cell) = self.lasting.get(number) {
+            return (Arc::clone(cell), None);
+        }
         let mut kept = self.kept.lock();
         if let Some((_, cell)) = kept.iter().find(|(other, _)| *other == number) {
             return (Arc::clone(cell), None);
@@ -89,13 +110,32 @@ mod tests {
     use crate::kraft::kafka::{fixture, render};
 
     #[tokio::test]
+    async fn a_later_download_gets_the_first_pieces_without_their_encoding() {
+        let mut state = fixture::empty();
+        fixture::write(&mut state, 1, 120_000);
+        let download = Arc::new(Download::keeping(Outline::new(&state, 3, &[], |_| true), 3));
+        // The chunks stay in memory, so equal addresses mean the same encoding.
+        let mut copies = [Vec::new(), Vec::new()];
+        for chunks in &mut copies {
+            for (_, at) in download.outline.pieces_from(0) {
+                chunks.push(download.read(&TokioEnv, at.start, at.len()).await.unwrap());
+            }
+        }
+        let [first, second] = copies;
+        assert!(first == second && first.len() > 4 + KEPT_PIECES);
+        let is_shared = |number: usize| first[number].as_ptr() == second[number].as_ptr();
+        assert_eq!([1, 2, 3].map(is_shared), [true, true, false]);
+        assert_eq!(download.kept.lock().len(), KEPT_PIECES);
+    }
+
+    #[tokio::test]
     async fn chunks_of_any_size_contain_every_topic_and_partition_once() {
         let mut state = fixture::empty();
         let first = state.next_offset();
         for (topic, partitions) in [(1, 3), (2, 0), (3, 70_000), (4, 1)] {
             fixture::write(&mut state, topic, partitions);
         }
-        let download = Arc::new(Download::new(Outline::new(&state, 3, &[], |_| true)));
+        let download = Arc::new(Download::keeping(Outline::new(&state, 3, &[], |_| true), 1));
         assert!(download.outline.pieces_from(0).count() > KEPT_PIECES);
         let mut copies = [(Vec::new(), 70_001), (Vec::new(), 4 << 20)];
         for (all, length) in &mut copies {
