@@ -312,6 +312,10 @@ impl Machine for State {
         self.record_count()
     }
 
+    fn work_done(&self) -> u64 {
+        self.work
+    }
+
     fn state_bytes(&self) -> u64 {
         self.estimated_bytes() as u64
     }

@@ -25,7 +25,6 @@ use tokio::sync::watch;
 use super::any_machine::NodeSnapshot;
 use super::cluster_clock::ClusterClock;
 use super::companion::Companion;
-use super::config::SNAPSHOT_LOG_BYTES;
 use super::database::{SnapshotData, SnapshotStore};
 use super::incompatible::Incompatible;
 use super::machine_health::HaltCause;
@@ -40,6 +39,7 @@ use crate::env::{Env, Pauses, catch_bug, catch_bugs, rt};
 use crate::machine::{Machine, Proposal, Replicated, Timestamp, Versions};
 
 mod builder;
+mod due;
 mod halting;
 mod loading;
 mod replay;
@@ -108,18 +108,6 @@ pub type AppliedStateWatch<E, M> = watch::Receiver<Arc<AppliedState<rt::Instant<
 /// Changes whenever a snapshot is due.
 pub type SnapshotDue = watch::Receiver<()>;
 
-/// A snapshot is due after max([`snapshot_entries`], objects / 4) applied entries, or after
-/// [`SNAPSHOT_LOG_BYTES`] of appended entries. The cost of writing a large state is therefore
-/// spread over more entries.
-///
-/// [`snapshot_entries`]: super::config::RaftOptions::snapshot_entries
-const OBJECTS_PER_ENTRY: usize = 4;
-
-/// The number of entries between two snapshots of a state with `objects` objects.
-fn entries_between_snapshots(snapshot_entries: u64, objects: usize) -> u64 {
-    snapshot_entries.max((objects / OBJECTS_PER_ENTRY) as u64)
-}
-
 /// openraft's state machine.
 pub struct StateMachine<E: Env, M: Machine> {
     observer: Option<Observer>,
@@ -137,6 +125,8 @@ pub struct StateMachine<E: Env, M: Machine> {
     snapshotted: u64,
     /// The log's count of appended bytes when the latest snapshot was begun.
     snapshotted_bytes: u64,
+    /// The machine's count of its work at that time.
+    snapshotted_work: u64,
     due: watch::Sender<()>,
     companion: Option<Arc<dyn Companion<M>>>,
     timings: Timings,
@@ -180,6 +170,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
             snapshot_entries,
             snapshotted: 0,
             snapshotted_bytes: 0,
+            snapshotted_work: 0,
             due,
             companion: None,
             timings: Timings::default(),
@@ -215,22 +206,6 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
     /// The index after the last applied entry.
     fn next(&self) -> u64 {
         self.current.read(|current| current.applied).map_or(0, |applied| applied.index() + 1)
-    }
-
-    fn is_snapshot_due(&self) -> bool {
-        let objects = self.current.read(|current| catch_bug(|| current.state.object_count()));
-        // The node's problems report a panic.
-        let objects = objects.unwrap_or(0);
-        self.log.appended().bytes() - self.snapshotted_bytes >= SNAPSHOT_LOG_BYTES
-            || self.next() - self.snapshotted
-                >= entries_between_snapshots(self.snapshot_entries, objects)
-    }
-
-    /// Records that the latest snapshot contains all applied entries. This snapshot may still be in
-    /// progress.
-    fn note_snapshot(&mut self) {
-        self.snapshotted = self.next();
-        self.snapshotted_bytes = self.log.appended().bytes();
     }
 
     fn observe(&self, step: Step<'_>) {
@@ -421,17 +396,5 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<NodeSnapshot<E>>> {
         let loaded = self.snapshots.latest().await?;
         Ok(loaded.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::entries_between_snapshots;
-
-    #[test]
-    fn a_large_state_is_written_less_often() {
-        assert_eq!(entries_between_snapshots(100_000, 0), 100_000);
-        assert_eq!(entries_between_snapshots(100_000, 400_000), 100_000);
-        assert_eq!(entries_between_snapshots(100_000, 1_000_000), 250_000);
     }
 }

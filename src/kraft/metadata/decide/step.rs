@@ -271,6 +271,7 @@ impl Step {
             }
             Self::Clear(topic) => {
                 let removed = state.partitions.remove_some(*topic, *left);
+                state.work += removed as u64;
                 *left -= removed;
                 *left > 0
             }

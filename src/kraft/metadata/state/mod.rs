@@ -138,6 +138,8 @@ pub struct State {
     notes: Notes,
     /// The Raft term of the command that is being applied. Not part of snapshots and digests.
     pub(super) term: u64,
+    /// The number of applied entries and deleted partitions. Not part of snapshots and digests.
+    pub(super) work: u64,
 }
 
 impl Default for State {
@@ -160,6 +162,7 @@ impl Default for State {
             log: Log::default(),
             notes: Notes::default(),
             term: 0,
+            work: 0,
         }
     }
 }
@@ -229,6 +232,7 @@ impl State {
 
     /// Changes the object of `entry`.
     fn apply_entry(&mut self, now: Timestamp, entry: &mut Entry, is_inherited: bool) {
+        self.work += 1;
         self.replay_for_kafka(entry, is_inherited);
         match &*entry {
             Entry::Plain(record) => self.replay_plain(record),
@@ -255,7 +259,7 @@ impl State {
             Record::RemoveTopic(removed) => {
                 let RemoveTopicRecord { uuid, name, .. } = &removed.fields;
                 if let Some(topic) = self.topics.number(uuid) {
-                    self.partitions.remove_some(topic, usize::MAX);
+                    self.work += self.partitions.remove_some(topic, usize::MAX) as u64;
                     self.partitions.shortfalls.set_minimum(topic, None);
                     self.log.note_removal(self.topics[topic].clone(), removed.timestamp);
                 }

@@ -265,6 +265,7 @@ impl Snapshot for State {
             log: Log::default(),
             notes: head.notes,
             term: 0,
+            work: 0,
         };
         state.partitions.marks = Marks::restore(head.marks);
         state.check_last_change(now).map_err(DecodeError::corrupt)?;

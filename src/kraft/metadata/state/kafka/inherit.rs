@@ -53,6 +53,7 @@ impl State {
             history: self.history.clone(),
             jobs: Arc::clone(&self.jobs),
             term: self.term,
+            work: self.work,
             notes: self.notes.clone(),
             last_change: now,
             next_offset: end.end.try_into().unwrap_or(RecordOffset::MAX),
