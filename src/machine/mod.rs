@@ -258,9 +258,9 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// A counter of the objects that commands have created, changed or deleted. Implement it if one
     /// command can change thousands of them.
     ///
-    /// A restart repeats all work since the last snapshot. So a node also takes a snapshot when this
-    /// counter has grown by max(250,000, objects / 4). The counter is no rule of the machine, and
-    /// need not be in a snapshot.
+    /// A restart repeats all work since the last snapshot. So a node also takes a snapshot soon
+    /// after this counter has grown by max(250,000, objects / 4). The counter is no rule of the
+    /// machine, and need not be in a snapshot.
     fn work_done(&self) -> u64 {
         0
     }

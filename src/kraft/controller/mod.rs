@@ -136,8 +136,8 @@ pub async fn heartbeat<E: Env>(
     beat(node, &Request::Heartbeat(heartbeat), limit).await
 }
 
-/// Like [`heartbeat`], for a heartbeat that came through Kafka's protocol. It outlasts `limit` while
-/// this node applies a large command: see [`patience`].
+/// Like [`heartbeat`], for a heartbeat that came through Kafka's protocol. It outlasts `limit`
+/// while this node applies a large command: see [`patience`].
 pub(crate) async fn kafka_heartbeat<E: Env>(
     node: &Node<E, State>,
     heartbeat: HeartbeatRequest,

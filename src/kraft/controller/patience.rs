@@ -1,9 +1,9 @@
 //! The time limits of a Kafka broker's heartbeat.
 //!
 //! The fencing of a broker with 2.5 million replicas is committed in a millisecond, and applied in
-//! seconds. Kafka's protocol reports a heartbeat without an answer as `NOT_CONTROLLER`, although the
-//! leader is healthy. So a heartbeat waits for as long as the leader applies committed commands. A
-//! change that is not committed ends at its usual limit.
+//! seconds. Kafka's protocol reports a heartbeat without an answer as `NOT_CONTROLLER`, although
+//! the leader is healthy. So a heartbeat waits for as long as the leader applies committed
+//! commands. A change that is not committed ends at its usual limit.
 
 use std::time::Duration;
 
@@ -15,12 +15,13 @@ use crate::node::Node;
 /// Longest wait of a heartbeat. A slow core changes five million partitions in half of this time.
 const WAIT_MAX: Duration = Duration::from_mins(1);
 
-/// A wait ends when the leader was idle at this many looks in a row. After the last applied command,
-/// the answer then has half of its limit for the proof of the leadership.
+/// A wait ends when the leader was idle at this many looks in a row. After the last applied
+/// command, the answer then has half of its limit for the proof of the leadership.
 const IDLE_LOOKS: u32 = 2;
 
-/// Runs `work`, which gets its own time limit. Returns `None` after `limit`, unless this node leads in
-/// Kafka mode, and is still applying commands. `on_delay` is called at each look that finds it so.
+/// Runs `work`, which gets its own time limit. Returns `None` after `limit`, unless this node leads
+/// in Kafka mode, and is still applying commands. `on_delay` is called at each look that finds it
+/// so.
 pub(super) async fn patiently<E: Env, F: Future<Output: Send> + Send>(
     node: &Node<E, State>,
     limit: Duration,
@@ -66,8 +67,8 @@ mod tests {
     use super::*;
     use crate::env::TokioEnv;
 
-    /// The leader is busy at the first `busy` looks, and the answer comes after the look `answered`.
-    /// Returns whether the answer was awaited, and the number of looks.
+    /// The leader is busy at the first `busy` looks, and the answer comes after the look
+    /// `answered`. Returns whether the answer was awaited, and the number of looks.
     async fn wait(busy: u32, answered: u32) -> (bool, u32) {
         let (answer, mut looks) = (Notify::new(), 0);
         let is_busy = || {

@@ -125,8 +125,7 @@ pub struct StateMachine<E: Env, M: Machine> {
     snapshotted: u64,
     /// The log's count of appended bytes when the latest snapshot was begun.
     snapshotted_bytes: u64,
-    /// The machine's count of its work at that time.
-    snapshotted_work: u64,
+    work: due::Work,
     due: watch::Sender<()>,
     companion: Option<Arc<dyn Companion<M>>>,
     timings: Timings,
@@ -170,7 +169,7 @@ impl<E: Env, M: Machine> StateMachine<E, M> {
             snapshot_entries,
             snapshotted: 0,
             snapshotted_bytes: 0,
-            snapshotted_work: 0,
+            work: due::Work::default(),
             due,
             companion: None,
             timings: Timings::default(),
@@ -318,6 +317,7 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
                 answers.push((responder, reply));
             }
         }
+        self.retire_published_state();
         let view = self.former.view().map_err(|error| self.refuse("format 1".to_owned(), error))?;
         if let Some(view) = view {
             self.current.draft().state = view;
@@ -331,8 +331,8 @@ impl<E: Env, M: Machine> RaftStateMachine<TypeConfig<E>> for StateMachine<E, M> 
         if self.log.health().changed.load(Ordering::Relaxed) >= first {
             self.log.health().work.notify_one();
         }
-        if !self.is_halted() && self.is_snapshot_due() {
-            self.due.send_replace(());
+        if !self.is_halted() {
+            self.signal_due_snapshot();
         }
         Ok(())
     }

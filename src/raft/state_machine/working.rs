@@ -36,6 +36,11 @@ impl<T: Clone> Working<T> {
         }
     }
 
+    /// The value that readers see.
+    pub(super) fn published(&self) -> Arc<T> {
+        Arc::clone(&self.published.borrow())
+    }
+
     /// Makes a brief change. Readers may see it immediately, but are not woken.
     pub(super) fn change<R>(&mut self, change: impl FnOnce(&mut T) -> R) -> R {
         if let Some(draft) = &mut self.draft {

@@ -64,7 +64,7 @@ impl<E: Env> Snapshots<E> {
             return last.id.clone();
         }
         if all.len() == SNAPSHOTS_MAX {
-            all.remove(0);
+            free::<E>(all.remove(0).0);
         }
         let epoch = now.epoch_at(state.next_offset().get() - 1).unwrap_or(now.epoch);
         let id = SnapshotId { end_offset: long(state.next_offset()), epoch };
@@ -76,7 +76,10 @@ impl<E: Env> Snapshots<E> {
     }
 
     pub(super) fn forget_idle(&self) {
-        self.0.lock().retain(|(_, used)| rt::now::<E>() - *used < IDLE_LIMIT);
+        let mut all = self.0.lock();
+        for (idle, _) in all.extract_if(.., |(_, used)| rt::now::<E>() - *used >= IDLE_LIMIT) {
+            free::<E>(idle);
+        }
     }
 
     /// The size of a snapshot, and up to `length` of its bytes from `start` on. `None` if it is no
@@ -110,6 +113,13 @@ impl Snapshot {
         let download = self.download.get_or_try_init(|| env.blocking(measure)).await?;
         Ok((download.size(), download.read(env, start, length).await?))
     }
+}
+
+/// Drops `snapshot` on another thread. After a large command, it alone holds its whole state.
+fn free<E: Env>(snapshot: Arc<Snapshot>) {
+    rt::detach::<E>(async {
+        E::compute(move || drop(snapshot)).await;
+    });
 }
 
 #[cfg(any(test, feature = "inspect"))]

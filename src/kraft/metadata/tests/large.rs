@@ -92,6 +92,18 @@ fn a_large_command_is_applied_in_parts_and_ends_in_the_same_state() {
     assert!(reader.is_none(), "a batch of {PARTITIONS} records was kept");
 }
 
+#[test]
+fn each_partition_of_a_command_counts_as_work() {
+    let mut cluster = Cluster::of(3);
+    let delete = Change::DeleteTopic(DeleteTopic { topic: topic("t") });
+    for change in [create(2_500), fence(1), delete] {
+        let before = cluster.state.work_done();
+        parts(&mut cluster, &change);
+        let work = cluster.state.work_done() - before;
+        assert!((2_500..2_510).contains(&work), "{work} for {change:?}");
+    }
+}
+
 /// The bug was: each watcher copied the whole batch. A topic with 5,000 partitions then took a
 /// megabyte for each of 10,000 watchers.
 #[test]
