@@ -142,13 +142,13 @@ impl State {
 
     /// Whether `metadata.version` is at least at this [`level`].
     pub(crate) fn has_level(&self, level: u16) -> bool {
-        self.feature_level(METADATA_VERSION) >= level
+        self.features.metadata_level.unwrap_or_else(|| self.feature_level(METADATA_VERSION))
+            >= level
     }
 
     /// Whether partitions keep eligible leader replicas.
-    pub(crate) fn keeps_elr(&self) -> bool {
-        self.kafka.is_some()
-            && self.features.get(ELR_VERSION).is_some_and(|it| it.fields.feature_level > 0)
+    pub(crate) const fn keeps_elr(&self) -> bool {
+        self.kafka.is_some() && self.features.elr_level > 0
     }
 
     /// The level at which the cluster uses a feature. 0 for an unknown feature.

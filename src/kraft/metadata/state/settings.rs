@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::bulk_load;
 use super::recent::{RecentChange, RecentChanges};
+use crate::kraft::metadata::feature::{ELR_VERSION, METADATA_VERSION};
 use crate::kraft::metadata::{
     ConfigName, ConfigRecord, ConfigResource, ConfigValue, FeatureLevelRecord, FeatureName,
     Stamped, Timestamp, TopicName,
@@ -138,23 +138,37 @@ fn latest<'a>(
 
 /// The latest level of each feature whose level was ever set.
 #[derive(Clone, Debug, Default)]
-pub(in crate::kraft::metadata) struct Features(OrdMap<FeatureName, FeatureEntry>);
+pub(in crate::kraft::metadata) struct Features {
+    entries: OrdMap<FeatureName, FeatureEntry>,
+    /// The levels that every change of a partition reads. A search by name would take too long.
+    pub(in crate::kraft::metadata) metadata_level: Option<u16>,
+    pub(in crate::kraft::metadata) elr_level: u16,
+}
 
 impl Features {
     pub(super) fn restore(entries: Vec<FeatureEntry>) -> Self {
-        Self(bulk_load::map(entries.into_iter().map(|f| (f.fields.name.clone(), f))))
+        let mut features = Self::default();
+        for feature in entries {
+            features.replay(feature);
+        }
+        features
     }
 
     pub(super) fn replay(&mut self, feature: FeatureEntry) {
-        self.0.insert(feature.fields.name.clone(), feature);
+        match feature.fields.name.as_str() {
+            METADATA_VERSION => self.metadata_level = Some(feature.fields.feature_level),
+            ELR_VERSION => self.elr_level = feature.fields.feature_level,
+            _ => {}
+        }
+        self.entries.insert(feature.fields.name.clone(), feature);
     }
 
     pub(in crate::kraft::metadata) fn get(&self, name: &str) -> Option<&FeatureEntry> {
-        self.0.get(name)
+        self.entries.get(name)
     }
 
     /// All levels, ordered by the name of the feature.
     pub(in crate::kraft::metadata) fn all(&self) -> impl Iterator<Item = &FeatureEntry> {
-        self.0.values()
+        self.entries.values()
     }
 }

@@ -178,9 +178,10 @@ fn read_partitions(
         recovering: false,
     };
     let mut record = Stamped { timestamp: Timestamp::ZERO, fields };
+    let mut known_topic = None;
     let read = |_| {
         let Some((timestamp, topic)) = parts.take::<Option<_>>()? else { return Ok(None) };
-        if topics.get(topic).is_none() {
+        if known_topic.replace(topic) != Some(topic) && topics.get(topic).is_none() {
             return Err(DecodeError::corrupt("a partition belongs to an unknown topic"));
         }
         record.timestamp = timestamp;

@@ -332,7 +332,10 @@ impl State {
     /// Whether the log directory of a replica works. Always true outside Kafka mode.
     pub(in crate::kraft::metadata) fn is_online(&self, row: &Row, broker: BrokerId) -> bool {
         let Some(kafka) = &self.kafka else { return true };
-        let directory = kafka.directories.of(row, broker);
+        self.is_working(kafka.directories.of(row, broker), broker)
+    }
+
+    fn is_working(&self, directory: Uuid, broker: BrokerId) -> bool {
         directories::is_unknown(directory) || self.brokers.owner_of_dir(&directory) == Some(broker)
     }
 
@@ -379,6 +382,13 @@ impl State {
             self.brokers.latest(controller.id).is_some_and(|broker| !broker.fields.is_closed())
         }) {
             return Err(format!("a broker and a controller have the id {}", clash.id));
+        }
+        // Usually, all replicas are at home, and no partition needs a look.
+        let works_at_home = |id: &BrokerId| {
+            self.partitions.led_by(*id) == 0 || self.is_working(kafka.home_directory(*id), *id)
+        };
+        if kafka.directories.moved_count() == 0 && self.brokers.by_id().keys().all(works_at_home) {
+            return Ok(());
         }
         let is_led_offline =
             |row: &&Row| row.lists().leader.is_some_and(|leader| !self.is_online(row, leader));

@@ -83,12 +83,24 @@ pub(super) struct SlotMap {
 impl SlotMap {
     /// A map of `partitions`, in any order. Returns `None` if a key occurs twice.
     pub(super) fn of(partitions: impl Iterator<Item = (Key, Slot)>) -> Option<Self> {
-        let mut map = Self::default();
-        for (key, slot) in partitions {
+        let (mut map, mut partitions) = (Self::default(), partitions.peekable());
+        while let Some((key @ (topic, _), slot)) = partitions.next() {
             if map.get(key).is_some() {
                 return None;
             }
             map.insert(key, slot);
+            // The rest of a run needs no search, unless a block may have one of its numbers.
+            if map.blocks.range((topic, 0)..=(topic, u32::MAX)).next().is_none() {
+                let Run { first_slot, len } = map.runs.entry(topic.index());
+                while partitions
+                    .next_if(|((of, id), slot)| {
+                        (*of, id.get(), slot.0) == (topic, *len, *first_slot + *len)
+                    })
+                    .is_some()
+                {
+                    *len += 1;
+                }
+            }
         }
         Some(map)
     }

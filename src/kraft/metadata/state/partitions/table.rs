@@ -60,17 +60,36 @@ fn child<T: Clone + Default>(level: &mut Level<T>, index: usize) -> &mut T {
 
 impl<T: Clone + Default> FromIterator<T> for Table<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
-        let mut table = Self::default();
-        for (index, item) in items.into_iter().enumerate() {
-            *table.entry(index) = item;
-        }
-        table
+        let mut len = 0;
+        let pages = levels(items.into_iter().inspect(|_| len += 1), PAGE_ITEMS);
+        let books = Arc::new(levels(pages, BOOK_PAGES).collect());
+        Self { books, len }
     }
+}
+
+/// Groups `children` into levels of `size`. The last level may have fewer.
+fn levels<T>(children: impl Iterator<Item = T>, size: usize) -> impl Iterator<Item = Level<T>> {
+    let mut children = children.fuse();
+    std::iter::from_fn(move || {
+        let mut level = Vec::with_capacity(size);
+        level.extend(children.by_ref().take(size));
+        (!level.is_empty()).then(|| Arc::new(level))
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_collected_table_finds_every_item_and_can_grow() {
+        for len in [0, 1, PAGE_ITEMS, BOOK_ITEMS, BOOK_ITEMS + PAGE_ITEMS + 1] {
+            let mut table: Table<_> = (0..len).collect();
+            *table.entry(len) = len;
+            assert!(table.len() == len + 1 && table.iter().copied().eq(0..=len));
+            assert!((0..=len).all(|index| table.get(index) == Some(&index)));
+        }
+    }
 
     #[test]
     fn the_table_and_its_clones_behave_like_vectors() {
