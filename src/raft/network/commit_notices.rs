@@ -7,7 +7,9 @@
 //! wakes both nodes.
 //!
 //! [`coalesce`] holds a notice back for a short time, and drops it if another request follows. If a
-//! reader at a follower waits for a commit, the notice of this commit is sent immediately.
+//! reader at a follower waits for a commit, the notice of this commit is sent immediately. So is
+//! that of a large batch: followers then apply it while the leader answers its clients. Otherwise
+//! they would apply it while the leader waits for them to store the next batch.
 
 use std::time::Duration;
 
@@ -19,6 +21,9 @@ use tokio::sync::watch;
 
 use crate::env::{Env, rt};
 use crate::raft::types::TypeConfig;
+
+/// A commit of this many entries is a large batch. Its work far exceeds that of a message.
+const BATCH_ENTRIES: u64 = 16;
 
 /// The highest log index that a reader at a follower waits for. Clones share the value.
 #[derive(Clone, Debug)]
@@ -56,7 +61,7 @@ where
         // A request without entries and without a new commit is a probe. openraft waits for its
         // answer.
         while request.entries.is_empty()
-            && committed(&request) > announced
+            && (1..BATCH_ENTRIES).contains(&committed(&request).saturating_sub(announced))
             && *awaited.borrow_and_update() <= announced
         {
             let delay = delay.get_or_insert_with(|| Box::pin(rt::sleep::<E>(delay_max)));
@@ -144,6 +149,14 @@ mod tests {
         assert_eq!(announced(requests.clone(), &none).await, [4]);
         let sent = sent(requests, &none, Duration::from_millis(1));
         assert_eq!(sent.take(2).collect::<Vec<_>>().await, [4, 6]);
+    }
+
+    #[tokio::test]
+    async fn the_commit_of_a_large_batch_is_announced_immediately() {
+        let end = 4 + BATCH_ENTRIES;
+        let requests =
+            vec![request(1, 4), request(0, end - 1), request(0, end), request(0, end + 1)];
+        assert_eq!(announced(requests, &AwaitedCommit::default()).await, [4, end]);
     }
 
     #[tokio::test]
