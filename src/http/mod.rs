@@ -176,8 +176,10 @@ fn protect_any<E: Env>(node: &node::AnyNode<E>, router: Router) -> Router {
         only(origin::has_origin, origin),
         only(query::is_long, middleware::from_fn(query::answer_aside)),
         tower::layer::layer_fn(warning::Warned),
+        access::Gate::new(node),
     );
-    router.layer(access::Gate::new(node)).layer(checks)
+    // Each call of `layer` costs every request a boxed clone and a boxed future.
+    router.layer(checks)
 }
 
 /// The `OpenAPI` 3.1 description of [`cluster_router`]'s endpoints, as JSON. A service merges it

@@ -52,7 +52,8 @@ impl<E: Env> Gate<E> {
         let unmatched = if is_metrics { METRICS } else { UNMATCHED };
         let route = matched.as_ref().map_or(unmatched, MatchedPath::as_str);
         let answer = if node.options().authenticates {
-            self.guard(inner, request, route).await
+            // Its state is large, and every request would move it.
+            Box::pin(self.guard(inner, request, route)).await
         } else if method == Method::GET {
             self.answer(inner, request, Principal::UNCHECKED).await
         } else {
