@@ -28,8 +28,12 @@ ROOT = Path(__file__).resolve().parents[2]
 TARGET = ROOT / os.environ.get("CARGO_TARGET_DIR", "target")
 BROKERS = 6
 TOPIC_PARTITIONS = 1000
+# The number of new brokers that fetch everything, one after the other.
+NEW_BROKERS = 5
 # A quorum rests for this time before its memory is read, and before its leader is killed.
 REST_SECONDS = 3
+# Before its second restart, a quorum has this time for each million partitions to finish its snapshots.
+SNAPSHOT_SECONDS = 4
 # The flags of `kafka-server-start.sh`.
 JAVA_FLAGS = "-Xms1G -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:MaxInlineLevel=15"
 TOPIC_NUMBERS = itertools.count()
@@ -111,14 +115,33 @@ def fence(quorum: Quorum, observer: Observer, epoch: int) -> None:
     try:
         attempt(quorum.leader())
     except OSError as error:
-        print(f"the leader failed ({error}); the next figure includes its replacement", file=sys.stderr)
+        print(f"the fencing failed ({error}); its figure includes further attempts", file=sys.stderr)
         quorum.at_any_node(attempt)
+
+
+def fetch_everything(leader: Connection, partitions: int) -> tuple[Observer, float]:
+    """Returns a new broker that has caught up, and its time in milliseconds."""
+    observer, begin = Observer(leader), time.monotonic()
+    observer.catch_up()
+    # The record of a partition has more than 50 bytes.
+    if observer.fetched_bytes < 50 * partitions:
+        raise RuntimeError(f"{observer.fetched_bytes} fetched bytes cannot contain all partitions")
+    return observer, milliseconds_since(begin)
 
 
 def fill(leader: Connection, partitions: int) -> None:
     for left in range(partitions, 0, -TOPIC_PARTITIONS):
         leader.begin_topic(next(TOPIC_NUMBERS), min(left, TOPIC_PARTITIONS))
         leader.finish_topic()
+
+
+def restart(quorum: Quorum, when: str) -> Figures:
+    quorum.kill()
+    begin = time.monotonic()
+    quorum.start()
+    first_write(quorum)
+    yield f"… restart {when} to the first write, ms", milliseconds_since(begin)
+    yield f"… restart {when}, processor time of all nodes, ms", quorum.processor_seconds() * 1000
 
 
 def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
@@ -130,24 +153,22 @@ def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
         time.sleep(REST_SECONDS)
         yield "… memory, MB", quorum.megabytes()
 
-        observer, begin = Observer(leader), time.monotonic()
-        observer.catch_up()
-        # The record of a partition has more than 50 bytes.
-        if observer.fetched_bytes < 50 * options.partitions:
-            raise RuntimeError(f"{observer.fetched_bytes} fetched bytes cannot contain all partitions")
-        yield "… a new broker fetches everything, ms", milliseconds_since(begin)
+        observers, times = zip(*(fetch_everything(leader, options.partitions) for _ in range(NEW_BROKERS)), strict=True)
+        yield f"… a new broker fetches everything, median of {NEW_BROKERS}, ms", statistics.median(times)
+        yield "… the first of them, ms", times[0]
 
+        earlier_leader = quorum.leader()
         epoch, begin = sessions.silence(1), time.monotonic()
-        fence(quorum, observer, epoch)
+        fence(quorum, observers[-1], epoch)
         yield f"… 1 of {BROKERS} brokers fenced, and the records fetched, ms", milliseconds_since(begin)
 
-        quorum.leader(whole=True)
+        if quorum.leader(whole=True) != earlier_leader:
+            print("the leader changed during the fencing", file=sys.stderr)
         peak = quorum.peak_megabytes()
-        quorum.kill()
-        begin = time.monotonic()
-        quorum.start()
-        first_write(quorum)
-        yield "… restart to the first write, ms", milliseconds_since(begin)
+        yield from restart(quorum, "immediately after the fencing")
+        time.sleep(SNAPSHOT_SECONDS * options.partitions / 1e6)
+        peak = max(peak, quorum.peak_megabytes())
+        yield from restart(quorum, "after a rest")
         yield "… peak memory, MB", max(peak, quorum.peak_megabytes())
 
 

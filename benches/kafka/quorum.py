@@ -78,6 +78,11 @@ class Quorum(ABC):
         pages = [int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids]
         return max(pages) * os.sysconf("SC_PAGE_SIZE") / 1e6
 
+    def processor_seconds(self) -> float:
+        """The processor time of all running nodes since their start."""
+        stats = [Path(f"/proc/{it.pid}/stat").read_text().rsplit(")", 1)[1].split() for it in self.processes.values()]
+        return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+
     def peak_megabytes(self) -> float:
         """The largest resident size that a running node has had."""
         texts = [Path(f"/proc/{process.pid}/status").read_text() for process in self.processes.values()]
