@@ -32,8 +32,9 @@ TOPIC_PARTITIONS = 1000
 NEW_BROKERS = 5
 # A quorum rests for this time before its memory is read, and before its leader is killed.
 REST_SECONDS = 3
-# Before its second restart, a quorum has this time for each million partitions to finish its snapshots.
-SNAPSHOT_SECONDS = 4
+# A large quorum rests until it uses less than this part of a core, so that its snapshots are finished.
+IDLE_CORES = 0.1
+RESTS_MAX = 40
 # The flags of `kafka-server-start.sh`.
 JAVA_FLAGS = "-Xms1G -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:MaxInlineLevel=15"
 TOPIC_NUMBERS = itertools.count()
@@ -135,6 +136,15 @@ def fill(leader: Connection, partitions: int) -> None:
         leader.finish_topic()
 
 
+def rest(quorum: Quorum) -> None:
+    for _ in range(RESTS_MAX):
+        before = quorum.processor_seconds()
+        time.sleep(REST_SECONDS)
+        if quorum.processor_seconds() - before < IDLE_CORES * REST_SECONDS:
+            return
+    print("the quorum stays busy; the next figures include its work", file=sys.stderr)
+
+
 def restart(quorum: Quorum, when: str) -> Figures:
     quorum.kill()
     begin = time.monotonic()
@@ -150,7 +160,7 @@ def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
         begin = time.monotonic()
         fill(leader, options.partitions)
         yield f"{options.partitions:,} partitions: creation, ms", milliseconds_since(begin)
-        time.sleep(REST_SECONDS)
+        rest(quorum)
         yield "… memory, MB", quorum.megabytes()
 
         observers, times = zip(*(fetch_everything(leader, options.partitions) for _ in range(NEW_BROKERS)), strict=True)
@@ -166,7 +176,7 @@ def large_cluster(quorum: Quorum, options: argparse.Namespace) -> Figures:
             print("the leader changed during the fencing", file=sys.stderr)
         peak = quorum.peak_megabytes()
         yield from restart(quorum, "immediately after the fencing")
-        time.sleep(SNAPSHOT_SECONDS * options.partitions / 1e6)
+        rest(quorum)
         peak = max(peak, quorum.peak_megabytes())
         yield from restart(quorum, "after a rest")
         yield "… peak memory, MB", max(peak, quorum.peak_megabytes())
