@@ -167,6 +167,35 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has a job that cannot go on. `yakt jobs list` names the reason."
 
+      - alert: YaktBrokerDiskNearlyFull
+        expr: max by (job) (yakt_warnings{kind="full_disk"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of a broker in {{ $labels.job }} is nearly full. `yakt health` names it."
+
+      - alert: YaktBrokerDirectoryFailed
+        expr: max by (job) (yakt_warnings{kind="failed_directory"}) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "A log directory of a broker in {{ $labels.job }} has failed. `yakt health` names it."
+
+      # A job may be spreading the partitions.
+      - alert: YaktPartitionsInOneRack
+        expr: max by (job) (yakt_one_rack_partitions) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of one rack would needlessly take partitions of {{ $labels.job }} offline."
+
+      - alert: YaktDisksUnchecked
+        expr: max by (job) (yakt_warnings{kind="unchecked"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} cannot check the disks of some brokers. `yakt health` names the reason."
+
       # For example, a broker has not returned after a restore, or a stored config harms brokers.
       - alert: YaktKafkaProblem
         expr: max by (job, kind) (yakt_kafka_problems and on (job, instance) yakt_raft_is_leader == 1) > 0

@@ -358,6 +358,62 @@ tests:
     alert_rule_test:
       - {alertname: YaktUncleanElection, eval_time: 22m}
 
+  - name: a broker's nearly full disk is reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_warnings{job="yakt", instance="a", kind="full_disk"}'
+        values: 1x70
+    alert_rule_test:
+      - {alertname: YaktBrokerDiskNearlyFull, eval_time: 1m}
+      - alertname: YaktBrokerDiskNearlyFull
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: yakt}
+            exp_annotations:
+              summary: "A disk of a broker in yakt is nearly full. `yakt health` names it."
+
+  - name: a failed directory is reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_warnings{job="yakt", instance="a", kind="failed_directory"}'
+        values: 1x70
+    alert_rule_test:
+      - {alertname: YaktBrokerDirectoryFailed, eval_time: 1m}
+      - alertname: YaktBrokerDirectoryFailed
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: yakt}
+            exp_annotations:
+              summary: "A log directory of a broker in yakt has failed. `yakt health` names it."
+
+  - name: partitions that stay in one rack are reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_one_rack_partitions{job="yakt", instance="a"}'
+        values: 1x70
+    alert_rule_test:
+      - {alertname: YaktPartitionsInOneRack, eval_time: 30m}
+      - alertname: YaktPartitionsInOneRack
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: yakt}
+            exp_annotations:
+              summary: "The loss of one rack would needlessly take partitions of yakt offline."
+
+  - name: disks that stay unchecked are reported
+    interval: 1m
+    input_series:
+      - series: 'yakt_warnings{job="yakt", instance="a", kind="unchecked"}'
+        values: 1x70
+    alert_rule_test:
+      - {alertname: YaktDisksUnchecked, eval_time: 30m}
+      - alertname: YaktDisksUnchecked
+        eval_time: 61m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: yakt}
+            exp_annotations:
+              summary: "yakt cannot check the disks of some brokers. `yakt health` names the reason."
+
   - name: a job that stays blocked is reported
     interval: 1m
     input_series:

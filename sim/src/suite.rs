@@ -307,6 +307,7 @@ mod tests {
             "mixed",
             "kafka",
             "kafka_upgrade",
+            "healing",
             "takeover",
             "migration",
         ];

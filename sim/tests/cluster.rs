@@ -229,7 +229,7 @@ fn a_node_warns_only_while_its_disk_is_nearly_full() {
         let disk = world.disk(&host(1));
         let observed = world.start(&host(1), move |env| async move {
             let options = NodeOptions::new(1, "n1:5010", http(1), "/data");
-            let node = yakt::node::Node::<_, yakt::metadata::Metadata>::new(env, options);
+            let node = yakt::node::Node::<_, yakt::metadata::State>::new(env, options);
             assert_eq!(node.warnings(), [""; 0]);
             disk.inject(FaultKind::NoSpace);
             assert!(node.warnings().concat().contains("nearly full disk: 0 of"));

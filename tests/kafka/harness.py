@@ -145,6 +145,9 @@ class Toolbox(Process):
 class Server(Process):
     """A process of `kafka.Kafka`."""
 
+    # The command that runs the JVM.
+    prefix = ()
+
     def __init__(self, case, name, number, release):
         super().__init__(case, name, None)
         self.number, self.release, self.addr = number, release, f"127.0.0.1:{case.port + 80 + number}"
@@ -161,7 +164,7 @@ class Server(Process):
         """)
 
     def start(self):
-        self.command = [*java(self.release, "info"), "kafka.Kafka", self.file]
+        self.command = [*self.prefix, *java(self.release, "info"), "kafka.Kafka", self.file]
         return super().start()
 
     def wait(self):

@@ -81,6 +81,7 @@ impl Site {
         self.join_at(
             broker_id,
             run,
+            "",
             brokers::BrokerListener { name, host, port: 9092, protocol: 1 },
         )
     }
@@ -89,6 +90,7 @@ impl Site {
         &self,
         broker_id: i32,
         run: u64,
+        rack: &str,
         listener: brokers::BrokerListener,
     ) -> brokers::BrokerHeartbeatRequest {
         let number = u64::from(broker_id.unsigned_abs());
@@ -97,6 +99,7 @@ impl Site {
             cluster_id: self.get("/describe_kafka")["clusterId"].as_str().expect("an id").into(),
             incarnation: Uuid::from_u64_pair(number, run),
             listeners: vec![listener],
+            rack: (!rack.is_empty()).then(|| rack.to_owned()),
             features: call(self.addr(), &quorum::ApiVersionsRequest::default()).supported,
             log_dirs: vec![Uuid::from_u64_pair(number, 0)],
             ..Default::default()

@@ -65,6 +65,7 @@ mod failures;
 mod fleet;
 mod formats;
 mod growth;
+mod healing;
 mod health;
 mod histories;
 mod identity;

@@ -17,28 +17,30 @@ const SASL_PLAINTEXT: i16 = 2;
 
 /// The answers of a broker. Each volume has 100 GiB.
 #[derive(Clone, Copy, Default)]
-struct Mock {
+pub(crate) struct Mock {
+    /// Empty for no rack.
+    pub(crate) rack: &'static str,
     /// The free GiB of each directory.
-    free: &'static [i64],
+    pub(crate) free: &'static [i64],
     /// Topics with one partition, and their GiB.
-    stored: &'static [(&'static str, i64)],
+    pub(crate) stored: &'static [(&'static str, i64)],
     /// The end of every log.
-    end: i64,
+    pub(crate) end: i64,
     /// The leader epoch of every last batch.
-    epoch: u8,
-    error: i16,
+    pub(crate) epoch: u8,
+    pub(crate) error: i16,
     /// The id of its security protocol. It never speaks TLS, and refuses every password.
-    protocol: i16,
+    pub(crate) protocol: i16,
 }
 
 impl Mock {
-    fn join(self, site: &Site, id: i32) -> BrokerHeartbeatRequest {
+    pub(crate) fn join(self, site: &Site, id: i32) -> BrokerHeartbeatRequest {
         let socket = TcpListener::bind("127.0.0.1:0").expect("a port");
         let port = socket.local_addr().expect("an address").port();
         // An error is the end of a connection.
         std::thread::spawn(move || socket.incoming().flatten().for_each(|it| drop(self.serve(it))));
         let (name, host) = ("INNER".into(), "127.0.0.1".into());
-        site.join_at(id, 1, BrokerListener { name, host, port, protocol: self.protocol })
+        site.join_at(id, 1, self.rack, BrokerListener { name, host, port, protocol: self.protocol })
     }
 
     fn serve(self, mut stream: TcpStream) -> io::Result<()> {
@@ -109,7 +111,8 @@ impl Mock {
             name: (*name).to_owned(),
             partitions: vec![logs::StoredLog { bytes: size * GIB, ..Default::default() }],
         });
-        let directories = self.free.iter().map(|free| logs::LogDir {
+        let directories = self.free.iter().enumerate().map(|(number, free)| logs::LogDir {
+            path: format!("/data-{number}"),
             topics: topics.by_ref().collect(),
             total_bytes: 100 * GIB,
             usable_bytes: free * GIB,

@@ -17,6 +17,8 @@ pub(super) enum Actor {
     Brokers,
     /// Faults of those brokers, and the stories in which they endanger messages.
     BrokerFaults,
+    /// Disks that fill up, and an operator who lets the leader heal them. It needs `Jobs`.
+    Healer,
     /// Kafka's tools.
     Tools,
     /// An operator who loses all nodes, and restores a backup or imports the brokers' folders.

@@ -9,12 +9,13 @@ pub(super) const ONE_LOG: &str = "two quorums";
 
 table! {
     NO_OBJECTS = skip(OBJECTS,
-        &["retries", "fleet", "polling_fleet", "mixed", "kafka", "kafka_upgrade", "takeover", "migration"],
+        &["retries", "fleet", "polling_fleet", "mixed", "kafka", "kafka_upgrade", "healing", "takeover",
+            "migration"],
         "the search knows only the writes of swarm's clients; the model judges all");
     NO_FLEET_END = skip(FLEET_END, &["mixed"], "swarm's clients register brokers that never replicate");
-    NO_QUIET_END = skip(QUIET_END, &["takeover", "migration"],
-        "it would double the cost of a run, and meet no switch");
-    NO_ONE_LOG = skip(ONE_LOG, &["kafka", "kafka_upgrade"],
+    NO_QUIET_END = skip(QUIET_END, &["healing", "takeover", "migration"],
+        "it would double the cost of a run, and meet no switch and no job");
+    NO_ONE_LOG = skip(ONE_LOG, &["kafka", "kafka_upgrade", "healing"],
         "there is one quorum, and the model judges each fetched record");
 
     INHERITED = excuse("model", "a command of a switch or an import",
@@ -49,6 +50,10 @@ table! {
         "neither the ISR nor the ELR has an intact member");
     LAST_MEMBER = excuse("messages", "the last replica in sync has lost data",
         "it is the only one, or the controller of that time could not know");
+    BLIND_JOB = excuse("disks", "an operator's job begins while no broker answers",
+        "its plan says that it checks no disk; the disks then grow by its copies");
+    UNKNOWN_SIZE = excuse("disks", "a target lags in a partition whose leader does not answer",
+        "a plan can only guess that size; the disk then grows by it");
     RESTORE = excuse("messages", "a restore, or an import that lacks used records",
         "the ISRs are outdated; the member that returns last must keep its messages");
 }

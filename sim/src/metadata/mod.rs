@@ -71,7 +71,7 @@ const POLLING_FLEET: Scenario = scenario!(
 )
 .long();
 
-const DRAWN: [Scenario; 8] = [
+const DRAWN: [Scenario; 9] = [
     scenario!(
         "retries",
         retries::THEME,
@@ -99,6 +99,12 @@ const DRAWN: [Scenario; 8] = [
         "like kafka, while the nodes change from the previous program, and the levels rise"
     )
     .long(),
+    scenario!(
+        "healing",
+        kafka::theme(20..45, 60),
+        [Brokers, BrokerFaults, Jobs, Healer, Rescuer],
+        "disks fill up, and brokers stay down; jobs and healing fill no disk, and come to rest"
+    ),
     scenario!(
         "takeover",
         kafka::theme(20..45, 60),

@@ -85,6 +85,10 @@ impl MetadataService {
                     kafka::plan::add_wrong_address(schedule);
                 }
                 Actor::BrokerFaults => kafka::stories::add(schedule, self.actors),
+                Actor::Healer => {
+                    kafka::plan::add_disks(schedule);
+                    jobs::extend_for_healing(schedule);
+                }
                 Actor::Upgrader => kafka::plan::add_levels(schedule),
                 Actor::Controllers => takeover::plan::add_objects(schedule),
                 Actor::Switcher => takeover::plan::add_switches(schedule),
@@ -328,7 +332,9 @@ impl Clients for MetadataService {
             Actor::Clients if self.has_only_clients() => contract::due_in_swarm(seeds),
             Actor::Retriers => retries::points_due(seeds),
             Actor::Fleet if !self.has(Actor::Clients) => contract::due_in_fleet(seeds),
-            Actor::Jobs if !self.has(Actor::Upgrader) => jobs::points_due(seeds),
+            Actor::Jobs if !self.has(Actor::Upgrader) && !self.has(Actor::Healer) => {
+                jobs::points_due(seeds)
+            }
             Actor::Tools => kafka::judge::points_due(seeds),
             _ => Vec::new(),
         });

@@ -35,7 +35,11 @@ impl Extension for Yakt {
         Ok(Findings {
             outage,
             problems: health.iter().flat_map(troubles).collect(),
-            warnings: Vec::new(),
+            warnings: health
+                .iter()
+                .flat_map(|it| &it.warnings)
+                .map(|it| print::line(&it.message))
+                .collect(),
             lines: health.iter().flat_map(lines).collect(),
             json: Some(("metadata", serde_json::to_value(health)?)),
         })

@@ -6,6 +6,7 @@
 //! | `yakt brokers`, `topics`, `partitions` | shows and changes brokers and topics |
 //! | `yakt rebalance` | evens out replicas and leaders |
 //! | `yakt jobs` | shows and steers the moves that the leader carries out |
+//! | `yakt heal` | lets the leader start jobs by itself |
 //! | `yakt configs`, `features`, `guard-rails` | shows and changes settings |
 //! | `yakt kafka` | shows Kafka mode, turns it on, and prints a broker's settings |
 //! | `yakt history` | shows who changed what |
@@ -81,6 +82,7 @@ enum Command {
     Rebalance(metadata::moves::Args),
     /// Show and steer drains, rebalances and changes of replication factors
     Jobs(Args<metadata::jobs::Command>),
+    Heal(metadata::heal::Args),
     /// Show and change configs of topics and brokers
     Configs(Args<metadata::configs::Command>),
     /// Show and set the levels of features
@@ -117,6 +119,7 @@ impl Commands for Yakt {
             Command::History(args) => metadata::history::run(args).await,
             Command::Watch(args) => metadata::watch::run(args).await,
             Command::Jobs(args) => metadata::jobs::run(args).await,
+            Command::Heal(args) => metadata::heal::run(args).await,
             Command::Rebalance(args) => metadata::moves::rebalance(args).await,
             Command::DemoBroker(args) => demo::run(args).await,
         }

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::PlannedMove;
-use crate::kraft::metadata::{BrokerId, JobAction, JobState, Timestamp, TopicName};
+use super::{PlannedMove, is_zero};
+use crate::kraft::metadata::{BrokerId, JobAction, JobScope, JobState, Timestamp, TopicName};
 
 /// Lowest throttle, in bytes per second. A lower number is most likely meant in another unit.
 pub(crate) const THROTTLE_MIN: u64 = 1_000;
@@ -41,6 +41,12 @@ pub struct Job {
     pub id: u64,
     /// Its purpose.
     pub kind: JobKind,
+    /// The only replicas that this drain or rebalance moves. Absent if it moves any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<JobScope>,
+    /// The reason why the leader has started it by itself. Absent for an operator's job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// The brokers that a drain empties.
     pub brokers: Vec<BrokerId>,
     /// The topic whose replication factor changes.
@@ -67,6 +73,10 @@ pub struct Job {
     pub waiting: Option<u64>,
     /// The partitions for which the plan has no solution.
     pub stuck: u64,
+    /// The begun moves after which a partition uses fewer racks than before, or than it could.
+    /// Absent if there are none.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub fewer_racks: u64,
     /// The bytes that are copied. `null` if the sizes are unknown.
     pub bytes_done: Option<u64>,
     /// The bytes of all its moves. `null` if the sizes are unknown.
@@ -91,6 +101,12 @@ pub struct JobList {
     pub jobs: Vec<Job>,
     /// The brokers that an operator has cordoned.
     pub cordoned_brokers: Vec<BrokerId>,
+    /// Whether healing is on. Absent until the cluster has activated a version with healing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub healing: Option<bool>,
+    /// The brokers that an operator has marked as in maintenance. Absent if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub maintenance_brokers: Vec<BrokerId>,
 }
 
 /// A request to start a job, or to resume the unfinished one with the same goal.
@@ -111,6 +127,9 @@ pub struct JobList {
 pub struct StartJobRequest {
     /// The job's purpose.
     pub kind: JobKind,
+    /// Limits a drain or a rebalance to some replicas. Only a rebalance takes `racks`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scope: Option<JobScope>,
     /// For `drain`: the brokers to empty.
     #[schema(min_items = 1, max_items = 1_000)]
     pub brokers: Option<Vec<BrokerId>>,
@@ -137,6 +156,7 @@ impl StartJobRequest {
     pub const fn new(kind: JobKind) -> Self {
         Self {
             kind,
+            scope: None,
             brokers: None,
             cordon: None,
             topic: None,

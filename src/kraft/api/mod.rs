@@ -18,6 +18,7 @@
 
 mod broker;
 mod election;
+mod healing;
 mod job;
 mod kafka;
 mod migration;
@@ -37,6 +38,10 @@ pub use self::broker::{
 pub use self::election::{
     ElectedLeader, UncleanElectionAnswer, UncleanElectionRequest, WantedLeader,
 };
+pub(crate) use self::healing::HEAL_AFTER_MS;
+pub use self::healing::{
+    AlterHealingRequest, DiskList, HealingFinding, HealingStatus, LogDirectory,
+};
 pub use self::job::{
     AlterJobRequest, CordonBrokersRequest, Job, JobKind, JobList, StartJobRequest,
 };
@@ -44,8 +49,8 @@ pub(crate) use self::job::{REPLAN_AFTER_MS_MAX, THROTTLE_MIN};
 pub use self::kafka::{AlterScramUserRequest, KafkaStatus, ScramUser};
 pub use self::migration::{ExportedController, ForeignController, KafkaMigration, MigrationPhase};
 pub use self::overview::{
-    Health, KafkaProblem, MovePlan, PLANNED_MAX, PlanTotal, PlannedLoad, PlannedMove,
-    StuckPartition,
+    Health, HealthWarning, KafkaProblem, MovePlan, PLANNED_MAX, PlanTotal, PlannedLoad,
+    PlannedMove, StuckPartition,
 };
 pub use self::partition::{
     AlterPartitionRequest, CreatePartitionRequest, ELECTIONS_MAX, ElectLeadersRequest,
@@ -61,4 +66,8 @@ pub(crate) use self::stop::ROLL_CALL_LIMIT;
 pub use self::stop::{StopAnswer, StopQuestion};
 pub use self::topic::{CreatePartitionsRequest, CreateTopicRequest};
 pub use crate::kraft::metadata::{ChangedValue, HistoryEntry, HistoryPage, HistoryQuery};
-pub use crate::kraft::metadata::{JobAction, JobState};
+pub use crate::kraft::metadata::{JobAction, JobScope, JobState};
+
+fn is_zero<T: Default + PartialEq>(number: &T) -> bool {
+    *number == T::default()
+}

@@ -3,8 +3,10 @@
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::KafkaMigration;
-use crate::kraft::metadata::{BrokerId, PartitionId, RackId, Timestamp, TopicName, Uuid};
+use super::{KafkaMigration, is_zero};
+use crate::kraft::metadata::{
+    BrokerId, PartitionId, PartitionKey, RackId, Timestamp, TopicName, Uuid,
+};
 
 /// Largest number of moves, and of stuck partitions, in a [`MovePlan`].
 pub const PLANNED_MAX: usize = 10_000;
@@ -50,6 +52,9 @@ pub struct Health {
     /// The problems of Kafka mode and of jobs, at most 20 of each kind. Absent if empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<KafkaProblem>,
+    /// Advice about disks, racks and healing, at most 20 of each kind. Absent if empty.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<HealthWarning>,
     /// The move between Kafka's controllers and YAKt. Absent if there has never been one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<KafkaMigration>,
@@ -65,6 +70,21 @@ pub struct KafkaProblem {
     /// The label `kind` of the metric `yakt_kafka_problems`. Releases may add kinds.
     pub kind: String,
     /// The problem and its remedy, for people.
+    pub message: String,
+}
+
+/// A danger that does not keep the cluster from working yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(examples(json!({
+    "kind": "full_disk", "brokers": [2], "message": "broker 2: the disk of /data is 91% full"
+})))]
+#[non_exhaustive]
+pub struct HealthWarning {
+    /// The label `kind` of the metric `yakt_warnings`. Releases may add kinds.
+    pub kind: String,
+    /// The brokers that it concerns.
+    pub brokers: Vec<BrokerId>,
+    /// The danger and its remedy, for people.
     pub message: String,
 }
 
@@ -114,6 +134,10 @@ pub struct PlanTotal {
     /// `min.insync.replicas`.
     #[serde(default)]
     pub below_min_isr: usize,
+    /// The moves after which a partition uses fewer racks than before, or than it could. Absent
+    /// if there are none.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub fewer_racks: usize,
     /// The size of the new replicas. Absent without sizes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
@@ -143,9 +167,40 @@ pub struct PlannedMove {
     /// The size of its new replicas together. Absent without sizes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
+    /// Whether the partition then uses fewer racks than now, or than it could. Absent if not.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fewer_racks: bool,
+    /// A broker that is down or out of sync, and whose rack the partition then lacks. A job waits
+    /// for it before this move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited_broker: Option<BrokerId>,
 }
 
 impl PlannedMove {
+    /// A move of unknown size that keeps the racks.
+    pub(crate) const fn new(
+        topic: TopicName,
+        (topic_uuid, partition_id): PartitionKey,
+        replicas: Vec<BrokerId>,
+        target: Vec<BrokerId>,
+    ) -> Self {
+        let (bytes, fewer_racks, awaited_broker) = (None, false, None);
+        Self {
+            topic,
+            topic_uuid,
+            partition_id,
+            replicas,
+            target,
+            bytes,
+            fewer_racks,
+            awaited_broker,
+        }
+    }
+
+    pub(crate) const fn key(&self) -> PartitionKey {
+        (self.topic_uuid, self.partition_id)
+    }
+
     /// The brokers that get a copy.
     pub(crate) fn added(&self) -> impl Iterator<Item = BrokerId> {
         self.target.iter().copied().filter(|id| !self.replicas.contains(id))

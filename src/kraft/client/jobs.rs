@@ -1,8 +1,11 @@
-//! The calls about jobs and cordons.
+//! The calls about jobs, cordons and healing.
 
 use super::{Client, ClientError};
 use crate::env::Env;
-use crate::kraft::api::{AlterJobRequest, CordonBrokersRequest, Job, JobList, StartJobRequest};
+use crate::kraft::api::{
+    AlterHealingRequest, AlterJobRequest, CordonBrokersRequest, HealingStatus, Job, JobList,
+    StartJobRequest,
+};
 
 impl<E: Env> Client<E> {
     /// The jobs and the cordons.
@@ -48,5 +51,23 @@ impl<E: Env> Client<E> {
     /// See [`ClientError`].
     pub async fn cordon_brokers(&self, request: &CordonBrokersRequest) -> Result<(), ClientError> {
         self.change("/cordon_brokers", request).await
+    }
+
+    /// The settings of healing, and what it would do now.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn healing(&self) -> Result<HealingStatus, ClientError> {
+        self.get("/describe_healing").await
+    }
+
+    /// Turns healing on or off, changes its settings, or marks brokers as in maintenance.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn alter_healing(&self, request: &AlterHealingRequest) -> Result<(), ClientError> {
+        self.change("/alter_healing", request).await
     }
 }

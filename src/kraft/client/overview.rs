@@ -103,7 +103,7 @@ impl<E: Env> Client<E> {
     }
 
     /// A quick read finds a working node first, so that only a slow plan gets the long wait.
-    async fn plan<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
+    pub(crate) async fn plan<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
         self.get::<Value>("/get_features").await?;
         self.remote.clone().waiting_longer(PLAN_WAIT).get(path).await
     }

@@ -10,7 +10,7 @@ use utoipa::OpenApi;
 use utoipa::openapi::RefOr;
 
 use super::{
-    broker_work, brokers, configs, console, features, guard_rails, history, jobs, kafka,
+    broker_work, brokers, configs, console, features, guard_rails, healing, history, jobs, kafka,
     later_fields, metrics, mgmt, migration, openapi, overview, partition_list, partitions,
     problems, producers, repair, roles, scram, sessions, stop, topics, watch,
 };
@@ -69,6 +69,9 @@ use crate::http::description;
         jobs::start,
         jobs::alter,
         jobs::cordon,
+        healing::disks,
+        healing::describe,
+        healing::alter,
         configs::alter,
         configs::describe,
         guard_rails::alter,

@@ -56,6 +56,7 @@ mod features;
 #[cfg(test)]
 mod generator;
 mod guard_rails;
+mod healing;
 mod history;
 mod jobs;
 mod kafka;
@@ -127,7 +128,7 @@ pub fn router_of<E: Env>(service: &Service<E>) -> Router {
 fn routes<E: Env>(
     service: &Service<E>,
 ) -> impl Iterator<Item = (&'static str, MethodRouter<Node<E>>)> {
-    let metadata = [
+    let metadata = vec![
         ("/register_broker", post(brokers::register::<E>)),
         ("/update_broker", post(brokers::update::<E>).put(brokers::update::<E>)),
         (
@@ -161,6 +162,9 @@ fn routes<E: Env>(
         ("/start_job", post(jobs::start::<E>)),
         ("/alter_job", post(jobs::alter::<E>)),
         ("/cordon_brokers", post(jobs::cordon::<E>)),
+        ("/describe_disks", get(healing::disks::<E>)),
+        ("/describe_healing", get(healing::describe::<E>)),
+        ("/alter_healing", post(healing::alter::<E>)),
         ("/alter_configs", post(configs::alter::<E>)),
         ("/describe_configs", get(configs::describe::<E>)),
         ("/alter_guard_rails", post(guard_rails::alter::<E>)),
@@ -193,8 +197,8 @@ fn routes<E: Env>(
         ("/", get(console::page::<E>)),
         ("/console/{file}", get(crate::http::console::file)),
     ];
-    let metadata = metadata.map(|(path, methods)| (path, methods.with_state(service.clone())));
-    metadata.into_iter().chain(pages).chain(cluster_routes_of(service.node()))
+    let metadata = metadata.into_iter().map(|(path, it)| (path, it.with_state(service.clone())));
+    metadata.chain(pages).chain(cluster_routes_of(service.node()))
 }
 
 /// Compresses the answers of `route` with gzip or zstd, if the `compression` feature is enabled.

@@ -12,7 +12,7 @@ use crate::env::Env;
 use crate::http::description::refusals;
 use crate::http::{Code, Problem};
 use crate::kraft::api::{Health, MovePlan};
-use crate::kraft::metadata::{BrokerId, RejectionCode};
+use crate::kraft::metadata::{BrokerId, JobScope, RejectionCode};
 use crate::kraft::service::{Service, ServiceError};
 use crate::quote::quoted;
 
@@ -36,6 +36,9 @@ pub(super) struct PlanQuery {
     #[param(value_type = Option<String>, pattern = "^[0-9]{1,9}(,[0-9]{1,9})*$")]
     #[serde(default, deserialize_with = "broker_ids")]
     drain: Vec<BrokerId>,
+    /// Plans only for these replicas. `racks` goes without `drain`, and the others need it.
+    #[param(inline)]
+    scope: Option<JobScope>,
     /// The name or UUID of a topic whose replication factor is to change.
     topic: Option<String>,
     /// That topic's new number of replicas.
@@ -56,7 +59,8 @@ pub(super) fn broker_ids<'de, D: Deserializer<'de>>(
 
 /// Count the brokers and partitions that need attention
 ///
-/// This is cheap in a cluster of any size. `/get_partitions` lists the partitions.
+/// This is cheap in a cluster of any size. `/get_partitions` lists the partitions. For the warnings,
+/// the node waits at most a second for the brokers' disks.
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/describe_health",
@@ -75,8 +79,8 @@ pub(super) async fn health<E: Env>(
 /// Plan the moves that empty some brokers, even out the brokers, or change a replication factor
 ///
 /// This changes nothing. Give each move to `/reassign_partition`, a few at a time. A plan spreads
-/// each partition over the racks, and then evens out the numbers of replicas and of first replicas.
-/// If the brokers report their sizes, it also counts bytes, and leaves 10% of each disk free.
+/// each partition over the racks, and then evens out the replicas and first replicas of each topic.
+/// If the brokers report their sizes, it fills their disks to even shares, and leaves 10% of each disk free.
 #[cfg_attr(test, utoipa::path(
     get,
     path = "/plan_moves",
@@ -90,17 +94,21 @@ pub(super) async fn plan<E: Env>(
     Query(goal, query, ..): Query<PlanQuery, Consistency>,
 ) -> Result<Json<MovePlan>, Problem> {
     let planned = match (goal.topic, goal.replication_factor) {
-        (None, None) => service.plan_moves(&goal.drain, query.level()).await,
-        (Some(topic), Some(factor)) if goal.drain.is_empty() => {
+        (None, None) => match goal.scope {
+            None => service.plan_moves(&goal.drain, query.level()).await,
+            Some(scope) => service.plan_scoped(scope, &goal.drain, query.level()).await,
+        },
+        (Some(topic), Some(factor)) if goal.drain.is_empty() && goal.scope.is_none() => {
             service.plan_replication(&topic, factor, query.level()).await
         }
         _ => {
-            let detail = "send topic and replicationFactor together, and without drain";
+            let detail = "send topic and replicationFactor together, and without drain and scope";
             return Err(Problem::new(Code::INVALID_QUERY, detail));
         }
     };
     planned.map(Json).map_err(|error| match error {
         ServiceError::Read(error) => of_read(error),
+        ServiceError::Invalid(detail) => Problem::new(Code::INVALID_QUERY, detail),
         other => other.into(),
     })
 }

@@ -12,7 +12,9 @@ const READS: &[&str] = &[
     "/client_mgmt/{previous_offset}",
     "/describe_brokers",
     "/describe_configs",
+    "/describe_disks",
     "/describe_guard_rails",
+    "/describe_healing",
     "/describe_health",
     "/describe_kafka",
     "/describe_topic/{topic}",
@@ -39,6 +41,7 @@ const CHANGES: &[(&str, Need)] = &[
     ("/allocate_producer_ids", Need::Broker),
     // The handler asks for `admin` if the configs are those of brokers.
     ("/alter_configs", Need::Write),
+    ("/alter_healing", Need::Write),
     ("/alter_job", Need::Write),
     ("/alter_partition", Need::Broker),
     ("/broker_heartbeat", Need::Broker),

@@ -1,15 +1,16 @@
-//! Asks brokers about their disks, for plans.
+//! Asks brokers about their disks, for plans and for the health.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::front::Front;
 use super::protocol::logs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
 use super::protocol::{Request, code};
 use crate::env::Env;
+use crate::kraft::metadata::limits::LOG_DIRS_MAX;
 use crate::kraft::metadata::{BrokerId, State, Timestamp};
-use crate::kraft::service::{Disks, Reach, View, Volume};
+use crate::kraft::service::{Depth, Disks, Reach, StoredReplica, View, Volume};
 use crate::node::ServiceFuture;
+use crate::quote::shortened;
 
 /// Longest wait for an answer. Callers may give up earlier.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
@@ -32,13 +33,14 @@ impl<E: Env> Front<E> {
 }
 
 impl<E: Env> Reach for Front<E> {
-    fn disks(&self, broker: BrokerId) -> ServiceFuture<'_, Result<Disks, String>> {
+    fn disks(&self, broker: BrokerId, depth: Depth) -> ServiceFuture<'_, Result<Disks, String>> {
         Box::pin(async move {
             let state = &self.own_view()?.state;
             // Version 5 came with cordons, in Kafka 4.3.
             let cordoned = state.kafka().and_then(|it| it.cordoned_directories(broker));
             let version = if cordoned.is_some_and(|it| !it.is_empty()) { 5 } else { 4 };
-            let request = DescribeLogDirsRequest { topics: None };
+            let request =
+                DescribeLogDirsRequest { topics: (depth == Depth::Volumes).then(Vec::new) };
             disks(
                 state,
                 state.last_stamp(),
@@ -63,29 +65,39 @@ fn disks(
         error => return Err(format!("it answers DescribeLogDirs with the error {error}")),
     }
     let bytes = |number: i64| u64::try_from(number).unwrap_or(0);
-    let working = answer.directories.iter().filter(|it| it.error == code::NONE);
-    let (mut replicas, mut futures) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
-    for topic in working.clone().flat_map(|it| &it.topics) {
-        let Some(uuid) = state.topic_by_name(&topic.name).map(|it| it.fields.uuid) else {
+    let (mut disks, mut futures) = (Disks::new(asked), Vec::new());
+    for directory in answer.directories.iter().take(LOG_DIRS_MAX) {
+        let path = shortened(&directory.path).into_owned();
+        if directory.error != code::NONE {
+            disks.failed.push(path);
             continue;
-        };
-        for log in &topic.partitions {
-            let sized = (log.index.cast_unsigned(), bytes(log.bytes));
-            if log.is_future {
-                futures.push((uuid, sized));
-            } else if log.bytes > 0 {
-                replicas.entry(uuid).or_default().push(sized);
+        }
+        let logs = directory.topics.iter().flat_map(|it| &it.partitions);
+        let logs = logs.map(|it| bytes(it.bytes)).fold(0, u64::saturating_add);
+        let (total, usable) = (bytes(directory.total_bytes), bytes(directory.usable_bytes));
+        let volume = disks.add(Volume::new(path, total, usable, logs, !directory.is_cordoned));
+        for topic in &directory.topics {
+            let Some(uuid) = state.topic_by_name(&topic.name).map(|it| it.fields.uuid) else {
+                continue;
+            };
+            for log in &topic.partitions {
+                let (partition, bytes) = (log.index.cast_unsigned(), bytes(log.bytes));
+                if log.is_future {
+                    futures.push((uuid, (partition, bytes)));
+                } else if bytes > 0 {
+                    disks.replicas.entry(uuid).or_default().push(StoredReplica {
+                        partition,
+                        volume,
+                        bytes,
+                    });
+                }
             }
         }
     }
-    for all in replicas.values_mut() {
+    for all in disks.replicas.values_mut() {
         all.sort_unstable();
         all.shrink_to_fit();
     }
-    let volumes = working.filter(|it| !it.is_cordoned);
-    let volumes =
-        volumes.map(|it| Volume { total: bytes(it.total_bytes), usable: bytes(it.usable_bytes) });
-    let mut disks = Disks { asked, volumes: volumes.collect(), reserved: 0, replicas };
     let lacking =
         futures.iter().map(|(topic, (id, copied))| disks.size(topic, *id).saturating_sub(*copied));
     disks.reserved = lacking.fold(0, u64::saturating_add);

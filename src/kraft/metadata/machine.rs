@@ -169,12 +169,12 @@ impl Extension<State> for KafkaChange {
             | Self::SweepTokens { .. }
             | Self::Idle
             | Self::Plain(_)
-            | Self::Job(_)
             | Self::RaiseEpoch
             | Self::NoteSnapshot(_)
             | Self::NoteSettings(_)
             | Self::AlterGuardRails(_)
             | Self::NoteSilences(_) => 3,
+            Self::Job(change) => change.version(),
             Self::Switch { step, .. } => step.version(),
             Self::InstallLeaders(_) | Self::NoteDivergence(..) | Self::NoteUnreached(_) => 4,
         }

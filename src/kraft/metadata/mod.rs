@@ -87,8 +87,8 @@ pub use uuid::Uuid;
 pub use self::command::{
     AllocateProducerIds, AlterConfigs, AlterPartition, Change, ConfigChange, ConfigOperation,
     CreatePartition, CreatePartitions, CreateTopic, DeleteTopic, ElectLeaders, Election,
-    Incarnation, IsrMember, JobAction, Layout, LeaderChoice, ReassignPartition, RegisterBroker,
-    RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
+    Incarnation, IsrMember, JobAction, JobScope, Layout, LeaderChoice, ReassignPartition,
+    RegisterBroker, RegisterProducer, Session, UnregisterBroker, UpdateBroker, UpdateFeature,
 };
 pub(crate) use self::command::{
     BrokerChange, Fact, Inherited, Original, Parcel, PartitionChange, Piece,
@@ -116,8 +116,8 @@ pub use self::record::{
 pub use self::rejection::{Rejection, RejectionCode, RejectionKind};
 pub(crate) use self::state::history::{Action, Kind};
 pub(crate) use self::state::{
-    Divergence, Entry, Flight, PartitionEntry, PartitionKey, Row, SealProof, StoredJob, Succession,
-    TopicEntry, seal_end,
+    Divergence, Entry, Flight, Healing, PartitionEntry, PartitionKey, Restraint, Row, SealProof,
+    StoredJob, Succession, TopicEntry, seal_end,
 };
 pub use self::state::{JobState, KafkaMode, PartitionTroubles, State};
 pub(crate) use self::value::named;
@@ -134,22 +134,24 @@ pub use self::view::{
     Diff, EligibleLeaders, EndangeredPartition, Image, ListedPartition, PartitionHealth, Records,
     StopEffect,
 };
-pub(crate) use self::view::{Forecast, Mandate, Vacancy};
+pub(crate) use self::view::{Census, Forecast, Mandate, Racks, Vacancy};
 #[cfg(not(feature = "inspect"))]
 pub(crate) use self::{
     command::{
-        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, JobChange,
-        JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, KafkaResource, KafkaVoter, LogEnd,
-        Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
+        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, Harm,
+        HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
+        KafkaResource, KafkaVoter, LogEnd, Position, ReplicaDirectory, Revival, ScopedGoal, Switch,
+        TokenPeriod,
     },
     state::Phase,
 };
 #[cfg(feature = "inspect")]
 pub use self::{
     command::{
-        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, JobChange,
-        JobGoal, JobMove, JobOutlook, JobPace, KafkaChange, KafkaResource, KafkaVoter, LogEnd,
-        Position, ReplicaDirectory, Revival, Switch, TokenPeriod,
+        ChosenLeader, ChosenLeaders, Claim, DivergentFetch, ElectionCause, Fallbacks, Harm,
+        HealChange, HealSettings, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
+        KafkaResource, KafkaVoter, LogEnd, Position, ReplicaDirectory, Revival, ScopedGoal, Switch,
+        TokenPeriod,
     },
     state::{Phase, unrecorded::Unrecorded},
 };

@@ -69,6 +69,8 @@ pub(super) enum Rule {
     FairHistory,
     /// A cancel is not unclean while a replica of an earlier target is in sync.
     EarlierTargets,
+    /// The leader can start jobs by itself, and a goal can have a scope.
+    Healing,
 }
 
 impl Rule {
@@ -102,6 +104,7 @@ impl Rule {
             | Self::InheritedDirectories
             | Self::EligibleWinners
             | Self::ProvenTakeovers
+            | Self::Healing
             | Self::EarlierTargets => 4,
         }
     }

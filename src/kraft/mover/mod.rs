@@ -7,10 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-pub(crate) use self::sight::{Moving, Sight};
+pub(crate) use self::progress::{Copies, CopyProgress};
+use self::progress::{Progress, STALL};
+pub(crate) use self::sight::{Copying, Moving, Purpose, Sight};
 use crate::kraft::api::{MovePlan, PlannedMove};
 use crate::kraft::metadata::{BrokerId, JobOutlook, PartitionKey};
 
+mod progress;
 mod sight;
 #[cfg(test)]
 mod tests;
@@ -30,9 +33,6 @@ const PLAN_PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// A rebalance fails after this wait for a broker that runs, but does not report its disks.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
-
-/// After this time without a further move, the job names a slow one.
-const SLOW: Duration = Duration::from_mins(2);
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Step {
@@ -55,6 +55,9 @@ pub(crate) struct Mover {
     plan: Option<Adopted>,
     /// The time since which each new replica cannot copy.
     down: BTreeMap<(PartitionKey, BrokerId), Duration>,
+    progress: Progress,
+    /// The time since which each broker is absent, or is awaited for its rack.
+    missed: BTreeMap<BrokerId, Duration>,
     /// The number of plans since a move last began.
     fruitless: u32,
     /// The time since which every plan was empty, and no broker could change that by its return.
@@ -76,6 +79,8 @@ struct Adopted {
     tried: Duration,
     /// The time since which one of its targets is absent.
     missed_since: Option<Duration>,
+    /// The brokers for whose racks its moves wait.
+    for_racks: BTreeSet<BrokerId>,
     pause: Duration,
     /// The brokers at that time, as in [`Sight`].
     open: BTreeSet<BrokerId>,
@@ -95,8 +100,8 @@ impl Mover {
         self.fruitless = self.fruitless.saturating_add(1);
         self.refusal.take_if(|_| plan.moves.is_empty());
         let is_last = plan.moves.is_empty() && sight.is_idle();
-        let is_hopeless = is_last
-            && (sight.is_rebalance || (sight.absent.is_empty() && plan.silent_brokers.is_empty()));
+        let may_change = !sight.absent.is_empty() || !plan.silent_brokers.is_empty();
+        let is_hopeless = is_last && (sight.purpose != Purpose::Move || !may_change);
         // Such a plan checks no disk, and so contains the very moves that did not fit.
         if sight.bytes.is_some() && plan.total.bytes.is_none() && plan.total.copies > 0 {
             plan.moves.clear();
@@ -110,6 +115,7 @@ impl Mover {
             left_before: left,
             tried: now,
             missed_since: None,
+            for_racks: plan.moves.iter().filter_map(|it| it.awaited_broker).collect(),
             pause: (now.saturating_sub(sight.now) * PLAN_PAUSE_FACTOR)
                 .clamp(PLAN_PAUSE, PLAN_PAUSE_MAX),
             open: sight.open.clone(),
@@ -140,18 +146,24 @@ impl Mover {
     }
 
     pub(crate) fn next(&mut self, sight: &Sight) -> Step {
+        self.progress.observe(sight);
+        let for_racks = self.plan.iter().flat_map(|plan| &plan.for_racks);
+        let since = |id: &BrokerId| (*id, self.missed.get(id).copied().unwrap_or(sight.now));
+        self.missed = sight.absent.iter().chain(for_racks).map(since).collect();
         let redirected = self.redirections(sight);
         if !redirected.is_empty() {
             self.plan.iter_mut().for_each(|plan| plan.is_outdated = true);
             return Step::Redirect(redirected);
         }
-        if !sight.is_running {
+        if !sight.is_running || sight.hold.is_some() {
+            self.plan.iter_mut().for_each(|plan| plan.is_outdated = true);
             return Step::Wait;
         }
+        let patient: Vec<_> = self.patient_for(sight).collect();
         let Some(plan) = self.plan.as_mut().filter(|it| it.holds(sight)) else { return Step::Plan };
         plan.is_last &= sight.is_idle();
         plan.missed_since = plan.missed(sight).and(plan.missed_since.or(Some(sight.now)));
-        let moves = plan.take(sight);
+        let moves = plan.take(sight, &patient);
         if !moves.is_empty() {
             return Step::Begin(moves);
         }
@@ -166,11 +178,20 @@ impl Mover {
         if plan.is_spent(sight, self.fruitless) { Step::Plan } else { Step::Wait }
     }
 
-    /// The moves that have waited long enough for a new replica, with targets that lack it.
+    /// The brokers that may only be restarting.
+    fn patient_for(&self, sight: &Sight) -> impl Iterator<Item = BrokerId> {
+        self.missed
+            .iter()
+            .filter(|(_, since)| sight.now < **since + sight.replan_after)
+            .map(|it| *it.0)
+    }
+
+    /// The moves that have waited long enough for a new replica, or that would fill its disk, with
+    /// targets that lack it.
     fn redirections(&mut self, sight: &Sight) -> Vec<PlannedMove> {
         let (before, mut moves) = (std::mem::take(&mut self.down), Vec::new());
         for flight in &sight.flights {
-            let mut lost = Vec::new();
+            let mut lost: Vec<_> = flight.overfilled().collect();
             for id in flight.missed() {
                 let since = before.get(&(flight.key(), id)).copied().unwrap_or(sight.now);
                 self.down.insert((flight.key(), id), since);
@@ -194,6 +215,7 @@ impl Mover {
             stuck: plan.rest.total.stuck as u64,
             reason,
             is_blocked: is_blocked == Some(true),
+            fewer_racks: 0,
         })
     }
 
@@ -201,11 +223,16 @@ impl Mover {
     fn wait(&self, plan: &Adopted, sight: &Sight) -> Option<(String, bool)> {
         if let Some(first) = sight.flights.first() {
             let troubles = sight.flights.iter().filter_map(|it| it.trouble(sight.replan_after));
-            let slow = (sight.now >= self.last_begin + SLOW).then(|| {
-                let hint =
-                    "it ends only if the throttle exceeds the traffic of the moving partitions";
-                (format!("waits for the copy of {first}; {hint}"), false)
+            let stall = sight.flights.iter().find_map(|it| self.progress.stall(it));
+            let is_blind = first.copies.iter().all(|it| it.progress.is_none());
+            let slow = (is_blind && sight.now >= self.last_begin + STALL).then(|| {
+                let throttle = first.copies.iter().find_map(|it| it.throttle).map(|rate| {
+                    format!("; it ends only if the throttle of {rate} bytes per second exceeds the traffic")
+                });
+                let hint = throttle.unwrap_or_default();
+                (format!("waits for the copy of {first}, whose progress no broker reports{hint}"), false)
             });
+            let troubles = stall.map(|text| (text, true)).into_iter().chain(troubles);
             return troubles.max_by_key(|(_, is_blocked)| *is_blocked).or(slow);
         }
         if sight.free == 0 && plan.left.0 > 0 {
@@ -218,14 +245,22 @@ impl Mover {
             return Some(other.trouble(sight.replan_after).unwrap_or_else(plain));
         }
         if plan.is_last {
-            return plan.obstacle(sight).map(|text| (text, true));
+            return plan.obstacle(sight).map(|text| (text, sight.purpose != Purpose::Healing));
         }
         // A single refusal is usual: a partition has changed since the plan.
         let lasting = self.refusal.clone().filter(|(_, since)| sight.now >= *since + PLAN_PAUSE);
         let awaited = plan
             .awaited(sight)
             .map(|id| (format!("waits for broker {id}, which is not active"), false));
-        lasting.map(|(text, _)| (text, true)).or(awaited)
+        let rack = self.patient_for(sight).find(|id| plan.for_racks.contains(id)).map(|id| {
+            let text = format!(
+                "waits for broker {id}, because partitions would otherwise lack its rack; goes on \
+                 without it after {:?}",
+                sight.replan_after
+            );
+            (text, false)
+        });
+        lasting.map(|(text, _)| (text, true)).or(awaited).or(rack)
     }
 }
 
@@ -237,9 +272,13 @@ impl Adopted {
             && self.absent.is_subset(&sight.absent)
     }
 
-    /// The next moves. Those to an absent broker stay, because it may only be restarting.
-    fn take(&mut self, sight: &Sight) -> Vec<PlannedMove> {
-        let is_possible = |it: &mut PlannedMove| it.added().all(|id| sight.open.contains(&id));
+    /// The next moves. Those to an absent broker stay, because it may only be restarting. So do
+    /// those that leave out the rack of a broker for which the job is `patient`.
+    fn take(&mut self, sight: &Sight, patient: &[BrokerId]) -> Vec<PlannedMove> {
+        let is_possible = |it: &mut PlannedMove| {
+            it.added().all(|id| sight.open.contains(&id))
+                && it.awaited_broker.is_none_or(|id| !patient.contains(&id))
+        };
         let moves: Vec<_> =
             self.rest.moves.extract_if(.., is_possible).take(sight.free.min(BATCH_MAX)).collect();
         let bytes = moves.iter().filter_map(|it| it.bytes).fold(0, u64::saturating_add);
@@ -273,7 +312,7 @@ impl Adopted {
     /// A job fails only if no broker can return, and a second plan has confirmed the obstacle.
     fn end(&self, sight: &Sight, hopeless_since: Option<Duration>) -> Option<Step> {
         let failure = self.is_last.then(|| self.obstacle(sight))?;
-        let patience = if sight.is_rebalance { SILENCE_MAX } else { PLAN_PAUSE };
+        let patience = if sight.purpose == Purpose::Rebalance { SILENCE_MAX } else { PLAN_PAUSE };
         let is_confirmed = hopeless_since.is_some_and(|since| self.tried >= since + patience);
         (failure.is_none() || is_confirmed).then_some(Step::End(failure))
     }
@@ -282,11 +321,9 @@ impl Adopted {
     fn obstacle(&self, sight: &Sight) -> Option<String> {
         let Some(first) = self.rest.stuck.first() else {
             // A silent broker gets no copies, which matters only if it has too few.
-            let mut open = self
-                .rest
-                .brokers
-                .iter()
-                .filter(|it| sight.is_rebalance && sight.open.contains(&it.broker_id));
+            let mut open = self.rest.brokers.iter().filter(|it| {
+                sight.purpose == Purpose::Rebalance && sight.open.contains(&it.broker_id)
+            });
             let most = open.clone().map(|it| it.replicas[1]).max()?;
             let silent = open
                 .find(|it| {
@@ -299,7 +336,11 @@ impl Adopted {
             ..=1 => "stays".to_owned(),
             count => format!("and {} more stay", count - 1),
         };
-        let hope = sight.absent.first().map(|id| format!("; broker {id} is not active"));
+        let hope = sight
+            .absent
+            .first()
+            .filter(|_| sight.purpose != Purpose::Healing)
+            .map(|id| format!("; broker {id} is not active"));
         let (topic, number, reason) = (&first.topic, first.partition_id, &first.reason);
         Some(format!("{topic}/{number} {who}: {reason}{}", hope.unwrap_or_default()))
     }

@@ -4,15 +4,29 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use super::CopyProgress;
 use crate::kraft::api::PlannedMove;
 use crate::kraft::metadata::{BrokerId, PartitionKey, PartitionRecord, TopicName};
+
+/// The kinds of jobs that end by different rules.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// It waits for a broker whose return may free a stuck partition.
+    #[default]
+    Move,
+    Rebalance,
+    /// It waits for nothing, because healing starts another job when more is possible.
+    Healing,
+}
 
 #[derive(Default)]
 pub(crate) struct Sight {
     pub(crate) now: Duration,
     /// Whether further moves may begin.
     pub(crate) is_running: bool,
-    pub(crate) is_rebalance: bool,
+    pub(crate) purpose: Purpose,
+    /// The reason why healing lets its job begin no move.
+    pub(crate) hold: Option<String>,
     /// The number of moves that the limit allows besides the running ones.
     pub(crate) free: usize,
     /// The longest wait for a new replica that cannot copy.
@@ -37,6 +51,16 @@ impl Sight {
     }
 }
 
+/// A new replica that is not in sync yet.
+#[derive(Clone, Copy)]
+pub(crate) struct Copying {
+    pub(crate) broker: BrokerId,
+    /// `None` without a report of the broker.
+    pub(crate) progress: Option<CopyProgress>,
+    /// The rate in force, in bytes per second.
+    pub(crate) throttle: Option<u64>,
+}
+
 /// A partition that is being moved.
 pub(crate) struct Moving {
     pub(crate) topic: TopicName,
@@ -45,6 +69,9 @@ pub(crate) struct Moving {
     pub(crate) origin: Option<Vec<BrokerId>>,
     /// The replicas that cannot copy.
     pub(crate) down: Vec<BrokerId>,
+    /// Its leader and its copies. The mover knows them only if the cluster's leader drives it.
+    pub(crate) leader: Option<BrokerId>,
+    pub(crate) copies: Vec<Copying>,
 }
 
 impl Moving {
@@ -67,6 +94,11 @@ impl Moving {
             .filter(|id| adding.contains(id) || (self.is_held() && !removing.contains(id)))
     }
 
+    /// The brokers that have no room for the rest of their copies.
+    pub(super) fn overfilled(&self) -> impl Iterator<Item = BrokerId> {
+        self.copies.iter().filter(|it| it.progress.is_some_and(|it| !it.fits)).map(|it| it.broker)
+    }
+
     /// This move with an old replica in the place of each `lost` one. The other copies go on, and a
     /// later plan moves the rest.
     pub(super) fn without(&self, lost: &[BrokerId]) -> Option<PlannedMove> {
@@ -83,17 +115,10 @@ impl Moving {
                 (true, true) => spare.pop_if(|old| isr.contains(old)).or(Some(*id)),
             });
         let target: Vec<_> = target.collect();
-        planned.ne(&target).then(|| PlannedMove {
-            topic: self.topic.clone(),
-            topic_uuid: self.partition.topic,
-            partition_id: self.partition.partition_id,
-            replicas: replicas.clone(),
-            target: if target.iter().all(|id| origin.contains(id)) {
-                origin.clone()
-            } else {
-                target
-            },
-            bytes: None,
+        planned.ne(&target).then(|| {
+            let is_undone = target.iter().all(|id| origin.contains(id));
+            let target = if is_undone { origin.clone() } else { target };
+            PlannedMove::new(self.topic.clone(), self.key(), replicas.clone(), target)
         })
     }
 
@@ -102,6 +127,17 @@ impl Moving {
         let PartitionRecord { partition_id, leader, .. } = &self.partition;
         if leader.is_none() {
             return Some((format!("waits for a leader of {self}"), true));
+        }
+        if let Some(id) = self.overfilled().next() {
+            let remedy = match self.origin {
+                Some(_) => "gives that copy up, and plans again".to_owned(),
+                None => format!(
+                    "free some space, or run `yakt partitions cancel {} {partition_id}`",
+                    self.topic
+                ),
+            };
+            let text = format!("the copy of {self} no longer fits on broker {id}; {remedy}");
+            return Some((text, self.origin.is_none()));
         }
         if let Some(id) = self.missed().next() {
             let remedy = match self.origin {

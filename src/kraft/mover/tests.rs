@@ -38,7 +38,8 @@ fn moving(seconds: u64, isr: &[u32], down: &[u32]) -> Sight {
         recovering: false,
     };
     let (topic, origin) = ("t".parse().unwrap(), Some(ids(&[1, 2, 3])));
-    let flights = vec![Moving { topic, partition, origin, down: ids(down) }];
+    let flights =
+        vec![Moving { topic, partition, origin, down: ids(down), leader: None, copies: vec![] }];
     Sight { flights, is_running: false, ..sight(seconds, down) }
 }
 
@@ -131,11 +132,85 @@ fn a_job_that_knew_sizes_begins_no_copy_without_them() {
 
 #[test]
 fn an_idle_job_waits_for_a_target_that_restarts() {
-    for is_rebalance in [false, true] {
+    for purpose in [Purpose::Move, Purpose::Rebalance] {
         let mut mover = Mover::default();
         plan(&mut mover, &sight(0, &[]), &[2], 0);
-        let steps =
-            [500, 559, 560].map(|now| mover.next(&Sight { is_rebalance, ..sight(now, &[2]) }));
+        let steps = [500, 559, 560].map(|now| mover.next(&Sight { purpose, ..sight(now, &[2]) }));
         assert_eq!(steps, [Step::Wait, Step::Wait, Step::Plan]);
     }
+}
+
+/// The move of [`moving`], in which broker 5 has copied `stored` bytes, and lacks `left`.
+fn copying(seconds: u64, bytes: Option<(u64, u64)>, throttle: Option<u64>) -> Sight {
+    let mut sight = Sight { is_running: true, bytes: Some(0), ..moving(seconds, &[1, 3, 4], &[]) };
+    let progress = bytes.map(|(stored, left)| CopyProgress { stored, left, fits: true });
+    sight.flights[0].leader = ids::<Vec<_>>(&[1]).pop();
+    sight.flights[0].copies = vec![Copying { broker: 5.try_into().unwrap(), progress, throttle }];
+    sight
+}
+
+#[test]
+fn a_copy_that_no_longer_fits_is_given_up_immediately() {
+    let mut sight = copying(0, Some((1, 9)), None);
+    sight.flights[0].copies[0].progress.as_mut().unwrap().fits = false;
+    assert_eq!(targets(Mover::default().next(&sight)), [4, 1, 3]);
+}
+
+#[test]
+fn a_copy_without_progress_is_blocked_with_its_cause() {
+    for (later, throttle, cause) in [
+        (Some((2, 8)), None, None),
+        (
+            Some((1, 9)),
+            None,
+            Some("broker 5 fetches nothing from broker 1; see the logs of both brokers"),
+        ),
+        (
+            Some((1, 9)),
+            Some(7),
+            Some("the throttle of 7 bytes per second, which other traffic may use up"),
+        ),
+        (Some((5, 9)), None, Some("producers write faster than broker 5 copies from broker 1")),
+        (Some((5, 12)), Some(7), Some("raise the throttle of 7 bytes per second")),
+        (None, None, Some("broker 5 no longer reports its disks")),
+    ] {
+        let mut mover = Mover::default();
+        plan(&mut mover, &copying(0, Some((1, 9)), throttle), &[], 0);
+        for (seconds, cause) in [(119, None), (120, cause)] {
+            let now = copying(seconds, later, throttle);
+            assert_eq!(mover.next(&now), Step::Wait);
+            let outlook = mover.outlook(&now).unwrap();
+            assert_eq!(outlook.is_blocked, cause.is_some(), "{outlook:?}");
+            assert!(
+                cause.is_none_or(|it| outlook.reason.as_ref().unwrap().ends_with(it)),
+                "{outlook:?}"
+            );
+        }
+        let now = copying(240, Some((9, 1)), throttle);
+        assert_eq!(mover.next(&now), Step::Wait);
+        assert!(!mover.outlook(&now).unwrap().is_blocked);
+    }
+}
+
+#[test]
+fn a_job_waits_for_a_rack_as_long_as_for_a_target() {
+    let (mut mover, awaited) = (Mover::default(), ids::<BTreeSet<_>>(&[2]));
+    for seconds in [10, 69] {
+        let now = sight(seconds, &[2]);
+        plan(&mut mover, &now, &[4], 0);
+        let adopted = mover.plan.as_mut().unwrap();
+        adopted.rest.moves[0].awaited_broker = awaited.first().copied();
+        adopted.for_racks.clone_from(&awaited);
+        assert_eq!(mover.next(&now), Step::Wait);
+        assert!(mover.outlook(&now).unwrap().reason.unwrap().contains("lack its rack"));
+    }
+    assert_eq!(targets(mover.next(&sight(70, &[2]))), [4]);
+}
+
+#[test]
+fn a_job_of_healing_begins_nothing_during_a_hold() {
+    let mut mover = Mover::default();
+    plan(&mut mover, &sight(0, &[]), &[2], 0);
+    assert_eq!(mover.next(&Sight { hold: Some("many".into()), ..sight(1, &[]) }), Step::Wait);
+    assert_eq!(mover.next(&sight(2, &[])), Step::Plan);
 }

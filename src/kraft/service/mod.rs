@@ -19,6 +19,7 @@
 //! | `brokers`, `topics`, `partitions`, `settings`, `scram` | the operations on these objects |
 //! | `elections` | unclean elections, which compare logs |
 //! | `jobs` | jobs and cordons, and the leader's work on jobs |
+//! | `healing` | the jobs that the leader starts by itself |
 //! | `kafka` | Kafka mode, and the sessions of Kafka's brokers |
 //! | `migration` | takeover, handback and freeze, and their status |
 //! | `plans` | plans for moves, and repairs |
@@ -48,6 +49,7 @@ mod deadline;
 mod elections;
 mod error;
 mod feed;
+mod healing;
 mod health;
 mod jobs;
 #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls most of it"))]
@@ -77,7 +79,7 @@ pub use self::feed::{Feed, FeedEnd, FeedStart, News, history_before};
 pub(crate) use self::migration::preflight;
 pub use self::partitions::{PartitionPage, PartitionQuery};
 #[cfg(feature = "kafka")]
-pub(crate) use self::plans::{Disks, Reach, Volume};
+pub(crate) use self::plans::{Depth, Disks, Reach, StoredReplica, Volume};
 pub use self::poll::{Poll, Polled};
 #[cfg(feature = "kafka")]
 pub(crate) use self::scram::SCRAM_ITERATIONS;
@@ -130,6 +132,9 @@ impl<E: Env> Service<E> {
         node.add_metrics(move |to, state| {
             let report = reporter.report(state).filter(|_| to.leads());
             metrics::add(to, state, report.as_ref());
+            if to.leads() {
+                reporter.glance(state).add_metrics(to, state);
+            }
         });
         let (queue, room, contact, last_forecast, kafka_listener) = Default::default();
         Self(Arc::new(Parts { node, queue, room, contact, last_forecast, duties, kafka_listener }))

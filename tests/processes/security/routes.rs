@@ -25,11 +25,12 @@ const READ: &str = "/broker_mgmt/{previous_offset} /client_mgmt/{previous_offset
     /cluster/elections /cluster/watch /describe_brokers /describe_configs /describe_health /describe_kafka \
     /describe_topic/{topic} /docs /get_active_brokers /get_broker_by_id/{broker_id} /get_brokers /get_features \
     /get_history /get_partitions /get_producers /get_reassignments /get_topic_by_name/{topic_name} /get_topics /metrics \
-    /can_stop_brokers /describe_guard_rails /get_jobs \
+    /can_stop_brokers /describe_guard_rails /get_jobs /describe_disks /describe_healing \
     /openapi.json /plan_moves /plan_repair /watch/{offset}";
 
 const WRITE: &str = "/alter_configs /create_partition /create_partitions /create_topic /delete_topic/{topic} \
-    /elect_leaders /elect_unclean_leaders /reassign_partition /repair_partitions /register_producer /start_job /alter_job /cordon_brokers";
+    /elect_leaders /elect_unclean_leaders /reassign_partition /repair_partitions /register_producer /start_job /alter_job /cordon_brokers \
+    /alter_healing";
 
 const BROKER: &str = "/allocate_producer_ids /alter_partition /broker_heartbeat /register_broker /register_producer \
     /unregister_broker/{broker_id} /update_broker";

@@ -86,6 +86,9 @@ pub(super) const ELSEWHERE: &[&str] = &[
     "POST /start_job",
     "POST /alter_job",
     "POST /cordon_brokers",
+    "GET /describe_disks",
+    "GET /describe_healing",
+    "POST /alter_healing",
     "code unknown_job",
     "code job_conflict",
 ];

@@ -18,7 +18,7 @@ use crate::metadata::model::jobs::{Job, Move};
 use crate::metadata::safety::configure;
 use crate::record::Violation;
 use crate::record::hosts::http;
-use crate::record::request::Request;
+use crate::record::request::{Answer, Request};
 use crate::world::env::SimEnv;
 
 /// Longest time until all jobs have ended. They may move one partition at a time, each in 2 s.
@@ -53,14 +53,18 @@ pub(in crate::metadata) async fn finish(brokers: &dyn Brokers) -> Checked {
     checked.await.or_else(|it| if cluster.is_unrecoverable() { Ok(()) } else { Err(it) })
 }
 
-/// Sends `request` to the leader. Returns the body of the answer, or null.
-async fn ask(brokers: &dyn Brokers, request: Request) -> Value {
+/// Sends `request` to the leader. Returns the body of a successful answer.
+pub(in crate::metadata) async fn ask(brokers: &dyn Brokers, request: Request) -> Option<Value> {
+    send(brokers, request).await.filter(|it| it.status.is_success()).map(|it| it.body)
+}
+
+async fn send(brokers: &dyn Brokers, request: Request) -> Option<Answer> {
     let cluster = brokers.cluster();
     let (addr, exchanges) = (http(cluster.leader().unwrap_or(1)), cluster.exchanges().clone());
     let asked = cluster.world().start("foreman", move |env| async move {
         Client::new(env).noting(exchanges).send(&addr, &request).await.ok()
     });
-    asked.await.ok().flatten().map(|answer| answer.body).unwrap_or_default()
+    asked.await.ok().flatten()
 }
 
 /// Waits until all jobs have ended, and all replicas are in sync.
@@ -134,7 +138,8 @@ pub(super) fn check_ended(model: &Model) -> Result<(), String> {
 }
 
 async fn start(brokers: &dyn Brokers, body: Value) -> Result<u64, Violation> {
-    let answer = ask(brokers, Request::post("/start_job", body)).await;
+    let answer = send(brokers, Request::post("/start_job", body)).await;
+    let answer = answer.map(|it| it.body).unwrap_or_default();
     let refused =
         || Violation::liveness(format!("jobs: a healthy cluster starts no job\n{answer}"));
     answer["id"].as_u64().ok_or_else(refused)

@@ -10,8 +10,8 @@
 
 use std::time::Duration;
 
-pub(super) use self::end::{finish, wind_up};
-pub(super) use self::operator::{Operator, extend};
+pub(super) use self::end::{ask, finish, wind_up};
+pub(super) use self::operator::{Operator, extend, extend_for_healing};
 use super::check::with_oracle;
 use super::model::Model;
 use super::model::jobs::Promises;
@@ -41,6 +41,16 @@ pub(super) trait Brokers: Send + Sync {
 
     /// Whether producers write to this topic.
     fn has_messages(&self, topic: &str) -> bool;
+
+    /// Whether the disks can fill up. An operator's own move checks none.
+    fn has_small_disks(&self) -> bool {
+        false
+    }
+
+    /// Whether the data is in place that the jobs are to move.
+    fn is_stocked(&self) -> bool {
+        true
+    }
 
     /// The model after the last command.
     fn model(&self) -> Model {

@@ -31,6 +31,13 @@ const KINDS: [(Kind, u32); 15] = [
     (Kind::Read, 3),
 ];
 
+/// The same beside healing.
+#[rustfmt::skip]
+const HEALING_KINDS: [(Kind, u32); 7] = [
+    (Kind::Heal, 4), (Kind::Maintain, 2), (Kind::Scoped, 1), (Kind::Cancel, 1), (Kind::Resume, 1),
+    (Kind::ReadHealing, 3), (Kind::Read, 2),
+];
+
 /// Largest number of operations of a client. More would make long runs slow.
 const OPERATIONS_MAX: u64 = 80;
 
@@ -52,13 +59,26 @@ enum Action {
 /// Adds the clients to the schedule of an odd seed. Jobs would disturb the orders of events that
 /// the other runs set up.
 pub(in crate::metadata) fn extend(schedule: &mut FullSchedule) {
-    let schedule = &mut schedule.released;
-    if schedule.seed.is_multiple_of(2) {
-        return;
+    if !schedule.released.seed.is_multiple_of(2) {
+        add_clients(schedule, 0x10b5_0000_0000_0000, KINDS, (200, 1_200));
     }
-    let rng = &mut SeededRng::new(schedule.seed ^ 0x10b5_0000_0000_0000);
-    let kinds = KINDS.map(|(kind, weight)| (kind, weight << rng.random_range(0..2)));
-    for (pause, kills) in [(spread(rng, 200, 1_200), false), (KILL_PAUSE_MILLIS, true)] {
+}
+
+/// Adds the clients that steer healing.
+pub(in crate::metadata) fn extend_for_healing(schedule: &mut FullSchedule) {
+    add_clients(schedule, 0x4ea1_0000_0000_0000, HEALING_KINDS, (700, 3_000));
+}
+
+fn add_clients<const N: usize>(
+    schedule: &mut FullSchedule,
+    salt: u64,
+    kinds: [(Kind, u32); N],
+    (pause_min, pause_max): (u64, u64),
+) {
+    let schedule = &mut schedule.released;
+    let rng = &mut SeededRng::new(schedule.seed ^ salt);
+    let kinds = kinds.map(|(kind, weight)| (kind, weight << rng.random_range(0..2)));
+    for (pause, kills) in [(spread(rng, pause_min, pause_max), false), (KILL_PAUSE_MILLIS, true)] {
         let pause = pause.max(schedule.settings.duration_millis / OPERATIONS_MAX);
         let operation = |_| {
             let (kind, _) =
@@ -115,6 +135,7 @@ impl Operator {
 impl Session for Operator {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
         match operation.request() {
+            _ if !self.brokers.is_stocked() => Box::pin(async {}),
             Action::Job(kind, number) => Box::pin(self.ask(operation.node, kind, number)),
             Action::KillMover(number) => Box::pin(self.kill(number)),
         }

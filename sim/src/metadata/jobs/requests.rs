@@ -39,6 +39,13 @@ pub(super) enum Kind {
     /// Deletes a topic without messages that a job moves.
     Delete,
     Read,
+    /// Turns healing on or off, or changes its settings.
+    Heal,
+    /// Begins or ends the maintenance of a broker.
+    Maintain,
+    /// Starts a job with a scope.
+    Scoped,
+    ReadHealing,
 }
 
 pub(super) fn cordon(brokers: impl Serialize, is_cordoned: bool) -> Request {
@@ -105,11 +112,32 @@ impl<'a> Draw<'a> {
             Kind::Reassign => {
                 let ((topic, number), all) = (moving?, 1..=self.brokers.count());
                 let replicas = self.rng.random_bool(0.5).then(|| all.sample(&mut self.rng, 3));
+                let replicas = replicas.filter(|_| !self.brokers.has_small_disks());
                 let body =
                     json!({ "topicUUID": topic, "partitionId": number, "replicas": replicas });
                 Request::post("/reassign_partition", body)
             }
             Kind::Delete => Request::delete(format!("/delete_topic/{}", moved.xor(with_messages)?)),
+            Kind::Heal => self.healing(),
+            Kind::Maintain => {
+                let marked = self.model.jobs.healing.maintenance.clone();
+                let body = if marked.is_empty() {
+                    json!({ "beginMaintenance": self.some_brokers() })
+                } else {
+                    json!({ "endMaintenance": marked })
+                };
+                Request::post("/alter_healing", body)
+            }
+            Kind::Scoped => {
+                match self.pick(&["down_broker", "failed_directory", "full_disk", "racks"]) {
+                    "racks" => self.paced(json!({ "kind": "rebalance", "scope": "racks" })),
+                    scope => {
+                        let brokers = self.some_brokers();
+                        self.paced(json!({ "kind": "drain", "scope": scope, "brokers": brokers }))
+                    }
+                }
+            }
+            Kind::ReadHealing => Request::get("/describe_healing"),
             Kind::Read => {
                 let one = format!("/get_jobs?id={}", self.job(|_| true).unwrap_or(1));
                 Request::get(self.pick(&["/get_jobs", "/get_jobs", "/describe_health", &one]))
@@ -156,6 +184,23 @@ impl<'a> Draw<'a> {
             }
         }
         Request::post(if body["id"].is_null() { "/start_job" } else { "/alter_job" }, body)
+    }
+
+    fn healing(&mut self) -> Request {
+        let mut body =
+            json!({ "enabled": !self.slips(), "retryCancelled": self.rng.random_ratio(1, 4) });
+        let options = [
+            ("afterMs", [1_000, 1_000, 2_000, 6_000]),
+            ("maxDown", [0, 0, 1, 2]),
+            ("maxMoves", [1, 2, 3, 5]),
+            ("throttle", [0, 10_000, 50_000, 1_000_000]),
+        ];
+        for (name, values) in options {
+            if self.rng.random() {
+                body[name] = json!(self.pick(&values));
+            }
+        }
+        Request::post("/alter_healing", body)
     }
 
     fn list(&mut self, topic: &str) -> Request {

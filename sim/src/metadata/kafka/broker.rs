@@ -19,6 +19,7 @@ use super::link::Link;
 use super::release::Release;
 use super::site::{CLUSTER_ID, Site, host};
 use super::{messages, volumes};
+use crate::metadata::actor::Actor;
 use crate::world::env::SimEnv;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(400);
@@ -103,13 +104,14 @@ impl Broker<'_> {
             port: volumes::PORT,
             protocol: 0,
         };
+        let near = self.site.actors.contains(&Actor::Healer).then_some("near");
         let mut request = BrokerRegistrationRequest {
             broker_id: self.id,
             cluster_id: CLUSTER_ID.to_owned(),
             incarnation: rt::random_uuid::<SimEnv>(),
             listeners: vec![listener, open],
             features: release.features(),
-            rack: (self.id > 2).then(|| "far".to_owned()),
+            rack: (self.id > 2).then_some("far").or(near).map(str::to_owned),
             log_dirs,
             previous_epoch,
             ..Default::default()

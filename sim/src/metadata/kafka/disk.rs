@@ -11,6 +11,7 @@ use super::configs::{Configs, Settings};
 use super::image::Image;
 use super::ledger::{Ledger, Loss, key};
 use super::release::Release;
+use super::space::Space;
 use crate::check::nanos;
 use crate::metadata::fleet::log::Log;
 use crate::metadata::fleet::partition::Roles;
@@ -36,6 +37,8 @@ pub(super) struct Disk {
     pub(super) replicas: BTreeMap<Key, Replica>,
     /// The free bytes of the directories whose volumes other files have filled.
     pub(super) free: BTreeMap<Uuid, u64>,
+    /// `None` if its volumes are too large to fill up.
+    pub(super) space: Option<Space>,
     /// The broker epoch that a clean stop has left in every directory.
     pub(super) clean_epoch: Option<i64>,
     /// Whether its metadata has records that a restore or an import has lost.
@@ -50,6 +53,14 @@ pub(super) struct Replica {
     pub(super) directory: Uuid,
     /// The end of the log at the last clean stop. Kafka leaves the rest to the kernel.
     pub(super) synced: usize,
+    /// The bytes of its [old data](super::space).
+    pub(super) old: u64,
+}
+
+impl Replica {
+    pub(super) fn empty(directory: Uuid) -> Self {
+        Self { log: Log::default(), directory, synced: 0, old: 0 }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -117,6 +128,7 @@ impl Disk {
             directories: (0..=u64::from(id % 2 == 0)).map(directory).collect(),
             replicas: BTreeMap::new(),
             free: BTreeMap::new(),
+            space: None,
             clean_epoch: None,
             is_outdated: false,
             process: Process::default(),
@@ -134,12 +146,12 @@ impl Disk {
     /// Creates, leads and deletes replicas as the metadata says.
     pub(super) fn publish(&mut self, is_snapshot: bool, ledger: &mut Ledger) -> Result<(), String> {
         self.process.is_serving |= self.is_registered();
-        let Self { id, image, configs, directories, replicas, process, .. } = self;
+        let Self { id, image, configs, directories, replicas, process, space, .. } = self;
         if !process.is_serving {
             return Ok(());
         }
         configs.accept(&image.configs);
-        replicas.retain(|key, _| {
+        replicas.retain(|key, replica| {
             let record = image.partitions.get(&(key.0, key.1.cast_signed()));
             let is_own = record.is_some_and(|it| it.replicas.contains(id));
             // A snapshot does not say which replicas a partition had before.
@@ -150,6 +162,9 @@ impl Disk {
             }
             if !is_own {
                 process.roles.resign(*key);
+                if let Some(space) = space {
+                    space.discard(replica.old);
+                }
             }
             is_own
         });
@@ -165,7 +180,7 @@ impl Disk {
                 replicas.entry(key).or_insert_with(|| {
                     let directory =
                         if is_working { stated } else { *working[below(working.len())] };
-                    Replica { log: Log::default(), directory, synced: 0 }
+                    Replica::empty(directory)
                 });
             }
             let led = replicas

@@ -11,6 +11,7 @@ use yakt::metadata::Uuid;
 use super::configs::is_throttled;
 use super::disk::{Disk, below};
 use super::site::{BROKERS, Site};
+use super::space::FETCH_BYTES;
 use crate::check::nanos;
 use crate::metadata::fleet::log::{Entry, Log};
 use crate::metadata::fleet::partition::Leading;
@@ -90,6 +91,17 @@ impl Site {
         }
     }
 
+    /// Whether broker `id` has the old data of `leader`. If not, it copies some.
+    fn has_old_data(&self, id: i32, leader: i32, key: Key, budget: &mut u64) -> bool {
+        let leads = self.at_leader(leader, key, |_, _| Some(()));
+        let Some(old) = leads.and_then(|()| Some(self.disk(leader).lock().replicas.get(&key)?.old))
+        else {
+            return false;
+        };
+        let copied = self.disk(id).lock().copy_old(key, old, budget);
+        copied.map_err(|what| self.report(what)).unwrap_or(false)
+    }
+
     /// Fetches the messages of the partitions that broker `id` follows. Never returns.
     pub(super) async fn replicate(&self, id: i32, broker_epoch: i64) {
         let own = (id.cast_unsigned(), registration(broker_epoch));
@@ -116,9 +128,12 @@ impl Site {
                     .collect()
             };
             rt::sleep::<SimEnv>(LATENCY).await;
-            let arrived = fetches
-                .into_iter()
-                .filter(|(_, (leader, _), _)| is_linked(id) && is_linked(*leader));
+            let mut budget = FETCH_BYTES;
+            let arrived = fetches.into_iter().filter(|(key, (leader, _), _)| {
+                is_linked(id)
+                    && is_linked(*leader)
+                    && self.has_old_data(id, *leader, *key, &mut budget)
+            });
             let answers: Vec<_> = arrived
                 .filter_map(|fetch @ (key, (leader, epoch), end)| {
                     self.at_leader(leader, key, |it, log| {

@@ -15,7 +15,7 @@
 //! | `plan`, `stories`, `crew` | the faults of brokers, the topics with messages, and the checks at the end |
 //! | `process`, `broker` | the requests of a broker or controller for the log, and a broker's others |
 //! | `disk`, `messages`, `configs`, `release` | its replicas, their messages, and its settings |
-//! | `volumes` | its answers about the sizes of its replicas |
+//! | `volumes`, `space` | its answers about the sizes of its replicas; disks that can fill up |
 //! | `ledger`, `epochs`, `history` | the promises about messages, about epochs, and of two quorums |
 //! | `hosted`, `site`, `link`, `requests` | a node, the hosts of one run, a connection, and its requests |
 //! | `judge`, `image` | the rule of each request, and the metadata as a broker has it |
@@ -61,6 +61,7 @@ mod release;
 mod requests;
 mod security;
 pub(super) mod site;
+mod space;
 pub(super) mod stories;
 pub(super) mod takeover;
 pub(super) mod tools;

@@ -18,6 +18,9 @@ use crate::world::rng::{SeededRng, spread};
 /// The number of topics that belong to no story.
 pub(super) const TOPICS: u32 = 3;
 
+/// The topics with [old data](super::space).
+pub(super) const HEAVY_TOPICS: std::ops::Range<u32> = 100..103;
+
 /// The time in which Kafka's controllers start and the shadow catches up, in milliseconds.
 pub(super) const START_MILLIS: u64 = 4_000;
 
@@ -86,6 +89,10 @@ pub(super) enum Action {
     Misroute {
         node: u64,
         millis: u64,
+    },
+    /// Fills the brokers' disks to these percentages, lets them grow, and turns healing on.
+    Stock {
+        percents: Vec<u64>,
     },
 }
 
@@ -203,6 +210,30 @@ pub(in crate::metadata) fn add_wrong_address(schedule: &mut FullSchedule) {
                 Action::Misroute { node, millis: rng.random_range(3_000..30_000) }.into(),
                 Step::Nodes(transfer),
             ],
+        );
+    }
+}
+
+/// Adds topics that fill the disks, and faults that last until healing has acted.
+pub(in crate::metadata) fn add_disks(schedule: &mut FullSchedule) {
+    let (rng, end) = &mut schedule.planner(0x5702_1e5b);
+    let heavy = HEAVY_TOPICS.map(|topic| {
+        let factor = pick(rng, &[1, 2, 2, 2, 3]);
+        let replicas =
+            (0..rng.random_range(2..=4)).map(|_| shuffled(rng)[..factor].to_vec()).collect();
+        create(topic, replicas, &[(RETENTION, "-1"), (UNCLEAN, "false"), (ISR_MIN, "1")])
+    });
+    let mut steps: Vec<_> = heavy.collect();
+    let percents = (1..=BROKERS).map(|_| pick(rng, &[30, 50, 60, 70, 83, 90])).collect();
+    steps.push(Action::Stock { percents }.into());
+    schedule.add(0, steps);
+    for _ in 0..*end / 15_000 {
+        let fault = pick(rng, &[Fault::Kill, Fault::Kill, Fault::FailDirectory, Fault::Refusing]);
+        let (broker, millis) =
+            (rng.random_range(1..=BROKERS), Some(rng.random_range(5_000..20_000)));
+        schedule.add(
+            rng.random_range(3_000..*end),
+            vec![Action::Break { broker, fault, millis }.into()],
         );
     }
 }

@@ -59,7 +59,7 @@ async fn answer(mut stream: SimStream, site: &Site, id: i32) -> io::Result<()> {
 
 impl Disk {
     pub(super) fn bytes(&self, key: Key) -> u64 {
-        self.replicas.get(&key).map_or(0, |it| it.log.end() as u64 * MESSAGE_BYTES)
+        self.replicas.get(&key).map_or(0, |it| it.old + it.log.end() as u64 * MESSAGE_BYTES)
     }
 
     fn answer(&self, frame: &[u8]) -> Vec<u8> {
@@ -79,7 +79,15 @@ impl Disk {
             header.respond::<DescribeConfigsRequest>(&response, &mut bytes);
         } else {
             assert_eq!(header.key, DescribeLogDirsRequest::API.key, "nodes only read from brokers");
-            let directories = self.directories.iter().map(|it| self.describe(*it)).collect();
+            let request: DescribeLogDirsRequest = header.body(body).expect("a well-formed request");
+            let mut directories: Vec<_> =
+                self.directories.iter().map(|it| self.describe(*it)).collect();
+            if let Some(asked) = request.topics {
+                assert!(asked.is_empty(), "nodes ask for all replicas, or for none");
+                for directory in &mut directories {
+                    directory.topics.clear();
+                }
+            }
             let response = DescribeLogDirsResponse { directories, ..Default::default() };
             header.respond::<DescribeLogDirsRequest>(&response, &mut bytes);
         }
@@ -90,13 +98,19 @@ impl Disk {
         if self.process.failed == Some(directory) {
             return LogDir {
                 error: KAFKA_STORAGE_ERROR,
+                path: format!("/{directory}"),
                 total_bytes: -1,
                 usable_bytes: -1,
                 ..Default::default()
             };
         }
         let own = self.replicas.iter().filter(|(_, it)| it.directory == directory).map(|it| *it.0);
-        let unused = VOLUME_BYTES - own.clone().map(|key| self.bytes(key)).sum::<u64>();
+        let (total, unused) = match &self.space {
+            Some(space) => (space.capacity, space.capacity.saturating_sub(self.used())),
+            None => {
+                (VOLUME_BYTES, VOLUME_BYTES - own.clone().map(|key| self.bytes(key)).sum::<u64>())
+            }
+        };
         let topics = own.filter_map(|key| {
             let (index, bytes) = (key.1.cast_signed(), self.bytes(key).cast_signed());
             let partitions = vec![StoredLog { index, bytes, ..Default::default() }];
@@ -106,7 +120,7 @@ impl Disk {
             error: code::NONE,
             path: format!("/{directory}"),
             topics: topics.collect(),
-            total_bytes: VOLUME_BYTES.cast_signed(),
+            total_bytes: total.cast_signed(),
             usable_bytes: self.free.get(&directory).unwrap_or(&unused).cast_signed(),
             is_cordoned: self.process.cordoned.contains(&directory),
         }

@@ -102,7 +102,7 @@ impl Model {
         self.brokers.iter().rfind(|broker| broker.id == id)
     }
 
-    pub(super) fn is_active(&self, id: u32) -> bool {
+    pub(crate) fn is_active(&self, id: u32) -> bool {
         self.latest(id).is_some_and(Broker::is_active)
     }
 

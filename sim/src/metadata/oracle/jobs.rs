@@ -1,13 +1,16 @@
-//! The answers about jobs and cordons. A write shows its job as it is at some time after the command.
+//! The answers about jobs, cordons and healing. A write shows its job as it is at some time after the command.
 
 use std::ops::RangeInclusive;
 
 use serde_json::{Value, json};
 use yakt::kraft::kafka::inspect::Proposed;
-use yakt::metadata::{JobChange, JobGoal, JobPace, KafkaChange, Uuid};
+use yakt::metadata::{
+    HealChange, HealSettings, JobChange, JobGoal, JobPace, KafkaChange, ScopedGoal, Uuid,
+};
 
 use super::intent::{field, fields};
 use super::{Checked, Claim, Logged, Oracle, items, parameter, same};
+use crate::metadata::model::jobs::healing::covers;
 use crate::metadata::model::{Model, Placed, job_change_in};
 use crate::record::exchanges::Exchange;
 use crate::record::request::Answer;
@@ -22,6 +25,20 @@ fn intent(exchange: &Exchange, topic: Uuid) -> Option<JobChange> {
     };
     let start = |goal| JobChange::Start { goal, pace, cordon: it["cordon"] == true };
     Some(match (exchange.path(), it["kind"].as_str()) {
+        ("/start_job", _) if let Some(scope) = field(it, "scope") => {
+            let brokers = field(it, "brokers").unwrap_or_default();
+            start(JobGoal::Scoped(ScopedGoal { scope, brokers, is_automatic: false }))
+        }
+        ("/alter_healing", _) => JobChange::Heal(HealChange::Alter(HealSettings {
+            is_on: field(it, "enabled"),
+            after_ms: field(it, "afterMs"),
+            throttle: pace.throttle,
+            max_moves: pace.max_moves,
+            max_down: field(it, "maxDown"),
+            begin_maintenance: field(it, "beginMaintenance").unwrap_or_default(),
+            end_maintenance: field(it, "endMaintenance").unwrap_or_default(),
+            forgets_cancels: it["retryCancelled"] == true,
+        })),
         ("/start_job", Some("drain")) => start(JobGoal::Drain(field(it, "brokers")?)),
         ("/start_job", Some("rebalance")) => start(JobGoal::Rebalance),
         ("/start_job", _) => {
@@ -98,10 +115,10 @@ fn check_preview(model: &mut Model, exchange: &Exchange, answer: &Answer) -> Che
 
 /// The answer must show the job that the request names.
 fn check_answer(model: &Model, exchange: &Exchange, body: &Value) -> Checked {
-    if exchange.path() == "/cordon_brokers" {
+    if ["/cordon_brokers", "/alter_healing"].contains(&exchange.path()) {
         return Ok(());
     }
-    for name in ["id", "kind", "topic", "replicationFactor"] {
+    for name in ["id", "kind", "scope", "topic", "replicationFactor"] {
         fields(exchange).get(name).map_or(Ok(()), |asked| same(name, &body[name], asked))?;
     }
     check_job(model, body)
@@ -122,5 +139,43 @@ pub(super) fn check_list(model: &Model, exchange: &Exchange, body: &Value) -> Ch
     same("the ids of the jobs", &found, &json!(ids))?;
     same("available", &body["available"], &json!(model.is_guarded()))?;
     same("cordonedBrokers", &body["cordonedBrokers"], &json!(model.jobs.cordons))?;
+    let healing = &model.jobs.healing;
+    same("healing", &body["healing"], &json!(model.has_healing().then_some(healing.is_on)))?;
+    same(
+        "maintenanceBrokers",
+        &json!(items(&body["maintenanceBrokers"])),
+        &json!(healing.maintenance),
+    )?;
     items(&body["jobs"]).iter().try_for_each(|job| check_job(model, job))
+}
+
+/// Judges the answer to `/describe_healing`. The end of a run compares the harms with the disks.
+pub(super) fn check_healing(model: &Model, body: &Value) -> Checked {
+    let (healing, expected) = (&model.jobs.healing, model.jobs.healing.describe());
+    let mut settings = expected.as_object().into_iter().flatten();
+    settings.try_for_each(|(name, value)| same(name, &body[name], value))?;
+    same("the hold", &json!(body["hold"].is_string()), &json!(model.holds_healing()))?;
+    for finding in items(&body["findings"]) {
+        let harm = (
+            field(finding, "scope").ok_or("no scope")?,
+            field::<Vec<u32>>(finding, "brokers").and_then(|mut it| it.pop()),
+        );
+        let mut unfinished =
+            model.jobs.all.values().filter(|it| ["running", "paused"].contains(&it.state));
+        let allowed: &[&str] = if harm.1.is_some_and(|id| healing.maintenance.contains(&id)) {
+            &["maintenance"]
+        } else if unfinished.any(|job| covers(&job.goal, harm)) {
+            &["job"]
+        } else if healing.cancelled.contains(&harm) {
+            &["cancelled"]
+        } else if model.holds_healing() {
+            &["hold"]
+        } else {
+            &["start", "wait", "impossible"]
+        };
+        if !allowed.iter().any(|it| finding["decision"] == *it) {
+            return Err(format!("healing decides {finding}, not one of {allowed:?}"));
+        }
+    }
+    Ok(())
 }

@@ -337,6 +337,8 @@ impl Oracle {
             self.claims_of_watch(exchange, answer)
         } else if exchange.path() == "/get_jobs" {
             Ok(vec![Claim::new(states, |model| jobs::check_list(model, exchange, &answer.body))])
+        } else if exchange.path() == "/describe_healing" {
+            Ok(vec![Claim::new(states, |model| jobs::check_healing(model, &answer.body))])
         } else if jobs::is_write(exchange) {
             Ok(self.claim_of_job(exchange, answer, states)?.into_iter().collect())
         } else if exchange.path() == "/get_history" {

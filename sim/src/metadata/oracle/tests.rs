@@ -308,7 +308,7 @@ fn a_pause_without_a_command_or_a_wrong_list_of_jobs_is_caught() {
     assert!(accepts(3, empty(), 400, refusal("invalid_field")));
     assert!(!accepts(3, empty(), 404, refusal("unknown_job")));
     let lists = |jobs: Value, cordons: Value| {
-        let body = json!({ "available": true, "jobs": jobs, "cordonedBrokers": cordons });
+        let body = json!({ "available": true, "healing": false, "jobs": jobs, "cordonedBrokers": cordons });
         accepts(3, Request::get("/get_jobs"), 200, body)
     };
     assert!(lists(json!([]), json!([])));

@@ -63,6 +63,7 @@ impl Call {
             | "/start_job"
             | "/alter_job"
             | "/cordon_brokers"
+            | "/alter_healing"
             | "/repair_partitions"
             | "/elect_unclean_leaders"
             | "/reassign_partition" => writes,

@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 
 use super::cordons::Listed;
 use super::listing::Listing;
-use super::{Args, Common, Failure, can_stop, counted, jobs, moves, print};
+use super::plan::bytes;
+use super::{Args, Common, Failure, can_stop, counted, heal, jobs, moves, print};
 use crate::env::TokioEnv;
-use crate::kraft::api::CordonBrokersRequest;
-use crate::kraft::client::Client;
+use crate::kraft::api::{CordonBrokersRequest, DiskList, LogDirectory};
+use crate::kraft::client::{Client, ClientError};
 use crate::kraft::metadata::{BrokerId, BrokerRef, PartitionRecord, RegisterBrokerRecord, Stamped};
 
 #[derive(Subcommand)]
@@ -29,6 +30,9 @@ pub(crate) enum Command {
         /// Give the brokers no new replicas until `yakt brokers uncordon`
         #[arg(long, conflicts_with = "cancel")]
         cordon: bool,
+        /// Move only some replicas. The brokers are then not cordoned
+        #[arg(long, value_name = "WHICH", conflicts_with = "cordon", ignore_case = true)]
+        only: Option<moves::Only>,
         #[command(flatten)]
         pace: moves::Pace,
     },
@@ -36,6 +40,14 @@ pub(crate) enum Command {
     Cordon(Several),
     /// Let cordoned brokers get new replicas again
     Uncordon(Several),
+    /// Let healing leave brokers alone, however long they are down
+    Maintenance {
+        #[command(flatten)]
+        named: Several,
+        /// End the maintenance
+        #[arg(long)]
+        end: bool,
+    },
     /// Give leaders to all offline partitions of brokers that are lost for good. Records are lost
     Repair {
         /// The ids of all lost brokers
@@ -61,7 +73,8 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     match command {
         Command::List => {
             let brokers = Listed::all(&client).await?;
-            let cordons = jobs::all(&client).await?.cordoned_brokers;
+            let known = jobs::all(&client).await?;
+            let (cordons, marked) = (known.cordoned_brokers, known.maintenance_brokers);
             let is_listed = |id| brokers.iter().any(|it| it.parts().0.broker_id == id);
             jobs::note_cordons(cordons.iter().filter(|id| !is_listed(**id)));
             let columns = ["id", "status", "address", "rack", "broker epoch", "session"];
@@ -74,9 +87,10 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
                 [
                     broker.broker_id.to_string(),
                     format!(
-                        "{}{}",
+                        "{}{}{}",
                         broker.broker_status,
-                        if is_cordoned { ",cordoned" } else { "" }
+                        if is_cordoned { ",cordoned" } else { "" },
+                        if marked.contains(&broker.broker_id) { ",maintenance" } else { "" }
                     ),
                     format!("{}:{}", broker.broker_host, broker.broker_port),
                     broker.rack_id.to_string(),
@@ -91,8 +105,15 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::Describe { broker } => {
             describe(&common, &client, find(&client, broker).await?).await
         }
-        Command::Drain { brokers, cordon, pace } => {
-            let task = moves::Task::Drain { brokers: find_ids(&client, &brokers).await?, cordon };
+        Command::Maintenance { named, end } => {
+            heal::maintain(&common, &client, find_ids(&client, &named.brokers).await?, end).await
+        }
+        Command::Drain { brokers, cordon, only, pace } => {
+            let brokers = find_ids(&client, &brokers).await?;
+            let task = match only {
+                None => moves::Task::Drain { brokers, cordon },
+                Some(only) => moves::Task::Only { scope: only.into(), brokers },
+            };
             moves::run(&common, &client, &task, &pace).await
         }
         Command::Cordon(ref named) | Command::Uncordon(ref named) => {
@@ -170,6 +191,36 @@ async fn warn_of_replicas(client: &Client<TokioEnv>, id: BrokerId) -> Result<(),
     Ok(())
 }
 
+/// The log directories of a broker, and the warnings about it. An earlier release knows neither.
+async fn disks(
+    client: &Client<TokioEnv>,
+    id: BrokerId,
+) -> Result<(Vec<LogDirectory>, Vec<String>), ClientError> {
+    let mut directories = match client.get::<DiskList>("/describe_disks").await {
+        Err(error) if matches!(error.code(), Some("unknown_endpoint" | "forbidden")) => Vec::new(),
+        answer => answer?.directories,
+    };
+    directories.retain(|it| it.broker_id == id);
+    let warnings = client.health().await?.warnings.into_iter();
+    let own = warnings
+        .filter(|it| it.brokers.contains(&id) || (it.kind == "unchecked" && it.brokers.is_empty()));
+    Ok((directories, own.map(|it| it.message).collect()))
+}
+
+fn usage(LogDirectory { path, failed, total_bytes, usable_bytes, .. }: &LogDirectory) -> String {
+    match (u128::from(total_bytes.saturating_sub(*usable_bytes)) * 100)
+        .checked_div((*total_bytes).into())
+    {
+        _ if *failed => format!("{path}: failed"),
+        None => format!("{path}: of unknown size"),
+        Some(percent) => format!(
+            "{path}: {percent}% full, {} of {} free",
+            bytes(*usable_bytes),
+            bytes(*total_bytes)
+        ),
+    }
+}
+
 async fn describe(
     common: &Common,
     client: &Client<TokioEnv>,
@@ -179,10 +230,15 @@ async fn describe(
         Listed::read(client.get(&format!("/get_broker_by_id/{}", record.fields.uuid)).await?)?;
     let (broker, cordoned) = record.parts();
     let listing = stored(client, broker.broker_id).await?;
+    let (directories, warnings) = disks(client, broker.broker_id).await?;
     if common.json {
-        return common
-            .print_answer(&json!({ "broker": record, "partitions": listing.json()? }), "");
+        let answer = json!({
+            "broker": record, "partitions": listing.json()?, "directories": directories,
+            "warnings": warnings,
+        });
+        return common.print_answer(&answer, "");
     }
+    let is_marked = jobs::all(client).await?.maintenance_brokers.contains(&broker.broker_id);
     let work: Value = client.get("/describe_brokers").await?;
     let work = work["brokers"]
         .as_array()
@@ -197,8 +253,9 @@ async fn describe(
         (
             "status",
             format!(
-                "{}{}{}",
+                "{}{}{}{}",
                 broker.broker_status,
+                if is_marked { ", in maintenance" } else { "" },
                 if work.is_some_and(|it| it["cordoned"] == true) { ", cordoned" } else { "" },
                 if broker.in_controlled_shutdown { ", shutting down" } else { "" }
             ),
@@ -217,9 +274,9 @@ async fn describe(
         ),
     ];
     let cordons = format!("{} of {} log directories", cordoned.len(), broker.log_dirs.len());
-    for (name, value) in
-        facts.into_iter().chain((!cordoned.is_empty()).then_some(("cordoned", cordons)))
-    {
+    let facts = facts.into_iter().chain((!cordoned.is_empty()).then_some(("cordoned", cordons)));
+    let facts = facts.chain(directories.iter().map(|it| ("directory", usage(it))));
+    for (name, value) in facts.chain(warnings.into_iter().map(|it| ("warning", it))) {
         print::result(format_args!("{:11}{}", format!("{name}:"), print::line(&value)))?;
     }
     listing.print(common)

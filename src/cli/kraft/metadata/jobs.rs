@@ -11,7 +11,8 @@ use crate::cli::recovery::date;
 use crate::config::{parse_duration, parse_size};
 use crate::env::TokioEnv;
 use crate::kraft::api::{
-    AlterJobRequest, CordonBrokersRequest, Job, JobAction, JobKind, JobList, JobState, THROTTLE_MIN,
+    AlterJobRequest, CordonBrokersRequest, Job, JobAction, JobKind, JobList, JobScope, JobState,
+    THROTTLE_MIN,
 };
 use crate::kraft::client::{Client, ClientError};
 use crate::kraft::metadata::BrokerId;
@@ -82,7 +83,8 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         Command::List => {
             let columns = ["job", "goal", "state", "progress", "throttle", "reason"];
             return common.print_list(columns, &known.jobs, |job| {
-                let (state, reason) = (job.state.as_str().into(), job.reason.clone());
+                let cause = job.cause.as_ref().map(|it| format!("healing: {it}"));
+                let (state, reason) = (job.state.as_str().into(), job.reason.clone().or(cause));
                 [
                     job.id.to_string(),
                     goal(job),
@@ -110,6 +112,9 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     common.print_change(&job, sentence)?;
     if request.action == Some(JobAction::Cancel) {
         note_cordons_of(&job, &known);
+        if job.cause.is_some() {
+            print::notice(format_args!("healing leaves this alone until `yakt heal retry`\n"));
+        }
         check_undone(job.moving)?;
     }
     Ok(())
@@ -156,6 +161,7 @@ async fn wait(common: &Common, id: u64, timeout: Option<Duration>) -> Result<(),
     print::progress("");
     let job = ended.map_err(|_| format!("--timeout has passed; job {id} goes on"))??;
     common.print_answer(&job, summary(&job))?;
+    note_racks(&job);
     check_done(&job)
 }
 
@@ -244,8 +250,27 @@ pub(super) fn moves(count: u64) -> String {
     counted(usize::try_from(count).unwrap_or(usize::MAX), "move")
 }
 
+pub(super) fn note_racks(job: &Job) {
+    if job.fewer_racks > 0 {
+        print::notice(format_args!(
+            "{} went into fewer racks; run `yakt rebalance --only racks` when all racks are back\n",
+            moves(job.fewer_racks)
+        ));
+    }
+}
+
+pub(super) fn scoped(scope: JobScope, brokers: &[BrokerId]) -> String {
+    match scope {
+        JobScope::DownBroker => format!("replace the replicas of {} while down", ids(brokers)),
+        JobScope::FailedDirectory => format!("replace the failed replicas of {}", ids(brokers)),
+        JobScope::FullDisk => format!("relieve the disk of {}", ids(brokers)),
+        JobScope::Racks => "spread over the racks".to_owned(),
+    }
+}
+
 fn goal(job: &Job) -> String {
     match (job.kind, job.topic.as_ref().zip(job.replication_factor)) {
+        _ if let Some(scope) = job.scope => scoped(scope, &job.brokers),
         (_, Some((topic, factor))) => format!("replicate {topic} to {factor}"),
         (JobKind::Drain, _) => format!("drain {}", ids(&job.brokers)),
         _ => "rebalance".to_owned(),
@@ -259,7 +284,10 @@ pub(super) fn title(job: &Job) -> String {
 /// The total of bytes lacks the stuck partitions, and the moves that an ended job gave up.
 fn progress(job: &Job) -> String {
     let is_over = job.state.has_ended() && job.moving == 0;
-    let stuck = if job.stuck > 0 { format!(", {} stuck", job.stuck) } else { String::new() };
+    let remarks = [(job.stuck, "stuck"), (job.fewer_racks, "into fewer racks")].into_iter();
+    let remarks: Vec<_> =
+        remarks.filter(|it| it.0 > 0).map(|(count, text)| format!(", {count} {text}")).collect();
+    let stuck = remarks.concat();
     let counts = if is_over {
         format!("{} made{stuck}", moves(job.done))
     } else {
@@ -277,9 +305,13 @@ fn summary(job: &Job) -> String {
     format!("{}: {}, {}", title(job), job.state.as_str(), progress(job))
 }
 
-/// The throttle in the unit in which it was most likely given.
 fn throttle(job: &Job) -> String {
-    match job.throttle.filter(|_| !job.state.has_ended() || job.moving > 0) {
+    rate_text(job.throttle.filter(|_| !job.state.has_ended() || job.moving > 0))
+}
+
+/// A throttle in the unit in which it was most likely given.
+pub(super) fn rate_text(throttle: Option<u64>) -> String {
+    match throttle {
         None => "none".to_owned(),
         Some(rate) if rate % 1_000_000 == 0 => format!("{} MB/s", rate / 1_000_000),
         Some(rate) if rate % 1_024 != 0 => format!("{} kB/s", rate / 1_000),
@@ -291,6 +323,7 @@ fn describe(common: &Common, job: &Job) -> Result<(), Failure> {
     let facts = [
         ("job", Some(job.id.to_string())),
         ("goal", Some(goal(job))),
+        ("healing", job.cause.clone()),
         ("state", Some(job.state.as_str().to_owned())),
         ("reason", job.reason.clone()),
         ("progress", Some(progress(job))),

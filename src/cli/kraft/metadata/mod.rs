@@ -19,6 +19,7 @@ mod eligible;
 pub(super) mod features;
 mod folders;
 pub(super) mod guard_rails;
+pub(super) mod heal;
 pub(super) mod history;
 pub(super) mod jobs;
 pub(super) mod kafka;

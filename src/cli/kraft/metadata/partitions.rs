@@ -7,9 +7,9 @@ use clap::Subcommand;
 use super::listing::{Listing, Troubled, find};
 use super::{Args, Common, Failure, elect, ids};
 use crate::env::TokioEnv;
-use crate::kraft::api::{ReassignPartitionRequest, Replicas};
+use crate::kraft::api::{DiskList, ReassignPartitionRequest, Replicas};
 use crate::kraft::client::Client;
-use crate::kraft::metadata::{BrokerRef, PartitionId, TopicName};
+use crate::kraft::metadata::{BrokerRef, PartitionId, TopicName, Uuid};
 
 #[derive(Subcommand)]
 pub(crate) enum Command {
@@ -31,6 +31,9 @@ pub(crate) enum Command {
         /// The brokers that hold the partition afterwards, the preferred leader first
         #[arg(long, value_name = "ID,…", value_delimiter = ',', required = true)]
         to: Vec<BrokerRef>,
+        /// Move it even if a broker's disk lacks the room
+        #[arg(long)]
+        force: bool,
     },
     /// Cancel the move of a partition
     Cancel {
@@ -51,10 +54,13 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         }
         Command::Moves => list_moves(&common, &client).await,
         Command::Elect(args) => elect::run(&common, &client, args).await,
-        Command::Move { topic, partition, to } => {
-            let replicas = Some(to.into_iter().collect::<Replicas>());
+        Command::Move { topic, partition, to, force } => {
             let partition_id = PartitionId::try_from(partition)?;
             let uuid = find(&client, &topic).await?.topic.fields.uuid;
+            if !force {
+                check_room(&client, uuid, partition_id, &to).await?;
+            }
+            let replicas = Some(to.into_iter().collect::<Replicas>());
             let request = ReassignPartitionRequest { topic: uuid, partition_id, replicas };
             let record = client.reassign_partition(&request).await?;
             let waits = record.fields.leader.is_none();
@@ -75,6 +81,31 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
             common.print_change(&record, sentence)
         }
     }
+}
+
+/// Refuses a move that would fill a disk, because that broker would exit.
+async fn check_room(
+    client: &Client<TokioEnv>,
+    topic: Uuid,
+    partition: PartitionId,
+    targets: &[BrokerRef],
+) -> Result<(), Failure> {
+    let path = format!("/describe_disks?topicUUID={topic}&partitionId={}", partition.get());
+    let too_full = match client.get::<DiskList>(&path).await {
+        Err(error) if matches!(error.code(), Some("unknown_endpoint" | "forbidden")) => Vec::new(),
+        answer => answer?.too_full,
+    };
+    for target in targets.iter().filter(|_| !too_full.is_empty()) {
+        let id = client.broker(*target).await?.map(|it| it.fields.broker_id);
+        if let Some(id) = id.filter(|id| too_full.contains(id)) {
+            return Err(format!(
+                "broker {id} lacks room: this copy and the running ones would leave less than 5% of \
+                 a disk free. Choose another broker, or add --force"
+            )
+            .into());
+        }
+    }
+    Ok(())
 }
 
 async fn list_moves(common: &Common, client: &Client<TokioEnv>) -> Result<(), Failure> {

@@ -56,6 +56,16 @@ pub(super) fn show(common: &Common, plan: &MovePlan) -> Result<(), Failure> {
         plan.total.bytes.map(|it| format!(" with {}", bytes(it))).unwrap_or_default(),
         note.unwrap_or_default(),
     ))?;
+    if plan.total.fewer_racks > 0 {
+        let awaited = plan.moves.iter().find_map(|it| it.awaited_broker).map(|id| {
+            format!(", because broker {id} is down or out of sync; the job first waits for it as long as --replan-after says")
+        });
+        print::notice(format_args!(
+            "{} would use fewer racks{}\n",
+            counted(plan.total.fewer_racks, "partition"),
+            awaited.unwrap_or_default()
+        ));
+    }
     if plan.total.below_min_isr > 0 {
         print::notice(format_args!(
             "{} will refuse writes with acks=all during the copy; to avoid that, first lower \

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::{Harm, HealChange, JobScope, ScopedGoal};
 use crate::kraft::metadata::{BrokerId, PartitionId, Timestamp, Uuid};
+use crate::machine::Since;
 
 /// Operators send the first three changes, and the leader sends the others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +27,25 @@ pub enum JobChange {
     End { id: u64, failure: Option<String>, planned: Timestamp },
     /// Counts the moves that have ended, and completes those that need not be held any longer.
     Settle,
+    /// Version 4.
+    Heal(HealChange),
+}
+
+impl JobChange {
+    pub(crate) const fn version(&self) -> u32 {
+        match self {
+            Self::Start { goal: JobGoal::Scoped(_), .. } | Self::Heal(_) => 4,
+            Self::Start {
+                goal: JobGoal::Drain(_) | JobGoal::Rebalance | JobGoal::Replicate { .. },
+                ..
+            }
+            | Self::Alter { .. }
+            | Self::Cordon { .. }
+            | Self::Advance { .. }
+            | Self::End { .. }
+            | Self::Settle => 3,
+        }
+    }
 }
 
 /// The purpose of a job.
@@ -32,16 +53,46 @@ pub enum JobChange {
 pub enum JobGoal {
     Drain(BTreeSet<BrokerId>),
     Rebalance,
-    Replicate { topic: Uuid, factor: u16 },
+    Replicate {
+        topic: Uuid,
+        factor: u16,
+    },
+    /// Version 4.
+    Scoped(ScopedGoal),
 }
 
 impl JobGoal {
     /// Whether the goal is about these replicas of a partition of `topic`.
     pub(crate) fn concerns(&self, topic: Uuid, replicas: &[BrokerId]) -> bool {
         match self {
-            Self::Drain(brokers) => replicas.iter().any(|id| brokers.contains(id)),
-            Self::Rebalance => true,
+            Self::Rebalance | Self::Scoped(ScopedGoal { scope: JobScope::Racks, .. }) => true,
+            Self::Drain(brokers) | Self::Scoped(ScopedGoal { brokers, .. }) => {
+                replicas.iter().any(|id| brokers.contains(id))
+            }
             Self::Replicate { topic: own, .. } => *own == topic,
+        }
+    }
+
+    pub(crate) const fn scope(&self) -> Option<JobScope> {
+        if let Self::Scoped(goal) = self { Some(goal.scope) } else { None }
+    }
+
+    pub(crate) const fn is_automatic(&self) -> bool {
+        matches!(self, Self::Scoped(ScopedGoal { is_automatic: true, .. }))
+    }
+
+    /// The harms that a job with this goal would mend.
+    pub(crate) fn harms(&self) -> Vec<Harm> {
+        let of = |scope, brokers: &BTreeSet<_>| -> Vec<Harm> {
+            brokers.iter().map(|id| (scope, Some(*id))).collect()
+        };
+        match self {
+            Self::Rebalance | Self::Scoped(ScopedGoal { scope: JobScope::Racks, .. }) => {
+                vec![(JobScope::Racks, None)]
+            }
+            Self::Drain(brokers) => JobScope::OF_BROKERS.map(|scope| of(scope, brokers)).concat(),
+            Self::Scoped(goal) => of(goal.scope, &goal.brokers),
+            Self::Replicate { .. } => Vec::new(),
         }
     }
 }
@@ -101,4 +152,7 @@ pub struct JobOutlook {
     pub reason: Option<String>,
     /// Whether the job needs an operator.
     pub is_blocked: bool,
+    /// The begun moves after which a partition uses fewer racks than before, or than it could.
+    #[serde(with = "Since::<4>")]
+    pub fewer_racks: u64,
 }

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 mod broker;
 mod comparison;
+mod healing;
 mod inherited;
 mod job;
 mod kafka;
@@ -22,8 +23,9 @@ mod topic;
 pub use self::broker::{Incarnation, RegisterBroker, Session, UnregisterBroker, UpdateBroker};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::comparison::{ChosenLeader, ChosenLeaders, DivergentFetch, ElectionCause, LogEnd};
-pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
+pub use self::healing::{Harm, HealChange, HealSettings, JobScope, ScopedGoal};
+pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::kafka::{

@@ -9,12 +9,13 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use super::State;
+use super::{Healing, State};
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::{
     BrokerId, ConfigValue, JobGoal, JobOutlook, PartitionId, PartitionRecord, Timestamp, TopicName,
     Uuid,
 };
+use crate::machine::Since;
 
 /// A topic, and the number of one of its partitions.
 pub(crate) type PartitionKey = (Uuid, PartitionId);
@@ -68,6 +69,8 @@ pub(crate) struct Jobs {
     pub(crate) listed: BTreeMap<(Uuid, Side), BTreeSet<String>>,
     /// The rates that jobs have set.
     pub(crate) rates: BTreeMap<(BrokerId, Side), HeldRate>,
+    #[serde(with = "Since::<4>")]
+    pub(crate) healing: Healing,
 }
 
 /// The end of a copy at which a throttle works.
@@ -102,6 +105,9 @@ pub(crate) struct StoredJob {
     pub(crate) done: u64,
     pub(crate) bytes_done: u64,
     pub(crate) outlook: JobOutlook,
+    /// The reason why the leader has started it by itself.
+    #[serde(with = "Since::<4>")]
+    pub(crate) cause: Option<String>,
 }
 
 /// A move that a job has begun, and whose end it has not counted yet.
@@ -131,10 +137,12 @@ impl StoredJob {
         !self.state.has_ended() || self.is_busy()
     }
 
-    /// A pause or a failure with a `reason` needs an operator.
+    /// A pause or a failure with a `reason` needs an operator. After its own job has failed, healing
+    /// tries again by itself.
     pub(crate) fn enter(&mut self, state: JobState, now: Timestamp, reason: Option<String>) {
         (self.state, self.since) = (state, now);
-        self.outlook.is_blocked = reason.is_some() && state != JobState::Cancelled;
+        let is_retried = state == JobState::Failed && self.goal.is_automatic();
+        self.outlook.is_blocked = reason.is_some() && state != JobState::Cancelled && !is_retried;
         self.outlook.reason = reason;
         self.watched.clear();
     }
@@ -225,7 +233,9 @@ impl State {
 
     /// For a restore or a recovery: the lost commands may have cancelled any job.
     pub(in crate::kraft::metadata) fn pause_jobs(&mut self, now: Timestamp) {
-        for job in Arc::make_mut(&mut self.jobs).all.values_mut() {
+        let jobs = Arc::make_mut(&mut self.jobs);
+        jobs.healing.is_suspended = jobs.healing.is_on;
+        for job in jobs.all.values_mut() {
             job.flights.values_mut().for_each(|flight| flight.is_restored = true);
             if job.is_running() {
                 let reason = "the cluster was restored or recovered".to_owned();
@@ -238,6 +248,9 @@ impl State {
     pub(in crate::kraft::metadata) fn give_up_jobs(&mut self, now: Timestamp) {
         let jobs = Arc::make_mut(&mut self.jobs);
         jobs.cordons.clear();
+        // The waits of healing begin again when the next leader ends this hold.
+        jobs.healing.hold =
+            jobs.healing.is_on.then(|| "Kafka's controllers took the cluster".into());
         for job in jobs.all.values_mut() {
             job.flights.clear();
             job.outlook.is_blocked = false;

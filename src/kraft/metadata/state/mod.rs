@@ -25,7 +25,7 @@
 //! | `recent` | the changes of the last ten minutes, for diffs |
 //! | `entry`, `log` | the content of an offset, and the latest entries |
 //! | `history` | the latest commands, with their authors |
-//! | `jobs` | jobs, their throttles, and cordons |
+//! | `jobs`, `healing` | jobs, their throttles, and cordons; the settings of healing |
 //! | `kafka` | the state for Kafka's brokers |
 //! | `displaced` | the replicas whose directories were lost |
 //! | `min_isr` | the minimum ISR, and the partitions below it |
@@ -45,6 +45,7 @@ mod bulk_load;
 mod chunked;
 mod displaced;
 mod entry;
+mod healing;
 pub(super) mod history;
 mod invariants;
 mod jobs;
@@ -64,6 +65,7 @@ pub(super) mod unrecorded;
 pub(super) use self::brokers::{BrokerEntry, Brokers};
 pub(super) use self::entry::kraft_version;
 pub(crate) use self::entry::{Entry, PartitionEntry};
+pub(crate) use self::healing::{Healing, Restraint};
 use self::history::{Draft, History, UncleanElections};
 pub use self::jobs::JobState;
 pub(crate) use self::jobs::{Flight, HeldRate, Jobs, PartitionKey, Side, StoredJob};

@@ -10,9 +10,9 @@ use crate::kraft::metadata::{
 
 const LIST: &str = "leader.replication.throttled.replicas";
 const RATE: &str = "leader.replication.throttled.rate";
-const CONFLICT: Answer = Err(RejectionCode::JobConflict);
+pub(super) const CONFLICT: Answer = Err(RejectionCode::JobConflict);
 
-type Answer = Result<(), RejectionCode>;
+pub(super) type Answer = Result<(), RejectionCode>;
 
 fn throttle(rate: u64) -> JobPace {
     JobPace { throttle: Some(rate), ..JobPace::default() }
@@ -29,15 +29,15 @@ fn draining() -> Cluster {
 }
 
 impl Cluster {
-    fn order(&mut self, change: JobChange) -> Answer {
+    pub(super) fn order(&mut self, change: JobChange) -> Answer {
         self.extend(&KafkaChange::Job(change)).map(drop)
     }
 
-    fn start_job(&mut self, goal: JobGoal) -> Answer {
+    pub(super) fn start_job(&mut self, goal: JobGoal) -> Answer {
         self.order(JobChange::Start { goal, pace: throttle(5_000), cordon: false })
     }
 
-    fn act(&mut self, id: u64, action: JobAction) {
+    pub(super) fn act(&mut self, id: u64, action: JobAction) {
         self.order(JobChange::Alter { id, action: Some(action), pace: JobPace::default() })
             .unwrap();
     }
@@ -46,7 +46,7 @@ impl Cluster {
         self.order(JobChange::Alter { id: 1, action: None, pace: throttle(rate) }).unwrap();
     }
 
-    fn advance(&mut self, to: &[u32]) -> Answer {
+    pub(super) fn advance(&mut self, to: &[u32]) -> Answer {
         let (from, to) = (self.first("t").replicas, to.iter().copied().map(id).collect());
         let moves = vec![JobMove { topic: topic("t"), partition_id: nth(0), from, to, bytes: 7 }];
         self.order(JobChange::Advance { id: 1, moves, outlook: JobOutlook::default() })
@@ -58,7 +58,7 @@ impl Cluster {
         assert!(!self.state.has_unsettled_jobs());
     }
 
-    fn job(&self) -> &StoredJob {
+    pub(super) fn job(&self) -> &StoredJob {
         &self.state.jobs().all[&1]
     }
 
@@ -76,7 +76,7 @@ impl Cluster {
         set.filter(|it| it.fields.name.as_str().contains("throttled")).count()
     }
 
-    fn holders(&self) -> Vec<u32> {
+    pub(super) fn holders(&self) -> Vec<u32> {
         numbers(&self.first("t").replicas)
     }
 }

@@ -8,14 +8,16 @@ use flate2::read::GzDecoder;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use crate::audit::Author;
 use crate::codec::Parts;
 use crate::env::TokioEnv;
 use crate::kraft::metadata::{
-    BrokerId, ChosenLeaders, DivergentFetch, ElectionCause, Incarnation, KafkaChange, RecordOffset,
-    Signed, State, Timestamp,
+    BrokerId, ChosenLeaders, DivergentFetch, ElectionCause, HealChange, HealSettings, Incarnation,
+    JobChange, JobGoal, JobPace, JobScope, KafkaChange, RecordOffset, ScopedGoal, Signed, State,
+    Timestamp,
 };
 use crate::machine::command::{
-    Instruction, Label, encode_command, encode_extension, encode_tokens,
+    Instruction, Label, decode_extension, encode_command, encode_extension, encode_tokens,
 };
 use crate::machine::tokens::TokenChange;
 use crate::machine::{Extension, Version};
@@ -30,11 +32,19 @@ fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
     let chosen =
         ChosenLeaders { cause: ElectionCause::Automatic, asked: Timestamp::ZERO, choices: vec![] };
     let broker = Incarnation { broker_id: BrokerId::MIN, broker_epoch: RecordOffset::ZERO };
+    let racks =
+        ScopedGoal { scope: JobScope::Racks, brokers: BTreeSet::new(), is_automatic: false };
     (
         vec![
             KafkaChange::InstallLeaders(chosen),
             KafkaChange::NoteDivergence(broker, DivergentFetch::Ahead),
             KafkaChange::NoteUnreached(Some(1)),
+            KafkaChange::Job(JobChange::Heal(HealChange::Alter(HealSettings::default()))),
+            KafkaChange::Job(JobChange::Start {
+                goal: JobGoal::Scoped(racks),
+                pace: JobPace::default(),
+                cordon: false,
+            }),
         ],
         vec![],
     )
@@ -90,6 +100,12 @@ fn content<T: DeserializeOwned>(command: &[u8]) -> T {
     Parts::of_format(command[0], command).unwrap().take::<(Label, T)>().unwrap().1
 }
 
+/// Reads `command` in the form of the version in its label, as a node does.
+fn extension(command: &[u8]) -> (KafkaChange, Option<Author>) {
+    let Some(Label::Extension(version)) = Label::of(command) else { panic!("no extension") };
+    decode_extension(version, command, KafkaChange::read).unwrap()
+}
+
 /// Checks that `examples` has every variant of `T`. serde lists them when it meets another one.
 fn assert_complete<T: DeserializeOwned + Debug>(examples: &[T]) {
     let refusal = serde_json::from_str::<T>("\"?\"").unwrap_err().to_string();
@@ -105,16 +121,12 @@ fn every_recorded_frame_and_command_keeps_its_bytes_and_its_version() {
         for bytes in commands(&frames) {
             let again = match Instruction::<State>::decode(&bytes).unwrap() {
                 Instruction::Command(change) => encode_command::<State>(&change, version.machine),
-                Instruction::Extension(_) => {
-                    let parts = &mut Parts::of_format(bytes[0], &bytes).unwrap();
-                    parts.take::<Label>().unwrap();
-                    match KafkaChange::read(parts).unwrap() {
-                        (change, None) => encode_extension::<State>(&change, version.machine),
-                        (change, Some(author)) => {
-                            encode_extension::<State>(&Signed(change, author), version.machine)
-                        }
+                Instruction::Extension(_) => match extension(&bytes) {
+                    (change, None) => encode_extension::<State>(&change, version.machine),
+                    (change, Some(author)) => {
+                        encode_extension::<State>(&Signed(change, author), version.machine)
                     }
-                }
+                },
                 Instruction::Tokens(change) => {
                     assert!(change.format() <= version.format);
                     Ok(encode_tokens(&change))
@@ -135,7 +147,7 @@ fn a_command_that_the_last_release_lacks_needs_a_later_version() {
     assert!(tokens.iter().all(|change| change.format() > closed.format));
     for bytes in commands(&frames) {
         match Label::of(&bytes) {
-            Some(Label::Extension(_)) => kafka.push(content(&bytes)),
+            Some(Label::Extension(_)) => kafka.push(extension(&bytes).0),
             Some(Label::Tokens) => tokens.push(content(&bytes)),
             _ => {}
         }

@@ -6,6 +6,7 @@
 //! [`State`]: super::State
 
 mod batches;
+mod census;
 mod diff;
 pub(super) mod history;
 mod image;
@@ -16,6 +17,7 @@ mod stop;
 mod vacancy;
 
 pub use self::batches::Batch;
+pub(crate) use self::census::{Census, Racks};
 pub use self::diff::{
     Changes, Deleted, DeletedBroker, DeletedPartition, DeletedTopic, Deletions, Diff,
 };

@@ -195,7 +195,7 @@ impl State {
         self.partitions.elections()
     }
 
-    fn key_of(&self, slot: Slot) -> (Uuid, PartitionId) {
+    pub(super) fn key_of(&self, slot: Slot) -> (Uuid, PartitionId) {
         let row = self.partitions.row(slot);
         (self.topics[row.topic()].fields.uuid, row.partition_id())
     }

@@ -1,18 +1,30 @@
 //! The health of the whole cluster.
 
+use std::time::Duration;
+
+use futures_util::future::join;
+
 use super::Service;
 use super::deadline::Deadline;
 use super::migration::status;
+use super::plans::BRIEF_PATIENCE;
 use crate::env::Env;
 use crate::http::sharing::step_aside;
-use crate::kraft::api::Health;
+use crate::kraft::api::{DiskList, Health};
+use crate::kraft::metadata::PartitionKey;
 use crate::node::{Consistency, ReadError};
 
+pub(super) mod inspection;
 pub(super) mod problems;
+mod warnings;
+
+/// Longest wait for the brokers' disks. A late answer serves the next request.
+const PATIENCE: Duration = Duration::from_secs(1);
 
 impl<E: Env> Service<E> {
     /// The numbers of brokers and partitions that need attention. Costs O(brokers), and in Kafka
-    /// mode also O(configs + ACLs).
+    /// mode also O(configs + ACLs). It waits at most a second for the brokers' disks, and for a look
+    /// at all partitions.
     ///
     /// # Errors
     ///
@@ -20,7 +32,9 @@ impl<E: Env> Service<E> {
     pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
         let deadline = Deadline::from_now();
         let state = &self.read_with_time(consistency).await?.state;
-        let report = self.report_for_health(state, consistency, &deadline).await;
+        let inspection = self.0.duties.inspect(state, PATIENCE.min(deadline.left()));
+        let (report, inspection) =
+            join(self.report_for_health(state, consistency, &deadline), inspection).await;
         step_aside(problems::take_long(state)).await;
         let fenced = state.brokers().filter(|it| !it.fields.is_active());
         let troubles = state.partition_troubles();
@@ -38,7 +52,28 @@ impl<E: Env> Service<E> {
             moving: troubles.moving,
             awaited_brokers: problems::awaited_brokers(state).collect(),
             problems: problems::all(state, report.as_ref()),
+            warnings: inspection.warnings(state),
             migration: status::migration(state, report.as_ref()),
         })
+    }
+
+    /// The log directories of the brokers that answer within a second, and the brokers that lack
+    /// room for a copy of `partition`.
+    pub(crate) async fn disks(
+        &self,
+        partition: Option<PartitionKey>,
+        consistency: Consistency,
+    ) -> Result<DiskList, ReadError> {
+        let deadline = Deadline::<E>::from_now();
+        let state = &self.read_with_time(consistency).await?.state;
+        let inspection = self.0.duties.inspect(state, PATIENCE.min(deadline.left())).await;
+        let (directories, unchecked) = (inspection.directories(), inspection.volumes.silence());
+        let mut too_full = Vec::new();
+        if let Some(key) = partition {
+            let room =
+                self.planner().room(self.node(), BRIEF_PATIENCE.min(deadline.left())).await?;
+            too_full = room.too_full_for(state, key);
+        }
+        Ok(DiskList { offset: state.last_stamp(), directories, unchecked, too_full })
     }
 }

@@ -7,22 +7,37 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::sight::sight;
 use crate::env::{Env, rt};
 use crate::kraft::api::PlannedMove;
 use crate::kraft::controller::{CHANGE_LIMIT, elect_preferred_leaders};
-use crate::kraft::metadata::limits::JOB_MOVES_MAX;
 use crate::kraft::metadata::{
-    BrokerId, JobChange, JobGoal, JobMove, KafkaChange, PartitionKey, PartitionRecord, State,
-    StoredJob, Timestamp,
+    JobChange, JobGoal, JobMove, KafkaChange, PartitionKey, State, StoredJob, Timestamp,
 };
-use crate::kraft::mover::{Mover, Moving, Sight, Step};
+use crate::kraft::mover::{Copies, Mover, Sight, Step};
 use crate::kraft::service::plans::{FULL_PATIENCE, Planner};
 use crate::kraft::service::{Node, ServiceError};
 use crate::node::Consistency;
 use crate::raft::Term;
+use crate::sync::Mutex;
 
 /// Pause after a round in which no job could take a step.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
+
+/// Shortest pause between two looks at the disks during copies.
+const WATCH_PAUSE: Duration = Duration::from_millis(500);
+
+/// That pause also lasts this many times as long as the look took, because it reads all partitions.
+const WATCH_PAUSE_FACTOR: u32 = 10;
+
+pub(in crate::kraft::service) async fn propose<E: Env>(
+    node: &Node<E>,
+    term: Term,
+    change: JobChange,
+) -> Result<(), ServiceError> {
+    node.propose_extension_in(term, &KafkaChange::Job(change), CHANGE_LIMIT).await??;
+    Ok(())
+}
 
 /// Works on all jobs, the oldest first. Never returns.
 pub(in crate::kraft::service) async fn lead<E: Env>(
@@ -30,7 +45,8 @@ pub(in crate::kraft::service) async fn lead<E: Env>(
     term: Term,
     planner: &Arc<Planner<E>>,
 ) {
-    let (leader, mut drivers) = (Leader { node, term, planner }, BTreeMap::new());
+    let (leader, mut drivers) =
+        (Leader { node, term, planner, watch: Mutex::default() }, BTreeMap::new());
     loop {
         if Box::pin(leader.round(&mut drivers)).await {
             rt::yield_now().await;
@@ -44,6 +60,8 @@ struct Leader<'a, E: Env> {
     node: &'a Node<E>,
     term: Term,
     planner: &'a Arc<Planner<E>>,
+    /// The last look at the copies of all jobs, and the time at which it expires.
+    watch: Mutex<Option<(Arc<Copies>, rt::Instant<E>)>>,
 }
 
 /// The leader's memory of one job, until the job's state changes.
@@ -90,10 +108,22 @@ impl<'a, E: Env> Leader<'a, E> {
     }
 
     async fn propose(&self, change: JobChange) -> Result<(), ServiceError> {
-        self.node
-            .propose_extension_in(self.term, &KafkaChange::Job(change), CHANGE_LIMIT)
-            .await??;
-        Ok(())
+        let outcome = propose(self.node, self.term, change).await;
+        // The command may have begun or ended a copy.
+        *self.watch.lock() = None;
+        outcome
+    }
+
+    /// The copies in flight, by the latest reports. Waits for no broker.
+    async fn copies(&self) -> Result<Arc<Copies>, ServiceError> {
+        let begun = rt::now::<E>();
+        if let Some((copies, _)) = self.watch.lock().clone().filter(|(_, end)| begun < *end) {
+            return Ok(copies);
+        }
+        let copies = Arc::new(self.planner.room(self.node, Duration::ZERO).await?.copies());
+        let pause = WATCH_PAUSE.max((rt::now::<E>() - begun) * WATCH_PAUSE_FACTOR);
+        *self.watch.lock() = Some((Arc::clone(&copies), begun + pause));
+        Ok(copies)
     }
 }
 
@@ -104,15 +134,18 @@ impl<E: Env> Driver<'_, E> {
 
     /// Returns whether the next step may follow immediately.
     async fn step(&mut self) -> Result<bool, ServiceError> {
+        let is_copying =
+            self.leader.node.image().is_some_and(|it| it.state.jobs().flight_count() > 0);
+        let copies = if is_copying { self.leader.copies().await? } else { Arc::default() };
         let Some(view) = self.leader.node.image() else { return Ok(false) };
         let state: &State = &view.state;
         let job = state.jobs().all.get(&self.id).filter(|job| job.since == self.since);
         let Some(job) = job else { return Ok(false) };
-        let sight = sight(state, job, self.now());
+        let sight = sight(state, job, &copies, self.now());
         match self.mover.next(&sight) {
             Step::Plan => self.plan(job, &sight).await?,
             Step::Begin(moves) => {
-                if !self.begin(state, job, &sight, moves).await {
+                if !self.begin(job, &sight, moves).await? {
                     // A refused command stores no outlook.
                     return self.advance(job, &sight, &[]).await.map(|()| false);
                 }
@@ -120,7 +153,11 @@ impl<E: Env> Driver<'_, E> {
             Step::Redirect(moves) => {
                 self.advance(job, &sight, &moves).await?;
                 let moves = moves.len();
-                tracing::warn!(job = self.id, moves, "gave up new replicas that stayed down");
+                tracing::warn!(
+                    job = self.id,
+                    moves,
+                    "gave up new replicas that stayed down, or would fill a disk"
+                );
             }
             Step::Elect => return Ok(self.elect(state, job).await),
             Step::End(failure) => {
@@ -148,32 +185,33 @@ impl<E: Env> Driver<'_, E> {
     /// Returns whether a move has begun.
     async fn begin(
         &mut self,
-        state: &State,
         job: &StoredJob,
         sight: &Sight,
         mut moves: Vec<PlannedMove>,
-    ) -> bool {
+    ) -> Result<bool, ServiceError> {
         // After a long move, the last reports have expired.
         let patience =
             if moves.iter().any(|it| it.bytes.is_some()) { FULL_PATIENCE } else { Duration::ZERO };
-        let sizes = self.leader.planner.sizes(self.leader.node, patience).await;
+        let mut room = self.leader.planner.room(self.leader.node, patience).await?;
+        let Some(view) = self.leader.node.image() else { return Ok(false) };
         let mut full = None;
-        for planned in std::mem::take(&mut moves) {
-            match sizes.lacks_room(state, &planned) {
-                None => moves.push(planned),
-                broker => full = broker,
-            }
-            // Each check reads all moves in flight.
-            rt::yield_now().await;
-        }
-        self.moved.extend(moves.iter().map(|it| (it.topic_uuid, it.partition_id)));
+        moves.retain(|it| room.admit(&view.state, it).map_err(|id| full = Some(id)).is_ok());
+        self.moved.extend(moves.iter().map(PlannedMove::key));
         let outcome = match full.filter(|_| moves.is_empty()) {
             Some(id) => Err(format!("waits for room on broker {id}")),
             None => self.advance(job, sight, &moves).await.map_err(|error| error.to_string()),
         };
         let has_begun = outcome.is_ok();
+        let crowded = moves.iter().filter(|it| it.fewer_racks).count();
+        if has_begun && crowded > 0 {
+            tracing::warn!(
+                job = self.id,
+                moves = crowded,
+                "a job moves partitions into fewer racks"
+            );
+        }
         self.mover.note_outcome(outcome, self.now());
-        has_begun
+        Ok(has_begun)
     }
 
     /// Proposes `moves` and the mover's outlook, unless there is no news.
@@ -183,8 +221,17 @@ impl<E: Env> Driver<'_, E> {
         sight: &Sight,
         moves: &[PlannedMove],
     ) -> Result<(), ServiceError> {
-        let outlook = self.mover.outlook(sight).unwrap_or_else(|| job.outlook.clone());
-        if moves.is_empty() && outlook == job.outlook {
+        let mut outlook = self.mover.outlook(sight).unwrap_or_else(|| job.outlook.clone());
+        if let Some(hold) = sight.hold.as_ref().filter(|_| sight.flights.is_empty()) {
+            (outlook.reason, outlook.is_blocked) =
+                (Some(format!("healing holds back: {hold}")), false);
+        }
+        // Version 3 cannot store the number.
+        let is_counted = self.leader.node.image().is_some_and(|it| it.state.can_heal());
+        let crowded = moves.iter().filter(|it| it.fewer_racks && is_counted).count();
+        outlook.fewer_racks = job.outlook.fewer_racks + crowded as u64;
+        // The machine keeps the outlook only of a running job.
+        if moves.is_empty() && (outlook == job.outlook || !job.is_running()) {
             return Ok(());
         }
         if let Some(reason) =
@@ -236,40 +283,5 @@ impl<E: Env> Driver<'_, E> {
             tracing::info!(job = id, "a job is done");
         }
         Ok(())
-    }
-}
-
-/// Costs O(brokers + moves in flight).
-fn sight(state: &State, job: &StoredJob, now: Duration) -> Sight {
-    let moving = |partition: PartitionRecord, origin| {
-        let key = (partition.topic, partition.partition_id);
-        let down =
-            partition.replicas.iter().copied().filter(|id| !state.can_copy(&key, *id)).collect();
-        Some(Moving { topic: state.topic(&key.0)?.fields.name.clone(), partition, origin, down })
-    };
-    let flights = job.flights.iter().filter_map(|((topic, id), flight)| {
-        let origin = (!flight.is_restored).then(|| flight.origin.clone());
-        moving(state.partition(topic, *id)?.fields, origin)
-    });
-    let other = job.flights.is_empty().then(|| state.move_concerning(&job.goal)).flatten();
-    let live: BTreeSet<_> = state.brokers().map(|it| it.fields.broker_id).collect();
-    let is_absent = |id: &BrokerId| {
-        state.is_awaited(*id)
-            || state.has_diverged(*id)
-            || state.broker(&(*id).into()).is_some_and(|it| !it.fields.is_active())
-    };
-    let free = usize::from(job.max_moves).saturating_sub(state.partition_troubles().moving);
-    Sight {
-        now,
-        is_running: job.is_running(),
-        bytes: job.outlook.bytes,
-        is_rebalance: job.goal == JobGoal::Rebalance,
-        free: free.min(JOB_MOVES_MAX.saturating_sub(state.jobs().flight_count())),
-        replan_after: Duration::from_millis(job.replan_after_ms.into()),
-        flights: flights.collect(),
-        other: other.and_then(|it| moving(it, None)),
-        open: live.iter().copied().filter(|id| state.is_move_target(*id)).collect(),
-        absent: live.iter().copied().filter(is_absent).collect(),
-        live,
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::deadline::Deadline;
+use super::healing::check_version;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{
@@ -12,11 +13,14 @@ use crate::kraft::api::{
 };
 use crate::kraft::metadata::limits::EPOCH_MAX;
 use crate::kraft::metadata::{
-    BrokerId, JobChange, JobGoal, JobPace, KafkaChange, Rejection, RejectionCode, State, StoredJob,
+    BrokerId, JobChange, JobGoal, JobPace, JobScope, KafkaChange, Rejection, RejectionCode,
+    ScopedGoal, State, StoredJob,
 };
+use crate::machine::Replicated;
 use crate::node::{Consistency, ProposeError, ReadError};
 
 pub(super) mod drive;
+mod sight;
 pub(super) mod status;
 
 /// Largest number of brokers in a request.
@@ -36,7 +40,7 @@ fn broker_set(brokers: &[BrokerId]) -> Result<BTreeSet<BrokerId>, ServiceError> 
     Ok(brokers.iter().copied().collect())
 }
 
-fn checked(pace: JobPace) -> Result<JobPace, ServiceError> {
+pub(super) fn checked(pace: JobPace) -> Result<JobPace, ServiceError> {
     if pace.max_moves == Some(0) {
         invalid("maxMoves: expected at least 1")
     } else if pace.throttle.is_some_and(|it| it != 0 && !(THROTTLE_MIN..=EPOCH_MAX).contains(&it)) {
@@ -48,11 +52,41 @@ fn checked(pace: JobPace) -> Result<JobPace, ServiceError> {
     }
 }
 
-fn goal_of(state: &State, request: &StartJobRequest) -> Result<JobGoal, ServiceError> {
+/// An operator's goal with a scope.
+pub(super) fn scoped_goal(scope: JobScope, brokers: &[BrokerId]) -> Result<JobGoal, ServiceError> {
+    let brokers = match scope {
+        JobScope::Racks if brokers.is_empty() => BTreeSet::new(),
+        JobScope::Racks => {
+            return invalid("scope: racks belongs to a rebalance, which takes no brokers");
+        }
+        _ if brokers.is_empty() => {
+            return invalid(format!("scope: {} needs brokers to drain", scope.as_str()));
+        }
+        _ => broker_set(brokers)?,
+    };
+    Ok(JobGoal::Scoped(ScopedGoal { scope, brokers, is_automatic: false }))
+}
+
+fn goal_of(state: &Replicated<State>, request: &StartJobRequest) -> Result<JobGoal, ServiceError> {
     let StartJobRequest { kind, brokers, cordon, topic, replication_factor, .. } = request;
     let brokers = brokers.as_deref().unwrap_or_default();
     if *kind != JobKind::Drain && (!brokers.is_empty() || *cordon == Some(true)) {
         return invalid("kind: only a drain takes brokers and cordon");
+    }
+    if let Some(scope) = request.scope {
+        let kind_of_scope =
+            if scope == JobScope::Racks { JobKind::Rebalance } else { JobKind::Drain };
+        if *kind != kind_of_scope
+            || topic.is_some()
+            || replication_factor.is_some()
+            || *cordon == Some(true)
+        {
+            return invalid(
+                "scope: racks belongs to a rebalance, and the others to a drain without cordon",
+            );
+        }
+        check_version(state)?;
+        return scoped_goal(scope, brokers);
     }
     match (kind, topic, *replication_factor) {
         (JobKind::Drain, None, None) => broker_set(brokers).map(JobGoal::Drain),
@@ -86,7 +120,13 @@ impl<E: Env> Service<E> {
             jobs.push(job);
         }
         let cordoned_brokers = state.cordoned_brokers().collect();
-        Ok(JobList { available: state.keeps_jobs(), jobs, cordoned_brokers })
+        Ok(JobList {
+            available: state.keeps_jobs(),
+            jobs,
+            cordoned_brokers,
+            healing: state.can_heal().then(|| state.healing().is_on),
+            maintenance_brokers: state.healing().maintenance.iter().copied().collect(),
+        })
     }
 
     /// Starts a job, or resumes the unfinished one with the same goal.

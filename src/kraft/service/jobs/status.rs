@@ -7,24 +7,25 @@ use crate::metrics::Scrape;
 pub(super) fn described(state: &State, id: u64, job: &StoredJob) -> Job {
     let (kind, brokers, replication_factor) = match &job.goal {
         JobGoal::Drain(brokers) => (JobKind::Drain, brokers.iter().copied().collect(), None),
-        JobGoal::Rebalance => (JobKind::Rebalance, Vec::new(), None),
+        // Clients of release 0.4.0 can read no further kind.
+        JobGoal::Scoped(it) if !it.brokers.is_empty() => {
+            (JobKind::Drain, it.brokers.iter().copied().collect(), None)
+        }
+        JobGoal::Rebalance | JobGoal::Scoped(_) => (JobKind::Rebalance, Vec::new(), None),
         JobGoal::Replicate { factor, .. } => (JobKind::Replicate, Vec::new(), Some(*factor)),
     };
     let outlook = &job.outlook;
-    let moves = job.flights.iter().filter_map(|(&(topic_uuid, partition_id), flight)| {
-        Some(PlannedMove {
-            topic: state.topic(&topic_uuid)?.fields.name.clone(),
-            topic_uuid,
-            partition_id,
-            replicas: flight.origin.clone(),
-            target: flight.target.clone(),
-            bytes: outlook.bytes.map(|_| flight.bytes),
-        })
+    let moves = job.flights.iter().filter_map(|(key, flight)| {
+        let topic = state.topic(&key.0)?.fields.name.clone();
+        let planned = PlannedMove::new(topic, *key, flight.origin.clone(), flight.target.clone());
+        Some(PlannedMove { bytes: outlook.bytes.map(|_| flight.bytes), ..planned })
     });
     let begun = job.flights.values().map(|it| it.bytes).fold(job.bytes_done, u64::saturating_add);
     Job {
         id,
         kind,
+        scope: job.goal.scope(),
+        cause: job.cause.clone(),
         brokers,
         topic: job.topic.clone(),
         replication_factor,
@@ -38,6 +39,7 @@ pub(super) fn described(state: &State, id: u64, job: &StoredJob) -> Job {
         moving: job.flights.len() as u64,
         waiting: outlook.waiting,
         stuck: outlook.stuck,
+        fewer_racks: outlook.fewer_racks,
         bytes_done: outlook.bytes.map(|_| job.bytes_done),
         bytes_total: outlook.bytes.map(|left| left.saturating_add(begun)),
         reason: outlook.reason.clone(),
@@ -74,4 +76,6 @@ pub(in crate::kraft::service) fn add_metrics(to: &mut Scrape, state: &State) {
     to.gauge("yakt_job_moves_left", "Moves of jobs that are planned or in flight", left);
     let cordoned = state.cordoned_brokers().count();
     to.gauge("yakt_cordoned_brokers", "Brokers that an operator has cordoned", cordoned);
+    let help = "Whether the leader starts jobs by itself";
+    to.gauge("yakt_healing_enabled", help, usize::from(state.healing().is_on));
 }

@@ -8,15 +8,16 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::join;
+use futures_util::future::join3;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{decode_versioned, encode_versioned};
 use crate::env::Env;
 use crate::kraft::controller::Controller;
 use crate::kraft::metadata::{BrokerId, State, Switch};
-use crate::kraft::service::jobs;
+use crate::kraft::service::health::inspection::CensusTaker;
 use crate::kraft::service::plans::Planner;
+use crate::kraft::service::{healing, jobs};
 use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
 use crate::raft::Term;
 
@@ -110,6 +111,7 @@ pub(crate) trait Preflight: Send + Sync {
 pub(in crate::kraft::service) struct Duties<E: Env> {
     pub(in crate::kraft::service) controller: Controller<E>,
     pub(in crate::kraft::service) planner: Arc<Planner<E>>,
+    pub(in crate::kraft::service) census: Arc<CensusTaker<E>>,
     pub(super) preflight: OnceLock<Weak<dyn Preflight>>,
 }
 
@@ -122,6 +124,7 @@ impl<E: Env> Duties<E> {
         Arc::new(Self {
             controller: Controller::default(),
             planner: Arc::default(),
+            census: CensusTaker::new(),
             preflight: OnceLock::new(),
         })
     }
@@ -179,7 +182,8 @@ impl<E: Env> LeaderService<E, State> for Duties<E> {
 
     fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
-            join(self.controller.lead(node, term), jobs::drive::lead(node, term, &self.planner))
+            let jobs = jobs::drive::lead(node, term, &self.planner);
+            join3(self.controller.lead(node, term), jobs, healing::drive::lead(self, node, term))
                 .await;
         })
     }

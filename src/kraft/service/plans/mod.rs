@@ -2,21 +2,30 @@
 //!
 //! | file | job |
 //! |---|---|
-//! | `planner`, `plan`, `layout` | the goal of a plan; its input and output; the choice of brokers |
-//! | `survey`, `sizes` | asks the brokers for their disks; computes sizes and room |
+//! | `planner`, `goal`, `plan` | the way to a plan; the meaning of its goal; its input and output |
+//! | `layout`, `relief` | the choice of brokers; the choice of replicas that leave a full disk |
+//! | `survey`, `disks` | asks the brokers for their disks; one answer |
+//! | `sizes`, `room` | the sizes of partitions; the copies that fit |
 //! | `remedy`, `repair` | the loss of each offline partition; the steps of a repair |
 
+mod disks;
+mod goal;
 mod layout;
 mod plan;
 mod planner;
+mod relief;
 mod remedy;
 mod repair;
+mod room;
 mod sizes;
 mod survey;
 
+pub(crate) use self::disks::Volume;
+pub(super) use self::planner::BRIEF_PARTITIONS;
 pub(crate) use self::planner::{BRIEF_PATIENCE, FULL_PATIENCE, Planner};
+pub(super) use self::sizes::{Sizes, leader_of};
 #[cfg(feature = "kafka")]
 pub(crate) use self::{
-    sizes::{Disks, Volume},
-    survey::Reach,
+    disks::{Disks, StoredReplica},
+    survey::{Depth, Reach},
 };

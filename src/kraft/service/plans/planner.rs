@@ -4,11 +4,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::plan::plan;
+use super::room::Room;
 use super::sizes::Sizes;
-use super::survey::{ANSWER_LIMIT, Reach, Survey};
+use super::survey::{ANSWER_LIMIT, Depth, Reach, Survey};
 use crate::env::Env;
 use crate::kraft::api::MovePlan;
-use crate::kraft::metadata::{BrokerId, JobGoal, State, Timestamp};
+use crate::kraft::metadata::{BrokerId, JobGoal, JobScope, State, Timestamp};
+use crate::kraft::service::jobs::scoped_goal;
 use crate::kraft::service::{Node, Service, ServiceError, find_topic};
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -20,22 +22,29 @@ const _: () = assert!(2 * BRIEF_PATIENCE.as_millis() <= REQUEST_DEADLINE.as_mill
 /// A wait that outlasts a broker's answer.
 pub(crate) const FULL_PATIENCE: Duration = ANSWER_LIMIT.saturating_add(Duration::from_secs(1));
 
+/// A look at this many partitions takes less than a millisecond, so it needs no other thread.
+pub(in crate::kraft::service) const BRIEF_PARTITIONS: usize = 10_000;
+
 /// Makes the plans of one node.
 pub(crate) struct Planner<E: Env> {
     pub(super) survey: Arc<Survey<E>>,
+    /// For the health, which needs no sizes of replicas.
+    pub(in crate::kraft::service) volumes: Arc<Survey<E>>,
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl<E: Env> Default for Planner<E> {
     fn default() -> Self {
-        Self { survey: Survey::new(), turn: Arc::default() }
+        let [survey, volumes] = [Depth::Replicas, Depth::Volumes].map(Survey::new);
+        Self { survey, volumes, turn: Arc::default() }
     }
 }
 
 impl<E: Env> Planner<E> {
     #[cfg_attr(not(feature = "kafka"), expect(dead_code, reason = "Kafka's listener calls it"))]
     pub(crate) fn reach_brokers_by(&self, reach: Weak<dyn Reach>) {
-        self.survey.reach.get_or_init(|| reach);
+        self.survey.reach.get_or_init(|| Weak::clone(&reach));
+        self.volumes.reach.get_or_init(|| reach);
     }
 
     /// The latest sizes. Waits at most `patience` for the brokers.
@@ -43,6 +52,21 @@ impl<E: Env> Planner<E> {
         let Some(view) = node.image() else { return Sizes::default() };
         self.survey.refresh(&view.state, patience).await;
         self.survey.sizes(&view.state)
+    }
+
+    /// The room beside the running moves. Waits at most `patience` for the brokers.
+    pub(in crate::kraft::service) async fn room(
+        &self,
+        node: &Node<E>,
+        patience: Duration,
+    ) -> Result<Room, ReadError> {
+        let sizes = self.sizes(node, patience).await;
+        let view = node.image().ok_or(ReadError::Stopping)?;
+        if !sizes.are_known() || view.state.partition_count() <= BRIEF_PARTITIONS {
+            return Ok(Room::new(&view.state, sizes));
+        }
+        let working = node.env().blocking(move || Room::new(&view.state, sizes));
+        working.await.map_err(|_| ReadError::Stopping)
     }
 
     /// Plans the moves to `goal`. Waits at most `patience` for the brokers.
@@ -101,6 +125,18 @@ impl<E: Env> Service<E> {
             _ => JobGoal::Drain(drain.iter().copied().collect()),
         };
         self.planner().plan(self.node(), goal, consistency, BRIEF_PATIENCE).await
+    }
+
+    /// Plans the moves of the replicas that `scope` names.
+    pub(crate) async fn plan_scoped(
+        &self,
+        scope: JobScope,
+        brokers: &[BrokerId],
+        consistency: Consistency,
+    ) -> Result<MovePlan, ServiceError> {
+        self.planner()
+            .plan(self.node(), scoped_goal(scope, brokers)?, consistency, BRIEF_PATIENCE)
+            .await
     }
 
     /// Plans the moves that give each partition of `topic` `factor` replicas.

@@ -4,57 +4,27 @@
 //! changed since, *owes* the bytes that the report does not show on its broker yet.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use crate::kraft::api::PlannedMove;
-use crate::kraft::metadata::{BrokerId, PartitionRecord, Stamped, State, Timestamp, Uuid};
-
-/// A plan leaves this share of each volume free, because partitions grow during their moves.
-pub(super) const HEADROOM_PERCENT: u64 = 10;
-
-/// The volume of a log directory that takes new replicas.
-pub(crate) struct Volume {
-    pub(crate) total: u64,
-    pub(crate) usable: u64,
-}
-
-/// One broker's report of its disks.
-pub(crate) struct Disks {
-    /// The cluster time before the question.
-    pub(crate) asked: Timestamp,
-    pub(crate) volumes: Vec<Volume>,
-    /// The bytes that moves between its own directories will still write.
-    pub(crate) reserved: u64,
-    /// For each topic, the numbers and sizes of the replicas that are not empty, in order.
-    pub(crate) replicas: BTreeMap<Uuid, Vec<(u32, u64)>>,
-}
+use super::disks::Disks;
+use crate::kraft::metadata::{BrokerId, PartitionRecord, Stamped, State, Uuid};
 
 impl Disks {
     fn stored(&self, partition: &PartitionRecord) -> u64 {
         self.size(&partition.topic, partition.partition_id.get())
-    }
-
-    pub(crate) fn size(&self, topic: &Uuid, partition: u32) -> u64 {
-        let Some(all) = self.replicas.get(topic) else { return 0 };
-        all.binary_search_by_key(&partition, |it| it.0).map_or(0, |place| all[place].1)
-    }
-
-    /// The broker chooses a directory regardless of its space, and directories may share a volume.
-    /// So all new replicas together must fit into the fullest one.
-    fn room(&self) -> u64 {
-        let room = |it: &Volume| it.usable.saturating_sub(it.total / 100 * HEADROOM_PERCENT);
-        self.volumes.iter().map(room).min().unwrap_or(0).saturating_sub(self.reserved)
     }
 }
 
 /// The reports of the active brokers.
 #[derive(Clone, Default)]
 pub(crate) struct Sizes {
-    pub(super) reports: BTreeMap<BrokerId, Arc<Disks>>,
+    pub(in crate::kraft::service) reports: BTreeMap<BrokerId, Arc<Disks>>,
     /// The brokers without a report, each with the reason.
-    pub(super) failures: BTreeMap<BrokerId, String>,
+    pub(in crate::kraft::service) failures: BTreeMap<BrokerId, String>,
     /// The reason why no broker was asked.
     pub(super) obstacle: Option<&'static str>,
+    /// The largest reported replica of each topic.
+    pub(super) largest: OnceLock<BTreeMap<Uuid, u64>>,
 }
 
 impl Sizes {
@@ -62,11 +32,17 @@ impl Sizes {
         !self.reports.is_empty()
     }
 
+    /// The reason why the first silent broker has no report, or why none was asked.
+    pub(crate) fn silence(&self) -> Option<String> {
+        let first = self.failures.first_key_value().map(|(id, why)| format!("broker {id}: {why}"));
+        first.or(self.obstacle.map(str::to_owned))
+    }
+
     /// The reason why some or all sizes are unknown.
     pub(crate) fn note(&self) -> Option<String> {
-        let first = self.failures.first_key_value().map(|(id, why)| format!("broker {id}: {why}"));
+        let first = self.silence();
         if !self.are_known() {
-            let why = first.as_deref().or(self.obstacle).unwrap_or("no broker is active");
+            let why = first.as_deref().unwrap_or("no broker is active");
             return Some(format!("counting replicas, not bytes, and checking no disk ({why})"));
         }
         let (silent, all) = (self.failures.len(), self.failures.len() + self.reports.len());
@@ -88,6 +64,20 @@ impl Sizes {
         self.reports.values().map(|it| it.stored(fields)).max()
     }
 
+    /// A size for a partition that has none, such as an offline one. Its lagging replicas will copy
+    /// it as soon as it has a leader, and the partitions of a topic are usually alike.
+    pub(super) fn guess(&self, topic: &Uuid) -> u64 {
+        let largest = self.largest.get_or_init(|| {
+            let mut largest = BTreeMap::<Uuid, u64>::new();
+            for (topic, all) in self.reports.values().flat_map(|it| &it.replicas) {
+                let most = largest.entry(*topic).or_default();
+                *most = all.iter().map(|it| it.bytes).fold(*most, u64::max);
+            }
+            largest
+        });
+        largest.get(topic).copied().unwrap_or(0)
+    }
+
     /// The bytes that `broker` must still store until its replica has `size`.
     pub(super) fn owed(
         &self,
@@ -103,9 +93,9 @@ impl Sizes {
         }
     }
 
-    /// The bytes that `broker` may get, including those that it owes.
-    pub(super) fn room(&self, broker: BrokerId) -> Option<u64> {
-        self.reports.get(&broker).map(|it| it.room())
+    /// The bytes that `broker` may get up to a use of `percent`, including those that it owes.
+    pub(super) fn room(&self, broker: BrokerId, percent: u64) -> Option<u64> {
+        self.reports.get(&broker).map(|it| it.room(percent))
     }
 
     /// The bytes that a running move must still copy.
@@ -114,19 +104,11 @@ impl Sizes {
         let behind = fields.adding.iter().filter(|id| !fields.isr.contains(id));
         Some(behind.map(|id| self.owed(partition, size, *id)).fold(0, u64::saturating_add))
     }
-
-    /// A new broker of `planned` that no longer has room for it, besides the running moves.
-    pub(crate) fn lacks_room(&self, state: &State, planned: &PlannedMove) -> Option<BrokerId> {
-        let size = |it: &Stamped<PartitionRecord>| self.of(it, leader_of(state, &it.fields));
-        let own = size(&state.partition(&planned.topic_uuid, planned.partition_id)?)?;
-        planned.added().find(|id| {
-            let running = state.reassigned_partitions().filter(|it| it.fields.adding.contains(id));
-            let owed = running.filter_map(|it| Some(self.owed(&it, size(&it)?, *id)));
-            owed.fold(own, u64::saturating_add) >= self.room(*id).unwrap_or(0)
-        })
-    }
 }
 
-pub(super) fn leader_of(state: &State, partition: &PartitionRecord) -> Option<BrokerId> {
+pub(in crate::kraft::service) fn leader_of(
+    state: &State,
+    partition: &PartitionRecord,
+) -> Option<BrokerId> {
     Some(state.broker(&partition.leader?.into())?.fields.broker_id)
 }

@@ -31,8 +31,14 @@ export const hasCordon = (id: number): boolean => jobList.value?.cordonedBrokers
 
 export const brokersTitle = (ids: number[]): string => `${ids.length === 1 ? "broker" : "brokers"} ${list(ids)}`;
 
+const scopes: Record<NonNullable<Job["scope"]>, string> = {
+  down_broker: "replacement of the replicas", failed_directory: "replacement of a failed directory",
+  full_disk: "relief of the disk", racks: "spread over the racks",
+};
+
 /** `drain of broker 3` */
 export function goalTitle(goal: Goal | Job): string {
+  if ("scope" in goal && goal.scope) return scopes[goal.scope] + (goal.brokers.length ? ` of ${brokersTitle(goal.brokers)}` : "");
   switch (goal.kind) {
     case "drain": return `drain of ${brokersTitle(goal.brokers)}`;
     case "replicate": return `change of ${plain(goal.topic ?? "a deleted topic")} to replication factor ${goal.replicationFactor}`;

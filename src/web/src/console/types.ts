@@ -94,7 +94,18 @@ export interface ClusterHealth {
   moving: number;
   awaitedBrokers?: number[];
   problems?: { kind: string; message: string }[];
+  warnings?: Warning[];
   migration?: Migration;
+}
+
+export interface Warning {
+  kind: string;
+  brokers: number[];
+  message: string;
+}
+
+export interface DiskList {
+  directories: { brokerId: number; path: string; failed: boolean; totalBytes: number; usableBytes: number }[];
 }
 
 export interface Migration {
@@ -141,13 +152,17 @@ export interface Plan {
   /** The pairs are the numbers now and after the plan. */
   brokers: { brokerId: number; rackId: string | null; replicas: [number, number]; leaders: [number, number]; bytes?: [number, number]; roomBytes?: number }[];
   /** The whole plan. The lists contain only its beginning. */
-  total: { moves: number; copies: number; stuck: number; belowMinIsr: number; bytes?: number };
+  total: { moves: number; copies: number; stuck: number; belowMinIsr: number; fewerRacks?: number; bytes?: number };
   sizesNote?: string;
 }
 
 export interface Job {
   id: number;
   kind: "drain" | "rebalance" | "replicate";
+  scope?: "down_broker" | "failed_directory" | "full_disk" | "racks";
+  /** The reason why the leader has started it by itself. */
+  cause?: string;
+  fewerRacks?: number;
   brokers: number[];
   topic: string | null;
   replicationFactor: number | null;
@@ -173,6 +188,7 @@ export interface JobList {
   available: boolean;
   jobs: Job[];
   cordonedBrokers: number[];
+  healing?: boolean;
 }
 
 export interface ElectionPlan {

@@ -1,10 +1,13 @@
 //! The commands of jobs, in both modes. Unlike a leader, they follow no plan.
 
+use std::collections::BTreeSet;
+
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::machine::Timestamp;
 use yakt::metadata::{
     AlterConfigs, AlterPartition, BrokerId, Change, ConfigChange, ConfigOperation, ConfigResource,
-    IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace, KafkaChange,
+    HealChange, HealSettings, IsrMember, JobAction, JobChange, JobGoal, JobMove, JobOutlook,
+    JobPace, JobScope, KafkaChange, ScopedGoal,
 };
 
 use super::super::model::jobs::{LISTS, RATES};
@@ -15,7 +18,7 @@ use super::{Draw, of};
 #[rustfmt::skip]
 pub(crate) const KINDS: &[&str] = &[
     "start", "start", "steer", "steer", "close", "advance", "advance", "advance", "advance", "end",
-    "settle", "throttle", "throttle", "minimum", "catch up", "catch up", "catch up",
+    "settle", "throttle", "throttle", "minimum", "catch up", "catch up", "catch up", "healing", "heal",
 ];
 
 impl Draw<'_> {
@@ -23,13 +26,37 @@ impl Draw<'_> {
         let all = self.model.jobs.all.iter().filter(|it| it.1.is_open() || self.one_in(8));
         let ids: Vec<_> = all.map(|it| *it.0).collect();
         let (id, count) = (self.some(&ids, 1).pop().unwrap_or(1), self.pick(&[1, 1, 2]));
-        let brokers = self.some(&[0, 1, 2, 3], count).into_iter().map(of).collect();
+        let brokers: BTreeSet<_> = self.some(&[0, 1, 2, 3], count).into_iter().map(of).collect();
         let pace = JobPace {
             max_moves: self.pick(&[None, None, Some(1), Some(2)]),
             throttle: self.pick(&[None, Some(0), Some(2_000), Some(2_000), Some(3_000)]),
             replan_after_ms: None,
         };
+        let scope = self.pick(&[JobScope::DownBroker, JobScope::FullDisk, JobScope::Racks]);
+        let named =
+            || if scope == JobScope::Racks { BTreeSet::new() } else { BTreeSet::clone(&brokers) };
         Some(Proposed::Kafka(KafkaChange::Job(match kind {
+            "healing" | "heal" if !self.model.has_healing() => return None,
+            "healing" => JobChange::Heal(HealChange::Alter(HealSettings {
+                is_on: self.pick(&[None, Some(true), Some(true), Some(true), Some(false)]),
+                throttle: pace.throttle,
+                max_moves: pace.max_moves,
+                max_down: self.pick(&[None, Some(0), Some(3)]),
+                begin_maintenance: if self.one_in(4) { brokers.clone() } else { BTreeSet::new() },
+                end_maintenance: if self.one_in(2) { brokers } else { BTreeSet::new() },
+                forgets_cancels: self.one_in(4),
+                after_ms: None,
+            })),
+            "heal" if self.one_in(4) => {
+                let goal =
+                    JobGoal::Scoped(ScopedGoal { scope, brokers: named(), is_automatic: false });
+                JobChange::Start { goal, pace, cordon: false }
+            }
+            "heal" => JobChange::Heal(HealChange::Start {
+                scope,
+                brokers: named(),
+                reason: String::new(),
+            }),
             "start" => {
                 let topic = self.some(&self.model.topic_uuids(), 1).pop().unwrap_or_default();
                 let replicate = JobGoal::Replicate { topic, factor: self.pick(&[0, 1, 2, 3, 4]) };

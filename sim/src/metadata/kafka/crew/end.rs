@@ -27,7 +27,13 @@ impl Crew {
     pub(in super::super) async fn check_end(&self) -> Result<(), Violation> {
         let upgrades = self.site.actors.contains(&Actor::Upgrader);
         self.mend_all();
-        jobs::finish(self).await?;
+        // Its own end has jobs and full disks already.
+        let heals = self.site.actors.contains(&Actor::Healer);
+        if heals {
+            self.check_healing().await?;
+        } else {
+            jobs::finish(self).await?;
+        }
         let (cluster, deadline) = (&self.site.cluster, rt::now::<SimEnv>() + RETURN_LIMIT);
         // Nodes that have lost acknowledged entries owe their brokers nothing.
         while !cluster.is_unrecoverable() {
@@ -44,7 +50,7 @@ impl Crew {
             rt::sleep::<SimEnv>(Duration::from_millis(200)).await;
         }
         self.reserve(true);
-        if !cluster.is_unrecoverable() {
+        if !cluster.is_unrecoverable() && !heals {
             self.check_plans().await?;
         }
         self.site.ids().into_iter().for_each(|id| self.site.kill(id));

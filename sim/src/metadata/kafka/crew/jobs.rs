@@ -6,6 +6,7 @@ use super::super::site::BROKERS;
 use super::Crew;
 use crate::cluster::Cluster;
 use crate::cluster::service::Pinned;
+use crate::metadata::actor::Actor;
 use crate::metadata::jobs::Brokers;
 
 impl Brokers for Crew {
@@ -19,6 +20,14 @@ impl Brokers for Crew {
 
     fn has_messages(&self, topic: &str) -> bool {
         topic.starts_with(DATA)
+    }
+
+    fn has_small_disks(&self) -> bool {
+        self.site.actors.contains(&Actor::Healer)
+    }
+
+    fn is_stocked(&self) -> bool {
+        !self.has_small_disks() || self.growth.lock().is_some()
     }
 
     fn set_down(&self, id: u32, is_down: bool) {

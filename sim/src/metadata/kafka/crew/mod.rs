@@ -23,6 +23,7 @@ use crate::world::runtime::spawn;
 mod admin;
 mod end;
 mod faults;
+mod healing;
 mod import;
 mod jobs;
 mod plans;
@@ -43,6 +44,8 @@ pub(in crate::metadata) struct Crew {
     faults: Mutex<Vec<(i32, Fault)>>,
     /// The broker whose copy the import under way has chosen.
     imported: Mutex<Option<i32>>,
+    /// The task that lets the disks grow.
+    growth: Mutex<Option<madsim::task::JoinHandle<()>>>,
 }
 
 fn name(topic: u32) -> String {
@@ -51,8 +54,8 @@ fn name(topic: u32) -> String {
 
 impl Crew {
     pub(super) fn new(site: Arc<Site>) -> Self {
-        let (clients, is_reserved, lost_configs, faults, imported) = Default::default();
-        Self { site, clients, is_reserved, lost_configs, faults, imported }
+        let (clients, is_reserved, lost_configs, faults, imported, growth) = Default::default();
+        Self { site, clients, is_reserved, lost_configs, faults, imported, growth }
     }
 
     fn is_reserved(&self) -> bool {
@@ -99,6 +102,7 @@ impl Crew {
                     site.route(|it| it == fault);
                 }));
             }
+            Action::Stock { percents } => self.stock(&percents).await,
             Action::Mend { broker } => self.mend(broker, None),
             Action::Create { topic, replicas, configs } => {
                 self.create(name(topic), replicas, configs).await;

@@ -50,6 +50,7 @@ impl Crew {
         self.site.with_judges(|it| {
             it.answers.restored(if imported.is_some() { 0 } else { index });
             it.ledger.restored();
+            it.healing.is_restored = true;
             it.epochs = Epochs::default();
         });
         if let Some(newest) = imported {

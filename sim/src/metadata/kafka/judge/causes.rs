@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::metadata::{
-    Change, ChosenLeader, ConfigResource, Election, ElectionCause, JobChange, KafkaChange,
+    Change, ChosenLeader, ConfigResource, Election, ElectionCause, HealChange, JobChange,
+    KafkaChange,
 };
 
 use super::case::{Call, Case, Memory, Step};
@@ -69,7 +70,12 @@ pub(super) fn needs_no_request(
                 | K::SweepTokens { .. }
                 | K::Idle
                 | K::NoteDivergence(..)
-                | K::Job(JobChange::Advance { .. } | JobChange::End { .. } | JobChange::Settle)
+                | K::Job(
+                    JobChange::Advance { .. }
+                        | JobChange::End { .. }
+                        | JobChange::Settle
+                        | JobChange::Heal(HealChange::Start { .. } | HealChange::Note { .. })
+                )
         ),
         Proposed::Tick | Proposed::Resume => true,
     }

@@ -20,6 +20,7 @@ use super::kraft::{self, Replica};
 use super::ledger::Ledger;
 use super::release::Release;
 use super::security::Setup;
+use super::space::HealingJudge;
 use crate::check::facts::Facts;
 use crate::check::nanos;
 use crate::cluster::Cluster;
@@ -57,6 +58,7 @@ pub(in crate::metadata) struct Judges {
     pub(super) history: History,
     has_history: bool,
     stale: stale::StaleBrokers,
+    pub(super) healing: HealingJudge,
     disks: Arc<[Mutex<Disk>]>,
     /// The copy that the next state must have come from.
     pub(super) imported: Option<Image>,
@@ -78,6 +80,7 @@ impl Judges {
             disputed: BTreeMap::new(),
             disks: Arc::default(),
             has_history: false,
+            healing: HealingJudge::default(),
             stale: stale::StaleBrokers::default(),
         }
     }
@@ -135,6 +138,11 @@ impl BrokerJudge for Judges {
             (1..=BROKERS)
                 .filter(|id| self.history.has_seal(*id))
                 .for_each(|id| self.stale.release(id));
+        }
+        if let Some((last, _)) =
+            oracle.newest().filter(|(it, _)| it.index == index && it.answer.is_ok())
+        {
+            self.healing.applied(self.answers.model(), &last.command.content, &self.disks)?;
         }
         if is_own {
             self.ledger.applied(image, end, state.active_version().machine);
@@ -237,6 +245,10 @@ impl Site {
     /// The disk of replica `id`, if that is a broker.
     pub(super) fn broker(&self, id: i32) -> Option<&Mutex<Disk>> {
         (1..=BROKERS).contains(&id).then(|| self.disk(id))
+    }
+
+    pub(super) fn disks(&self) -> &[Mutex<Disk>] {
+        &self.disks
     }
 
     pub(super) fn disk(&self, id: i32) -> &Mutex<Disk> {

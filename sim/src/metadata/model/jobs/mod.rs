@@ -4,13 +4,17 @@
 //! |---|---|
 //! | `moves` | the begin and the end of a job's moves |
 //! | `throttles` | the configs that slow them down |
+//! | `healing` | the jobs that the leader starts by itself |
 //! | `promises` | the guarantees that these rules must give |
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use yakt::metadata::{BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, Uuid};
+use yakt::metadata::{
+    BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobScope, Uuid,
+};
 
+use self::healing::Healing;
 pub(crate) use self::promises::Promises;
 use self::throttles::Throttles;
 pub(crate) use self::throttles::{LISTS, RATES};
@@ -18,6 +22,7 @@ use super::ballot::Ballot;
 use super::partitions::Partition;
 use super::{Answer, Model, RETENTION};
 
+pub(crate) mod healing;
 mod moves;
 mod promises;
 mod throttles;
@@ -39,6 +44,7 @@ pub(crate) struct Jobs {
     pub(crate) all: BTreeMap<u64, Job>,
     pub(crate) cordons: BTreeSet<u32>,
     throttles: Throttles,
+    pub(crate) healing: Healing,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -111,6 +117,10 @@ impl Job {
         match self.goal {
             JobGoal::Drain(_) => self.drained().iter().any(|id| replicas.contains(id)),
             JobGoal::Rebalance => true,
+            JobGoal::Scoped(ref it) => {
+                it.scope == JobScope::Racks
+                    || numbers(&it.brokers).iter().any(|id| replicas.contains(id))
+            }
             JobGoal::Replicate { topic, .. } => topic == of,
         }
     }
@@ -122,13 +132,16 @@ impl Job {
 
     /// The fields of the API that follow from the commands.
     pub(crate) fn describe(&self, id: u64) -> Value {
+        let scoped = if let JobGoal::Scoped(it) = &self.goal { Some(it) } else { None };
+        let brokers = scoped.map_or_else(|| self.drained(), |it| numbers(&it.brokers));
         let (kind, factor) = match self.goal {
-            JobGoal::Drain(_) => ("drain", None),
-            JobGoal::Rebalance => ("rebalance", None),
             JobGoal::Replicate { factor, .. } => ("replicate", Some(factor)),
+            _ if brokers.is_empty() => ("rebalance", None),
+            _ => ("drain", None),
         };
         json!({
-            "id": id, "kind": kind, "brokers": self.drained(), "topic": self.topic,
+            "id": id, "kind": kind, "brokers": brokers, "topic": self.topic,
+            "scope": scoped.map(|it| it.scope),
             "replicationFactor": factor, "state": self.state, "maxMoves": self.max_moves,
             "throttle": self.throttle, "replanAfterMs": self.replan_after_ms, "done": self.done,
             "moving": self.moves.len(), "blocked": self.outlook.is_blocked,
@@ -177,6 +190,7 @@ impl Model {
                 self.end_job(*id, failure.is_some(), planned.micros())?;
             }
             JobChange::Settle => self.complete_held_moves(rows),
+            JobChange::Heal(change) => self.heal(change, rows)?,
         }
         Ok(())
     }
@@ -193,6 +207,7 @@ impl Model {
     fn check_goal(&self, goal: &JobGoal) -> Result<Option<String>, &'static str> {
         match goal {
             JobGoal::Drain(brokers) => self.known(brokers).map(|_| None),
+            JobGoal::Scoped(it) => self.known(&it.brokers).map(|_| None),
             JobGoal::Rebalance => Ok(None),
             JobGoal::Replicate { topic, factor } => {
                 let name = self.topic_name(*topic).ok_or("unknown_topic")?;
@@ -260,7 +275,11 @@ impl Model {
             }
             Some(_) if job.has_ended() => job.outlook.is_blocked = false,
             Some(JobAction::Pause) => job.enter("paused", now, false),
-            Some(_) => job.enter("cancelled", now, false),
+            Some(_) => {
+                job.enter("cancelled", now, false);
+                let goal = job.goal.clone();
+                self.note_cancel(&goal);
+            }
         }
         if action == Some(JobAction::Cancel) {
             self.undo_moves(id, rows);
@@ -271,7 +290,7 @@ impl Model {
     fn end_job(&mut self, id: u64, has_failed: bool, planned: u64) -> Accepted {
         let (now, job) = (self.now, self.job(id)?.clone());
         require(job.runs() && job.moves.is_empty())?;
-        if !has_failed && job.goal != JobGoal::Rebalance {
+        if !has_failed && !matches!(job.goal, JobGoal::Rebalance | JobGoal::Scoped(_)) {
             let has_strayed = |it: &Partition| match job.goal {
                 JobGoal::Replicate { factor, .. } if it.replicas.len() == usize::from(factor) => {
                     it.moves()
@@ -281,12 +300,14 @@ impl Model {
             let mut own = self.partitions.iter().filter(|it| job.concerns(it.topic, &it.replicas));
             require(now < planned + RETENTION && !own.any(has_strayed))?;
         }
-        self.job(id)?.enter(if has_failed { "failed" } else { "done" }, now, has_failed);
+        let is_blocked = has_failed && !job.is_automatic();
+        self.job(id)?.enter(if has_failed { "failed" } else { "done" }, now, is_blocked);
         Ok(())
     }
 
     /// The commands that a restore has lost may have cancelled any job.
     pub(super) fn pause_jobs(&mut self) {
+        self.jobs.healing.is_suspended = self.jobs.healing.is_on;
         for job in self.jobs.all.values_mut() {
             job.moves.values_mut().for_each(|it| it.is_restored = true);
             if job.runs() {

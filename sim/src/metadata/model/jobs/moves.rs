@@ -175,6 +175,7 @@ impl Model {
             };
             let moving = (0..self.partitions.len()).filter(moves).count();
             require(job.runs() && moving < usize::from(job.max_moves))?;
+            require(self.allows_healing(job, &it.replicas, &to))?;
             require(it.leader.is_some() && !it.replicas.iter().any(|id| self.is_awaited(*id)))?;
             require(!it.replicas.iter().any(|id| self.has_diverged(*id)))?;
             self.allow_move(it.replicas.len(), to.len())?;

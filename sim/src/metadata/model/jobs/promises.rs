@@ -130,6 +130,16 @@ impl Promises {
                 .min(in_sync);
             ensure(new.isr.len() >= least, "a job takes the ISR below its minimum")?;
         }
+        let job = self.moves.get(&new.key()).and_then(|(id, _)| before.jobs.all.get(id));
+        if in_sync.is_some() && job.is_some_and(Job::is_automatic) {
+            let origin = old.origin();
+            let dropped = origin.iter().filter(|id| !new.replicas.contains(id)).count();
+            let replaced = new.isr.iter().filter(|id| !origin.contains(id)).count();
+            ensure(
+                dropped <= replaced,
+                "healing drops a replica before its replacement is in sync",
+            )?;
+        }
         if !new.moves() || (by_job.is_none() && new.target() != old.target()) {
             self.moves.remove(&new.key());
         }

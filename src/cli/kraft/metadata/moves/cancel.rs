@@ -14,12 +14,20 @@ impl Task {
     fn overlaps(&self, job: &Job) -> bool {
         match self {
             Self::Drain { brokers, .. } => job.brokers.iter().any(|id| brokers.contains(id)),
+            Self::Only { scope, brokers } => {
+                job.scope == Some(*scope)
+                    && (brokers.is_empty() || job.brokers.iter().any(|id| brokers.contains(id)))
+            }
             Self::Rebalance => job.kind == JobKind::Rebalance,
             Self::Replicate { topic, .. } => job.topic.as_ref() == Some(&topic.name),
         }
     }
 
     async fn running(&self, client: &Client<TokioEnv>) -> Result<BTreeSet<PartitionName>, Failure> {
+        // Only its job tells which moves belong to a scope.
+        if matches!(self, Self::Only { .. }) {
+            return Ok(BTreeSet::new());
+        }
         let (goal, all) = (self.goal(), client.reassignments().await?);
         let own =
             all.iter().map(|it| &it.fields).filter(|it| goal.concerns(it.topic, &it.removing));

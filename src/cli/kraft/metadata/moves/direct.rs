@@ -15,7 +15,7 @@ use crate::env::TokioEnv;
 use crate::kraft::api::{ElectionType, PartitionName, PlannedMove, ReassignPartitionRequest};
 use crate::kraft::client::{Client, ClientError};
 use crate::kraft::metadata::{BrokerId, BrokerRef, JobPace, PartitionRecord, TopicName, Uuid};
-use crate::kraft::mover::{Mover, Moving, Sight, Step};
+use crate::kraft::mover::{Mover, Moving, Purpose, Sight, Step};
 
 struct Driver<'a> {
     client: &'a Client<TokioEnv>,
@@ -118,6 +118,8 @@ impl Driver<'_> {
                 partition: it.clone(),
                 origin: self.origins.get(name).cloned(),
                 down: it.replicas.iter().copied().filter(|id| !open.contains(id)).collect(),
+                leader: None,
+                copies: Vec::new(),
             })
         });
         let (flights, others): (Vec<_>, Vec<_>) = own.partition(|it| it.origin.is_some());
@@ -126,7 +128,12 @@ impl Driver<'_> {
             now: self.begun.elapsed(),
             is_running: true,
             bytes,
-            is_rebalance: matches!(self.task, Task::Rebalance),
+            purpose: if matches!(self.task, Task::Rebalance) {
+                Purpose::Rebalance
+            } else {
+                Purpose::Move
+            },
+            hold: None,
             free: usize::from(limit).saturating_sub(running.len()),
             replan_after: Duration::from_millis(patience.into()),
             flights,

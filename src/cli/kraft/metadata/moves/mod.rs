@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 
-use super::{Common, Failure, cordons, ids, jobs, plan, print};
+use super::{Common, Failure, cordons, heal, ids, jobs, plan, print};
 use crate::cli::signals::asked_to_stop;
 use crate::config::parse_duration;
 use crate::env::TokioEnv;
@@ -17,17 +17,20 @@ use crate::kraft::api::{
     StartJobRequest,
 };
 use crate::kraft::client::{Client, ClientError};
-use crate::kraft::metadata::{BrokerId, JobGoal, JobPace, TopicRecord};
+use crate::kraft::metadata::{BrokerId, JobGoal, JobPace, JobScope, ScopedGoal, TopicRecord};
 
 mod cancel;
 mod direct;
 
-/// Even out replicas and leaders across brokers and racks.
+/// Even out replicas, leaders and the use of disks across brokers and racks.
 ///
 /// It shows its plan first. After an interruption, the running moves go on, and the same command
 /// resumes. Fenced and cordoned brokers keep their replicas, and get no others.
 #[derive(clap::Args)]
 pub(crate) struct Args {
+    /// Only spread the partitions over the racks, with the fewest copies
+    #[arg(long, value_name = "racks", value_parser = ["racks"], ignore_case = true, hide_possible_values = true)]
+    only: Option<String>,
     #[command(flatten)]
     pace: Pace,
     #[command(flatten)]
@@ -42,10 +45,10 @@ pub(crate) struct Pace {
     /// The bytes per second that each broker may copy, such as 50MB, or none
     #[arg(long, value_name = "RATE", value_parser = jobs::rate, conflicts_with = "cancel")]
     throttle: Option<u64>,
-    /// Choose another broker when the target of a move is down for this time [default: 1m]
+    /// Wait this long for a target or a rack that is down, and then choose another broker [default: 1m]
     #[arg(long, value_name = "DURATION", value_parser = patience, conflicts_with = "cancel")]
     replan_after: Option<u32>,
-    /// Return as soon as the job runs; `yakt jobs` shows it. A drain then cordons its brokers
+    /// Return as soon as the job runs; `yakt jobs list` shows it. A drain then cordons its brokers
     #[arg(long, conflicts_with_all = ["timeout", "cancel"])]
     detach: bool,
     /// Pause and fail after this time, such as 2h; the running moves go on
@@ -62,10 +65,35 @@ fn patience(text: &str) -> Result<u32, String> {
     millis.filter(|it| *it <= REPLAN_AFTER_MS_MAX).ok_or_else(|| "expected at most 1d".to_owned())
 }
 
+/// The replicas to which a drain is limited.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(crate) enum Only {
+    /// Those in a failed log directory
+    #[value(alias = "failed_directory", alias = "failed-directories")]
+    FailedDirectory,
+    /// Enough of them to take a nearly full disk down to 75%
+    #[value(alias = "full_disk")]
+    FullDisk,
+    /// All, but only while the broker is down
+    #[value(alias = "down_broker")]
+    DownBroker,
+}
+
+impl From<Only> for JobScope {
+    fn from(only: Only) -> Self {
+        match only {
+            Only::FailedDirectory => Self::FailedDirectory,
+            Only::FullDisk => Self::FullDisk,
+            Only::DownBroker => Self::DownBroker,
+        }
+    }
+}
+
 /// The work that a command asks for.
 pub(super) enum Task {
     Drain { brokers: Vec<BrokerId>, cordon: bool },
     Rebalance,
+    Only { scope: JobScope, brokers: Vec<BrokerId> },
     Replicate { topic: TopicRecord, factor: u16 },
 }
 
@@ -74,6 +102,11 @@ impl Task {
         match self {
             Self::Drain { brokers, .. } => JobGoal::Drain(brokers.iter().copied().collect()),
             Self::Rebalance => JobGoal::Rebalance,
+            Self::Only { scope, brokers } => JobGoal::Scoped(ScopedGoal {
+                scope: *scope,
+                brokers: brokers.iter().copied().collect(),
+                is_automatic: false,
+            }),
             Self::Replicate { topic, factor } => {
                 JobGoal::Replicate { topic: topic.uuid, factor: *factor }
             }
@@ -94,6 +127,11 @@ impl Task {
                 ..of(JobKind::Drain)
             },
             Self::Rebalance => of(JobKind::Rebalance),
+            Self::Only { scope, brokers } => StartJobRequest {
+                scope: Some(*scope),
+                brokers: Some(brokers.clone()),
+                ..of(if brokers.is_empty() { JobKind::Rebalance } else { JobKind::Drain })
+            },
             Self::Replicate { topic, factor } => StartJobRequest {
                 topic: Some(topic.name.clone()),
                 replication_factor: Some(*factor),
@@ -117,6 +155,14 @@ impl Task {
         match self {
             Self::Drain { brokers, .. } => client.plan_moves(brokers).await,
             Self::Rebalance => client.plan_moves(&[]).await,
+            Self::Only { scope, brokers } => {
+                let drain = if brokers.is_empty() {
+                    String::new()
+                } else {
+                    format!("&drain={}", ids(brokers))
+                };
+                client.plan(&format!("/plan_moves?scope={}{drain}", scope.as_str())).await
+            }
             Self::Replicate { topic, factor } => {
                 client.plan_replication(&topic.name, *factor).await
             }
@@ -133,6 +179,9 @@ impl Task {
                 "brokers {} are empty after {done}. Stop each, and run `yakt brokers remove ID`",
                 ids(brokers)
             ),
+            Self::Only { scope, brokers } => {
+                format!("done after {done}: {}", jobs::scoped(*scope, brokers))
+            }
             Self::Rebalance => format!("the brokers are balanced after {done}"),
             Self::Replicate { topic, factor } => {
                 format!("topic {} has the replication factor {factor} after {done}", topic.name)
@@ -141,8 +190,10 @@ impl Task {
     }
 }
 
-pub(crate) async fn rebalance(Args { pace, common }: Args) -> Result<(), Failure> {
-    run(&common, &common.client().await?, &Task::Rebalance, &pace).await
+pub(crate) async fn rebalance(Args { only, pace, common }: Args) -> Result<(), Failure> {
+    let task = only
+        .map_or(Task::Rebalance, |_| Task::Only { scope: JobScope::Racks, brokers: Vec::new() });
+    run(&common, &common.client().await?, &task, &pace).await
 }
 
 pub(super) async fn run(
@@ -153,6 +204,9 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     if common.stale && !common.dry_run {
         return Err("moves need current data: --stale works only with --dry-run".into());
+    }
+    if matches!(task, Task::Only { .. }) {
+        heal::check_available(client, "--only").await?;
     }
     let known = jobs::all(client).await?;
     if pace.cancel {
@@ -272,5 +326,6 @@ async fn attend(client: &Client<TokioEnv>, task: &Task, pace: &Pace) -> Result<u
     if is_stuck(&job) && job.state != JobState::Paused {
         plan::stuck(&task.plan(client).await?)?;
     }
+    jobs::note_racks(&job);
     jobs::check_done(&job).map(|()| job.done)
 }

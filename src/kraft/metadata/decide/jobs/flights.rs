@@ -287,6 +287,9 @@ impl Draft<'_> {
         if !job.is_running() || moving >= job.max_moves.into() || flights >= JOB_MOVES_MAX {
             return Err(conflict("the job is not running, or too many moves are in flight"));
         }
+        if let Some(scope) = job.goal.scope().filter(|_| job.goal.is_automatic()) {
+            decider.check_automatic_move(scope, one)?;
+        }
         let next = decider.begun(row, one)?;
         let flight =
             Flight { origin: from.clone(), target: to.clone(), bytes: *bytes, is_restored: false };

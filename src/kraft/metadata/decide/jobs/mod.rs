@@ -18,10 +18,11 @@ use crate::kraft::metadata::limits::{ENDED_JOBS_MAX, HISTORY_WINDOW, OPEN_JOBS_M
 use crate::kraft::metadata::state::{Entry, Jobs, State};
 use crate::kraft::metadata::{
     BrokerId, JobAction, JobChange, JobGoal, JobOutlook, JobPace, JobState, Op, PartitionId,
-    PartitionKey, Rejection, RejectionCode, StoredJob, Timestamp, TopicName,
+    PartitionKey, Rejection, RejectionCode, ScopedGoal, StoredJob, Timestamp, TopicName,
 };
 
 mod flights;
+mod healing;
 mod throttles;
 
 fn conflict(message: impl Into<String>) -> Rejection {
@@ -74,6 +75,7 @@ impl Decider<'_> {
             JobChange::Advance { id, moves, outlook } => draft.advance(*id, moves, outlook)?,
             JobChange::End { id, failure, planned } => draft.end(*id, failure.clone(), *planned)?,
             JobChange::Settle => draft.complete_held_moves(),
+            JobChange::Heal(change) => draft.heal(change)?,
         }
         let mut entries = draft.write_throttles();
         entries.extend(draft.rows.into_values());
@@ -84,7 +86,7 @@ impl Decider<'_> {
     fn has_strayed(&self, goal: &JobGoal, planned: Timestamp) -> bool {
         let State { partitions, topics, .. } = self.state;
         let factor = match goal {
-            JobGoal::Rebalance => return false,
+            JobGoal::Rebalance | JobGoal::Scoped(_) => return false,
             JobGoal::Drain(_) => None,
             JobGoal::Replicate { factor, .. } => Some(usize::from(*factor)),
         };
@@ -110,7 +112,9 @@ impl Decider<'_> {
     /// Refuses a goal that cannot be reached. Returns the name of its topic.
     pub(super) fn check_goal(&self, goal: &JobGoal) -> Result<Option<TopicName>, Rejection> {
         let (topic, factor) = match goal {
-            JobGoal::Drain(brokers) => return self.check_known(brokers).map(|()| None),
+            JobGoal::Drain(brokers) | JobGoal::Scoped(ScopedGoal { brokers, .. }) => {
+                return self.check_known(brokers).map(|()| None);
+            }
             JobGoal::Rebalance => return Ok(None),
             JobGoal::Replicate { topic, factor } => (topic, usize::from(*factor)),
         };
@@ -195,6 +199,7 @@ impl Draft<'_> {
             done: 0,
             bytes_done: 0,
             outlook: JobOutlook::default(),
+            cause: None,
         };
         all.insert(id, job);
         Ok(id)
@@ -227,7 +232,11 @@ impl Draft<'_> {
             None => {}
             Some(_) if job.state.has_ended() => job.outlook.is_blocked = false,
             Some(JobAction::Pause) => job.enter(JobState::Paused, now, None),
-            Some(JobAction::Cancel) => job.enter(JobState::Cancelled, now, None),
+            Some(JobAction::Cancel) => {
+                job.enter(JobState::Cancelled, now, None);
+                let harms = job.goal.harms().into_iter().filter(|_| state.healing().is_on);
+                self.jobs.healing.cancelled.extend(harms);
+            }
             Some(JobAction::Resume) => {
                 job.enter(JobState::Running, now, None);
                 self.watch_running_moves(id)?;

@@ -172,3 +172,21 @@ impl Draft<'_> {
         Some(Stamped { timestamp: self.decider.now, fields }.into())
     }
 }
+
+impl State {
+    /// The lowest rate that holds for the copy from `leader` to `follower`, whoever has set it.
+    pub(crate) fn throttle_of_copy(
+        &self,
+        (topic, partition): PartitionKey,
+        leader: BrokerId,
+        follower: BrokerId,
+    ) -> Option<u64> {
+        let rates = Side::BOTH.into_iter().zip([leader, follower]).filter_map(|(side, broker)| {
+            let (own, (_, list)) = (format!("{partition}:{broker}"), list_of(self, topic, side)?);
+            list.split(',').map(str::trim).find(|item| *item == "*" || *item == own)?;
+            let rate = |id| self.configs.value(&ConfigResource::Broker(id), side.rate());
+            rate(Some(broker)).or_else(|| rate(None))?.trim().parse().ok()
+        });
+        rates.min()
+    }
+}

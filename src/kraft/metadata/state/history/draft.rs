@@ -145,6 +145,7 @@ impl State {
                     | Action::RepairPartitions
                     | Action::AdvanceJob
                     | Action::AlterJob
+                    | Action::AlterHealing
             ),
             topics: Topics::default(),
             offset: (!matches!(op, Op::Switch(..))).then_some(self.next_offset),

@@ -7,7 +7,8 @@ use super::{Action, Kind, Lane};
 use crate::kraft::metadata::security::acl;
 use crate::kraft::metadata::{
     Acl, BrokerId, BrokerRef, ClientResource, ConfigResource, DivergentFetch, ElectionCause,
-    JobChange, JobGoal, KafkaResource, Note, Op, QuotaEntity, State, Switch, TokenPeriod, Uuid,
+    HealChange, JobChange, JobGoal, KafkaResource, Note, Op, QuotaEntity, State, Switch,
+    TokenPeriod, Uuid,
 };
 use crate::quote::shortened;
 
@@ -204,15 +205,16 @@ impl State {
     /// A job that starts is named by its goal, because its id is not known yet.
     fn job_subject(&self, change: &JobChange) -> (Action, Lane, Object<'_>) {
         let of = |brokers: &BTreeSet<BrokerId>| {
-            numbered(
-                Kind::Broker,
-                brokers.iter().map(BrokerId::to_string).collect::<Vec<_>>().join(","),
-            )
+            let ids: Vec<_> = brokers.iter().map(BrokerId::to_string).collect();
+            if ids.is_empty() { CLUSTER } else { numbered(Kind::Broker, ids.join(",")) }
         };
         let (action, object) = match change {
             JobChange::Start { goal, .. } => match goal {
                 JobGoal::Drain(brokers) => (Action::DrainBrokers, of(brokers)),
-                JobGoal::Rebalance => (Action::Rebalance, CLUSTER),
+                JobGoal::Scoped(it) if !it.brokers.is_empty() => {
+                    (Action::DrainBrokers, of(&it.brokers))
+                }
+                JobGoal::Rebalance | JobGoal::Scoped(_) => (Action::Rebalance, CLUSTER),
                 JobGoal::Replicate { topic, .. } => {
                     (Action::ReplicateTopic, self.topic_object(*topic))
                 }
@@ -225,8 +227,18 @@ impl State {
             JobChange::End { id, .. } => (Action::EndJob, numbered(Kind::Job, id)),
             JobChange::Advance { id, .. } => (Action::AdvanceJob, numbered(Kind::Job, id)),
             JobChange::Settle => (Action::AdvanceJob, (Kind::Job, "".into())),
+            JobChange::Heal(HealChange::Alter(it)) => {
+                (Action::AlterHealing, of(&(&it.begin_maintenance | &it.end_maintenance)))
+            }
+            JobChange::Heal(HealChange::Start { brokers, .. }) => (Action::Heal, of(brokers)),
+            JobChange::Heal(HealChange::Note { .. }) => (Action::HoldHealing, CLUSTER),
         };
-        (action, if action == Action::AdvanceJob { Lane::Routine } else { Lane::Settings }, object)
+        let lane = match action {
+            Action::AdvanceJob => Lane::Routine,
+            Action::HoldHealing => Lane::Brokers,
+            _ => Lane::Settings,
+        };
+        (action, lane, object)
     }
 
     fn topic_object(&self, uuid: Uuid) -> Object<'_> {

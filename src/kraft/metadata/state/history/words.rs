@@ -80,6 +80,9 @@ words! {
     EndJob = "end_job",
     RefuseBroker = "refuse_broker",
     ConfirmStopped = "confirm_stopped",
+    AlterHealing = "alter_healing",
+    Heal = "heal",
+    HoldHealing = "hold_healing",
 }
 
 words! {

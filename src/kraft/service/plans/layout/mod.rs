@@ -4,20 +4,29 @@
 //! exceeds a broker's room. Moves run in any order, so a replica that leaves makes no room.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use self::topic::Topic;
 use crate::kraft::metadata::BrokerId;
 
 mod balance;
+mod bytes;
 #[cfg(test)]
 mod tests;
+mod topic;
 
+/// The weight of the broker with the largest capacity, and of all brokers unless sizes matter.
+const WEIGHT_MAX: u128 = 1_024;
+
+#[derive(Clone)]
 pub(super) struct Broker {
     rack: usize,
     /// Whether it may get replicas.
     is_target: bool,
     /// Its further copies must stay below this many bytes.
     room: u64,
+    /// [`WEIGHT_MAX`] squared, divided by its weight. Its share of the replicas follows that weight.
+    scale: u128,
     stored: usize,
     led: usize,
     bytes: i128,
@@ -25,11 +34,13 @@ pub(super) struct Broker {
 
 impl Broker {
     pub(super) const fn new(rack: usize, is_target: bool) -> Self {
-        Self { rack, is_target, room: u64::MAX, stored: 0, led: 0, bytes: 0 }
+        Self { rack, is_target, room: u64::MAX, scale: WEIGHT_MAX, stored: 0, led: 0, bytes: 0 }
     }
 }
 
+#[derive(Clone)]
 struct Partition {
+    topic: usize,
     replicas: Vec<BrokerId>,
     /// The bytes of one replica. 0 in a plan without sizes.
     size: u64,
@@ -42,6 +53,7 @@ enum Load {
     Leadership,
 }
 
+#[derive(Clone)]
 pub(super) struct Layout {
     brokers: BTreeMap<BrokerId, Broker>,
     targets: Vec<BrokerId>,
@@ -49,6 +61,9 @@ pub(super) struct Layout {
     partitions: Vec<Partition>,
     /// The sum of their sizes.
     size: u64,
+    topics: Vec<Topic>,
+    /// The difference between two levels from which sizes matter.
+    share_gap: u128,
     /// The earlier replicas of the partitions that were touched.
     origins: BTreeMap<usize, Vec<BrokerId>>,
 }
@@ -56,7 +71,8 @@ pub(super) struct Layout {
 impl Layout {
     pub(super) fn new(brokers: BTreeMap<BrokerId, Broker>) -> Self {
         let targets = brokers.iter().filter(|(_, it)| it.is_target).map(|(id, _)| *id).collect();
-        Self { brokers, targets, partitions: Vec::new(), size: 0, origins: BTreeMap::new() }
+        let (partitions, topics, origins) = Default::default();
+        Self { brokers, targets, partitions, size: 0, topics, share_gap: u128::MAX / 2, origins }
     }
 
     pub(super) fn knows(&self, id: BrokerId) -> bool {
@@ -64,16 +80,19 @@ impl Layout {
     }
 
     /// Adds a partition that may move, and returns its place. All its brokers must be known.
-    pub(super) fn add(&mut self, replicas: Vec<BrokerId>, size: u64) -> usize {
-        self.count(&replicas, size, 1);
+    /// Topics are numbered from 0.
+    pub(super) fn add(&mut self, topic: usize, replicas: Vec<BrokerId>, size: u64) -> usize {
+        self.add_fixed(topic, &replicas, size);
+        self.topics[topic].places.push(self.partitions.len());
         self.size = self.size.saturating_add(size);
-        self.partitions.push(Partition { replicas, size });
+        self.partitions.push(Partition { topic, replicas, size });
         self.partitions.len() - 1
     }
 
     /// Adds a partition that only counts.
-    pub(super) fn add_fixed(&mut self, replicas: &[BrokerId], size: u64) {
-        self.count(replicas, size, 1);
+    pub(super) fn add_fixed(&mut self, topic: usize, replicas: &[BrokerId], size: u64) {
+        self.topics.resize_with(self.topics.len().max(topic + 1), Topic::default);
+        self.count(topic, replicas, size, 1);
     }
 
     pub(super) fn limit(&mut self, id: BrokerId, room: u64) {
@@ -105,22 +124,31 @@ impl Layout {
         self.brokers[&id].bytes.try_into().unwrap_or(u64::MAX)
     }
 
-    /// Replaces `from` wherever another broker is free. Touches no other partition.
-    pub(super) fn drain(&mut self, from: BrokerId) {
+    /// Replaces `from` wherever it `must_leave` and another broker is free. Touches no other partition.
+    pub(super) fn drain(&mut self, from: BrokerId, must_leave: impl Fn(usize) -> bool) {
         for place in self.movable() {
-            let replicas = self.replicas(place);
-            let was_first = replicas.first() == Some(&from);
-            if !replicas.contains(&from) {
-                continue;
+            if self.replicas(place).contains(&from)
+                && must_leave(place)
+                && let Some(to) = self.best_target(place, Some(from))
+            {
+                self.replace(place, from, to);
             }
-            let Some(to) = self.best_target(place, Some(from)) else { continue };
-            self.hand_over(Load::Replica, place, from, to);
-            let active =
-                self.replicas(place).iter().copied().filter(|id| self.brokers[id].is_target);
-            let first = active.min_by_key(|id| self.led(*id) - usize::from(was_first && *id == to));
-            if let Some(first) = first.filter(|_| was_first) {
-                self.hand_over(Load::Leadership, place, to, first);
-            }
+        }
+    }
+
+    /// Replaces `from` in one partition, unless that crowds a rack. Returns whether it did.
+    pub(super) fn shed(&mut self, place: usize, from: BrokerId) -> bool {
+        let to = self.best_target(place, Some(from)).filter(|to| self.may_take(place, from, *to));
+        to.map(|to| self.replace(place, from, to)).is_some()
+    }
+
+    fn replace(&mut self, place: usize, from: BrokerId, to: BrokerId) {
+        let was_first = self.replicas(place).first() == Some(&from);
+        self.hand_over(Load::Replica, place, from, to);
+        let active = self.replicas(place).iter().copied().filter(|id| self.brokers[id].is_target);
+        let first = active.min_by_key(|id| self.led(*id) - usize::from(was_first && *id == to));
+        if let Some(first) = first.filter(|_| was_first) {
+            self.hand_over(Load::Leadership, place, to, first);
         }
     }
 
@@ -136,7 +164,7 @@ impl Layout {
     /// Places an empty partition on up to `factor` brokers.
     pub(super) fn create(&mut self, factor: usize) -> &[BrokerId] {
         let first = self.targets.iter().copied().min_by_key(|id| self.led(*id));
-        let place = self.add(first.into_iter().collect(), 0);
+        let place = self.add(0, first.into_iter().collect(), 0);
         self.grow(place, factor);
         self.replicas(place)
     }
@@ -171,6 +199,21 @@ impl Layout {
         }
     }
 
+    fn undo_all(&mut self) {
+        self.origins.keys().copied().collect::<Vec<_>>().into_iter().for_each(|it| self.undo(it));
+        self.origins.clear();
+    }
+
+    /// The number of racks in which `brokers` are.
+    pub(super) fn racks_of<'a>(&self, brokers: impl IntoIterator<Item = &'a BrokerId>) -> usize {
+        brokers.into_iter().map(|id| self.brokers[id].rack).collect::<BTreeSet<_>>().len()
+    }
+
+    /// Whether another replica of a partition is in the rack of `id`.
+    pub(super) fn shares_rack(&self, place: usize, id: BrokerId) -> bool {
+        self.in_rack(place, id, Some(id)) > 0
+    }
+
     /// All places, in a scattered order, so that no broker gets a whole topic.
     fn scattered(&self) -> Vec<usize> {
         let mut places: Vec<_> = (0..self.partitions.len()).collect();
@@ -195,10 +238,33 @@ impl Layout {
     }
 
     /// Bytes decide about a partition above the mean size. Otherwise the emptiest broker would get
-    /// all small ones.
-    fn fullness(&self, place: usize, id: BrokerId) -> (u64, usize) {
-        let is_large = self.size(place) > self.size / self.partitions.len() as u64;
-        (if is_large { self.bytes(id) } else { 0 }, self.stored(id))
+    /// all small ones. The partition counts, whether the broker has it yet or not.
+    fn fullness(&self, place: usize, id: BrokerId) -> (u128, u128, usize) {
+        let Partition { topic, ref replicas, size } = self.partitions[place];
+        let (is_large, new) =
+            (size > self.size / self.partitions.len() as u64, u64::from(!replicas.contains(&id)));
+        (
+            if is_large {
+                self.per_weight(id, self.bytes(id).saturating_add(new * size))
+            } else {
+                0
+            },
+            self.per_weight(id, self.stored(id) as u64 + new),
+            self.topics[topic].count(Load::Replica, id),
+        )
+    }
+
+    fn may_take(&self, place: usize, from: BrokerId, to: BrokerId) -> bool {
+        !self.replicas(place).contains(&to)
+            && self.keeps_racks(place, from, to)
+            && self.fits(place, to)
+    }
+
+    /// Whether `from` has a replica that would crowd the rack of `to` no more than its own.
+    fn keeps_racks(&self, place: usize, from: BrokerId, to: BrokerId) -> bool {
+        self.replicas(place).contains(&from)
+            && (self.brokers[&from].rack == self.brokers[&to].rack
+                || self.in_rack(place, to, Some(from)) <= self.in_rack(place, from, Some(from)))
     }
 
     fn fits(&self, place: usize, id: BrokerId) -> bool {
@@ -231,10 +297,10 @@ impl Layout {
     }
 
     fn set(&mut self, place: usize, next: Vec<BrokerId>) {
-        let (size, before) =
-            (self.size(place), std::mem::take(&mut self.partitions[place].replicas));
-        self.count(&before, size, -1);
-        self.count(&next, size, 1);
+        let Partition { topic, size, .. } = self.partitions[place];
+        let before = std::mem::take(&mut self.partitions[place].replicas);
+        self.count(topic, &before, size, -1);
+        self.count(topic, &next, size, 1);
         let origin = self.origins.entry(place).or_insert_with(|| before.clone());
         for id in before.iter().filter(|id| !origin.contains(id)) {
             self.brokers.entry(*id).and_modify(|it| it.room = it.room.saturating_add(size));
@@ -245,12 +311,14 @@ impl Layout {
         self.partitions[place].replicas = next;
     }
 
-    fn count(&mut self, replicas: &[BrokerId], size: u64, step: i8) {
+    fn count(&mut self, topic: usize, replicas: &[BrokerId], size: u64, step: i8) {
         for (position, id) in replicas.iter().enumerate() {
             let Some(broker) = self.brokers.get_mut(id) else { continue };
             broker.stored = broker.stored.saturating_add_signed(step.into());
             broker.bytes += i128::from(size) * i128::from(step);
+            self.topics[topic].change(Load::Replica, *id, step);
             if position == 0 {
+                self.topics[topic].change(Load::Leadership, *id, step);
                 broker.led = broker.led.saturating_add_signed(step.into());
             }
         }

@@ -22,7 +22,7 @@ fn sized(
         racks.iter().enumerate().map(|(n, rack)| (id(n), Broker::new(*rack, Some(n) != drained)));
     let mut layout = Layout::new(brokers.collect());
     for (place, replicas) in partitions.iter().enumerate() {
-        layout.add(replicas.iter().copied().map(id).collect(), size(place));
+        layout.add(0, replicas.iter().copied().map(id).collect(), size(place));
     }
     layout
 }
@@ -59,8 +59,95 @@ fn brokers_with_equal_counts_swap_large_replicas_for_small_ones() {
 fn a_full_disk_is_no_reason_to_give_up_a_rack() {
     let mut layout = sized(&[0, 1, 0, 1], Some(0), &[vec![0, 1]], |_| 10);
     layout.limit(id(2), 5);
-    layout.drain(id(0));
+    layout.drain(id(0), |_| true);
     assert_eq!(layout.origin(0), None);
+}
+
+const GB: u64 = 1_000_000_000;
+
+/// One topic with a replica of 10 GB for each 10 GB that `stored` names, on disks of `capacities`.
+fn disks(capacities: &[u64], stored: &[u64]) -> Layout {
+    let each = stored.iter().enumerate().flat_map(|(n, gb)| (0..gb / 10).map(move |_| vec![n]));
+    let mut layout = sized(&vec![0; stored.len()], None, &each.collect::<Vec<_>>(), |_| 10 * GB);
+    layout.weigh(&capacities.iter().enumerate().map(|(n, gb)| (id(n), gb * GB)).collect());
+    layout
+}
+
+fn percents(layout: &Layout, capacities: &[u64]) -> Vec<u64> {
+    capacities.iter().enumerate().map(|(n, gb)| layout.bytes(id(n)) * 100 / (gb * GB)).collect()
+}
+
+#[test]
+fn disks_of_different_sizes_get_even_shares() {
+    let capacities = [4_000, 4_000, 1_000];
+    for (stored, moved) in [([1_200, 1_200, 300], 0), ([960, 960, 970], 64)] {
+        let mut layout = disks(&capacities, &stored);
+        layout.rebalance();
+        let all = percents(&layout, &capacities);
+        assert!(all.iter().all(|it| it.abs_diff(all[0]) <= 2), "{all:?}");
+        assert_eq!(copies(&layout), moved);
+    }
+}
+
+#[test]
+fn nearly_empty_disks_get_even_numbers_whatever_their_sizes() {
+    let mut layout = disks(&[40_000, 40_000, 10_000], &[90, 0, 0]);
+    layout.rebalance();
+    assert!((0..3).all(|n| layout.stored(id(n)) == 3));
+}
+
+#[test]
+fn even_numbers_do_not_fill_the_disk_of_a_huge_partition() {
+    let partitions: Vec<_> = (0..21).map(|place| vec![usize::from(place > 0)]).collect();
+    let mut layout = sized(&[0, 0], None, &partitions, |it| if it == 0 { 60 * GB } else { 3 * GB });
+    layout.weigh(&[(id(0), 100 * GB), (id(1), 100 * GB)].into());
+    layout.rebalance();
+    assert_eq!(copies(&layout), 0);
+}
+
+#[test]
+fn a_drain_fills_the_other_disks_to_even_shares() {
+    let capacities = [4_000, 4_000, 1_000];
+    let partitions = vec![vec![0]; 100];
+    let mut layout = sized(&[0; 3], Some(0), &partitions, |_| 10 * GB);
+    layout.weigh(&capacities.iter().enumerate().map(|(n, gb)| (id(n), gb * GB)).collect());
+    layout.drain(id(0), |_| true);
+    assert_eq!(percents(&layout, &capacities), [0, 20, 20]);
+}
+
+/// Topics with these numbers of partitions, striped over the first three brokers.
+fn grown(racks: &[usize], topics: &[usize], factor: usize) -> Layout {
+    let mut layout = layout(racks, None, &[]);
+    for (topic, count) in topics.iter().enumerate() {
+        for first in topic..topic + count {
+            layout.add(topic, (first..first + factor).map(|n| id(n % 3)).collect(), 0);
+        }
+    }
+    layout
+}
+
+fn spread(counts: impl Iterator<Item = usize> + Clone) -> usize {
+    counts.clone().max().unwrap() - counts.min().unwrap()
+}
+
+#[test]
+fn three_brokers_become_six_and_each_topic_is_even() {
+    for (racks, factor) in
+        [[0; 6], [0, 1, 2, 0, 1, 2]].iter().flat_map(|it| [(it, 1), (it, 2), (it, 3)])
+    {
+        let mut layout = grown(racks, &[12, 12, 6, 24, 1, 1, 3, 7], factor);
+        layout.rebalance();
+        for load in [Load::Replica, Load::Leadership] {
+            for topic in &layout.topics {
+                assert!(
+                    spread((0..6).map(|n| topic.count(load, id(n)))) <= 1,
+                    "{racks:?} {factor}"
+                );
+            }
+        }
+        assert!(spread((0..6).map(|n| layout.led(id(n)))) <= 1, "{racks:?} {factor}");
+        assert!(spread((0..6).map(|n| layout.stored(id(n)))) <= 1, "{racks:?} {factor}");
+    }
 }
 
 fn clusters() -> impl Strategy<Value = (Vec<usize>, Vec<Vec<usize>>)> {
@@ -73,6 +160,29 @@ fn clusters() -> impl Strategy<Value = (Vec<usize>, Vec<Vec<usize>>)> {
 
 proptest! {
     #[test]
+    fn rebalances_come_to_rest_and_make_no_disk_much_fuller(
+        (racks, partitions) in clusters(),
+        sizes in prop::collection::vec((0..4_usize, 0..40_u64, 0..3_u32), 60),
+        capacities in prop::collection::vec(prop::sample::select(vec![500, 1_000, 1_000, 4_000]), 9),
+    ) {
+        let mut layout = layout(&racks, None, &[]);
+        for (replicas, (topic, size, power)) in partitions.iter().zip(sizes) {
+            layout.add(topic, replicas.iter().copied().map(id).collect(), size * GB / 10_u64.pow(power));
+        }
+        let capacities = &capacities[..racks.len()];
+        layout.weigh(&capacities.iter().enumerate().map(|(n, gb)| (id(n), gb * GB)).collect());
+        layout.spread_racks();
+        let fullest = percents(&layout, capacities).into_iter().max().unwrap();
+        let is_at_rest = (0..3).any(|_| {
+            layout.origins.clear();
+            layout.rebalance();
+            layout.origins.keys().all(|place| layout.origin(*place).is_none())
+        });
+        prop_assert!(is_at_rest);
+        prop_assert!(percents(&layout, capacities).into_iter().all(|it| it <= fullest + 12));
+    }
+
+    #[test]
     fn no_goal_exceeds_the_room_of_a_broker(
         (racks, partitions) in clusters(),
         sizes in prop::collection::vec(0..1_u64 << 32, 60),
@@ -82,7 +192,7 @@ proptest! {
         let mut layout = sized(&racks, (goal == 0).then_some(0), &partitions, |it| sizes[it]);
         (0..racks.len()).for_each(|n| layout.limit(id(n), rooms[n]));
         match goal {
-            0 => layout.drain(id(0)),
+            0 => layout.drain(id(0), |_| true),
             1 => layout.rebalance(),
             _ => (0..partitions.len()).for_each(|place| layout.grow(place, 4)),
         }
@@ -127,7 +237,7 @@ proptest! {
     fn a_drain_copies_each_replica_once_and_keeps_the_racks((racks, partitions) in clusters()) {
         let mut layout = layout(&racks, Some(0), &partitions);
         let (held, before) = (layout.stored(id(0)), (0..partitions.len()).map(|it| racks_of(&layout, it)).collect::<Vec<_>>());
-        layout.drain(id(0));
+        layout.drain(id(0), |_| true);
         prop_assert_eq!((layout.stored(id(0)), copies(&layout), layout.origins.len()), (0, held, held));
         let left = BTreeSet::from_iter(&racks[1..]).len();
         for (place, before) in before.into_iter().enumerate() {

@@ -19,6 +19,7 @@ import { History } from "./history";
 import { PartitionList, ReplicaLegend } from "./partition-list";
 import { Repair } from "./repair";
 import { CanStop } from "./stop";
+import { BrokerDisks } from "./warnings";
 
 function Operations({ id, broker, work }: { id: number; broker?: Broker; work?: BrokerWork }): JSX.Element {
   return (
@@ -61,6 +62,7 @@ function BrokerPage({ id, tab }: { id: string; tab: string }): JSX.Element {
         </Heading>
       ) : <Heading title={`Broker ${plain(id)}`}>{value ? <>No broker with this id is registered. <a href="#/brokers">Show all brokers</a></> : "Loading …"}</Heading>}
       <Failure error={error} />
+      {broker && <BrokerDisks id={broker.brokerId} />}
       {value && id === String(parseInt(id)) && <><Operations id={Number(id)} broker={broker} work={work} /><Parts id={Number(id)} broker={broker} tab={tab} /></>}
     </>
   );

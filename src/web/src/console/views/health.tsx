@@ -11,6 +11,7 @@ import { firstPartitions } from "../partitions";
 import { HAS_METADATA } from "../service";
 import type { ClusterHealth, Member, Migration } from "../types";
 import { Failure, usePolled } from "../ui";
+import { Warnings } from "./warnings";
 
 /** Objects that a tile links to. */
 const NAMED_MAX = 3;
@@ -118,6 +119,7 @@ export function Health(): JSX.Element {
           {health?.migration && <Phase {...health.migration} />}
           {health?.problems?.map(({ kind, message }) => <p><strong>{kind === BLOCKED_JOB ? <a href="#/moves">Jobs</a> : "Kafka"}:</strong> {plain(message)}</p>)}
           {troubled.flatMap(({ node, problems }) => problems?.map((problem) => <p><strong>Node {node}:</strong> {problem}</p>))}
+          <Warnings all={health?.warnings} />
           {warned.flatMap(({ node, warnings }) => warnings?.map((warning) => <p><strong>Warning, node {node}:</strong> {warning}</p>))}
         </div>
       </header>

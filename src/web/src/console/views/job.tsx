@@ -30,6 +30,7 @@ function Progress({ job }: { job: Job }): JSX.Element {
       <p role="status">
         {bytesTotal !== null && <strong>{bytes(bytesDone ?? 0)}{isOpen && ` of ${bytes(bytesTotal)}`} copied. </strong>}
         {progressText(job)}{stuck > 0 && ` ${plural(stuck, "partition")} cannot move.`}
+        {job.fewerRacks ? ` ${plural(job.fewerRacks, "move")} went into fewer racks.` : ""}
         {bytesTotal === null && isOpen && job.waiting !== null && <span class="soft"> The sizes are unknown, so the job counts replicas.</span>}
       </p>
     </>
@@ -44,6 +45,7 @@ export function JobPanel({ job }: { job: Job }): JSX.Element {
     <div class="panel job" data-job={id} data-state={state} data-throttle={throttle ?? 0}>
       <h2 class={job.blocked ? "bad" : ""}>{headline(job)}</h2>
       <Progress job={job} />
+      {job.cause && <p class="sentence">Healing has started it: {plain(job.cause)}.</p>}
       {reason && <p class={`sentence ${job.blocked ? "obstacles" : ""}`}>{plain(reason)}</p>}
       {isOpen && jobsError.value !== undefined && <p class="bad">The page cannot read the job now. This is its last known state.</p>}
       <p class="soft">

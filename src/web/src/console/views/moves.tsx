@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import { plural } from "../../shared/format";
 import { get } from "../api";
 import { loadBrokers } from "../brokers";
-import { isCurrent, isUnfinished, jobs } from "../jobs";
+import { isCurrent, isUnfinished, jobList, jobs } from "../jobs";
 import { ShortList } from "../list";
 import type { NamedPartition } from "../partitions";
 import { learnNames, topicName } from "../topics";
@@ -52,6 +52,7 @@ export function Moves(): JSX.Element {
         {!value ? "Loading …" : value.length ? `${plural(value.length, "move")} in flight. A move ends when its new replicas are in sync.` : "No partition is moving."}
       </Heading>
       <Failure error={error} />
+      {jobList.value?.healing && <p class="soft">Healing is on, so the leader starts jobs by itself. <code>yakt heal</code> shows its decisions.</p>}
       <JobPanels jobs={jobs()} />
       <MoveList moves={value ?? []} />
       <Rebalance />

@@ -111,6 +111,7 @@ export function PlanReview({ goal, plan }: { goal: Goal; plan: Plan }): JSX.Elem
               lower <code>min.insync.replicas</code> to the present number of replicas.
             </p>
           )}
+          {total.fewerRacks ? <p class="obstacles">{plural(total.fewerRacks, "partition")} would use fewer racks. The job first waits for a rack that is down.</p> : null}
           <Start goal={goal} />
           <div class="plan">
             <Loads plan={plan} />
