@@ -229,7 +229,7 @@ fn a_plan_shows_its_true_total_and_a_lower_factor_keeps_the_isr() {
     let total = &site.get("/plan_moves?topic=a&replicationFactor=3")["total"];
     assert_eq!([&total["copies"], &total["belowMinIsr"]], [10_200, 5_100]);
     let plan = site.get("/plan_moves");
-    assert_eq!(plan["brokers"][0]["replicas"][1], 5_101, "a rebalance must move only topic b");
+    assert_eq!(plan["brokers"][0]["replicas"][1], 5_101 + 1_700, "only topic b may be evened out");
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn a_shadow_is_healthy_while_it_follows_and_only_reads() {
     {
         assert!(metrics.contains(line), "{line}");
     }
-    assert_eq!(pair.kafka.script().asked, [1, 32, 55, 59, 60].into());
+    assert_eq!(pair.kafka.script().asked, [1, 32, 35, 55, 59, 60].into());
 
     pair.kafka.script().broker_lag = 1;
     pair.run(CHECK, 1, "broker 1: behind offset 2");

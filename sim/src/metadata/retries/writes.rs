@@ -148,8 +148,14 @@ mod tests {
 
     #[test]
     fn every_route_with_a_key_is_retried() {
-        let in_kafka =
-            ["alter_scram_user", "enable_kafka", "start_job", "alter_job", "cordon_brokers"];
+        let in_kafka = [
+            "alter_scram_user",
+            "enable_kafka",
+            "start_job",
+            "alter_job",
+            "cordon_brokers",
+            "alter_healing",
+        ];
         let precautions = ["alter_guard_rails"];
         let in_takeover = ["freeze_kafka", "hand_back_kafka", "take_over_kafka", "thaw_kafka"];
         // No scenario sends these with keys. They share their code for keys with a takeover.

@@ -32,6 +32,9 @@ const HEALING_LIMIT: Duration = Duration::from_mins(5);
 /// Longest time until a copy that does not fit is given up.
 const REACTION_LIMIT: Duration = Duration::from_secs(15);
 
+/// A node asks a broker again within this time after a question that got no answer.
+const SILENCE_LIMIT: Duration = Duration::from_secs(28);
+
 /// Pause between two steps of growth, in milliseconds.
 const GROWTH_MILLIS: u64 = 500;
 
@@ -174,8 +177,18 @@ impl Crew {
 
     /// Compares the health with the disks. No harm may be left that one move would lessen.
     async fn check_warnings(&self) -> Checked {
-        let (model, all) = (self.model(), 1..=self.count());
-        let health = jobs::ask(self, Request::get("/describe_health")).await.unwrap_or_default();
+        let (all, asked_again) =
+            (1..=self.count(), rt::now::<SimEnv>() + SILENCE_LIMIT.saturating_sub(REST));
+        let (model, health) = loop {
+            let model = self.model();
+            let health =
+                jobs::ask(self, Request::get("/describe_health")).await.unwrap_or_default();
+            let mut warnings = health["warnings"].as_array().into_iter().flatten();
+            if rt::now::<SimEnv>() >= asked_again || warnings.all(|it| it["kind"] != "unchecked") {
+                break (model, health);
+            }
+            self.await_rest().await?;
+        };
         let named = |kind: &str| -> BTreeSet<u64> {
             let own =
                 health["warnings"].as_array().into_iter().flatten().filter(|it| it["kind"] == kind);
