@@ -7,15 +7,10 @@
 
 use super::rules::Rule;
 use super::state::State;
-
-/// The feature that selects the formats of Kafka's records.
-pub(crate) const METADATA_VERSION: &str = "metadata.version";
+pub(crate) use super::value::{ELR_VERSION, METADATA_VERSION};
 
 /// The feature by which brokers learn the controllers from the metadata (KIP-853).
 pub(crate) const KRAFT_VERSION: &str = "kraft.version";
-
-/// The feature of eligible leader replicas (KIP-966).
-pub(crate) const ELR_VERSION: &str = "eligible.leader.replicas.version";
 
 /// The levels of `metadata.version` from which a cluster has these things.
 pub(crate) mod level {

@@ -133,7 +133,7 @@ impl<E: Env> Service<E> {
             let report = reporter.report(state).filter(|_| to.leads());
             metrics::add(to, state, report.as_ref());
             if to.leads() {
-                reporter.glance(state).add_metrics(to, state);
+                reporter.planner.glance(state).add_metrics(to, state);
             }
         });
         let (queue, room, contact, last_forecast, kafka_listener) = Default::default();

@@ -7,11 +7,11 @@ use yakt::env::rt;
 use yakt::kraft::kafka::protocol::records::PartitionRecord;
 use yakt::metadata::{self, Uuid};
 
+use super::capacity::Space;
 use super::configs::{Configs, Settings};
 use super::image::Image;
 use super::ledger::{Ledger, Loss, key};
 use super::release::Release;
-use super::space::Space;
 use crate::check::nanos;
 use crate::metadata::fleet::log::Log;
 use crate::metadata::fleet::partition::Roles;

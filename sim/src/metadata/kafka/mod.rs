@@ -42,6 +42,7 @@ use crate::record::hosts::NODES;
 use crate::world::runtime::spawn;
 
 mod broker;
+mod capacity;
 mod configs;
 mod crew;
 mod disk;

@@ -6,16 +6,13 @@
 //! job can make a disk overflow.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use yakt::kraft::kafka::inspect::Proposed;
 use yakt::metadata::{HealChange, JobChange, JobScope};
 use yakt::sync::Mutex;
 
-use super::disk::{BROKERS, Disk, below};
-use super::ledger::key;
-use super::site::Site;
-use super::volumes::MESSAGE_BYTES;
+use super::capacity::{MESSAGE_BYTES, Space};
+use super::disk::{BROKERS, Disk};
 use crate::check::nanos;
 use crate::metadata::exemptions::{BLIND_JOB, UNKNOWN_SIZE};
 use crate::metadata::fleet::wire::Key;
@@ -28,37 +25,13 @@ pub(super) const UNIT: u64 = 500 * MESSAGE_BYTES;
 pub(super) const FETCH_BYTES: u64 = UNIT / 2;
 
 /// Nothing grows beyond this use of a disk, in percent.
-const GROWN_PERCENT: u64 = 95;
-
-/// The time after which a broker deletes the files of a replica that it has lost.
-const DELETE_DELAY: Duration = Duration::from_secs(5);
+pub(super) const GROWN_PERCENT: u64 = 95;
 
 /// A node has a report of a broker that has been reachable for this time, in nanoseconds.
 const ANSWER_NANOS: u64 = 25_000_000_000;
 
 /// A leader's decision reaches the log within this time, in microseconds.
 const DECISION_MICROS: u64 = 20_000_000;
-
-#[derive(Debug, Default)]
-pub(super) struct Space {
-    pub(super) capacity: u64,
-    /// The files of other programs.
-    pub(super) foreign: u64,
-    /// The bytes of deleted replicas, each with the virtual time at which they are freed.
-    trash: Vec<(u64, u64)>,
-    /// Whether its copies make no progress.
-    pub(super) is_stalled: bool,
-}
-
-impl Space {
-    pub(super) fn new(capacity: u64) -> Self {
-        Self { capacity, ..Self::default() }
-    }
-
-    pub(super) fn discard(&mut self, bytes: u64) {
-        self.trash.push((nanos() + DELETE_DELAY.as_secs() * 1_000_000_000, bytes));
-    }
-}
 
 impl Disk {
     pub(super) fn used(&self) -> u64 {
@@ -93,12 +66,12 @@ impl Disk {
 }
 
 /// The largest copy of a partition.
-fn size(disks: &[Mutex<Disk>], key: Key) -> u64 {
+pub(super) fn size(disks: &[Mutex<Disk>], key: Key) -> u64 {
     disks.iter().map(|it| it.lock().bytes(key)).max().unwrap_or(0)
 }
 
 /// The use of `disk` once its replicas of these partitions are complete, and its capacity.
-fn committed(
+pub(super) fn committed(
     disks: &[Mutex<Disk>],
     disk: &Mutex<Disk>,
     own: impl Iterator<Item = Key>,
@@ -107,44 +80,6 @@ fn committed(
     let disk = disk.lock();
     let owed = full.into_iter().map(|(key, size)| size - disk.bytes(key)).sum::<u64>();
     (disk.used() + owed, disk.space.as_ref().map_or(0, |it| it.capacity))
-}
-
-impl Site {
-    /// Each partition with its replicas, by the newest metadata.
-    pub(super) fn assignments(&self) -> Vec<(Key, Vec<i32>)> {
-        let all = self.look(|image| {
-            Some(image.partitions.values().map(|it| (key(it), it.replicas.clone())).collect())
-        });
-        all.unwrap_or_default()
-    }
-
-    /// The use of a disk once its replicas are complete, and its capacity.
-    pub(super) fn committed(&self, id: i32) -> (u64, u64) {
-        let own = self.assignments().into_iter().filter(|it| it.1.contains(&id));
-        committed(self.disks(), self.disk(id), own.map(|it| it.0))
-    }
-
-    /// Lets the files of other programs on one broker grow, and one partition.
-    pub(super) fn grow(&self, growing: i32) {
-        let bytes = UNIT / 4;
-        let has_room = |id: &i32| {
-            let (used, capacity) = self.committed(*id);
-            used + bytes <= capacity / 100 * GROWN_PERCENT
-        };
-        if has_room(&growing)
-            && let Some(space) = &mut self.disk(growing).lock().space
-        {
-            space.foreign += bytes;
-        }
-        let mut all = self.assignments();
-        all.retain(|it| size(self.disks(), it.0) >= UNIT);
-        let Some((key, replicas)) = all.get(below(all.len().max(1))) else { return };
-        if replicas.iter().all(has_room) {
-            for id in replicas {
-                self.disk(*id).lock().replicas.entry(*key).and_modify(|it| it.old += bytes);
-            }
-        }
-    }
 }
 
 /// A restore gives replicas back to brokers that have deleted them. No job could prevent that.

@@ -18,6 +18,7 @@ use yakt::kraft::kafka::protocol::quorum::FetchedPartition;
 use yakt::kraft::kafka::protocol::{Header, Request, code};
 use yakt::metadata::Uuid;
 
+pub(super) use super::capacity::MESSAGE_BYTES;
 use super::disk::Disk;
 use super::ledger::key;
 use super::link::{read_frame, write_frame};
@@ -30,9 +31,6 @@ use crate::world::net::SimStream;
 
 /// The port without TLS.
 pub(super) const PORT: u16 = 9094;
-
-/// Messages are huge, so that a few of them unbalance the brokers.
-pub(super) const MESSAGE_BYTES: u64 = 100_000_000;
 
 /// The size of each directory's volume. Only [`Disk::free`] makes one full.
 pub(super) const VOLUME_BYTES: u64 = 1_000_000 * MESSAGE_BYTES;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 
 use super::recent::{RecentChange, RecentChanges};
-use crate::kraft::metadata::feature::{ELR_VERSION, METADATA_VERSION};
+use crate::kraft::metadata::value::{ELR_VERSION, METADATA_VERSION};
 use crate::kraft::metadata::{
     ConfigName, ConfigRecord, ConfigResource, ConfigValue, FeatureLevelRecord, FeatureName,
     Stamped, Timestamp, TopicName,

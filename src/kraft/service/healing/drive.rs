@@ -7,8 +7,7 @@ use super::review::{Decision, Finding, Review};
 use crate::env::{Env, rt};
 use crate::kraft::metadata::{Harm, HealChange, Healing, JobChange, JobScope};
 use crate::kraft::service::jobs::drive::propose;
-use crate::kraft::service::migration::Duties;
-use crate::kraft::service::plans::FULL_PATIENCE;
+use crate::kraft::service::plans::{FULL_PATIENCE, Planner};
 use crate::kraft::service::{Node, ServiceError};
 use crate::node::{Consistency, REQUEST_DEADLINE};
 use crate::raft::Term;
@@ -29,7 +28,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(25);
 const GRACE_MAX: Duration = Duration::from_secs(30);
 
 struct Healer<'a, E: Env> {
-    duties: &'a Duties<E>,
+    planner: &'a Planner<E>,
     node: &'a Node<E>,
     term: Term,
     begun: rt::Instant<E>,
@@ -37,11 +36,11 @@ struct Healer<'a, E: Env> {
 
 /// Never returns.
 pub(in crate::kraft::service) async fn lead<E: Env>(
-    duties: &Duties<E>,
+    planner: &Planner<E>,
     node: &Node<E>,
     term: Term,
 ) {
-    let healer = Healer { duties, node, term, begun: rt::now::<E>() };
+    let healer = Healer { planner, node, term, begun: rt::now::<E>() };
     loop {
         let pause = Box::pin(healer.round()).await.unwrap_or_else(|error| {
             tracing::debug!(%error, "a round of healing did not succeed");
@@ -54,12 +53,12 @@ pub(in crate::kraft::service) async fn lead<E: Env>(
 impl<E: Env> Healer<'_, E> {
     /// Returns the pause that its work calls for.
     async fn round(&self) -> Result<Duration, ServiceError> {
-        let Self { duties, node, .. } = *self;
+        let Self { planner, node, .. } = *self;
         let view =
             node.image().filter(|it| it.state.healing().is_on && it.state.check_control().is_ok());
         let Some(view) = view else { return Ok(Duration::ZERO) };
         let (state, healing) = (&view.state, view.state.healing());
-        let mut review = Review::begin(duties, state, healing, PAUSE_MIN).await;
+        let mut review = Review::begin(planner, state, healing, PAUSE_MIN).await;
         // Only a wait needs the cluster time, which may cost an entry in the log.
         if !review.findings.is_empty() {
             let timed = node.read_with_time(Consistency::Linearizable, REQUEST_DEADLINE).await?;
@@ -70,7 +69,7 @@ impl<E: Env> Healer<'_, E> {
             down.for_each(|it| it.decision = Decision::Later);
         }
         let planning = rt::now::<E>();
-        review.plan(duties, node, FULL_PATIENCE).await?;
+        review.plan(planner, node, FULL_PATIENCE).await?;
         let brokers = u32::try_from(state.brokers().count()).unwrap_or(u32::MAX);
         let pause = (rt::now::<E>() - planning) * PAUSE_FACTOR + PAUSE_PER_BROKER * brokers;
 

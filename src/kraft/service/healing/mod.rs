@@ -10,27 +10,21 @@
 //! unknown, and the machine checks each of its moves against the operator's latest word.
 
 use self::review::{Decision, Review};
-use super::jobs::checked;
+use super::jobs::{check_version, checked};
 use super::plans::BRIEF_PATIENCE;
 use super::{Service, ServiceError, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{AlterHealingRequest, HEAL_AFTER_MS, HealingFinding, HealingStatus};
 use crate::kraft::metadata::{
-    BrokerId, HealChange, HealSettings, JobChange, JobPace, KafkaChange, Restraint, State, named,
+    BrokerId, HealChange, HealSettings, JobChange, JobPace, KafkaChange, Restraint, named,
 };
-use crate::machine::Replicated;
-use crate::node::{Consistency, ProposeError};
+use crate::node::Consistency;
 
 pub(super) mod drive;
 mod review;
 
 /// Largest number of brokers in a request.
 const BROKERS_MAX: usize = 1_000;
-
-pub(super) fn check_version(state: &Replicated<State>) -> Result<(), ProposeError> {
-    let active = state.active_version().machine;
-    if state.can_heal() { Ok(()) } else { Err(ProposeError::TooNew { needed: 4, active }) }
-}
 
 fn settings(request: AlterHealingRequest) -> Result<HealSettings, ServiceError> {
     let AlterHealingRequest { enabled, after_ms, throttle, max_moves, max_down, .. } = request;
@@ -96,10 +90,10 @@ impl<E: Env> Service<E> {
         let (now, mut healing) = (view.state.last_stamp(), view.state.healing().clone());
         let enabled = healing.is_on;
         healing.alter(&trial, now);
-        let duties = &self.0.duties;
-        let mut review = Review::begin(duties, &view.state, &healing, BRIEF_PATIENCE / 2).await;
+        let planner = self.planner();
+        let mut review = Review::begin(planner, &view.state, &healing, BRIEF_PATIENCE / 2).await;
         review.decide(&view.state, &healing, now);
-        review.plan(duties, self.node(), BRIEF_PATIENCE).await?;
+        review.plan(planner, self.node(), BRIEF_PATIENCE).await?;
         Ok(HealingStatus {
             enabled,
             after_ms: healing.after_ms,

@@ -8,9 +8,7 @@ use crate::kraft::api::PlanTotal;
 use crate::kraft::metadata::{
     BrokerId, Harm, Healing, JobGoal, JobScope, Restraint, ScopedGoal, State, StoredJob, Timestamp,
 };
-use crate::kraft::service::health::inspection::Inspection;
-use crate::kraft::service::migration::Duties;
-use crate::kraft::service::plans::Volume;
+use crate::kraft::service::plans::{Inspection, Planner, Volume};
 use crate::kraft::service::{Node, ServiceError};
 use crate::node::Consistency;
 
@@ -64,12 +62,12 @@ pub(super) struct Review {
 impl Review {
     /// Finds the harms. Waits at most `patience` for the brokers.
     pub(super) async fn begin<E: Env>(
-        duties: &Duties<E>,
+        planner: &Planner<E>,
         state: &State,
         healing: &Healing,
         patience: Duration,
     ) -> Self {
-        let inspection = duties.inspect(state, patience).await;
+        let inspection = planner.inspect(state, patience).await;
         let mut findings = Vec::new();
         let mut add = |scope, broker: Option<BrokerId>, reason| {
             let brokers = broker.into_iter().collect();
@@ -154,7 +152,7 @@ impl Review {
     /// Plans the due jobs. Waits at most `patience` for the brokers.
     pub(super) async fn plan<E: Env>(
         &mut self,
-        duties: &Duties<E>,
+        planner: &Planner<E>,
         node: &Node<E>,
         mut patience: Duration,
     ) -> Result<(), ServiceError> {
@@ -164,8 +162,7 @@ impl Review {
                 continue;
             }
             let patience = std::mem::take(&mut patience);
-            let plan =
-                duties.planner.plan(node, finding.goal(), Consistency::Stale, patience).await?;
+            let plan = planner.plan(node, finding.goal(), Consistency::Stale, patience).await?;
             finding.decision = match plan.stuck.into_iter().next() {
                 _ if plan.total.moves > 0 => Decision::Start(plan.total),
                 Some(first) => Decision::Impossible(first.reason),

@@ -14,7 +14,6 @@ use crate::kraft::api::{DiskList, Health};
 use crate::kraft::metadata::PartitionKey;
 use crate::node::{Consistency, ReadError};
 
-pub(super) mod inspection;
 pub(super) mod problems;
 mod warnings;
 
@@ -32,7 +31,7 @@ impl<E: Env> Service<E> {
     pub async fn health(&self, consistency: Consistency) -> Result<Health, ReadError> {
         let deadline = Deadline::from_now();
         let state = &self.read_with_time(consistency).await?.state;
-        let inspection = self.0.duties.inspect(state, PATIENCE.min(deadline.left()));
+        let inspection = self.planner().inspect(state, PATIENCE.min(deadline.left()));
         let (report, inspection) =
             join(self.report_for_health(state, consistency, &deadline), inspection).await;
         step_aside(problems::take_long(state)).await;
@@ -66,7 +65,7 @@ impl<E: Env> Service<E> {
     ) -> Result<DiskList, ReadError> {
         let deadline = Deadline::<E>::from_now();
         let state = &self.read_with_time(consistency).await?.state;
-        let inspection = self.0.duties.inspect(state, PATIENCE.min(deadline.left())).await;
+        let inspection = self.planner().inspect(state, PATIENCE.min(deadline.left())).await;
         let (directories, unchecked) = (inspection.directories(), inspection.volumes.silence());
         let mut too_full = Vec::new();
         if let Some(key) = partition {

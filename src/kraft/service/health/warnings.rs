@@ -3,9 +3,9 @@
 //! The cluster still works with each of them, so `yakt health` keeps its exit code. They also feed
 //! `yakt brokers describe`, the console, and the metric `yakt_warnings`.
 
-use super::inspection::Inspection;
 use crate::kraft::api::{HealthWarning, LogDirectory};
 use crate::kraft::metadata::{BrokerId, JobScope, State, named};
+use crate::kraft::service::plans::Inspection;
 use crate::metrics::Scrape;
 
 /// Largest number of reported warnings of one kind.

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::deadline::Deadline;
-use super::healing::check_version;
+use super::plans::BRIEF_PATIENCE;
 use super::{Service, ServiceError, View, WriteOptions};
 use crate::env::Env;
 use crate::kraft::api::{
-    AlterJobRequest, CordonBrokersRequest, Job, JobKind, JobList, REPLAN_AFTER_MS_MAX,
+    AlterJobRequest, CordonBrokersRequest, Job, JobKind, JobList, MovePlan, REPLAN_AFTER_MS_MAX,
     StartJobRequest, THROTTLE_MIN,
 };
 use crate::kraft::metadata::limits::EPOCH_MAX;
@@ -52,8 +52,14 @@ pub(super) fn checked(pace: JobPace) -> Result<JobPace, ServiceError> {
     }
 }
 
+/// Healing and scopes need version 4.
+pub(super) fn check_version(state: &Replicated<State>) -> Result<(), ProposeError> {
+    let active = state.active_version().machine;
+    if state.can_heal() { Ok(()) } else { Err(ProposeError::TooNew { needed: 4, active }) }
+}
+
 /// An operator's goal with a scope.
-pub(super) fn scoped_goal(scope: JobScope, brokers: &[BrokerId]) -> Result<JobGoal, ServiceError> {
+fn scoped_goal(scope: JobScope, brokers: &[BrokerId]) -> Result<JobGoal, ServiceError> {
     let brokers = match scope {
         JobScope::Racks if brokers.is_empty() => BTreeSet::new(),
         JobScope::Racks => {
@@ -102,6 +108,18 @@ fn goal_of(state: &Replicated<State>, request: &StartJobRequest) -> Result<JobGo
 }
 
 impl<E: Env> Service<E> {
+    /// Plans the moves of the replicas that `scope` names.
+    pub(crate) async fn plan_scoped(
+        &self,
+        scope: JobScope,
+        brokers: &[BrokerId],
+        consistency: Consistency,
+    ) -> Result<MovePlan, ServiceError> {
+        self.planner()
+            .plan(self.node(), scoped_goal(scope, brokers)?, consistency, BRIEF_PATIENCE)
+            .await
+    }
+
     /// The cordons, and all jobs or only the job `id`.
     ///
     /// # Errors

@@ -15,7 +15,6 @@ use crate::codec::{decode_versioned, encode_versioned};
 use crate::env::Env;
 use crate::kraft::controller::Controller;
 use crate::kraft::metadata::{BrokerId, State, Switch};
-use crate::kraft::service::health::inspection::CensusTaker;
 use crate::kraft::service::plans::Planner;
 use crate::kraft::service::{healing, jobs};
 use crate::node::{LeaderService, Node, ReadError, ServiceFuture};
@@ -111,7 +110,6 @@ pub(crate) trait Preflight: Send + Sync {
 pub(in crate::kraft::service) struct Duties<E: Env> {
     pub(in crate::kraft::service) controller: Controller<E>,
     pub(in crate::kraft::service) planner: Arc<Planner<E>>,
-    pub(in crate::kraft::service) census: Arc<CensusTaker<E>>,
     pub(super) preflight: OnceLock<Weak<dyn Preflight>>,
 }
 
@@ -124,7 +122,6 @@ impl<E: Env> Duties<E> {
         Arc::new(Self {
             controller: Controller::default(),
             planner: Arc::default(),
-            census: CensusTaker::new(),
             preflight: OnceLock::new(),
         })
     }
@@ -183,8 +180,12 @@ impl<E: Env> LeaderService<E, State> for Duties<E> {
     fn lead<'a>(&'a self, node: &'a Node<E, State>, term: Term) -> ServiceFuture<'a, ()> {
         Box::pin(async move {
             let jobs = jobs::drive::lead(node, term, &self.planner);
-            join3(self.controller.lead(node, term), jobs, healing::drive::lead(self, node, term))
-                .await;
+            join3(
+                self.controller.lead(node, term),
+                jobs,
+                healing::drive::lead(&self.planner, node, term),
+            )
+            .await;
         })
     }
 }

@@ -6,10 +6,12 @@
 //! | `layout`, `relief` | the choice of brokers; the choice of replicas that leave a full disk |
 //! | `survey`, `disks` | asks the brokers for their disks; one answer |
 //! | `sizes`, `room` | the sizes of partitions; the copies that fit |
+//! | `inspection` | the disks and racks, for the health and for healing |
 //! | `remedy`, `repair` | the loss of each offline partition; the steps of a repair |
 
 mod disks;
 mod goal;
+mod inspection;
 mod layout;
 mod plan;
 mod planner;
@@ -21,9 +23,9 @@ mod sizes;
 mod survey;
 
 pub(crate) use self::disks::Volume;
-pub(super) use self::planner::BRIEF_PARTITIONS;
+pub(super) use self::inspection::Inspection;
 pub(crate) use self::planner::{BRIEF_PATIENCE, FULL_PATIENCE, Planner};
-pub(super) use self::sizes::{Sizes, leader_of};
+pub(super) use self::sizes::leader_of;
 #[cfg(feature = "kafka")]
 pub(crate) use self::{
     disks::{Disks, StoredReplica},

@@ -3,14 +3,16 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::join;
+
+use super::inspection::{BRIEF_PARTITIONS, CensusTaker, Inspection, is_large};
 use super::plan::plan;
 use super::room::Room;
 use super::sizes::Sizes;
 use super::survey::{ANSWER_LIMIT, Depth, Reach, Survey};
 use crate::env::Env;
 use crate::kraft::api::MovePlan;
-use crate::kraft::metadata::{BrokerId, JobGoal, JobScope, State, Timestamp};
-use crate::kraft::service::jobs::scoped_goal;
+use crate::kraft::metadata::{BrokerId, JobGoal, State, Timestamp};
 use crate::kraft::service::{Node, Service, ServiceError, find_topic};
 use crate::node::{Consistency, REQUEST_DEADLINE, ReadError};
 
@@ -22,21 +24,22 @@ const _: () = assert!(2 * BRIEF_PATIENCE.as_millis() <= REQUEST_DEADLINE.as_mill
 /// A wait that outlasts a broker's answer.
 pub(crate) const FULL_PATIENCE: Duration = ANSWER_LIMIT.saturating_add(Duration::from_secs(1));
 
-/// A look at this many partitions takes less than a millisecond, so it needs no other thread.
-pub(in crate::kraft::service) const BRIEF_PARTITIONS: usize = 10_000;
+/// A broker that is slow to answer counts with its last answer, up to this age.
+const AGE_MAX: Duration = Duration::from_secs(10);
 
 /// Makes the plans of one node.
 pub(crate) struct Planner<E: Env> {
     pub(super) survey: Arc<Survey<E>>,
     /// For the health, which needs no sizes of replicas.
     pub(in crate::kraft::service) volumes: Arc<Survey<E>>,
+    pub(super) census: Arc<CensusTaker<E>>,
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl<E: Env> Default for Planner<E> {
     fn default() -> Self {
         let [survey, volumes] = [Depth::Replicas, Depth::Volumes].map(Survey::new);
-        Self { survey, volumes, turn: Arc::default() }
+        Self { survey, volumes, census: CensusTaker::new(), turn: Arc::default() }
     }
 }
 
@@ -45,6 +48,25 @@ impl<E: Env> Planner<E> {
     pub(crate) fn reach_brokers_by(&self, reach: Weak<dyn Reach>) {
         self.survey.reach.get_or_init(|| Weak::clone(&reach));
         self.volumes.reach.get_or_init(|| reach);
+    }
+
+    /// Waits at most `patience` for the brokers and for the census.
+    pub(in crate::kraft::service) async fn inspect(
+        &self,
+        state: &State,
+        patience: Duration,
+    ) -> Inspection {
+        let survey = &self.volumes;
+        let ((), census) =
+            join(survey.refresh(state, patience), self.census.fresh(state, patience)).await;
+        Inspection { volumes: survey.sizes_within(state, AGE_MAX), census }
+    }
+
+    /// The results of earlier questions. It asks again for the next call.
+    pub(in crate::kraft::service) fn glance(&self, state: &State) -> Inspection {
+        self.volumes.ask_all(state);
+        let census = self.census.latest(state, is_large(state));
+        Inspection { volumes: self.volumes.sizes(state), census }
     }
 
     /// The latest sizes. Waits at most `patience` for the brokers.
@@ -125,18 +147,6 @@ impl<E: Env> Service<E> {
             _ => JobGoal::Drain(drain.iter().copied().collect()),
         };
         self.planner().plan(self.node(), goal, consistency, BRIEF_PATIENCE).await
-    }
-
-    /// Plans the moves of the replicas that `scope` names.
-    pub(crate) async fn plan_scoped(
-        &self,
-        scope: JobScope,
-        brokers: &[BrokerId],
-        consistency: Consistency,
-    ) -> Result<MovePlan, ServiceError> {
-        self.planner()
-            .plan(self.node(), scoped_goal(scope, brokers)?, consistency, BRIEF_PATIENCE)
-            .await
     }
 
     /// Plans the moves that give each partition of `topic` `factor` replicas.

@@ -10,10 +10,11 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use yakt::env::rt;
 
+use super::super::capacity::Space;
 use super::super::disk::below;
 use super::super::plan::{Fault, HEAVY_TOPICS};
 use super::super::site::{BROKERS, pause};
-use super::super::space::{Space, UNIT};
+use super::super::space::UNIT;
 use super::{Crew, name};
 use crate::metadata::jobs::{self, Brokers};
 use crate::metadata::model::Model;

@@ -37,6 +37,7 @@ use crate::record::{Violation, hosts};
 mod elections;
 mod follower;
 mod replicas;
+mod space;
 mod stale;
 
 pub(super) const CLUSTER_ID: &str = "c2ltdWxhdGVkLWthZmthIQ";

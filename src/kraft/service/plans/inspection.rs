@@ -6,19 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join;
 use tokio::sync::Notify;
 
+use super::sizes::Sizes;
 use crate::env::{Env, rt};
 use crate::http::sharing::{Sharing, step_aside};
 use crate::kraft::metadata::{Census, State};
-use crate::kraft::service::migration::Duties;
-use crate::kraft::service::plans::{BRIEF_PARTITIONS, Sizes};
 use crate::probe::buggify;
 use crate::sync::Mutex;
 
-/// A broker that is slow to answer counts with its last answer, up to this age.
-const AGE_MAX: Duration = Duration::from_secs(10);
+/// A look at this many partitions takes less than a millisecond, so it needs no other thread.
+pub(super) const BRIEF_PARTITIONS: usize = 10_000;
 
 /// A census serves for this many times as long as it took.
 const KEPT_FACTOR: u32 = 20;
@@ -30,7 +28,7 @@ pub(in crate::kraft::service) struct Inspection {
     pub(in crate::kraft::service) census: Option<Arc<Census>>,
 }
 
-pub(in crate::kraft::service) struct CensusTaker<E: Env> {
+pub(super) struct CensusTaker<E: Env> {
     last: Mutex<Option<Arc<Census>>>,
     /// The earliest time of the next census. `None` during one.
     due: Mutex<Option<rt::Instant<E>>>,
@@ -40,13 +38,13 @@ pub(in crate::kraft::service) struct CensusTaker<E: Env> {
 }
 
 impl<E: Env> CensusTaker<E> {
-    pub(in crate::kraft::service) fn new() -> Arc<Self> {
+    pub(super) fn new() -> Arc<Self> {
         let (last, due, has_begun, taken) = Default::default();
         Arc::new(Self { last, due, has_begun, taken, sharing: Sharing::new() })
     }
 
     /// The latest census. Begins the next one, if that is due.
-    fn latest(self: &Arc<Self>, state: &State, is_large: bool) -> Option<Arc<Census>> {
+    pub(super) fn latest(self: &Arc<Self>, state: &State, is_large: bool) -> Option<Arc<Census>> {
         if !is_large {
             return Some(Arc::new(state.census()));
         }
@@ -69,7 +67,11 @@ impl<E: Env> CensusTaker<E> {
         self.taken.notify_waiters();
     }
 
-    async fn fresh(self: &Arc<Self>, state: &State, patience: Duration) -> Option<Arc<Census>> {
+    pub(super) async fn fresh(
+        self: &Arc<Self>,
+        state: &State,
+        patience: Duration,
+    ) -> Option<Arc<Census>> {
         let is_large = is_large(state) || buggify!("a small cluster has its census taken aside");
         let (taken, latest) = (self.taken.notified(), self.latest(state, is_large));
         if !is_large || self.due.lock().is_some() {
@@ -80,27 +82,6 @@ impl<E: Env> CensusTaker<E> {
     }
 }
 
-fn is_large(state: &State) -> bool {
+pub(super) fn is_large(state: &State) -> bool {
     state.partition_count() > BRIEF_PARTITIONS
-}
-
-impl<E: Env> Duties<E> {
-    /// Waits at most `patience` for the brokers and for the census.
-    pub(in crate::kraft::service) async fn inspect(
-        &self,
-        state: &State,
-        patience: Duration,
-    ) -> Inspection {
-        let survey = &self.planner.volumes;
-        let ((), census) =
-            join(survey.refresh(state, patience), self.census.fresh(state, patience)).await;
-        Inspection { volumes: survey.sizes_within(state, AGE_MAX), census }
-    }
-
-    /// The results of earlier questions. It asks again for the next call.
-    pub(in crate::kraft::service) fn glance(&self, state: &State) -> Inspection {
-        self.planner.volumes.ask_all(state);
-        let census = self.census.latest(state, is_large(state));
-        Inspection { volumes: self.planner.volumes.sizes(state), census }
-    }
 }
