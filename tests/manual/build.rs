@@ -8,9 +8,18 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::{env, fs, io};
 
-/// The documents, and the crate to which their files belong.
-const DOCUMENTS: [(&str, &str); 3] =
-    [("README.md", "first"), ("sim/README.md", "counter"), ("docs/embedding.md", "locks")];
+/// The documents, and the crate to which their files belong. Later pages change the files of
+/// earlier ones, so the order matters.
+const DOCUMENTS: [(&str, &str); 8] = [
+    ("README.md", "first"),
+    ("sim/README.md", "counter"),
+    ("docs/embedding.md", "locks"),
+    ("docs/service/http.md", "locks"),
+    ("docs/service/versions.md", "locks"),
+    ("docs/service/routes.md", "locks"),
+    ("docs/service/lower-level.md", "locks"),
+    ("docs/service/models.md", "locks"),
+];
 
 /// The line of the counter that the manual's bug replaces.
 const ADDITION: &str = "self.0 += number;";

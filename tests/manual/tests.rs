@@ -1,4 +1,4 @@
-//! Executes the programs and commands of the README's "Build on it" and of `docs/embedding.md`.
+//! Executes the programs and commands of the README's counter and of the manual's lock service.
 //! `tests/processes/readme.rs` and `sim/tests/command_line.rs` execute the README's other commands.
 
 #![allow(dead_code, reason = "other tests use the rest of the shared modules")]
@@ -31,7 +31,15 @@ use cluster::Cluster;
 use scratch::{Directory, Ports};
 use serde_json::{Value, json};
 
-const EMBEDDING: &str = include_str!("../../docs/embedding.md");
+/// The pages that build the crate `locks`, in the order of `DOCUMENTS` in `build.rs`.
+const EMBEDDING: &str = concat!(
+    include_str!("../../docs/embedding.md"),
+    include_str!("../../docs/service/http.md"),
+    include_str!("../../docs/service/versions.md"),
+    include_str!("../../docs/service/routes.md"),
+    include_str!("../../docs/service/lower-level.md"),
+    include_str!("../../docs/service/models.md"),
+);
 
 const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../formats");
 
@@ -40,7 +48,7 @@ const PROGRAMS: &str = env!("CARGO_BIN_EXE_manual");
 /// The exit code of a run that broke a safety property.
 const SAFETY: i32 = 10;
 
-/// The first Raft port of the lower level in `docs/embedding.md`.
+/// The first Raft port in `docs/service/lower-level.md`.
 const FIRST_PORT: u64 = 7010;
 
 fn scratch() -> &'static Path {
