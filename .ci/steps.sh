@@ -85,6 +85,11 @@ chromium_path() {
     command -v chromium || command -v chromium-browser || command -v google-chrome
 }
 
+install_debian() {
+    apt-get update -qq
+    DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends "$@" >/dev/null
+}
+
 tools() {
     local missing=()
     chromium_path >/dev/null || missing+=(chromium)
@@ -93,10 +98,7 @@ tools() {
     command -v ip >/dev/null || missing+=(iproute2)
     command -v nft >/dev/null || missing+=(nftables)
     command -v faketime >/dev/null || missing+=(faketime)
-    if ((${#missing[@]})); then
-        apt-get update -qq
-        DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends "${missing[@]}" >/dev/null
-    fi
+    ((${#missing[@]} == 0)) || install_debian "${missing[@]}"
 }
 
 # The test that waits five minutes.

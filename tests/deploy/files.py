@@ -20,8 +20,13 @@ def readme(marker):
     return re.search(rf"<!-- test: {marker} -->\n```sh\n(.*?)```", text("README.md"), re.DOTALL)[1]
 
 
-def unit():
-    return dict(line.split("=", 1) for line in lines(text("yakt.service")) if not line.startswith("["))
+def unit(path=EXAMPLES / "yakt.service"):
+    return dict(line.split("=", 1) for line in lines(path.read_text()) if not line.startswith("["))
+
+
+def machines():
+    """The host names in yakt.toml."""
+    return re.findall(r'"\d+/(.+):\d+"', text("yakt.toml"))
 
 
 def image():

@@ -68,7 +68,7 @@ class Host:
         # With 0.0.0.0, a node advertises its name. With an address, it would advertise that.
         text = text.replace("--kafka=0.0.0.0", f"--kafka={self.name}")
         text = text.replace("/usr/local/bin/yakt", PROGRAM).replace("0.0.0.0", self.ip).replace(":9092", f":{BROKER}")
-        text = re.sub(r"(?<![\w/.-])/(etc|var|data)\b", lambda path: f"{self.root}{path[0]}", text)
+        text = re.sub(r"(?<![\w/.-])/(etc|var|data|usr/bin/yakt)\b", lambda path: f"{self.root}{path[0]}", text)
         return re.sub(r":501([012])\b", lambda port: f":{RAFT + int(port[1])}", text)
 
     def path(self, path):
@@ -173,13 +173,16 @@ class Site:
         """Installs the unit's files on the five machines of yakt.toml."""
         output(self.shell(files.readme("systemd")))
         unit, settings = files.unit(), files.text("yakt.toml")
-        for name in re.findall(r'"\d+/(.+):\d+"', settings):
+        for name in files.machines():
             node = self.add_node(name, shlex.split(unit["ExecStart"]), variables or {})
             node.path(f"/var/lib/{unit['StateDirectory']}").mkdir()
             node.path("/etc/yakt/yakt.toml").write_text(node.local(settings))
-            shutil.copy(self.pki / f"{name.split('.')[0]}.pem", node.path("/etc/yakt/node.pem"))
-            for file in ("ca.pem", "admin.token"):
-                shutil.copy(self.pki / file, node.path("/etc/yakt"))
+            self.copy_secrets(node)
+
+    def copy_secrets(self, node):
+        shutil.copy(self.pki / f"{node.name.split('.')[0]}.pem", node.path("/etc/yakt/node.pem"))
+        for file in ("ca.pem", "admin.token"):
+            shutil.copy(self.pki / file, node.path("/etc/yakt"))
 
     def start(self):
         for node in self.nodes:
