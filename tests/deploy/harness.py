@@ -169,12 +169,12 @@ class Site:
         self.nodes.append(node)
         return node
 
-    def add_machines(self, variables=None):
+    def add_machines(self):
         """Installs the unit's files on the five machines of yakt.toml."""
         output(self.shell(files.readme("systemd")))
         unit, settings = files.unit(), files.text("yakt.toml")
         for name in files.machines():
-            node = self.add_node(name, shlex.split(unit["ExecStart"]), variables or {})
+            node = self.add_node(name, shlex.split(unit["ExecStart"]), {})
             node.path(f"/var/lib/{unit['StateDirectory']}").mkdir()
             node.path("/etc/yakt/yakt.toml").write_text(node.local(settings))
             self.copy_secrets(node)

@@ -71,7 +71,10 @@ class Prometheus(Case):
 
     def test_the_dashboard_and_the_rules_find_their_data(self):
         site, self.writes = self.site, 0
-        site.add_machines({"YAKT_NODE_KAFKA": "0.0.0.0:5012"})
+        site.add_machines()
+        # The nodes try each other's Kafka addresses, so each must advertise the name in its certificate.
+        for node in site.nodes:
+            node.variables["YAKT_NODE_KAFKA"] = f"{node.name}:5012"
         output(site.shell("yakt cert client tool --role admin --dir pki"))
         site.start()
         self.start_prometheus()
