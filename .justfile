@@ -21,6 +21,14 @@ api-coverage:
 fuzz target:
     YAKT_FUZZ_SECONDS=3600 fuzz/run {{ target }}
 
+# Builds the manual into target/book
+book:
+    .ci/run book
+
+# Builds the tarball and the Debian package into target/dist
+package:
+    examples/deploy/package/build
+
 # Runs everything that must pass before a merge
 ci:
     .ci/run
