@@ -17,10 +17,21 @@ use crate::http::fields::Reading;
 use crate::http::idempotency::{IDEMPOTENCY_KEY, key_of};
 use crate::http::{Code, Problem, validation, warn_of_ignored};
 use crate::machine::IdempotencyKey;
+use crate::node::attribution::{as_caller, source};
 use crate::node::{Consistency, Node, ProposeError, REQUEST_DEADLINE};
 
 pub(super) async fn propose<E: Env, A: App>(
     State(node): State<Node<E, A>>,
+    caller: Principal,
+    request: Request,
+) -> Result<Response, Problem> {
+    // A layer may have set the caller before the gate. A command without one would count as the
+    // service's own.
+    as_caller(caller.stored(), answer(node, caller, request)).await
+}
+
+async fn answer<E: Env, A: App>(
+    node: Node<E, A>,
     caller: Principal,
     request: Request,
 ) -> Result<Response, Problem> {
@@ -85,7 +96,7 @@ async fn earlier_output<E: Env, A: App>(
 ) -> Result<Option<A::Output>, Problem> {
     let begun = rt::now::<E>();
     let state = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
-    let output = state.remembered_output(key);
+    let output = state.remembered_output(source::<A>().as_ref(), key);
     if output.is_none() && !state.remembers_keys_for(age + (rt::now::<E>() - begun)) {
         let detail = "the nodes may have forgotten the key of the first attempt; read the state";
         return Err(Problem::new(Code::OUTCOME_UNKNOWN, detail));

@@ -14,7 +14,7 @@ use axum::response::Response;
 use futures_util::{StreamExt, stream};
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::protocol::{ANSWER_EVENT, PROOF_PAUSE};
+use super::protocol::{ANSWER_EVENT, PROOF, PROOF_PAUSE};
 use super::queries::{Queries, parse};
 use super::{App, exact};
 use crate::env::{Env, rt};
@@ -22,18 +22,16 @@ use crate::http::access::Principal;
 use crate::http::fields::Reading;
 use crate::http::query::Parameters;
 use crate::http::{Problem, events};
-use crate::machine::{Replicated, Timestamp};
+use crate::machine::{CallerId, Replicated, Timestamp};
 use crate::node::{Consistency, REQUEST_DEADLINE};
 
 /// Shortest time between two runs of one client's query. A busy node has a new state every
 /// millisecond.
 const QUERY_PAUSE: Duration = Duration::from_millis(20);
 
-/// A comment, which clients ignore.
-const PROOF: &str = ":\n\n";
-
 struct Feed<E: Env, A: App> {
     queries: Arc<Queries<E, A>>,
+    caller: CallerId<A>,
     query: A::Query,
     is_exact: bool,
     /// The time of the last state that was asked.
@@ -53,6 +51,7 @@ pub(super) async fn follow<E: Env, A: App>(
     let state = queries.node.read(Consistency::Linearizable, REQUEST_DEADLINE).await?;
     let mut feed = Feed {
         queries,
+        caller: caller.stored().into(),
         query,
         is_exact: head.headers.contains_key(exact::HEADER),
         stamp: Timestamp::ZERO,
@@ -87,7 +86,7 @@ impl<E: Env, A: App> Feed<E, A> {
 
     /// The event with the answer of `state`, unless the client has that answer.
     async fn change_in(&mut self, state: &Replicated<A>) -> Result<Option<String>, Problem> {
-        let answer = self.queries.answer(state, &self.query, self.is_exact).await?;
+        let answer = self.queries.answer(state, &self.caller, &self.query, self.is_exact).await?;
         let hash = xxh3_128(answer.as_bytes());
         self.stamp = state.last_stamp();
         let is_new = self.sent.replace(hash) != Some(hash);

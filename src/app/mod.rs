@@ -8,6 +8,10 @@
 //! | `POST /propose` | a command | its output |
 //! | `POST /query` | a query | its answer; with `?consistency=stale`, from the node's own copy |
 //! | `POST /follow` | a query | Server-Sent Events: the answer, and each change of it |
+//! | `GET /events` | | Server-Sent Events: the [`Events`] after a position |
+//!
+//! A service that calls other systems also implements [`Effects`]. One that checks who asks sets
+//! [`Machine::CALLER_SINCE`].
 
 use std::sync::Arc;
 
@@ -23,15 +27,21 @@ use crate::access::Need;
 use crate::env::Env;
 use crate::http::access::{declare, declare_posted_read};
 use crate::http::{cluster_routes_of, console, protect, with_fallbacks};
-use crate::machine::{Machine, Timestamp};
+use crate::machine::{CallerId, Machine, Timestamp};
 use crate::node::Node;
 
 mod commands;
+mod effects;
+mod events;
 pub(crate) mod exact;
 mod follow;
+mod parts;
 pub(crate) mod protocol;
 mod queries;
 mod timers;
+
+pub use self::effects::{EffectId, Effects, Outbox, run_effects};
+pub use self::events::{EventLog, EventPosition, Events, event_router};
 
 /// A machine that clients can ask, and that can act at a given time.
 ///
@@ -69,6 +79,13 @@ pub trait App: Machine {
 
     /// Answers `query`. The answer must depend only on the state and the query.
     fn query(&self, query: &Self::Query) -> Self::Answer;
+
+    /// Answers the `query` of a client. To read `caller`, set [`Machine::CALLER_SINCE`]. Queries have
+    /// no versions, so this is also called before that version is active.
+    fn query_as(&self, caller: &CallerId<Self>, query: &Self::Query) -> Self::Answer {
+        let _ = caller;
+        self.query(query)
+    }
 
     /// The next command that the service sends to itself, and its cluster time. The leader proposes
     /// the command when that time has come, and then asks again.

@@ -9,6 +9,10 @@ use crate::machine::command::{Unfit, verify_command};
 pub(crate) const PROPOSE: &str = "/propose";
 pub(crate) const QUERY: &str = "/query";
 pub(crate) const FOLLOW: &str = "/follow";
+pub(crate) const EVENTS: &str = "/events";
+
+/// The position after which a stream of [`EVENTS`] resumes. Browsers send it by themselves.
+pub(crate) const LAST_EVENT_HEADER: &str = "last-event-id";
 
 /// The version of the machine that a command needs. Without it, an older program would ignore the
 /// command's new fields, and apply the rest.
@@ -20,8 +24,11 @@ pub(crate) const DOUBT_HEADER: &str = "yakt-retry-age";
 /// The event of [`FOLLOW`] whose data is an answer.
 pub(crate) const ANSWER_EVENT: &str = "answer";
 
-/// A node proves this often that a followed answer is current, and sends a comment to say so.
+/// A node proves this often that a stream is current, and sends a comment to say so.
 pub(crate) const PROOF_PAUSE: Duration = Duration::from_secs(3);
+
+/// That comment.
+pub(crate) const PROOF: &str = ":\n\n";
 
 /// The version that `command` needs, and its encoding there. Later programs get the same result.
 pub(crate) fn oldest_form<M: Machine>(command: &M::Command) -> Result<(u32, Verified), String> {

@@ -18,6 +18,7 @@ use crate::http::fields::{Reading, names_of};
 use crate::http::query::{Level, Parameters};
 use crate::http::sharing::step_aside;
 use crate::http::{Problem, warn_of_ignored};
+use crate::machine::CallerId;
 use crate::node::{Node, REQUEST_DEADLINE};
 use crate::sync::Mutex;
 
@@ -59,6 +60,7 @@ impl<E: Env, A: App> Queries<E, A> {
     pub(super) async fn answer(
         &self,
         state: &A,
+        caller: &CallerId<A>,
         query: &A::Query,
         is_exact: bool,
     ) -> Result<String, Problem> {
@@ -66,7 +68,7 @@ impl<E: Env, A: App> Queries<E, A> {
         let is_trusted = self.streaks.lock().contains(&(variant, BRIEF_STREAK));
         step_aside(!is_trusted).await;
         let begun = rt::now::<E>();
-        let answer = catch_bug(|| exact::write(&state.query(query), is_exact));
+        let answer = catch_bug(|| exact::write(&state.query_as(caller, query), is_exact));
         self.note(variant, rt::now::<E>() - begun);
         answer.flatten().map_err(|reason| {
             tracing::error!(reason, "a query panicked, or JSON cannot hold its answer");
@@ -98,5 +100,6 @@ pub(super) async fn query<E: Env, A: App>(
     let options: Options =
         Parameters::of(&head, names_of::<Options>(), &Reading::default())?.take()?;
     let state = queries.node.read(options.consistency.into(), REQUEST_DEADLINE).await?;
-    queries.answer(&state, &query, head.headers.contains_key(exact::HEADER)).await.map(json_answer)
+    let (caller, is_exact) = (caller.stored().into(), head.headers.contains_key(exact::HEADER));
+    queries.answer(&state, &caller, &query, is_exact).await.map(json_answer)
 }

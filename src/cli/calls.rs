@@ -1,13 +1,14 @@
-//! `propose` and `query`: the calls of an [`App`], with JSON.
+//! `propose`, `query` and `events`: the calls of an [`App`], with JSON.
 
 use std::io::Read;
+use std::pin::pin;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::signals::asked_to_stop;
 use super::{Failure, print, remote};
-use crate::app::App;
+use crate::app::{App, EventPosition, Events};
 use crate::config::ConfigError;
 use crate::env::{TokioEnv, rt, text_file};
 use crate::http::body::json_in;
@@ -50,6 +51,16 @@ pub(super) enum Command {
         stale: bool,
         #[command(flatten)]
         remote: remote::Flags,
+    },
+}
+
+#[derive(clap::Subcommand)]
+pub(super) enum EventCommand {
+    /// Print each event as a line of JSON, with its position, until Ctrl-C
+    Events {
+        /// Begin after this position, or with the first event for 0-0 [default: now]
+        #[arg(long, value_name = "POSITION")]
+        after: Option<EventPosition>,
     },
 }
 
@@ -114,6 +125,23 @@ async fn follow<A: App>(remote: &Remote<A>, query: &A::Query) -> Result<(), Fail
     loop {
         let answer = answers.next().await.map_err(explain)?;
         if print::streamed(serde_json::to_string(&answer)?)?.is_break() {
+            return Ok(());
+        }
+    }
+}
+
+pub(super) async fn events<A: Events>(
+    EventCommand::Events { after }: EventCommand,
+    remote: Remote<A>,
+) -> Result<(), Failure> {
+    let (mut events, mut stop) = (remote.with_probes().events(after), pin!(asked_to_stop()));
+    loop {
+        let (position, event) = tokio::select! {
+            next = events.next() => next.map_err(explain)?,
+            stopped = &mut stop => return Ok(stopped?),
+        };
+        let event = serde_json::to_string(&event)?;
+        if print::streamed(format!(r#"{{"position":"{position}","event":{event}}}"#))?.is_break() {
             return Ok(());
         }
     }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::config::{Layers, Setting};
 use crate::env::{note_place, panics_are_caught};
-use crate::machine::Versions;
+use crate::machine::{Machine, Versions};
 use crate::program_name::PROGRAM;
 
 /// Niceness of the threads that read and write snapshots. When competing with a busy thread, such a
@@ -75,6 +75,14 @@ pub(super) fn define<S: Commands>(release: &str, about: &'static str) -> clap::C
         .arg_required_else_help(true)
 }
 
+/// The parts of a node that a program chooses when it runs.
+#[derive(Default)]
+pub(super) struct Own<M: Machine> {
+    pub(super) additions: Vec<node::Addition<M>>,
+    /// Further flags for the nodes of `up`.
+    pub(super) node_flags: Vec<String>,
+}
+
 /// The parsed command line.
 pub(super) struct Parsed {
     pub(super) matches: ArgMatches,
@@ -107,11 +115,11 @@ impl Parsed {
         Self { matches: all.clone().get_matches_from(words), all, settings }
     }
 
-    pub(super) async fn run<S: Commands>(self) -> Result<(), Box<dyn Error>> {
+    pub(super) async fn run<S: Commands>(self, own: Own<S::Machine>) -> Result<(), Box<dyn Error>> {
         let result = match Command::<S>::from_arg_matches(&self.matches)? {
-            Command::Node(args) => node::run::<S>(args).await,
+            Command::Node(args) => node::run::<S>(args, own.additions).await,
             Command::Config(args) => config::run::<S>(&args, self.settings),
-            Command::Up(args) => up::run(args).await,
+            Command::Up(args) => up::run(args, &own.node_flags).await,
             Command::Health(args) => health::run::<S>(args).await,
             Command::Status(args) => status::run(args).await,
             Command::Cert(args) => cert::run(args),

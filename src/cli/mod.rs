@@ -31,6 +31,7 @@ mod common;
 mod config;
 mod exit;
 mod files;
+mod handler;
 mod health;
 mod help;
 #[cfg(feature = "cli")]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use axum::Router;
 use uuid::Uuid;
 
 use super::exit::{Reported, exit_code};
@@ -76,13 +77,18 @@ pub(super) trait Extension: Service {
         None
     }
 
-    /// Runs `node`, with HTTP on the address `http`, until it stops.
+    /// Runs `node`, with HTTP on the address `http`, until it stops. `added` has the routes of the
+    /// program's [additions](Addition).
     async fn serve(
         node: Node<TokioEnv, Self::Machine>,
         http: &str,
         further: Self::Listener,
+        added: Vec<Router>,
     ) -> Result<(), RunError>;
 }
+
+/// Changes a node before it runs, and returns further routes for it.
+pub(super) type Addition<M> = Box<dyn FnOnce(&Node<TokioEnv, M>) -> Result<Router, Failure>>;
 
 /// The settings of a node, with the address on which it listens for HTTP.
 pub(super) struct Settings<S: Extension> {
@@ -101,13 +107,16 @@ impl<S: Extension> Settings<S> {
     }
 }
 
-pub(super) async fn run<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Failure> {
+pub(super) async fn run<S: Extension>(
+    args: Args<S::NodeFlags>,
+    additions: Vec<Addition<S::Machine>>,
+) -> Result<(), Failure> {
     let spared = super::memory::spare_address_space();
     let log = args.flags.start_log_of(owner::crate_of::<S::Machine>())?;
     if let Err(error) = spared {
         tracing::warn!(%error, "cannot save address space; set MALLOC_ARENA_MAX=1");
     }
-    let result = match serve::<S>(&args).await {
+    let result = match serve::<S>(&args, additions).await {
         // A collector of JSON lines would lose a plain one.
         Err(error) if args.flags.log_format() == LogFormat::Json => {
             tracing::error!(%error, "failed");
@@ -119,7 +128,10 @@ pub(super) async fn run<S: Extension>(args: Args<S::NodeFlags>) -> Result<(), Fa
     result
 }
 
-async fn serve<S: Extension>(args: &Args<S::NodeFlags>) -> Result<(), Failure> {
+async fn serve<S: Extension>(
+    args: &Args<S::NodeFlags>,
+    additions: Vec<Addition<S::Machine>>,
+) -> Result<(), Failure> {
     let (stop_with_stdin, quota) = (args.stop_with_stdin, args.flags.quota());
     let Settings { mut options, http, mut further } = Settings::<S>::of(args)?;
     if let Some(fault) = Transport::of_client(&TokioEnv, options.tls.clone()).fault() {
@@ -131,6 +143,7 @@ async fn serve<S: Extension>(args: &Args<S::NodeFlags>) -> Result<(), Failure> {
     options.quota = super::quota::choose(quota);
     tracing::info!(node = options.id, raft = %options.raft_addr, data = %options.data.display(), "starting");
     let node = Node::new(TokioEnv, options);
+    let added = additions.into_iter().map(|add| add(&node)).collect::<Result<_, _>>()?;
 
     if PROGRAM.is_of_service() {
         tokio::spawn(note_owner::<S>(node.clone()));
@@ -148,7 +161,7 @@ async fn serve<S: Extension>(args: &Args<S::NodeFlags>) -> Result<(), Failure> {
         tracing::info!("stopping");
         stopping.stop();
     });
-    let result = Box::pin(S::serve(node, &http, further)).await;
+    let result = Box::pin(S::serve(node, &http, further, added)).await;
     if result.is_ok() {
         tracing::info!("stopped");
     }

@@ -6,16 +6,18 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::Arc;
 
+use axum::Router;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures_util::future::LocalBoxFuture;
 
 use super::command::{self, Commands, Parsed};
-use super::{Failure, Service, calls, health, help, node, recovery, remote};
+use super::{Failure, Service, calls, handler, health, help, node, recovery, remote};
 use crate::access::AccessRole;
-use crate::app::{self, App};
+use crate::app::{self, App, Effects, Events};
 use crate::env::TokioEnv;
-use crate::node::{Node, RunError};
+use crate::node::{AnyNode, Node, RunError};
 use crate::program_name::PROGRAM;
 use crate::remote::Remote;
 
@@ -89,7 +91,14 @@ pub struct Program<A> {
     about: &'static str,
     /// The commands of each call of `commands`, as the subcommands of a nameless one.
     own: Vec<(Command, Handler<A>)>,
+    /// The settings of the handler of effects, as the flags of a nameless command.
+    settings: Command,
+    additions: Vec<Addition>,
 }
+
+/// A [`node::Addition`] that also gets the flags of `node`. The type `Program<A>` is released
+/// without a bound on `A`, so its fields cannot name a node of `A`.
+type Addition = Box<dyn FnOnce(&AnyNode<TokioEnv>, &ArgMatches) -> Result<Router, Failure>>;
 
 type Handler<A> =
     Box<dyn FnOnce(ArgMatches, Remote<A>) -> LocalBoxFuture<'static, Result<(), Box<dyn Error>>>>;
@@ -97,7 +106,8 @@ type Handler<A> =
 impl<A: App> Program<A> {
     /// A program with the general commands.
     pub fn new() -> Self {
-        Self { name: None, version: None, about: "A replicated service", own: Vec::new() }
+        let (own, additions, settings) = (Vec::new(), Vec::new(), Command::new(""));
+        Self { name: None, version: None, about: "A replicated service", own, settings, additions }
     }
 
     /// Sets the name in help and messages. The default is the name by which the program was started.
@@ -131,6 +141,66 @@ impl<A: App> Program<A> {
         self
     }
 
+    /// Makes the leader run the [`Effects`] of `A` with `handler`. The handler gets the settings
+    /// `S`, the key of an effect, and the effect. After an error, it is called again.
+    ///
+    /// The flags of `S` become options of `node`, `config` and `up`. So they can also be variables,
+    /// or keys in a node's file. Use `()` if you need no settings.
+    ///
+    /// Handlers run on a tokio runtime with its own thread. One that blocks delays only the others.
+    ///
+    /// ```no_run
+    /// use std::{io, process::ExitCode, sync::Arc};
+    ///
+    /// #[derive(clap::Args)]
+    /// struct Settings {
+    ///     /// The folder for letters
+    ///     #[arg(long)]
+    ///     letters: std::path::PathBuf,
+    /// }
+    ///
+    /// async fn write(settings: Arc<Settings>, key: String, text: String) -> io::Result<()> {
+    ///     std::fs::write(settings.letters.join(key), text)
+    /// }
+    ///
+    /// fn run<A: yakt::app::Effects<Effect = String, Reply = ()>>() -> ExitCode {
+    ///     yakt::Program::<A>::new().effects(write).run()
+    /// }
+    /// ```
+    ///
+    /// # Panics
+    ///
+    /// [`run`](Self::run) panics if a setting has the name of a general flag, or no long name.
+    pub fn effects<S, F, X>(
+        mut self,
+        handler: impl Fn(Arc<S>, String, A::Effect) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        A: Effects,
+        S: Args + Send + Sync + 'static,
+        F: Future<Output = Result<A::Reply, X>> + Send + 'static,
+        X: Into<Box<dyn Error + Send + Sync>>,
+    {
+        self.settings = S::augment_args(Command::new(""));
+        self.additions.push(Box::new(|node, flags| {
+            handler::attach(&node.with_machine::<A>(), S::from_arg_matches(flags)?, handler)?;
+            Ok(Router::new())
+        }));
+        self
+    }
+
+    /// Publishes the [`Events`] of `A`: nodes serve `GET /events`, and the command `events` prints
+    /// them.
+    pub fn events(mut self) -> Self
+    where
+        A: Events,
+    {
+        self.additions.push(Box::new(|node, _| Ok(app::event_router(node.with_machine::<A>()))));
+        self.commands(async |command, remote| {
+            calls::events(command, remote).await.map_err(|it| it as Box<dyn Error>)
+        })
+    }
+
     /// Runs the command line of this process, and returns its exit code. After wrong flags or
     /// `--help`, it ends the process, as clap does.
     ///
@@ -145,6 +215,7 @@ impl<A: App> Program<A> {
         let own = self.version.map(|it| format!("{it} ")).unwrap_or_default();
         let release = format!("{own}on YAKt {}", env!("CARGO_PKG_VERSION"));
         let general = adapt(command::define::<Of<A>>(&release, self.about));
+        let general = handler::add_flags(general, &self.settings);
         let own = self.own.iter().flat_map(|(commands, _)| commands.get_subcommands());
         let parsed = Parsed::with(own.fold(general, add));
         command::finish(command::one_thread(), self.dispatch(parsed))
@@ -158,7 +229,18 @@ impl<A: App> Program<A> {
             let remote = calls::open(&remote::Flags::from_arg_matches(flags)?).await;
             return handler(parsed.matches, remote.map_err(|it| it as Box<dyn Error>)?).await;
         }
-        parsed.run::<Of<A>>().await
+        let mut own = command::Own::default();
+        match parsed.matches.subcommand() {
+            Some(("up", flags)) => own.node_flags = handler::given_flags(&self.settings, flags),
+            Some(("node", flags)) => {
+                for add in self.additions {
+                    let flags = flags.clone();
+                    own.additions.push(Box::new(move |node| add(&node.erased(), &flags)));
+                }
+            }
+            _ => {}
+        }
+        parsed.run::<Of<A>>(own).await
     }
 }
 
@@ -227,8 +309,14 @@ impl<A: App> node::Extension for Of<A> {
     type NodeFlags = ();
     type Listener = ();
 
-    async fn serve(node: Node<TokioEnv, A>, http: &str, (): ()) -> Result<(), RunError> {
-        crate::server::serve(node.clone(), http, app::router(node)).await
+    async fn serve(
+        node: Node<TokioEnv, A>,
+        http: &str,
+        (): (),
+        added: Vec<Router>,
+    ) -> Result<(), RunError> {
+        let router = added.into_iter().fold(app::router(node.clone()), Router::merge);
+        crate::server::serve(node, http, router).await
     }
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// |---|---|---|
 /// | 4 | 0.2.0 | |
 /// | 5 | 0.3.0 | versions of the machine, the permanent id, and tokens |
-/// | 6 | 0.5.0 | fingerprints of results, and skipped entries |
+/// | 6 | 0.5.0 | fingerprints of results, skipped entries, and the callers of commands |
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(feature = "http", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "http", schema(
@@ -34,6 +34,9 @@ impl Version {
 
     /// The first format with fingerprints and skipped entries.
     pub(crate) const FORMAT_GUARDED: u8 = 6;
+
+    /// The first format in which a command can name its caller.
+    pub(crate) const FORMAT_CALLERS: u8 = 6;
 
     /// The version with these two numbers.
     pub const fn new(format: u8, machine: u32) -> Self {

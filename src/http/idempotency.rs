@@ -9,8 +9,10 @@ use axum::extract::{FromRequest, FromRequestParts, Request};
 use axum::http::request::Parts;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::access::Principal;
 use super::body::{parse_and_warn, read_json};
 use super::code::Code;
 use super::problem::Problem;
@@ -44,6 +46,33 @@ pub struct Keyed<T> {
     pub idempotency: Option<IdempotencyKey>,
 }
 
+impl<T> Keyed<T> {
+    /// Gives `caller` its own keys. Two callers with one key and one body then make two commands, and
+    /// neither gets the other's output. A machine that [reads callers](Machine::CALLER_SINCE) does
+    /// not need this.
+    ///
+    /// Use it on all nodes or on none. A retry is not recognised if only one attempt has used it.
+    ///
+    /// ```
+    /// # use axum::{Json, extract::State};
+    /// # use yakt::{env::Env, http::Problem, machine::Machine, node::{Node, REQUEST_DEADLINE}};
+    /// use yakt::http::{access::Principal, idempotency::Keyed};
+    ///
+    /// async fn change<E: Env, M: Machine>(
+    ///     State(node): State<Node<E, M>>,
+    ///     caller: Principal,
+    ///     body: Keyed<M::Command>,
+    /// ) -> Result<Json<M::Output>, Problem> {
+    ///     let Keyed { request, idempotency } = body.per_caller(&caller);
+    ///     Ok(Json(node.propose(&request, idempotency, REQUEST_DEADLINE).await?))
+    /// }
+    /// ```
+    #[must_use]
+    pub fn per_caller(self, caller: &Principal) -> Self {
+        Self { idempotency: Key(self.idempotency).per_caller(caller).0, ..self }
+    }
+}
+
 impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<Node<E, M>> for Keyed<T> {
     type Rejection = Problem;
 
@@ -58,6 +87,20 @@ impl<E: Env, M: Machine, T: DeserializeOwned> FromRequest<Node<E, M>> for Keyed<
 /// The idempotency key of a request without a body, such as a DELETE, if the request has one.
 #[derive(Debug)]
 pub struct Key(pub Option<IdempotencyKey>);
+
+impl Key {
+    /// See [`Keyed::per_caller`].
+    #[must_use]
+    #[expect(clippy::missing_panics_doc, reason = "a hash is a legal key")]
+    pub fn per_caller(self, caller: &Principal) -> Self {
+        Self(self.0.map(|key| {
+            // A caller must not be able to reach another's key: the hash is cryptographic, and no
+            // header can contain the first character.
+            let hash = Sha256::digest(format!("{}\n{}", caller.name(), key.key()));
+            IdempotencyKey::new(format!("§{hash:x}"), key.fingerprint()).expect("a legal key")
+        }))
+    }
+}
 
 impl<S: Send + Sync> FromRequestParts<S> for Key {
     type Rejection = Problem;

@@ -96,7 +96,7 @@ impl Problem {
     }
 
     /// Clients treat this like a missing leader: they try again, or ask another node.
-    fn stopping() -> Self {
+    pub(crate) fn stopping() -> Self {
         Self::new(Code::NO_LEADER, "this node is stopping; nothing was changed; ask another node")
     }
 
@@ -134,7 +134,9 @@ impl From<ProposeError> for Problem {
                 tracing::error!(reason, "a command was not proposed");
                 Self::internal()
             }
-            ProposeError::TooNew { .. } | ProposeError::UnknownToLeader(_) => {
+            ProposeError::TooNew { .. }
+            | ProposeError::FormatTooOld { .. }
+            | ProposeError::UnknownToLeader(_) => {
                 Self::new(Code::UPGRADE_NEEDED, error.to_string())
             }
             ProposeError::MachineFault(reason) => Self::new(Code::MACHINE_FAULT, reason),

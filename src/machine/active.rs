@@ -88,6 +88,13 @@ impl Versions {
                 1 <= M::OLDEST_VERSION && M::OLDEST_VERSION <= M::VERSION,
                 "the OLDEST_VERSION of a machine must be from 1 to its VERSION"
             );
+            assert!(
+                match M::CALLER_SINCE {
+                    Some(since) => 1 <= since && since <= M::VERSION,
+                    None => true,
+                },
+                "the CALLER_SINCE of a machine must be from 1 to its VERSION"
+            );
         }
         let mut versions = Self::FIRST;
         versions.oldest.machine = M::OLDEST_VERSION;

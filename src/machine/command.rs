@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::caller::Source;
 use super::since::in_form;
 use super::tokens::TokenChange;
 use super::{Extension, Machine, Proposal, Version, Versions, predecessor};
@@ -42,6 +43,8 @@ pub(crate) enum Label {
     Tokens,
     /// The entry at `index` counts as never applied. Format 6.
     Skip { index: u64 },
+    /// A [`Source`] follows, and then a whole command with its own first byte. Format 6.
+    Caller,
 }
 
 /// Stands in the place of an output. Earlier releases read it as an unknown outcome.
@@ -110,7 +113,8 @@ impl Label {
             | Self::Probe { .. }
             | Self::Extension(_)
             | Self::Tokens
-            | Self::Skip { .. } => active,
+            | Self::Skip { .. }
+            | Self::Caller => active,
         }
     }
 }
@@ -119,6 +123,8 @@ impl Label {
 pub(crate) enum Instruction<M: Machine> {
     Tick,
     Command(M::Command),
+    /// A command with [`Label::Caller`].
+    Attributed(Source, M::Command),
     Extension(Box<dyn Extension<M>>),
     /// [`Label::Activate`], [`Label::Resume`] or [`Label::Skip`].
     Library(Label),
@@ -131,6 +137,13 @@ impl<M: Machine> Instruction<M> {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        if let Some((source, command)) = caller_label(bytes).transpose()? {
+            if M::CALLER_SINCE.is_none() {
+                let reason = "the command has a caller, but the machine sets no `CALLER_SINCE`";
+                return Err(DecodeError::corrupt(reason));
+            }
+            return decode::<M, _>(command).map(|command| Self::Attributed(source, command));
+        }
         match Label::of(bytes) {
             Some(label @ (Label::Activate { .. } | Label::Resume { .. } | Label::Skip { .. })) => {
                 Ok(Self::Library(label))
@@ -146,10 +159,15 @@ impl<M: Machine> Instruction<M> {
         }
     }
 
+    /// The source of the command, if its entry names one.
+    pub(super) const fn source(&self) -> Option<&Source> {
+        if let Self::Attributed(source, _) = self { Some(source) } else { None }
+    }
+
     /// See [`Machine::growth_bytes`].
     pub(crate) fn growth_bytes(&self, machine: &M) -> u64 {
         match self {
-            Self::Command(command) => machine.growth_bytes(command),
+            Self::Command(command) | Self::Attributed(_, command) => machine.growth_bytes(command),
             Self::Extension(extension) => extension.growth_bytes(machine),
             Self::Tick | Self::Library(_) | Self::Tokens(_) => 0,
         }
@@ -159,11 +177,19 @@ impl<M: Machine> Instruction<M> {
     pub(crate) fn is_brief(&self, machine: &M) -> bool {
         match self {
             Self::Tick | Self::Tokens(_) => true,
-            Self::Command(command) => machine.is_brief(command),
+            Self::Command(command) | Self::Attributed(_, command) => machine.is_brief(command),
             Self::Extension(extension) => extension.is_brief(machine),
             Self::Library(_) => false,
         }
     }
+}
+
+/// The source and the command in `bytes`, if they have [`Label::Caller`].
+pub(super) fn caller_label(bytes: &[u8]) -> Option<Result<(Source, &[u8]), DecodeError>> {
+    Label::of(bytes).filter(|label| *label == Label::Caller)?;
+    // The label is two bytes.
+    let parts = postcard::take_from_bytes(bytes.get(2..)?);
+    Some(parts.map_err(|error| DecodeError::corrupt(format!("the caller of a command: {error}"))))
 }
 
 /// Encodes `command` for a cluster whose machine has the version `active`.
@@ -261,7 +287,8 @@ pub(super) fn encode_unverified<M: Machine>(command: &M::Command) -> Bytes {
             codec::encode_versioned(command)
         }
     });
-    labelled(plain, form.written.max(M::version_of(command))).into()
+    let bytes = labelled(plain, form.written.max(M::version_of(command)));
+    if M::CALLER_SINCE.is_some() { Source::Service.label(&bytes) } else { bytes.into() }
 }
 
 fn labelled(plain: Vec<u8>, version: u32) -> Vec<u8> {

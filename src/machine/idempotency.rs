@@ -80,6 +80,20 @@ impl IdempotencyKey {
     pub const fn fingerprint(&self) -> u64 {
         self.fingerprint
     }
+
+    /// This key as the table stores it for one owner. No client can send such a key, because it
+    /// contains a line feed.
+    pub(super) fn within(&self, owner: &str) -> Self {
+        Self { key: format!("{owner}\n{}", self.key), fingerprint: self.fingerprint }
+    }
+}
+
+/// Reads a key of the table, which may have an [owner](IdempotencyKey::within).
+fn stored_key<'de, D: serde::Deserializer<'de>>(from: D) -> Result<IdempotencyKey, D::Error> {
+    let (key, fingerprint) = <(String, u64)>::deserialize(from)?;
+    let own = key.rsplit('\n').next().unwrap_or_default();
+    IdempotencyKey::new(own, fingerprint).map_err(serde::de::Error::custom)?;
+    Ok(IdempotencyKey { key, fingerprint })
 }
 
 impl TryFrom<(String, u64)> for IdempotencyKey {
@@ -100,6 +114,7 @@ impl From<IdempotencyKey> for (String, u64) {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Remembered {
     pub(super) stamp: Timestamp,
+    #[serde(deserialize_with = "stored_key")]
     pub(super) key: IdempotencyKey,
     pub(super) output: Bytes,
 }

@@ -57,6 +57,7 @@ use serde::de::DeserializeOwned;
 use crate::codec::{DecodeError, Parts};
 
 mod active;
+pub(crate) mod caller;
 pub(crate) mod command;
 pub(crate) mod examination;
 mod extension;
@@ -80,6 +81,7 @@ pub(crate) mod tokens;
 pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{UnsupportedVersion, Version, Versions};
 pub(crate) use active::Active;
+pub use caller::CallerId;
 pub use extension::Extension;
 pub use history::{HistoryId, InvalidHistoryId, Position};
 pub use idempotency::{
@@ -91,9 +93,11 @@ pub use inspect::Inspect;
 #[cfg(not(feature = "inspect"))]
 pub(crate) use inspect::Inspect;
 pub use proposal::{Applied, COMMAND_BYTES_MAX, Outcome, Proposal};
-pub(crate) use replicated::Effect;
+pub(crate) use replicated::EntryResult;
 pub use replicated::{Applying, Replicated, Unfinished};
 pub use since::Since;
+#[cfg(feature = "http")]
+pub(crate) use since::lasting_hash;
 pub use time::{CLOCK_MAX_MICROS, STAMP_MAX_MICROS, Timestamp};
 pub use tokens::{TOKENS_MAX, Token};
 
@@ -162,6 +166,13 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// backup needs the earlier ones.
     const OLDEST_VERSION: u32 = 1;
 
+    /// The first version of this machine that reads the callers of commands and queries: see
+    /// [`apply_as`](Self::apply_as). A new service sets `Some(1)`. A service that is in use raises
+    /// its [`VERSION`](Self::VERSION), and names that version.
+    ///
+    /// From that version on, each caller also has its own idempotency keys.
+    const CALLER_SINCE: Option<u32> = None;
+
     /// Treats each command and each output as a whole like a field with [`SelfDescribing`].
     const SELF_DESCRIBING: bool = false;
 
@@ -183,6 +194,52 @@ pub trait Machine: Snapshot + Clone + Default + Send + Sync + 'static {
     /// Must produce the same state and output on every node. So it must not read a clock, generate
     /// a random number, iterate over a hash map, or panic.
     fn apply(&mut self, now: Timestamp, command: &Self::Command) -> Self::Output;
+
+    /// Like [`apply`](Self::apply), for a command of a client. The log stores the `caller`, so the
+    /// rules of `apply` hold here, too. It needs [`CALLER_SINCE`](Self::CALLER_SINCE).
+    ///
+    /// A command has a caller if it is proposed by the handler of an HTTP request, also by your own
+    /// routes. Other commands, such as timers and the results of effects, go to `apply`. So do
+    /// extensions. A command with a caller is applied in one part.
+    ///
+    /// ```
+    /// use yakt::access::AccessRole;
+    /// use yakt::machine::{CallerId, Machine, Timestamp};
+    ///
+    /// /// A name that belongs to the first caller.
+    /// #[derive(Clone, Default, serde::Serialize, serde::Deserialize)]
+    /// struct Name { text: String, owner: Option<String> }
+    ///
+    /// impl Machine for Name {
+    ///     const CALLER_SINCE: Option<u32> = Some(1);
+    ///     type Command = String;
+    ///     type Output = bool;
+    ///
+    ///     fn apply(&mut self, _: Timestamp, text: &String) -> bool {
+    ///         self.text.clone_from(text);
+    ///         true
+    ///     }
+    ///
+    ///     fn apply_as(&mut self, now: Timestamp, caller: &CallerId<Self>, text: &String) -> bool {
+    ///         let owner = self.owner.get_or_insert_with(|| caller.name().to_owned());
+    ///         owner == caller.name() && self.apply(now, text)
+    ///     }
+    /// }
+    ///
+    /// let [alice, bob] = ["alice", "bob"].map(|name| CallerId::new(name, AccessRole::Write));
+    /// let mut name = Name::default();
+    /// assert!(name.apply_as(Timestamp::ZERO, &alice, &"mine".to_owned()));
+    /// assert!(!name.apply_as(Timestamp::ZERO, &bob, &"no, mine".to_owned()));
+    /// ```
+    fn apply_as(
+        &mut self,
+        now: Timestamp,
+        caller: &CallerId<Self>,
+        command: &Self::Command,
+    ) -> Self::Output {
+        let _ = caller;
+        self.apply(now, command)
+    }
 
     /// Like [`apply`](Self::apply), but may leave a part of the work for later.
     ///

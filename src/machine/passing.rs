@@ -3,6 +3,7 @@
 //! The library's own part of the state still follows the log. So a node whose machine has panicked
 //! knows the cluster time, the tokens and the active version, and can serve its operator.
 
+use super::caller::Source;
 use super::command::{Label, NoOutput};
 use super::{IDEMPOTENCY_ENTRIES_MAX, Machine, Proposal, Replicated, Timestamp, Version};
 
@@ -41,8 +42,8 @@ impl<M: Machine> Replicated<M> {
         self.pass(proposal, self.last_stamp);
         let active = self.active.insert(self.active());
         active.version = Version::new(active.version.format, machine);
-        if let Some(key) = proposal.key.as_ref().filter(|key| !self.remembers(self.last_stamp, key))
-        {
+        if let Some(key) = proposal.key.as_ref().filter(|_| !self.is_retry(proposal)) {
+            let key = &Source::of(proposal).map_or_else(|| key.clone(), |source| source.own(key));
             let output = NoOutput::Skipped.encode();
             self.answered.remember(self.last_stamp, key, &output, IDEMPOTENCY_ENTRIES_MAX);
         }

@@ -56,7 +56,8 @@ impl Proposal {
     /// When the bytes do not encode a command of `M`.
     pub fn decode<M: Machine>(&self) -> Result<Option<M::Command>, DecodeError> {
         Ok(match command::Instruction::<M>::of(self)? {
-            command::Instruction::Command(command) => Some(command),
+            command::Instruction::Command(command)
+            | command::Instruction::Attributed(_, command) => Some(command),
             _ => None,
         })
     }

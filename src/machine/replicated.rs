@@ -5,6 +5,7 @@ use std::ops::Deref;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3Default;
 
+use super::caller::Source;
 use super::command::{self, Instruction, NoOutput};
 use super::history::History;
 use super::idempotency::{IdempotencyTable, Recall, Remembered};
@@ -41,12 +42,12 @@ pub struct Replicated<M> {
     /// The index of the entry that is being applied. Not part of snapshots.
     pub(super) index: u64,
     /// The result of that entry. Not part of snapshots.
-    pub(crate) effect: Effect,
+    pub(crate) effect: EntryResult,
 }
 
 /// The machine's part in one entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Effect {
+pub(crate) enum EntryResult {
     /// The machine was not called, for example for a tick or a retry.
     #[default]
     None,
@@ -127,10 +128,11 @@ impl<M> Replicated<M> {
         self.enter_term(term);
         self.terms.note(term, index);
         self.index = index;
-        self.effect = Effect::None;
+        self.effect = EntryResult::None;
     }
 
     /// The remembered outcome that a command with `key` would get at the time `now`.
+    #[cfg(feature = "kafka")]
     pub(crate) fn recall(&self, now: Timestamp, key: &IdempotencyKey) -> Option<Outcome> {
         match self.answered.recall(now.max(self.last_stamp), key) {
             Recall::Known(output) => Some(Outcome::Output(output)),
@@ -139,9 +141,11 @@ impl<M> Replicated<M> {
         }
     }
 
-    /// Whether a command with `key` would only get a remembered answer at the time `now`.
-    pub(crate) fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool {
-        self.recall(now, key).is_some()
+    /// Whether `proposal` would only get a remembered answer.
+    pub(crate) fn is_retry(&self, proposal: &Proposal) -> bool {
+        let (now, source) = (proposal.clock.max(self.last_stamp), Source::of(proposal));
+        let recall = |key| self.recall_from(now, source.as_ref(), key);
+        !matches!(proposal.key.as_ref().map(recall), None | Some(Recall::Unknown))
     }
 
     /// Whether the applied entry at `index` has the term `term`. Also true if this entry is older
@@ -192,12 +196,15 @@ impl<M: Machine> Replicated<M> {
         self.answered.prune(stamp);
         self.machine.note_command_term(self.history.term);
         let done = |outcome| Applying::Done(Applied { stamp, outcome });
-        let recalled = proposal.key.as_ref().map(|key| self.answered.recall(stamp, key));
+        let (source, key) = (instruction.source(), proposal.key.as_ref());
+        let recalled = key.map(|key| self.recall_from(stamp, source, key));
+        let owned = source.zip(key).map(|(source, key)| source.own(key));
+        let key = owned.as_ref().or(key);
         let progress = match (instruction, recalled) {
             (Instruction::Tick, _) => return done(Outcome::Ticked),
             (Instruction::Library(label), _) => {
                 self.obey(label, stamp, is_first);
-                self.effect = Effect::Output(0);
+                self.effect = EntryResult::Output(0);
                 return done(Outcome::Ticked);
             }
             (Instruction::Tokens(change), _) => {
@@ -206,16 +213,19 @@ impl<M: Machine> Replicated<M> {
             }
             (_, Some(Recall::Known(output))) => return done(Outcome::Output(output)),
             (_, Some(Recall::Reused)) => return done(Outcome::KeyReused),
-            (Instruction::Command(command), _) => begin(&mut self.machine, stamp, &command),
+            (Instruction::Command(_), _) if self.needs_source() => return done(Outcome::Ticked),
+            (
+                Instruction::Command(command) | Instruction::Attributed(Source::Service, command),
+                _,
+            ) => begin(&mut self.machine, stamp, &command),
+            (Instruction::Attributed(Source::Client(caller), command), _) => {
+                Progress::Done(self.machine.apply_as(stamp, &caller.into(), &command))
+            }
             (Instruction::Extension(extension), _) => extension.begin(&mut self.machine, stamp),
         };
         match progress {
-            Progress::Done(output) => {
-                Applying::Done(self.answer(stamp, proposal.key.as_ref(), &output))
-            }
-            Progress::More(work) => {
-                Applying::More(Unfinished { stamp, key: proposal.key.clone(), work })
-            }
+            Progress::Done(output) => Applying::Done(self.answer(stamp, key, &output)),
+            Progress::More(work) => Applying::More(Unfinished { stamp, key: key.cloned(), work }),
         }
     }
 
@@ -239,10 +249,11 @@ impl<M: Machine> Replicated<M> {
     ) -> Applied {
         let (effect, output) =
             match command::verify::<M, _>(output, self.active_version().machine, 1).0 {
-                Ok(it) => {
-                    (Effect::Output((it.walk.fingerprint.values >> 32) as u32), it.bytes.into())
-                }
-                Err(reason) => (Effect::Incomparable, NoOutput::Unreadable(reason).encode()),
+                Ok(it) => (
+                    EntryResult::Output((it.walk.fingerprint.values >> 32) as u32),
+                    it.bytes.into(),
+                ),
+                Err(reason) => (EntryResult::Incomparable, NoOutput::Unreadable(reason).encode()),
             };
         self.effect = effect;
         if let Some(key) = key {
@@ -367,7 +378,7 @@ impl<M: Machine> Replicated<M> {
             tokens,
             active,
             index: 0,
-            effect: Effect::None,
+            effect: EntryResult::None,
         };
         state.check_envelope().map_err(DecodeError::corrupt)?;
         // Decoding accepts repeated entries, padded integers and some bytes of other types. JSON

@@ -2,13 +2,20 @@
 
 use std::time::Duration;
 
-use super::{Applied, IdempotencyKey, Machine, Replicated};
+use super::caller::Source;
+use super::idempotency::Recall;
+use super::{Applied, IdempotencyKey, Machine, Outcome, Replicated};
 
 impl<M: Machine> Replicated<M> {
-    /// The output that a command with `key` has had.
-    pub(crate) fn remembered_output(&self, key: &IdempotencyKey) -> Option<M::Output> {
+    /// The output that a command from `source` with `key` has had.
+    pub(crate) fn remembered_output(
+        &self,
+        source: Option<&Source>,
+        key: &IdempotencyKey,
+    ) -> Option<M::Output> {
         let stamp = self.last_stamp;
-        Applied { stamp, outcome: self.recall(stamp, key)? }.output::<M>().ok()?
+        let Recall::Known(output) = self.recall_from(stamp, source, key) else { return None };
+        Applied { stamp, outcome: Outcome::Output(output) }.output::<M>().ok()?
     }
 
     /// Whether the table has had room for all keys of the last `time`.
@@ -43,7 +50,7 @@ mod tests {
             let now = Timestamp::from_micros(100 * number);
             state.apply(&Proposal::new::<Echo>(now, Some(key(number)), &number)).unwrap();
         }
-        assert_eq!([0, 1].map(|it| state.remembered_output(&key(it))), [None, Some(1)]);
+        assert_eq!([0, 1].map(|it| state.remembered_output(None, &key(it))), [None, Some(1)]);
         assert_eq!(
             [9, 10].map(|it| state.remembers_keys_for(Duration::from_secs(it))),
             [true, false]

@@ -38,6 +38,13 @@ pub(super) fn in_form<T>(version: u32, work: impl FnOnce() -> T) -> (T, Form) {
     (work(), FORM.get().unwrap_or(form))
 }
 
+/// A hash of `value` that is the same in every version of its machine.
+#[cfg(feature = "http")]
+pub(crate) fn lasting_hash(value: &impl Serialize) -> u64 {
+    let walk = in_form(1, || crate::codec::fingerprint::Walk::of(value)).0;
+    walk.map_or(0, |walk| walk.fingerprint.values)
+}
+
 /// Marks a field that version `N` of a [`Machine`](super::Machine) added to its state, to a command
 /// or to an output. The field may be at any place, also in a nested type.
 ///

@@ -11,7 +11,7 @@ use crate::env::{Env, rt};
 use crate::machine::command::Instruction;
 use crate::machine::examination::StateFlaw;
 use crate::machine::tokens::Tokens;
-use crate::machine::{Active, IdempotencyKey, Machine, Position, Replicated, Timestamp};
+use crate::machine::{Active, Machine, Position, Proposal, Replicated, Timestamp};
 use crate::raft::backup::{self, Header, Prepared};
 use crate::raft::machine_health::Examination;
 use crate::raft::{AppliedState, ClusterClock, EntryId, Membership};
@@ -33,7 +33,7 @@ pub(super) trait AnyState: Any + Send + Sync {
     fn active(&self) -> Active;
     #[cfg_attr(not(feature = "http"), expect(dead_code, reason = "only HTTP has tokens"))]
     fn tokens(&self) -> &Tokens;
-    fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool;
+    fn is_retry(&self, proposal: &Proposal) -> bool;
     fn state_bytes(&self) -> u64;
     fn encoded_bytes(&self) -> Option<u64>;
     fn object_count(&self) -> usize;
@@ -107,8 +107,8 @@ impl<M: Machine> AnyState for Replicated<M> {
         self.tokens()
     }
 
-    fn remembers(&self, now: Timestamp, key: &IdempotencyKey) -> bool {
-        self.remembers(now, key)
+    fn is_retry(&self, proposal: &Proposal) -> bool {
+        self.is_retry(proposal)
     }
 
     fn state_bytes(&self) -> u64 {

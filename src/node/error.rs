@@ -185,6 +185,19 @@ pub enum ProposeError {
     /// can safely repeat it.
     #[error("the outcome is unknown")]
     Unknown,
+    /// The machine [reads callers](crate::machine::Machine::CALLER_SINCE), but the active format
+    /// cannot store them. The command was not applied.
+    #[error(
+        "the command needs format {needed} for its caller, but format {active} is active; start the \
+         new program on every node, and run `{PROGRAM} upgrade`"
+    )]
+    #[non_exhaustive]
+    FormatTooOld {
+        /// The first format with callers.
+        needed: u8,
+        /// The active format.
+        active: u8,
+    },
 }
 
 /// The reason why a read has no result.

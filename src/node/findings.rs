@@ -16,12 +16,14 @@ pub(super) struct Findings<I> {
     pub(super) faulty: BTreeSet<NodeId>,
     /// The last failure of each function of the service, and its time.
     pub(super) incidents: BTreeMap<&'static str, (String, I)>,
+    /// The effect that this leader fails to finish.
+    pub(super) stuck_effect: Option<String>,
 }
 
 impl<I> Default for Findings<I> {
     fn default() -> Self {
         let (warnings, faulty, incidents) = Default::default();
-        Self { examined: 0, warnings, dispute: None, faulty, incidents }
+        Self { examined: 0, warnings, dispute: None, faulty, incidents, stuck_effect: None }
     }
 }
 

@@ -88,9 +88,12 @@ impl<E: Env, M: Machine> MachineType<E> for TypeOf<M> {
         match catch_bug(|| Instruction::<M>::decode(command))
             .map_err(|it| DecodeError::corrupt(it).to_string())?
         {
-            Ok(Instruction::Command(_) | Instruction::Extension(_) | Instruction::Tokens(_)) => {
-                Ok(())
-            }
+            Ok(
+                Instruction::Command(_)
+                | Instruction::Attributed(..)
+                | Instruction::Extension(_)
+                | Instruction::Tokens(_),
+            ) => Ok(()),
             Ok(Instruction::Tick | Instruction::Library(_)) => Err("it is no command".to_owned()),
             Err(error) => Err(error.to_string()),
         }

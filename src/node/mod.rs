@@ -53,6 +53,7 @@ use crate::machine::{Extension, IdempotencyKey, Machine, Timestamp, Version};
 use crate::raft::NodeId;
 
 mod any_state;
+pub(crate) mod attribution;
 mod backup;
 mod clock;
 mod coalesce;
@@ -188,7 +189,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         self.with_machine()
     }
 
-    fn with_machine<N: Machine>(&self) -> Node<E, N> {
+    pub(crate) fn with_machine<N: Machine>(&self) -> Node<E, N> {
         Node { parts: Arc::clone(&self.parts), machine: PhantomData }
     }
 
@@ -349,6 +350,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         let deadline = rt::now::<E>() + limit;
         let member = self.started(deadline).await.ok_or(ProposeError::NoLeader)?;
         let command = member.encode(command, deadline).await?;
+        let command = member.attribute::<M>(command, deadline).await?;
         let applied = member.submit(Some(command), key, deadline).await?;
         member.output::<M>(&applied)
     }

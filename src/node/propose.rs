@@ -17,7 +17,7 @@ use super::warrant;
 use crate::codec::DecodeError;
 use crate::env::{Env, catch_bug, rt};
 use crate::machine::command::{self, NoOutput, Unfit};
-use crate::machine::{Applied, IdempotencyKey, Machine, Outcome, Proposal, Timestamp};
+use crate::machine::{Applied, IdempotencyKey, Machine, Outcome, Proposal, Timestamp, Version};
 use crate::raft::network::CallError;
 use crate::raft::network::message::{Request, Response};
 use crate::raft::{SharedProposal, Term};
@@ -106,12 +106,20 @@ impl<E: Env> Member<E> {
             Err(ProposeError::TooNew { .. }) => {}
             encoded => return encoded,
         }
+        encode(&*self.setup.machine, command, self.current_version(deadline).await?.machine)
+    }
+
+    /// The active version, as the leader knows it.
+    pub(super) async fn current_version(
+        &self,
+        deadline: rt::Instant<E>,
+    ) -> Result<Version, ProposeError> {
         let left = deadline - rt::now::<E>().min(deadline);
         // A state with a recent time contains the first command of a new cluster.
         let read =
             Box::pin(self.read_at(Consistency::Linearizable, left, Timestamp::ZERO, &|_, _| true));
         let image = read.await.map_err(|_| ProposeError::NoLeader)?;
-        encode(&*self.setup.machine, command, image.state().active().version.machine)
+        Ok(image.state().active().version)
     }
 
     /// Replicates an encoded command, or a tick (an entry that only advances cluster time) if

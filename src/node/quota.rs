@@ -88,9 +88,7 @@ impl<E: Env> Member<E> {
         };
         let (measure, quota) =
             (|| self.measured(|| image.state().state_bytes()), self.setup.options.quota);
-        let is_retry = || {
-            proposal.key.as_ref().is_some_and(|key| image.state().remembers(proposal.clock, key))
-        };
+        let is_retry = || image.state().is_retry(proposal);
         match ledger.reserve((term, applied.index()), measure, growth, quota) {
             Verdict::Wait | Verdict::Exceeds(_) if is_retry() => Verdict::Fits(ledger.issue()),
             verdict => verdict,

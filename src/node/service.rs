@@ -55,11 +55,12 @@ pub(super) struct Services<E: Env> {
     /// The one of the embedding program, which also answers requests.
     pub(super) own: OnceLock<Box<dyn LeaderService<E, AnyMachine>>>,
     pub(super) timers: OnceLock<Box<dyn LeaderService<E, AnyMachine>>>,
+    pub(super) effects: OnceLock<Box<dyn LeaderService<E, AnyMachine>>>,
 }
 
 impl<E: Env> Default for Services<E> {
     fn default() -> Self {
-        Self { own: OnceLock::new(), timers: OnceLock::new() }
+        Self { own: OnceLock::new(), timers: OnceLock::new(), effects: OnceLock::new() }
     }
 }
 

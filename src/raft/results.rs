@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use super::incompatible::Incompatible;
 use crate::machine::examination::StateFingerprint;
-use crate::machine::{Effect, Machine, Replicated};
+use crate::machine::{EntryResult, Machine, Replicated};
 
 /// A fact about this node's machine, in its journal. Format 6.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Note {
     /// The entry with this index has had this effect.
-    Effect(u64, Effect),
+    EntryResult(u64, EntryResult),
     /// The state after the entry with this index.
     State(u64, StateFingerprint),
     /// An operator accepts other results than all earlier notes have.
@@ -27,7 +27,7 @@ pub(crate) enum Note {
 /// The notes in a journal.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredResults {
-    effects: VecDeque<(u64, Effect)>,
+    effects: VecDeque<(u64, EntryResult)>,
     /// Only the latest state is compared, because each one costs as much as a snapshot.
     state: Option<(u64, StateFingerprint)>,
     /// The last index that some program has applied, even if other results were accepted.
@@ -50,8 +50,8 @@ impl StoredResults {
     /// Adds `note`, unless it concerns an entry from `next` on, which the log lacks.
     pub(super) fn add(&mut self, note: Note, next: u64) {
         match note {
-            Note::Effect(index, _) | Note::State(index, _) if index >= next => {}
-            Note::Effect(index, effect) => self.effects.push_back((index, effect)),
+            Note::EntryResult(index, _) | Note::State(index, _) if index >= next => {}
+            Note::EntryResult(index, effect) => self.effects.push_back((index, effect)),
             Note::State(index, _) if self.state.is_some_and(|(later, _)| later > index) => {}
             Note::State(index, state) => self.state = Some((index, state)),
             Note::Accept => (self.effects, self.state) = (VecDeque::new(), None),
@@ -80,7 +80,7 @@ impl StoredResults {
         state: &Replicated<M>,
     ) -> Result<(), Incompatible> {
         while let Some((at, stored)) = self.effects.pop_front_if(|(at, _)| *at <= index) {
-            if at == index && stored != Effect::Incomparable {
+            if at == index && stored != EntryResult::Incomparable {
                 if stored != state.effect {
                     return Err(Incompatible::OtherResult { index, what: "output" });
                 }

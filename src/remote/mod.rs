@@ -45,11 +45,14 @@ mod probes;
 mod service;
 #[cfg(feature = "tls")]
 pub(crate) mod settings;
+mod streams;
+mod subscription;
 
 pub use self::credentials::Credentials;
 pub use self::error::ClientError;
 pub use self::following::Following;
 use self::pool::Pool;
+pub use self::subscription::Subscription;
 #[cfg(feature = "metadata")]
 pub(crate) use self::{calls::build, pool::Asked};
 

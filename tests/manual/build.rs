@@ -27,6 +27,62 @@ const ADDITION: &str = "self.0 += number;";
 /// A program of release 0.1.0.
 const RELEASED: &str = "../released/0.1.0/own_service.rs";
 
+/// Pieces of `examples/ledger`, each with a variant that the variable `BUG` turns on.
+const LEDGER_BUGS: [(&str, &str, &str); 7] = [
+    (
+        "lost",
+        "self.outbox.push(now, payment);",
+        "self.outbox = Outbox::default(); self.outbox.push(now, payment);",
+    ),
+    (
+        "unsent",
+        "self.events.push(now, payment.clone());",
+        "self.events.push(now, payment.clone()); if payment.amount % 7 == 3 { continue; }",
+    ),
+    (
+        "twice",
+        "u64::from(self.outbox.finish(*id).is_some())",
+        "self.outbox.finish(*id).map_or(1, |_| 1)",
+    ),
+    (
+        "late",
+        "self.planned.iter().map(|(time, _)| *time).min()?",
+        "self.planned.iter().map(|(time, _)| *time + Duration::from_secs(60)).min()?",
+    ),
+    ("forgetful", "self.last_id = self.last_id.max(now.micros());", ""),
+    ("thief", "self.owns(by, from)", "true"),
+    ("richer", "(by.name().to_owned(), 100)", "(by.name().to_owned(), 101)"),
+];
+
+/// The files of `examples/ledger`, as modules of one program.
+fn ledger() -> io::Result<[(String, String); 3]> {
+    let read = |file| {
+        let path = format!("../../examples/ledger/src/{file}");
+        println!("cargo::rerun-if-changed={path}");
+        fs::read_to_string(path)
+    };
+    let mut service = read("lib.rs")?;
+    for (bug, right, wrong) in LEDGER_BUGS {
+        assert!(service.contains(right), "the bug `{bug}` does not fit examples/ledger");
+        let switch = format!("if has({bug:?}) {{ {wrong} }} else {{ {right} }}");
+        service = service.replacen(
+            right,
+            &if right.ends_with(';') { switch } else { format!("({switch})") },
+            1,
+        );
+    }
+    // No test can wait for the default.
+    let stuck = "const STUCK_AFTER: Duration = Duration::from_secs(2); type Reply";
+    let main = read("main.rs")?.replace("use ledger::", "use crate::payment_service::");
+    let (program, simulation) = main.split_once("#[cfg(test)]").expect("a simulation");
+    let files = [
+        ("lib", &service.replace("type Reply", stuck)[..]),
+        ("program", program),
+        ("simulation", simulation),
+    ];
+    Ok(files.map(|(name, text)| (format!("ledger/{name}.rs"), text.to_owned())))
+}
+
 /// Applies one hunk of a diff to `text`.
 fn change(text: &mut String, hunk: &str) {
     let without = |sign: char| {
@@ -89,6 +145,8 @@ fn main() -> io::Result<()> {
     // An included file cannot begin with an inner comment.
     println!("cargo::rerun-if-changed={RELEASED}");
     files.insert("own_service.rs".to_owned(), fs::read_to_string(RELEASED)?.replace("//!", "//"));
+
+    files.extend(ledger()?);
 
     let out = PathBuf::from(env::var_os("OUT_DIR").expect("cargo sets it"));
     for (file, text) in files {

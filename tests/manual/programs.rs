@@ -2,6 +2,8 @@
 //! variable `PROGRAM` selects one. A simulator's child processes inherit it.
 
 mod ledger;
+mod payment_program;
+mod payment_service;
 mod tally;
 
 use std::process::{ExitCode, Termination};
@@ -20,6 +22,8 @@ macro_rules! programs {
         fn main() -> ExitCode {
             match std::env::var("PROGRAM").as_deref() {
                 $(Ok(stringify!($name)) => $name::start(),)*
+                Ok("payments") => payment_program::start(),
+                Ok("payments_of_format_5") => payment_program::of_format_5(),
                 Ok("ledger") => ledger::start(),
                 Ok("tally") => tally::plain(),
                 Ok("extended") => tally::extended(),

@@ -18,6 +18,8 @@ mod ledger;
 mod links;
 mod mistakes;
 mod operations;
+mod payment_service;
+mod payments;
 mod recorded;
 #[path = "../processes/scratch.rs"]
 mod scratch;

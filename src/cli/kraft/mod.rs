@@ -64,7 +64,7 @@ pub fn main_of_yakt() -> ExitCode {
         Some("bench") => Builder::new_multi_thread(),
         _ => command::one_thread(),
     };
-    command::finish(runtime, parsed.run::<Yakt>())
+    command::finish(runtime, parsed.run::<Yakt>(command::Own::default()))
 }
 
 struct Yakt;

@@ -91,6 +91,7 @@ impl Extension for Yakt {
         node: Node<TokioEnv, State>,
         http: &str,
         further: Self::Listener,
+        _: Vec<axum::Router>,
     ) -> Result<(), RunError> {
         let Some((kafka, options)) = further else {
             return Box::pin(crate::kraft::run(node, http)).await;

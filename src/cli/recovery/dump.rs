@@ -9,6 +9,7 @@ use super::json::Json;
 use super::{Extension, about, read_backup, read_survivor};
 use crate::cli::{Failure, print};
 use crate::env::catch_bug;
+use crate::machine::caller::Source;
 use crate::machine::command::{Instruction, Label};
 use crate::machine::{Machine, Proposal, Snapshot};
 use crate::raft::proposal_of;
@@ -96,7 +97,13 @@ pub(crate) fn show_entry<M: Machine>(
     json: Json,
 ) -> Result<(&'static str, String), Failure> {
     Ok(match Instruction::<M>::of(proposal)? {
-        Instruction::Command(command) => ("command", json.of(&command)?),
+        Instruction::Command(command) | Instruction::Attributed(Source::Service, command) => {
+            ("command", json.of(&command)?)
+        }
+        Instruction::Attributed(Source::Client(caller), command) => {
+            let (caller, command) = (serde_json::to_string(&caller.name)?, json.of(&command)?);
+            ("command", format!(r#"{{"caller":{caller},"command":{command}}}"#))
+        }
         Instruction::Library(Label::Activate { version, .. }) => ("upgrade", json.of(&version)?),
         Instruction::Library(Label::Skip { index }) => ("skips", index.to_string()),
         Instruction::Library(_) => ("other", json.of("a restore or a recovery")?),

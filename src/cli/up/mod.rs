@@ -79,7 +79,10 @@ pub(crate) struct Args<F: clap::Args> {
     further: F,
 }
 
-pub(super) async fn run(mut args: Args<impl Extension>) -> Result<(), Failure> {
+pub(super) async fn run(
+    mut args: Args<impl Extension>,
+    own_flags: &[String],
+) -> Result<(), Failure> {
     let mut nodes = plan(&args)?;
     nodes.iter().try_for_each(|node| owner::check(&node.data))?;
     std::fs::create_dir_all(&args.data)
@@ -95,6 +98,7 @@ pub(super) async fn run(mut args: Args<impl Extension>) -> Result<(), Failure> {
     }
     for node in &mut nodes {
         node.remote = remote.clone();
+        node.flags.extend_from_slice(own_flags);
         node.flags.extend(secrets.iter().flat_map(|it| it.node_flags(node.id)));
     }
     let stop = asked_to_stop();

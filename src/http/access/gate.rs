@@ -23,6 +23,7 @@ use crate::env::{Env, rt};
 use crate::http::problem::Refusal;
 use crate::http::{events, metrics, origin};
 use crate::node::AnyNode;
+use crate::node::attribution::as_caller;
 use crate::node::warrant::Warrant;
 use crate::transport::Caller;
 
@@ -72,8 +73,9 @@ impl<E: Env> Gate<E> {
         principal: Principal,
     ) -> Response {
         let is_metrics = request.uri().path() == METRICS && request.method() == Method::GET;
+        let caller = principal.stored();
         request.extensions_mut().insert(principal);
-        let Ok(answer) = inner.call(request).await;
+        let Ok(answer) = as_caller(caller, inner.call(request)).await;
         if is_metrics && answer.status() == StatusCode::NOT_FOUND {
             return Box::pin(metrics::page(&self.0.0)).await;
         }

@@ -11,6 +11,7 @@ use crate::access::{AccessRole, Need};
 use crate::env::Env;
 use crate::http::code::Code;
 use crate::http::problem::Problem;
+use crate::machine::caller::StoredCaller;
 use crate::machine::tokens::Digest;
 use crate::node::AnyNode;
 use crate::node::tokens::{TokenRefusal, digest_of};
@@ -53,6 +54,17 @@ impl Principal {
     /// Its role. Without authentication, every caller is an admin. An open route sees `read`.
     pub fn role(&self) -> AccessRole {
         self.0.as_ref().map_or(AccessRole::Admin, |signed| signed.role)
+    }
+
+    /// The caller as a machine sees it.
+    pub(crate) fn stored(&self) -> StoredCaller {
+        StoredCaller { name: self.name().into(), role: self.role() }
+    }
+
+    /// A caller that no credentials prove, for a layer of the simulator.
+    #[cfg(feature = "inspect")]
+    pub fn simulated(name: &str, role: AccessRole) -> Self {
+        Self::new(name.to_owned(), role, None, None)
     }
 
     /// The refusal of a caller whose role does not allow `action`, such as "delete this lock".

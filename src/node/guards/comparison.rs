@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::env::Env;
-use crate::machine::{Effect, Version};
+use crate::machine::{EntryResult, Version};
 use crate::node::member::Member;
 use crate::node::timing::PROBE_LIMIT;
 use crate::raft::checkpoints::{Checkpoints, Comparison};
@@ -94,7 +94,7 @@ impl<E: Env> Member<E> {
             && self.is_guarded()
             && health.applied_before.fetch_max(index, Relaxed) < index
         {
-            self.log.writer().note(Note::Effect(index, Effect::Incomparable));
+            self.log.writer().note(Note::EntryResult(index, EntryResult::Incomparable));
             self.store_notes().await;
         }
     }

@@ -24,6 +24,13 @@ impl<E: Env, M: crate::machine::Machine> crate::node::Node<E, M> {
             member.note_incident(subject, detail);
         }
     }
+
+    /// Sets or clears the problem of a stuck effect.
+    pub(crate) fn note_stuck_effect(&self, problem: Option<String>) {
+        if let Some(member) = self.member() {
+            member.shared.findings.lock().stuck_effect = problem;
+        }
+    }
 }
 
 impl<E: Env> Member<E> {
@@ -71,6 +78,7 @@ impl<E: Env> Member<E> {
         );
         problems.extend(self.shared.findings.lock().dispute.clone());
         problems.extend(self.incidents());
+        problems.extend(self.shared.findings.lock().stuck_effect.clone());
         problems.extend(self.large_state());
         problems
     }

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::{OptionFuture, join};
+use futures_util::future::{OptionFuture, join3};
 use openraft::async_runtime::watch::WatchReceiver;
 
 use crate::env::rt::{self, Select2};
@@ -43,6 +43,16 @@ impl<E: Env, M: Machine> Node<E, M> {
     pub(crate) fn run_timers_as_leader(&self, timers: Arc<dyn LeaderService<E, M>>) {
         let timers = Box::new(TypedService(timers));
         assert!(self.parts.service.timers.set(timers).is_ok(), "a node has one set of timers");
+    }
+
+    /// Sets a third service, which answers no requests.
+    #[cfg(feature = "http")]
+    pub(crate) fn run_effects_as_leader(&self, effects: Arc<dyn LeaderService<E, M>>) {
+        let effects = Box::new(TypedService(effects));
+        assert!(
+            self.parts.service.effects.set(effects).is_ok(),
+            "a node has one handler of effects"
+        );
     }
 
     /// Sends `request` to the leader's [`LeaderService`], and returns the answer. Works on every
@@ -104,7 +114,9 @@ impl<E: Env, M: Machine> Node<E, M> {
         let _request = self.parts.setup.take_request().ok_or(ProposeError::NoLeader)?;
         let _permit = self.parts.setup.proposal_permit()?;
         let member = self.member().ok_or(ProposeError::NoLeader)?;
-        let command = member.encode(encoder, rt::now::<E>() + limit).await?;
+        let deadline = rt::now::<E>() + limit;
+        let command =
+            member.attribute::<M>(member.encode(encoder, deadline).await?, deadline).await?;
         if member.leading_term() != Some(term) {
             return Err(ProposeError::NoLeader);
         }
@@ -216,7 +228,8 @@ impl<E: Env> Member<E> {
 
     /// Runs the service's work in each term in which this node leads.
     pub(in crate::node) async fn run_leader_service(&self) -> Infallible {
-        let services = [self.service.own.get(), self.service.timers.get()];
+        let services =
+            [self.service.own.get(), self.service.timers.get(), self.service.effects.get()];
         if services.iter().all(Option::is_none) {
             return std::future::pending().await;
         }
@@ -224,9 +237,9 @@ impl<E: Env> Member<E> {
         loop {
             let term = self.begins_to_lead().await;
             let led = Box::pin(async {
-                let [own, timers] = services
+                let [own, timers, effects] = services
                     .map(|it| OptionFuture::from(it.map(|it| self.lead(&**it, &node, term))));
-                join(own, timers).await;
+                join3(own, timers, effects).await;
                 std::future::pending::<()>().await;
             });
             let deposed = Box::pin(async {

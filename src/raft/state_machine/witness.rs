@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::codec::fingerprint::mix;
 use crate::env::{Env, rt};
-use crate::machine::{Effect, Machine, Replicated, Timestamp, Version};
+use crate::machine::{EntryResult, Machine, Replicated, Timestamp, Version};
 use crate::raft::checkpoints::is_checkpoint;
 use crate::raft::incompatible::Incompatible;
 use crate::raft::machine_health::Examination;
@@ -52,16 +52,16 @@ impl<E: Env> Witness<E> {
         let is_new = index > self.stored.last();
         self.stored.compare(index, state)?;
         let is_guarded = state.active_version().format >= Version::FORMAT_GUARDED;
-        if state.effect != Effect::None {
+        if state.effect != EntryResult::None {
             self.log.health().changed.store(index, Relaxed);
             if is_guarded && is_new {
-                self.log.writer().note(Note::Effect(index, state.effect));
+                self.log.writer().note(Note::EntryResult(index, state.effect));
             }
         }
         self.outputs = match state.effect {
-            Effect::None => self.outputs,
-            Effect::Output(hash) => self.outputs.map(|all| mix(all, hash.into())),
-            Effect::Incomparable => None,
+            EntryResult::None => self.outputs,
+            EntryResult::Output(hash) => self.outputs.map(|all| mix(all, hash.into())),
+            EntryResult::Incomparable => None,
         };
         if is_checkpoint(before, state.last_stamp(), 0) {
             if let Some(outputs) = self.outputs.replace(0).filter(|_| is_guarded) {

@@ -1,0 +1,81 @@
+//! The program of `examples/ledger`.
+
+use std::process::ExitCode;
+
+use yakt::env::TokioEnv;
+use yakt::machine::Version;
+use yakt::node::{Node, NodeOptions};
+
+include!(concat!(env!("OUT_DIR"), "/ledger/program.rs"));
+
+pub(crate) fn start() -> ExitCode {
+    main()
+}
+
+/// A node with its own `main`, which founds its cluster in the format of release 0.4.0.
+#[tokio::main(flavor = "current_thread")]
+pub(crate) async fn of_format_5() -> ExitCode {
+    let args: Vec<_> = std::env::args().collect();
+    let mut options = NodeOptions::new(1, &args[1], &args[2], &args[3]);
+    options.newest_version = Some(Version::new(5, 1));
+    let node = Node::<_, Ledger>::new(TokioEnv, options);
+    let router = yakt::app::router(node.clone()).merge(yakt::app::event_router(node.clone()));
+    std::process::Termination::report(yakt::server::serve(node, &args[2], router).await)
+}
+
+/// The calls that the example makes to the crate `reqwest`, which would slow down every build of the
+/// workspace. `.ci/release outside` runs the same tests with the real example.
+mod reqwest {
+    use std::io::{Error, Read, Write};
+
+    pub(super) use std::io::Result;
+
+    pub(super) struct Client;
+
+    pub(super) struct Request {
+        addr: String,
+        text: String,
+    }
+
+    pub(super) struct Response(String);
+
+    impl Client {
+        pub(super) fn new() -> Self {
+            Self
+        }
+
+        pub(super) fn post(&self, url: &str) -> Request {
+            let (addr, path) = url.trim_start_matches("http://").split_once('/').expect("a path");
+            Request { addr: addr.to_owned(), text: format!("POST /{path} HTTP/1.1\r\n") }
+        }
+    }
+
+    impl Request {
+        pub(super) fn header(self, name: &str, value: String) -> Self {
+            Self { text: format!("{}{name}: {value}\r\n", self.text), ..self }
+        }
+
+        pub(super) fn json(self, body: &impl serde::Serialize) -> Self {
+            let body = serde_json::to_string(body).expect("JSON");
+            let this = self.header("content-length", body.len().to_string());
+            Self { text: format!("{}\r\n{body}", this.text), ..this }
+        }
+
+        /// It blocks its thread, as a careless handler would.
+        pub(super) async fn send(self) -> Result<Response> {
+            let (mut stream, mut text) = (std::net::TcpStream::connect(self.addr)?, String::new());
+            stream.write_all(self.text.as_bytes())?;
+            stream.read_to_string(&mut text)?;
+            Ok(Response(text))
+        }
+    }
+
+    impl Response {
+        pub(super) fn error_for_status(self) -> Result<Self> {
+            match self.0.lines().next().unwrap_or_default() {
+                "HTTP/1.1 200 OK" => Ok(self),
+                line => Err(Error::other(line.to_owned())),
+            }
+        }
+    }
+}
