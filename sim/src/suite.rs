@@ -60,7 +60,11 @@ impl Suite {
     ///
     /// When the path of the test program is unknown.
     pub fn new(system: Sut) -> io::Result<Self> {
-        Ok(Self { system: System(system), runner: Runner::for_system(system)? })
+        Ok(Self { system: System(system), runner: Runner::for_system(system)?.counting_cpu_time() })
+    }
+
+    pub(crate) fn runner(&self) -> &Runner {
+        &self.runner
     }
 
     /// Creates the suite for [`tests!`](crate::tests). `module` is the path of the generated test

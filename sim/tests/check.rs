@@ -13,11 +13,15 @@ use yakt::App;
 use yakt::env::{Env, rt};
 use yakt::machine::{Machine, Since, Timestamp};
 use yakt::node::{Node, REQUEST_DEADLINE};
+use yakt_sim::app::Simulation;
 use yakt_sim::check;
-use yakt_sim::play::scenario::{Script, Sut};
+use yakt_sim::play::scenario::Script;
 use yakt_sim::play::{Wants, find, play};
 use yakt_sim::proptest::prelude::*;
 use yakt_sim::record::Verdict;
+
+/// The name whose lease lasts a week.
+const LONG: u8 = 100;
 
 /// Leases with tokens. Commands turn the mistakes on, because each machine compiles a node again.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -30,6 +34,7 @@ struct Leases<R> {
     #[serde(skip)]
     skipped: u64,
     tagged: Option<Tagged>,
+    sum: u8,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,6 +43,8 @@ enum Command {
     Expire,
     Flawed(Flaw, u8),
     Nested(Option<()>),
+    /// Ends a lease early. Only a client that knows the state can name its end.
+    Return(u8, Timestamp),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -57,6 +64,13 @@ enum Flaw {
     Early,
     /// The quota refuses `Expire`.
     Refused,
+    NeverDue,
+    /// `due` is a day late.
+    LateDue,
+    NoResume,
+    /// `Return` makes a token available again.
+    TokenReturns,
+    Overflow,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -113,6 +127,7 @@ impl<R: Release> Leases<R> {
             Flaw::Panic => assert!(!self.held.contains_key(&name), "it is held"),
             Flaw::NoSince => self.release.note(name),
             Flaw::Tag => self.tagged = Some(Tagged::One),
+            Flaw::Overflow => self.sum += 128 + name,
             _ => {}
         }
         None
@@ -127,12 +142,19 @@ impl<R: Release> Machine for Leases<R> {
     fn apply(&mut self, now: Timestamp, command: &Command) -> Option<u64> {
         match *command {
             Command::Take(name) if !self.held.contains_key(&name) => {
-                self.held.insert(name, now + Duration::from_millis(300) * u32::from(name));
+                let week = Duration::from_hours(7 * 24);
+                let short = Duration::from_millis(300) * u32::from(name);
+                self.held.insert(name, now + if name == LONG { week } else { short });
                 self.token += 1;
                 Some(self.token)
             }
             Command::Expire if self.flaw != Some(Flaw::StaysDue) => {
                 self.held.retain(|_, end| *end > now);
+                None
+            }
+            Command::Return(name, end) if self.held.get(&name) == Some(&end) => {
+                self.held.remove(&name);
+                self.token -= u64::from(self.flaw == Some(Flaw::TokenReturns));
                 None
             }
             Command::Flawed(flaw, name) => self.err(flaw, name),
@@ -149,7 +171,9 @@ impl<R: Release> Machine for Leases<R> {
     }
 
     fn resume_after_loss(&mut self, _now: Timestamp) {
-        self.token += 1_000_000;
+        if self.flaw != Some(Flaw::NoResume) {
+            self.token += 1_000_000;
+        }
     }
 }
 
@@ -165,7 +189,12 @@ impl<R: Release> App for Leases<R> {
 
     fn due(&self) -> Option<(Timestamp, Command)> {
         assert!(self.flaw != Some(Flaw::PanicInDue), "no time");
-        Some((*self.held.values().min()?, Command::Expire))
+        let delay = match self.flaw {
+            Some(Flaw::NeverDue) => return None,
+            Some(Flaw::LateDue) => Duration::from_hours(24),
+            _ => Duration::ZERO,
+        };
+        Some((*self.held.values().min()? + delay, Command::Expire))
     }
 
     fn routes<E: Env>(node: &Node<E, Self>) -> axum::Router<Node<E, Self>> {
@@ -190,6 +219,10 @@ fn flawed(flaw: Flaw) -> impl Strategy<Value = Command> {
     prop_oneof![20 => takes(), 1 => (0..8_u8).prop_map(move |name| Command::Flawed(flaw, name))]
 }
 
+fn returns(state: &Leases<New>) -> impl Iterator<Item = Just<Command>> {
+    state.held.iter().map(|(name, end)| Just(Command::Return(*name, *end)))
+}
+
 check!(
     Leases<New>,
     always = |before, after| before.token <= after.token,
@@ -197,20 +230,27 @@ check!(
     step = |_, _, _, output, after| output.is_none_or(|token| token == after.token),
     commands = takes(),
     always = |_, after| after.held.len() <= 8,
+    commands_from = returns,
+    queries_from = |state: &Leases<New>| Some(Just(state.held.is_empty())),
+    eventually = |state, _| state.held.is_empty(),
+    eventually = |state, now| state.held.values().all(|end| *end > now),
+    restored = |lost, after| lost.token <= after.token,
+    seeds = 6,
 );
 
-/// The first failure within 20 seeds.
-fn failure(system: Sut) -> String {
+/// The first failure within the seeds of `simulation`.
+fn failure(simulation: Simulation) -> String {
+    (1..=simulation.seeds).find_map(|seed| failure_of(simulation, seed)).expect("a seed fails")
+}
+
+fn failure_of(Simulation { system, .. }: Simulation, seed: u64) -> Option<String> {
     let scenario = find(system, "check_upgrade").or_else(|| find(system, "check")).unwrap();
-    let failure = (1..=20).find_map(|seed| {
-        let run = || play(system, Script::Seed(scenario, seed), Wants::default()).outcome.verdict;
-        match catch_unwind(AssertUnwindSafe(run)) {
-            Ok(Verdict::Violated(violation)) => Some(violation.what),
-            Ok(_) => None,
-            Err(panic) => Some(*panic.downcast().unwrap()),
-        }
-    });
-    failure.expect("a seed fails")
+    let run = || play(system, Script::Seed(scenario, seed), Wants::default()).outcome.verdict;
+    match catch_unwind(AssertUnwindSafe(run)) {
+        Ok(Verdict::Violated(violation)) => Some(violation.what),
+        Ok(_) => None,
+        Err(panic) => Some(*panic.downcast().unwrap()),
+    }
 }
 
 /// Asserts that `text` names `mistake` and `detail`, with this many steps.
@@ -242,7 +282,50 @@ mistakes! {
     an_attribute_that_postcard_cannot_read_is_named: Tag, "postcard", "`tag`", 1;
     an_early_command_is_found: Early, "timers: ", "is not due", 0;
     a_due_command_must_be_applied: Refused, "timers: ", "is not applied", 0;
+    an_overflow_is_named: Overflow, "a panic in `apply`", "overflow", 2;
     a_command_that_stays_due_is_named: StaysDue, "stays due", "due: \"Expire\"", 3;
+}
+
+#[test]
+fn a_lease_that_never_ends_is_named() {
+    let system = check!(@system Leases<New>, commands = flawed(Flaw::NeverDue), nodes = 1,
+        eventually = |state, _| state.held.is_empty());
+    assert_names(&failure(system), "is_empty()` never holds", "due:   nothing", 2);
+}
+
+#[test]
+fn a_late_timer_is_named() {
+    let system = check!(@system Leases<New>, commands = flawed(Flaw::LateDue), nodes = 1,
+        eventually = |state, now| state.held.values().all(|end| *end > now));
+    assert_names(&failure(system), "is broken as time passes", "due:   \"Expire\", 864", 2);
+}
+
+#[test]
+fn a_lease_may_outlast_the_run() {
+    let system = check!(@system Leases<New>, commands = Just(Command::Take(LONG)), nodes = 1,
+        eventually = |state, _| state.held.is_empty(),
+        eventually = |state, now| state.held.values().all(|end| *end > now));
+    assert_eq!(failure_of(system, 1), None);
+}
+
+/// A backup in the calm time ensures the loss, so no seed needs luck.
+#[test]
+fn every_sixth_seed_shows_a_token_that_is_granted_again_after_a_restore() {
+    let system = check!(@system Leases<New>,
+        commands = prop_oneof![takes(), Just(Command::Flawed(Flaw::NoResume, 0))],
+        restored = |lost, after| lost.token <= after.token);
+    for seed in [3, 9, 15] {
+        let text = failure_of(system, seed).unwrap();
+        assert_names(&text, "is broken by a restore", "`Machine::resume_after_loss`", 3);
+        assert!(text.contains("→ 1 (lost)") && text.ends_with("a restore"));
+    }
+}
+
+#[test]
+fn a_mistake_that_needs_a_real_id_is_named() {
+    let system = check!(@system Leases<New>, commands = flawed(Flaw::TokenReturns), nodes = 3,
+        commands_from = returns, always = |before, after| before.token <= after.token);
+    assert_names(&failure(system), "<= after.token` is broken", "{\"Return\":[", 3);
 }
 
 #[test]
@@ -275,15 +358,26 @@ fn a_rule_sees_a_restore() {
 mod a_failure_shrinks_and_its_commands_repeat_it {
     use super::*;
 
+    fn is_returned(before: &Leases<New>, command: &Command, after: &Leases<New>) -> bool {
+        matches!(command, Command::Return(..)) && after.held.len() < before.held.len()
+    }
+
     #[test]
     fn simulation() {
         let system = check!(@system Leases<New>, commands = takes(), nodes = 1,
-            always = |_, after| after.token < 2);
+            commands_from = |state| state.held.iter().map(|(name, end)| {
+                Just(*name).prop_map(|name| Command::Return(name, *end))
+            }),
+            step = |before, _, command, _, after| !is_returned(before, command, after));
         let text = yakt_sim::app::test(system, module_path!()).unwrap_err().to_string();
-        let rule = "the rule `|_, after| after.token < 2` is broken";
+        let rule = "!is_returned(before, command, after)` is broken";
         assert_names(&text, rule, "faults: 0, ", 2);
         let after = |label| text.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();
-        assert!(std::fs::read_to_string(after("report: ")).unwrap().contains("Take"));
+        let report = std::fs::read_to_string(after("report: ")).unwrap();
+        assert!(report.contains("Take") && !report.contains("Output("));
+        assert!(!report.contains("command of "), "the report hides a command");
+        let kept = std::fs::read_to_string(after("report: ").replace(".html", ".json")).unwrap();
+        assert!(kept.contains("Return"), "the schedule has only the seed of the command");
         for label in ["again:  ", "whole:  "] {
             let (cargo, arguments) = after(label).split_once(" -- ").unwrap();
             assert!(cargo.contains(env!("CARGO_CRATE_NAME")), "{cargo}");

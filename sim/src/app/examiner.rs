@@ -3,17 +3,17 @@
 //! The examiner's own state never passes through a snapshot. A twin does, and sees another clock. If
 //! the two behave differently, the examiner varies one condition at a time to name the cause.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use madsim::runtime::Runtime;
 use serde_json::Value;
 use yakt::codec::DecodeError;
-use yakt::machine::{Applied, Inspect, Outcome, Proposal, Timestamp};
+use yakt::machine::{Applied, Outcome, Proposal, Timestamp};
 
 use super::mistake::{Cause, Checked, guarded};
 use super::program::Program;
 use super::replica::{Shared, unreadable};
+use super::rules::Rules;
 use crate::check::linear::brief;
 
 /// The repetitions that reveal a random order. Two entries keep their order in every second one.
@@ -23,7 +23,7 @@ pub(super) const ROUNDS_THOROUGH: usize = 24;
 const CLOCK_LEAD: Duration = Duration::new(412_345_679, 123_456_789);
 
 /// A command that is due for this long must change the state.
-const OVERDUE: Duration = Duration::from_secs(2);
+pub(super) const OVERDUE: Duration = Duration::from_secs(2);
 
 /// A part of the library's message for a new field that was set too early.
 const SET_EARLY: &str = "a snapshot would lose the value";
@@ -36,21 +36,6 @@ thread_local! {
         runtime.block_on(async { madsim::time::advance(CLOCK_LEAD) });
         runtime
     };
-}
-
-/// A rule of the user, and its source text.
-#[derive(Clone)]
-pub(super) struct Rule {
-    pub(super) text: &'static str,
-    pub(super) holds: Arc<dyn Fn(&Transition<'_>) -> bool + Send + Sync>,
-}
-
-/// The argument of a rule.
-pub(super) struct Transition<'a> {
-    pub(super) before: &'a dyn Inspect,
-    pub(super) proposal: &'a Proposal,
-    pub(super) applied: &'a Applied,
-    pub(super) after: &'a dyn Inspect,
 }
 
 /// The state at one entry, in both programs.
@@ -87,7 +72,7 @@ type Observed = (String, Vec<u8>);
 pub(super) struct Examiner {
     pub(super) present: Program,
     pub(super) previous: Option<Program>,
-    pub(super) rules: Vec<Rule>,
+    pub(super) rules: Rules,
     /// The queries that clients have asked so far.
     pub(super) queries: Vec<Value>,
 }
@@ -121,15 +106,7 @@ impl Examiner {
             compare_apply(before, proposal, rounds)?;
             let has_changed = before.differs_from(&**after);
             if stepped.command.is_some() || has_changed {
-                let (before, after, applied) = (&**before, &**after, &applied);
-                let transition = Transition { before, proposal, applied, after };
-                for Rule { text, holds } in &self.rules {
-                    if !guarded("a rule", || holds(&transition))? {
-                        let (before, after) = (brief(before.show()), brief(after.show()));
-                        let evidence = format!("before: {before}\nafter:  {after}");
-                        return Err(Cause::Rule(text).shown_by(evidence));
-                    }
-                }
+                self.rules.check_step(before, (proposal, &applied), after)?;
             }
             match after.timer()? {
                 Some((at, due))

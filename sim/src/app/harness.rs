@@ -9,7 +9,6 @@ use std::error::Error;
 use std::ffi::OsString;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 use std::{env, fs, process};
 
 use serde_json::{Value, json};
@@ -17,8 +16,8 @@ use serde_json::{Value, json};
 use super::mistake::guarded;
 use super::system::{CHECK, CHECK_UPGRADE};
 use crate::check::linear::brief;
-use crate::cli::shrink::{Search, Size};
-use crate::cli::{self, file_stem, output};
+use crate::cli::shrink::{Search, Size, with_requests_if_alike};
+use crate::cli::{self, file_stem};
 use crate::faults::later::FullSchedule;
 use crate::faults::shrink::{FullTrial, shrink_full};
 use crate::play::scenario::Sut;
@@ -29,18 +28,22 @@ use crate::suite::{self, Suite};
 /// The name of the generated test.
 const TEST: &str = "simulation";
 
-/// The number of seeds, and the time after which no run starts, unless variables select the seeds.
-const SEEDS: u64 = 20;
-const SWEEP_TIME: Duration = Duration::from_secs(20);
+/// The default number of seeds. No time limit applies, so every machine reaches the same verdict.
+pub(super) const SEEDS: u64 = 20;
 
-/// Even a slow build runs this many seeds, so that one of them has a restore.
-const SEEDS_MIN: u64 = super::system::RESTORE_EVERY;
-
-/// The time after which the search for a smaller schedule starts no run.
-const SHRINK_TIME: Duration = Duration::from_secs(20);
+/// The number of runs in the search for a smaller schedule.
+const SHRINK_RUNS: u64 = 60;
 
 /// A failure lists the faults and operations of a schedule that has at most this many.
 const LISTED_MAX: usize = 20;
+
+/// The result of the macro's options.
+#[derive(Clone, Copy)]
+pub struct Simulation {
+    pub system: Sut,
+    /// The number of seeds, unless variables of the environment select them.
+    pub seeds: u64,
+}
 
 /// The place of the macro's call.
 #[derive(Clone, Copy, Debug)]
@@ -89,7 +92,7 @@ fn test_path(module: &str) -> Vec<&str> {
 /// # Errors
 ///
 /// The description of the first failure.
-pub fn test(system: Sut, module: &str) -> Result<(), Box<dyn Error>> {
+pub fn test(Simulation { system, seeds }: Simulation, module: &str) -> Result<(), Box<dyn Error>> {
     if child(system).is_some() {
         // The runner has the outcome as a message.
         process::exit(0);
@@ -105,25 +108,11 @@ pub fn test(system: Sut, module: &str) -> Result<(), Box<dyn Error>> {
     let (kept, suite) = (Path::new("tests/schedules").join(&name), Suite::new(system)?);
     suite::schedules(&kept)?.iter().try_for_each(|path| suite.replay(path))?;
 
-    let (runner, plan) = (Runner::for_system(system)?, plan(system));
-    let mut sweep = runner.sweep(&plan, &mut |_, _| {})?;
-    let done = sweep.runs / plan.pieces.len() as u64;
-    if plan.time.is_some() && sweep.failed == 0 && done < SEEDS_MIN.min(plan.seeds.count) {
-        let seeds = Seeds { base: plan.seeds.at(done), count: SEEDS_MIN - done };
-        sweep = runner
-            .sweep(&Plan { seeds, time: None, twice_every: 0, ..plan.clone() }, &mut |_, _| {})?;
-        sweep.runs += done * plan.pieces.len() as u64;
-    }
+    let runner = suite.runner();
+    let sweep = runner.sweep(&plan(system, seeds), &mut |_, _| {})?;
     let failures = sweep.groups.iter().filter_map(|(_, it)| Some((it.cases.first()?, &it.example)));
     if let Some((case, failure)) = failures.min_by_key(|(case, _)| **case) {
-        return Err(describe(system, &runner, *case, failure, (&name, &kept))?.into());
-    }
-    if sweep.runs < plan.runs() {
-        output::print_error(format_args!(
-            "{name}: the time limit allowed {} of {} runs; YAKT_SEEDS={SEEDS} runs all",
-            sweep.runs,
-            plan.runs()
-        ));
+        return Err(describe(system, runner, *case, failure, (&name, &kept))?.into());
     }
     println!("{name}: {} runs", sweep.runs);
     Ok(())
@@ -135,15 +124,14 @@ fn folder() -> PathBuf {
     program.ancestors().nth(3).unwrap_or(Path::new("target")).join("sim")
 }
 
-fn plan(system: Sut) -> Plan {
+fn plan(system: Sut, seeds: u64) -> Plan {
     let pieces =
         [CHECK.name, CHECK_UPGRADE.name].into_iter().flat_map(|name| Piece::find(system, name));
-    let is_selected = Seeds::from_env(0).count > 0;
     Plan {
         pieces: pieces.collect(),
-        seeds: Seeds::from_env(SEEDS),
+        seeds: Seeds::from_env(seeds),
         twice_every: SEEDS,
-        time: (!is_selected).then_some(SWEEP_TIME),
+        time: None,
         failures_max: Some(1),
         traces: folder(),
     }
@@ -170,6 +158,9 @@ fn describe(
     let folder = folder().join(name);
     fs::create_dir_all(&folder)?;
     let file = folder.join(file_stem(scenario, seed)).with_extension("json");
+    // Values still mean the same after a change of the strategies, but seeds do not.
+    let stored = with_requests_if_alike(runner, &smallest, &failure.signature(), &file)?;
+    let smallest = stored.unwrap_or(smallest);
     fs::write(&file, Build::stamp_full(&smallest)?)?;
     let replay = format!("{} replay '{}'", system.command(), file.display());
     let page = file.with_extension("html");
@@ -215,7 +206,7 @@ fn shrink(
         |it| it.released.clients.iter_mut().for_each(|it| it.truncate(it.len().div_ceil(2))),
         |it| it.released.clients.iter_mut().for_each(|it| it.retain(super::clients::proposes)),
     ];
-    let mut search = Search::quiet(runner, failure.signature(), Instant::now(), SHRINK_TIME);
+    let mut search = Search::quiet(runner, failure.signature(), SHRINK_RUNS);
     for cut in cuts {
         while search.goes_on() {
             let mut candidate = best.clone();

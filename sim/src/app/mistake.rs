@@ -36,6 +36,12 @@ pub(super) enum Cause {
     Postcard,
     Json,
     Rule(&'static str),
+    /// A rule of the option `restored`.
+    Restore(&'static str),
+    /// A rule of the option `eventually` that does not become true.
+    Never(&'static str),
+    /// A rule of the option `eventually` that the passing of time makes false.
+    Late(&'static str),
     Invariant,
     StaysDue,
 }
@@ -84,6 +90,18 @@ impl Cause {
             Self::StaysDue => {
                 "The leader proposes this command for ever. `apply` must remove the reason for it."
             }
+            Self::Restore(_) => {
+                "Clients may have seen the outputs of the lost commands. In `Machine::resume_after_loss`,\n\
+                 skip ahead in each counter whose values must not be used twice."
+            }
+            Self::Never(_) => {
+                "The faults have ended, and clients send nothing more. Check that `App::due` names the\n\
+                 remaining work, and that `apply` completes it."
+            }
+            Self::Late(_) => {
+                "`App::due` must return the earliest time at which the state needs a command. If the\n\
+                 service may be late, add that delay to the times in the rule."
+            }
             Self::Panic(_) | Self::Rule(_) | Self::Invariant => "",
         }
     }
@@ -91,6 +109,9 @@ impl Cause {
 
 impl Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rule = |text: &str| {
+            format!("the rule `{}`", text.split_whitespace().collect::<Vec<_>>().join(" "))
+        };
         match self {
             Self::HashOrder => f.write_str("the order of a `HashMap` or `HashSet`"),
             Self::Clock(function) => write!(f, "a clock in {function}"),
@@ -99,10 +120,10 @@ impl Display for Cause {
             Self::MissingSince => f.write_str("a missing `Since`, `version_of` or `upgrade_to`"),
             Self::Postcard => f.write_str("a serde attribute that postcard cannot read"),
             Self::Json => f.write_str("a value that does not survive JSON"),
-            Self::Rule(text) => {
-                let words: Vec<_> = text.split_whitespace().collect();
-                write!(f, "the rule `{}` is broken", words.join(" "))
-            }
+            Self::Rule(text) => write!(f, "{} is broken", rule(text)),
+            Self::Restore(text) => write!(f, "{} is broken by a restore", rule(text)),
+            Self::Never(text) => write!(f, "{} never holds", rule(text)),
+            Self::Late(text) => write!(f, "{} is broken as time passes", rule(text)),
             Self::Invariant => f.write_str("an invariant is broken"),
             Self::StaysDue => f.write_str("a command stays due"),
         }

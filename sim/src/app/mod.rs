@@ -12,6 +12,9 @@
 //! | `clients` | the plans of clients, their calls, and the last checks of a run |
 //! | `replay` | the judge, which follows the committed log |
 //! | `answers` | the rules for the answers to clients |
+//! | `rules` | the user's rules |
+//! | `eventually` | the future of a state without clients |
+//! | `strategies` | generates commands and queries |
 //! | `timers` | the rules for due commands |
 //! | `story` | the fewest commands that show a mistake |
 //! | `examiner` | experiments with one step of the machine |
@@ -20,6 +23,7 @@
 
 mod answers;
 mod clients;
+mod eventually;
 mod examiner;
 mod harness;
 // The unit tests compile no node, which would take minutes.
@@ -30,15 +34,18 @@ mod options;
 mod program;
 mod replay;
 mod replica;
+mod rules;
 mod story;
+mod strategies;
 mod system;
 mod timers;
 mod values;
 
-pub use self::harness::{Place, test};
+pub use self::harness::{Place, Simulation, test};
 pub use self::options::Check;
 pub(crate) use self::program::node;
 pub(crate) use self::replay::judge;
+pub(crate) use self::values::describe;
 
 /// Generates the test `simulation`, which runs an [`App`](yakt::App) under all faults.
 ///
@@ -61,18 +68,23 @@ pub(crate) use self::replay::judge;
 /// yakt_sim::check!(Sum, commands = 1..9_u64, always = |before, after| before.0 <= after.0);
 /// ```
 ///
-/// All options are optional, and may come in any order. Rules may be repeated.
+/// All options are optional, and may come in any order. Rules, `commands_from` and `queries_from`
+/// may be repeated.
 ///
 /// | option | value |
 /// |---|---|
 /// | `commands`, `queries` | a strategy of [`proptest`]; by default, the type's `Arbitrary` |
+/// | `commands_from`, `queries_from` | further strategies that name the objects of a state: `\|state\| STRATEGIES`, which is an iterator, a `Vec` or an `Option`, and may be empty |
 /// | `always` | a rule for every command and other change: `\|before, after\| bool` |
 /// | `step` | a rule for every command: `\|before, now, command, output, after\| bool` |
+/// | `eventually` | a rule that must become true after faults and clients have stopped: `\|state, now\| bool`. If the passing of time makes it false, due commands must make it true again within 2 s |
+/// | `restored` | a rule for the last state before a loss, and the state after the restore: `\|lost, after\| bool` |
 /// | `previous` | the `App` of the previous release, from which the cluster is upgraded |
 /// | `nodes` | the number of nodes, from 1 to 9; 5 by default |
+/// | `seeds` | the number of seeds; 20 by default. Every third seed has a restore |
 ///
-/// The test runs 20 seeds, or as many as fit into 20 s, but at least three. `YAKT_SEEDS=500` runs
-/// 500 seeds without a time limit. The crate's README describes the checks and the failures.
+/// The test runs the same seeds on every machine, however long they take. `YAKT_SEEDS=500` runs 500
+/// seeds instead. The manual's page `docs/service/check.md` describes the checks and the failures.
 #[macro_export]
 macro_rules! check {
     (@options [$check:expr, $commands:expr, $queries:expr] $(,)?) => {
@@ -95,6 +107,28 @@ macro_rules! check {
     (@options [$check:expr, $($draw:tt)*], step = $rule:expr $(, $($rest:tt)*)?) => {
         $crate::check!(@options [$check.step(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
     };
+    (@options [$check:expr, $($draw:tt)*], eventually = $rule:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.eventually(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
+    };
+    (@options [$check:expr, $($draw:tt)*], restored = $rule:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.restored(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
+    };
+    (@options $known:tt, commands_from = $($rest:tt)*) => {
+        $crate::check!(@from $known commands_from $($rest)*)
+    };
+    (@options $known:tt, queries_from = $($rest:tt)*) => {
+        $crate::check!(@from $known queries_from $($rest)*)
+    };
+    // A closure cannot return strategies that borrow its argument, so its body moves into another.
+    (@from [$check:expr, $($draw:tt)*] $option:ident |$state:tt $(: $type:ty)?| $body:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.$option(|$state $(: $type)?, picker| picker.pick($body)), $($draw)*] $(, $($rest)*)?)
+    };
+    (@from $known:tt $option:ident $function:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@from $known $option |state| $function(state) $(, $($rest)*)?)
+    };
+    (@options [$check:expr, $($draw:tt)*], seeds = $seeds:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.seeds($seeds), $($draw)*] $(, $($rest)*)?)
+    };
     (@options [$check:expr, $($draw:tt)*], previous = $previous:ty $(, $($rest:tt)*)?) => {
         $crate::check!(@options [$check.previous::<$previous>(), $($draw)*] $(, $($rest)*)?)
     };
@@ -104,7 +138,8 @@ macro_rules! check {
     (@options $known:tt, $unknown:tt $($rest:tt)*) => {
         compile_error!(concat!(
             "`check!` cannot read the option `", stringify!($unknown), "`: write `NAME = VALUE`, ",
-            "with one of the names commands, queries, always, step, previous and nodes"
+            "with one of the names commands, queries, commands_from, queries_from, always, step, ",
+            "eventually, restored, previous, nodes and seeds"
         ))
     };
     (@system $app:ty $(, $($options:tt)*)?) => {

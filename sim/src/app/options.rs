@@ -6,24 +6,27 @@ use std::sync::{Arc, OnceLock};
 use proptest::arbitrary::{Arbitrary, any};
 use proptest::strategy::Strategy;
 use yakt::App;
-use yakt::machine::Timestamp;
+use yakt::machine::{Inspect, Timestamp};
 use yakt::raft::NodeId;
 
-use super::examiner::{Rule, Transition};
-use super::harness::Place;
+use super::harness::{Place, SEEDS, Simulation};
 use super::program::{Program, connect};
+use super::rules::{Rule, Rules, Transition};
+use super::strategies::{DrawFrom, Generator, Picked, Picker, ToJson};
 use super::system::{AppSystem, SCENARIOS};
-use super::values::{command_json, draw, query_json};
+use super::values::{command_json, query_json};
 use crate::check::judge::machine;
-use crate::play::scenario::Sut;
 use crate::record::hosts::{NODES, NODES_MAX};
 
 /// The options for the service `A`.
 #[must_use]
 pub struct Check<A> {
-    rules: Vec<Rule>,
+    rules: Rules,
+    commands_from: Vec<DrawFrom>,
+    queries_from: Vec<DrawFrom>,
     previous: Option<Program>,
     nodes: NodeId,
+    seeds: u64,
     app: PhantomData<A>,
 }
 
@@ -52,8 +55,41 @@ impl<A: App> Check<A> {
         text: &'static str,
         holds: impl Fn(&Transition<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.rules.push(Rule { text, holds: Arc::new(holds) });
+        self.rules.steps.push(Rule { text, holds: Arc::new(holds) });
         self
+    }
+
+    pub fn eventually(mut self, text: &'static str, rule: fn(&A, Timestamp) -> bool) -> Self {
+        let holds = move |state: &dyn Inspect, now| rule(machine::<A>(state), now);
+        self.rules.eventually.push(Rule { text, holds: Arc::new(holds) });
+        self
+    }
+
+    pub fn restored(mut self, text: &'static str, rule: fn(&A, &A) -> bool) -> Self {
+        let holds = move |lost: &dyn Inspect, after: &dyn Inspect| {
+            rule(machine::<A>(lost), machine::<A>(after))
+        };
+        self.rules.restored.push(Rule { text, holds: Arc::new(holds) });
+        self
+    }
+
+    pub fn commands_from(mut self, pick: fn(&A, Picker<'_, A::Command>) -> Picked) -> Self {
+        self.commands_from.push(Self::draw_from(pick, command_json::<A>));
+        self
+    }
+
+    pub fn queries_from(mut self, pick: fn(&A, Picker<'_, A::Query>) -> Picked) -> Self {
+        self.queries_from.push(Self::draw_from(pick, query_json::<A>));
+        self
+    }
+
+    fn draw_from<T: 'static>(pick: fn(&A, Picker<'_, T>) -> Picked, json: ToJson<T>) -> DrawFrom {
+        Box::new(move |state, rng| pick(machine::<A>(state), Picker { rng, json }))
+    }
+
+    pub fn seeds(self, seeds: u64) -> Self {
+        assert!(seeds > 0, "`seeds = 0`: the test needs at least one seed");
+        Self { seeds, ..self }
     }
 
     pub fn previous<P: App>(self) -> Self {
@@ -80,14 +116,14 @@ impl<A: App> Check<A> {
         T::strategy()
     }
 
-    /// Functions make the strategies, because threads cannot share every strategy.
-    pub fn system<C, Q>(self, commands: fn() -> C, queries: fn() -> Q, place: Place) -> Sut
+    pub fn system<C, Q>(self, commands: fn() -> C, queries: fn() -> Q, place: Place) -> Simulation
     where
         C: Strategy<Value = A::Command> + 'static,
         Q: Strategy<Value = A::Query> + 'static,
     {
-        let (command, arguments) = (place.command(), place.arguments());
-        AppSystem { command, arguments, ..self.build(commands, queries) }.leak()
+        let (command, arguments, seeds) = (place.command(), place.arguments(), self.seeds);
+        let system = AppSystem { command, arguments, ..self.build(commands, queries) }.leak();
+        Simulation { system, seeds }
     }
 
     /// The system, without the command that starts it.
@@ -100,8 +136,8 @@ impl<A: App> Check<A> {
             present: Program::of::<A>(),
             previous: self.previous,
             connect: connect::<A>,
-            commands: Box::new(move |rng, count| draw(&commands(), rng, count, command_json::<A>)),
-            queries: Box::new(move |rng, count| draw(&queries(), rng, count, query_json::<A>)),
+            commands: Arc::new(Generator::new(commands, command_json::<A>, self.commands_from)),
+            queries: Arc::new(Generator::new(queries, query_json::<A>, self.queries_from)),
             rules: self.rules,
             nodes: self.nodes,
             scenarios: SCENARIOS,
@@ -114,7 +150,15 @@ impl<A: App> Check<A> {
 
 impl<A> Default for Check<A> {
     fn default() -> Self {
-        Self { rules: Vec::new(), previous: None, nodes: NODES, app: PhantomData }
+        Self {
+            rules: Rules::default(),
+            commands_from: Vec::new(),
+            queries_from: Vec::new(),
+            previous: None,
+            nodes: NODES,
+            seeds: SEEDS,
+            app: PhantomData,
+        }
     }
 }
 

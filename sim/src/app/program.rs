@@ -6,14 +6,15 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use yakt::machine::Proposal;
+use yakt::machine::{Applied, Proposal};
 use yakt::node::{Node, NodeOptions};
+use yakt::raft::{LogEntry, Reply};
 use yakt::remote::{ClientError, Following};
 use yakt::{App, Remote};
 
 use super::mistake::{Checked, Mistake};
 use super::replica::{Shared, empty};
-use super::values::{proposal, read_as, sent};
+use super::values::{describe, proposal, read_as, sent, show_result};
 use crate::cluster::service::{Hosted, Pinned, Server};
 use crate::world::env::SimEnv;
 
@@ -30,6 +31,8 @@ pub(super) struct Program {
     pub(super) read_query: fn(&Value) -> Checked<Value>,
     pub(super) read_output: fn(&Value) -> Checked<Value>,
     pub(super) read_answer: fn(&Value) -> Checked<Value>,
+    pub(super) describe: fn(&LogEntry, &Reply) -> String,
+    pub(super) show_result: fn(Option<&Applied>) -> String,
 }
 
 impl Program {
@@ -42,6 +45,8 @@ impl Program {
             read_query: read_as::<A::Query>,
             read_output: read_as::<A::Output>,
             read_answer: read_as::<A::Answer>,
+            describe: describe::<A>,
+            show_result: show_result::<A>,
         }
     }
 }

@@ -14,10 +14,12 @@ use yakt::raft::observe::Step;
 use yakt::raft::{EntryId, LogEntry, NodeId, Reply};
 
 use super::answers::{self, Execution, Timeline};
+use super::eventually::Forecast;
 use super::examiner::{Examiner, ROUNDS_THOROUGH, States, Stepped};
 use super::mistake::Mistake;
 use super::program::Program;
-use super::story::{self, Event};
+use super::replica::Shared;
+use super::story::{self, Event, Finder};
 use super::timers::Timers;
 use crate::check::facts::Facts;
 use crate::check::judge::Judge;
@@ -30,6 +32,12 @@ const EXAMINED_BYTES: usize = 512;
 
 /// The number of commands that are examined thoroughly after a violation.
 const SUSPECTS_MAX: usize = 32;
+
+/// The number of queries that are tried on every state. Each of them slows every step down.
+const QUERIES_MAX: usize = 24;
+
+/// The number of past states of a run from which a forecast looks for late commands.
+const FORECASTS: usize = 16;
 
 type Judged<T = ()> = Result<T, String>;
 
@@ -51,6 +59,8 @@ pub(super) struct Replay {
     links: Vec<Link>,
     /// The position in `links` of the last command with each key.
     keys: BTreeMap<String, usize>,
+    /// The links that a restore has undone, until the entry of that restore is replayed.
+    lost: Option<Vec<Link>>,
     timers: Timers,
     /// The index after the last entry that any node has applied.
     applied: u64,
@@ -86,6 +96,7 @@ impl Replay {
             results: Vec::new(),
             links: Vec::new(),
             keys: BTreeMap::new(),
+            lost: None,
             timers: Timers::default(),
             applied: 0,
             executions: Vec::new(),
@@ -117,22 +128,62 @@ impl Replay {
         self.states(self.links.len()).present.timer().ok().flatten()
     }
 
-    /// Tries `query` on all past and future states, because a client is about to ask it.
+    /// The state before the last `age` commands.
+    pub(super) fn recent_state(&self, age: usize) -> Shared {
+        self.states(self.links.len().saturating_sub(age)).present.clone()
+    }
+
+    /// Tries `query`, which a client is about to ask. The first [`QUERIES_MAX`] queries are tried on
+    /// all past and future states, and later ones on the last state.
     pub(super) fn expect(&mut self, query: &Value) -> Judged {
         if self.has_failed || self.examiner.queries.contains(query) {
             return Ok(());
         }
+        let first = if self.examiner.queries.len() < QUERIES_MAX { 0 } else { self.links.len() };
         self.examiner.queries.push(query.clone());
-        for count in 0..=self.links.len() {
+        for count in first..=self.links.len() {
             let survived = self.states(count).present.survives(query);
             survived.map_err(|mistake| self.fail(mistake, count, None))?;
+        }
+        self.examiner.queries.truncate(QUERIES_MAX);
+        Ok(())
+    }
+
+    /// Whether all rules of the option `eventually` hold now.
+    pub(super) fn is_settled(&self) -> bool {
+        let (state, now) = (self.recent_state(0), self.now());
+        self.examiner.rules.eventually.iter().all(|it| it.holds_at(&state, now).unwrap_or(false))
+    }
+
+    /// Looks for a late due command after some past states, which have more timers than the last.
+    pub(super) fn forecast_past(&mut self) -> Judged {
+        let (end, version) = (self.links.len(), self.recent_state(0).active_version());
+        for count in (1..=end).rev().step_by(end.div_ceil(FORECASTS).max(1)) {
+            // A forecast encodes its commands for the newest version.
+            if self.states(count).present.active_version() == version {
+                self.forecast(count, self.links[count - 1].event.proposal.clock, false)?;
+            }
         }
         Ok(())
     }
 
+    /// Checks that the rules of the option `eventually` hold now, or after further due commands.
+    pub(super) fn forecast_last(&mut self) -> Judged {
+        self.forecast(self.links.len(), self.now(), true)
+    }
+
+    fn forecast(&mut self, count: usize, now: Timestamp, must_hold: bool) -> Judged {
+        if self.has_failed || self.examiner.rules.eventually.is_empty() {
+            return Ok(());
+        }
+        let state = self.states(count).present.clone();
+        let judged = Forecast::new(&self.examiner, state, now, must_hold).judge();
+        judged.map_err(|it| self.tell((Finder::Forecast { must_hold }, it), count, Vec::new()))
+    }
+
     /// The cluster continues from a backup that ends at `index`.
     pub(super) fn restore(&mut self, nanos: u64, index: u64) {
-        self.links.truncate(self.links_until(index));
+        self.lost = Some(self.links.split_off(self.links_until(index)));
         self.results.truncate(position(index) + 1);
         let keys = self.links.iter().enumerate();
         self.keys = keys.filter_map(|(place, link)| Some((link.key.clone()?, place))).collect();
@@ -188,7 +239,7 @@ impl Replay {
         let proposal = Proposal { clock: stamp, key: None, command: proposal.command.clone() };
         let is_of_client = key.is_some() || self.exchanges.is_none();
         let count = self.links.len();
-        let mut event = Event { proposal, is_of_client, is_upgrade: false };
+        let mut event = Event { proposal, is_of_client, is_upgrade: false, is_lost: false };
         let before = self.states(count);
         let is_examined = count.is_multiple_of(1 + before.present.bytes().len() / EXAMINED_BYTES);
         let stepped = self.examiner.step(before, &event.proposal, usize::from(is_examined));
@@ -200,9 +251,22 @@ impl Replay {
         }
         event.is_upgrade =
             stepped.states.present.active_version() != self.states(count).present.active_version();
+        if let Some(lost) = self.lost.take() {
+            self.check_restore(lost, &event, &stepped.states.present)?;
+        }
         let outcome = stepped.outcome.clone();
         self.links.push(Link { index: id.index, key, event, stepped });
         Ok(outcome)
+    }
+
+    /// Checks the state `after` the first entry of a restored cluster.
+    fn check_restore(&mut self, lost: Vec<Link>, restore: &Event, after: &Shared) -> Judged {
+        let count = self.links.len();
+        let newest = lost.last().map_or(self.states(count), |link| &link.stepped.states);
+        self.examiner.rules.check_restore(&newest.present, after).map_err(|mistake| {
+            let lost = lost.into_iter().map(|link| Event { is_lost: true, ..link.event });
+            self.tell((Finder::Restore, mistake), count, lost.chain([restore.clone()]).collect())
+        })
     }
 
     /// Checks a command without a key. Every command of a client has one.
@@ -218,16 +282,21 @@ impl Replay {
         ))
     }
 
-    /// Describes `mistake`, which shows after `count` links and `last`. Ends the run if a node
-    /// would otherwise panic, with a message that says less.
+    /// Describes `mistake`, which shows at the step after `count` links and `last`.
     fn fail(&mut self, mistake: Mistake, count: usize, last: Option<Event>) -> String {
+        self.tell((Finder::Step, mistake), count, last.into_iter().collect())
+    }
+
+    /// Describes a mistake that shows after `count` links and `last`. Ends the run if a node would
+    /// otherwise panic, with a message that says less.
+    fn tell(&mut self, found: (Finder, Mistake), count: usize, last: Vec<Event>) -> String {
         self.has_failed = true;
         let events = self.links[..count].iter().map(|link| link.event.clone()).chain(last);
-        let (events, is_fatal) = (events.collect::<Vec<_>>(), mistake.cause.is_fatal());
+        let (events, is_fatal) = (events.collect::<Vec<_>>(), found.1.cause.is_fatal());
         // The last checks send their own commands. With the same signature, a schedule could
         // shrink to no command at all.
         let phase = if self.is_ending { "at the end of the run, " } else { "" };
-        let story = story::tell(&self.examiner, &self.start, &events, mistake);
+        let story = story::tell(&self.examiner, &self.start, &events, found);
         assert!(!is_fatal, "{phase}{story}");
         format!("{phase}{story}")
     }
@@ -243,11 +312,21 @@ impl Replay {
         match self.results.get(position(index)) {
             Some(result) if *result == reply.0 && !own.differs_from(state) => Ok(()),
             result => Err(format!(
-                "replay: at entry {index}, a node has the result {reply}, or another state than the \
-                 replay of the log, which has {result:?} and {}",
+                "replay: at entry {index}, a node differs from the replay of the log\n  \
+                 node:   {}\n          {}\n  replay: {}\n          {}",
+                self.show_result(reply.0.as_ref()),
+                brief(
+                    own.show_other(state).as_deref().unwrap_or("a state of the previous program")
+                ),
+                self.show_result(result.and_then(Option::as_ref)),
                 brief(own.show())
             )),
         }
+    }
+
+    fn show_result(&self, applied: Option<&Applied>) -> String {
+        let time = applied.map(|it| format!(" at {}", it.stamp)).unwrap_or_default();
+        format!("{}{time}", (self.examiner.present.show_result)(applied))
     }
 
     fn note_applied(&mut self, nanos: u64, node: NodeId, id: EntryId) {
@@ -313,6 +392,12 @@ impl Judge for Replay {
             _ => {}
         }
         Ok(())
+    }
+
+    fn show_reply(&self, index: u64, reply: &Reply) -> String {
+        let own = self.results.get(position(index)).and_then(Option::as_ref);
+        let (theirs, own) = (self.show_result(reply.0.as_ref()), self.show_result(own));
+        format!("{theirs}, where the replay of the log has {own}")
     }
 
     fn cause(&mut self) -> Option<String> {

@@ -27,6 +27,8 @@ pub(super) trait Replica: Inspect {
     fn differs_from(&self, other: &dyn Inspect) -> bool;
     /// The machine, for a message.
     fn show(&self) -> String;
+    /// Like [`show`](Self::show), if `other` has a machine of this type.
+    fn show_other(&self, other: &dyn Inspect) -> Option<String>;
     fn command(&self, proposal: &Proposal) -> Checked<Option<Value>>;
     fn output(&self, applied: &Applied) -> Checked<Option<Value>>;
     /// Checks only that `query` does not panic, which costs less than its answer.
@@ -67,6 +69,11 @@ impl<A: App> Replica for Replicated<A> {
     fn show(&self) -> String {
         let json = serde_json::to_string(&A::written(self));
         json.unwrap_or_else(|_| "(a state that JSON cannot show)".to_owned())
+    }
+
+    fn show_other(&self, other: &dyn Inspect) -> Option<String> {
+        let other: &dyn Any = other;
+        other.downcast_ref::<Self>().map(Self::show)
     }
 
     fn command(&self, proposal: &Proposal) -> Checked<Option<Value>> {

@@ -5,6 +5,7 @@
 
 use yakt::machine::{Proposal, Timestamp};
 
+use super::eventually::Forecast;
 use super::examiner::{Examiner, ROUNDS_THOROUGH, States, apply};
 use super::mistake::{Cause, Mistake, guarded};
 use crate::check::linear::brief;
@@ -24,24 +25,54 @@ pub(super) struct Event {
     pub(super) is_of_client: bool,
     /// An upgrade is never removed, because later commands may need its version.
     pub(super) is_upgrade: bool,
+    /// Whether the restore at the end of the events has undone it.
+    pub(super) is_lost: bool,
 }
 
-/// Describes `mistake`, which shows at the last of `events`, with the fewest of them.
+/// The check that has found a mistake.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Finder {
+    /// The examination of the last event.
+    Step,
+    /// The rules for a restore, which is the last event.
+    Restore,
+    /// A [`Forecast`] after the last event.
+    Forecast { must_hold: bool },
+}
+
+/// The search for a shorter log with the same mistake.
+struct Search<'a> {
+    examiner: &'a Examiner,
+    start: &'a States,
+    finder: Finder,
+    rounds: usize,
+    steps: usize,
+}
+
+/// Describes `mistake`, which `finder` shows at the end of `events`, with the fewest of them.
 pub(super) fn tell(
     examiner: &Examiner,
     start: &States,
     events: &[Event],
-    mut mistake: Mistake,
+    (finder, mut mistake): (Finder, Mistake),
 ) -> String {
-    let (fixed, mut kept): (Vec<_>, Vec<_>) = events.iter().partition(|it| it.is_upgrade);
+    let is_fixed = |place: &usize| {
+        events[*place].is_upgrade || (finder == Finder::Restore && place + 1 == events.len())
+    };
+    let (fixed, mut kept): (Vec<_>, Vec<_>) = (0..events.len()).partition(is_fixed);
+    let merged = |commands: &[usize]| {
+        let mut places = [&fixed, commands].concat();
+        places.sort_unstable();
+        places.into_iter().map(|place| &events[place]).collect::<Vec<_>>()
+    };
     let rounds = if mistake.cause == Cause::HashOrder { ROUNDS_THOROUGH } else { 1 };
-    let mut steps = 0;
+    let mut search = Search { examiner, start, finder, rounds, steps: 0 };
     loop {
         let length = kept.len();
         kept = minimal(kept, |commands| {
-            steps += commands.len() + rounds;
-            (steps < STEPS_MAX).then(|| {
-                let found = find(examiner, start, &merged(&fixed, commands), rounds);
+            search.steps += commands.len() + rounds;
+            (search.steps < STEPS_MAX).then(|| {
+                let found = search.find(&merged(commands));
                 found.filter(|it| it.cause == mistake.cause).map(|it| mistake = it).is_some()
             })
         });
@@ -49,7 +80,7 @@ pub(super) fn tell(
             break;
         }
     }
-    let lines = lines(start, &merged(&fixed, &kept));
+    let lines = lines(start, &merged(&kept));
     let (omitted, shown) = lines.split_at(lines.len().saturating_sub(LINES_MAX));
     match omitted.len() {
         _ if shown.is_empty() => format!("{mistake}\nThe empty state shows it."),
@@ -58,33 +89,45 @@ pub(super) fn tell(
     }
 }
 
-fn merged<'a>(fixed: &[&'a Event], commands: &[&'a Event]) -> Vec<&'a Event> {
-    let mut all = [fixed, commands].concat();
-    all.sort_by_key(|event| event.proposal.clock);
-    all
-}
-
-/// The mistake at the last of `events`, if they are a possible log.
-fn find(examiner: &Examiner, start: &States, events: &[&Event], rounds: usize) -> Option<Mistake> {
-    let mut states = vec![start.clone()];
-    for Event { proposal, is_of_client, .. } in events {
-        if !is_of_client && let Ok(Some(command)) = start.present.command(proposal) {
-            states.iter().rfind(|it| it.is_due(&command, proposal.clock, &examiner.present))?;
+impl Search<'_> {
+    /// The mistake at the end of `events`, if they are a possible log.
+    fn find(&mut self, events: &[&Event]) -> Option<Mistake> {
+        let (examiner, start) = (self.examiner, self.start);
+        let after = |before: &States, proposal: &Proposal| {
+            Some(guarded("the service", || apply(before, proposal)).ok()?.ok()?.0.states)
+        };
+        let mut states = vec![start.clone()];
+        for Event { proposal, is_of_client, .. } in events {
+            if !is_of_client && let Ok(Some(command)) = start.present.command(proposal) {
+                states.iter().rfind(|it| it.is_due(&command, proposal.clock, &examiner.present))?;
+            }
+            let (before, is_last) = (states.last()?, states.len() == events.len());
+            match self.finder {
+                Finder::Step if is_last => {
+                    return examiner.step(before, proposal, self.rounds).err();
+                }
+                Finder::Restore if is_last => {
+                    let backup = events.iter().position(|it| it.is_lost).map(|it| &states[it]);
+                    let restored = after(backup.unwrap_or(before), proposal)?;
+                    return examiner.rules.check_restore(&before.present, &restored.present).err();
+                }
+                _ => states.push(after(before, proposal)?),
+            }
         }
-        let before = states.last()?;
-        if states.len() == events.len() {
-            return examiner.step(before, proposal, rounds).err();
-        }
-        states.push(guarded("the service", || apply(before, proposal)).ok()?.ok()?.0.states);
+        let Finder::Forecast { must_hold } = self.finder else { return None };
+        let (state, now) = (states.pop()?.present, events.last()?.proposal.clock);
+        let mut forecast = Forecast::new(examiner, state, now, must_hold);
+        let found = forecast.judge().err();
+        self.steps += forecast.commands;
+        found
     }
-    None
 }
 
 /// One line for each event that a reader needs.
 fn lines(start: &States, events: &[&Event]) -> Vec<String> {
     let (mut state, mut lines) = (start.present.clone(), Vec::new());
     let mut first: Option<Timestamp> = None;
-    for (place, Event { proposal, is_of_client, .. }) in events.iter().enumerate() {
+    for (place, Event { proposal, is_of_client, is_lost, .. }) in events.iter().enumerate() {
         let (before, mut output) = (state.clone(), None);
         if let Ok(Ok((after, applied))) = before.after(proposal) {
             output = after.output(&applied).ok().flatten().map(|it| format!(" → {}", brief(it)));
@@ -100,6 +143,7 @@ fn lines(start: &States, events: &[&Event]) -> Vec<String> {
             Err(_) => "an unreadable command".to_owned(),
             // The first entry founds the cluster.
             Ok(None) if place == 0 => continue,
+            Ok(None) if !is_lost && events[place - 1].is_lost => "a restore".to_owned(),
             Ok(None) if version != before.active_version().machine => {
                 format!("an upgrade to version {version}")
             }
@@ -110,7 +154,8 @@ fn lines(start: &States, events: &[&Event]) -> Vec<String> {
         };
         let time = proposal.clock.saturating_since(*first.get_or_insert(proposal.clock));
         let (seconds, output) = (time.as_secs_f64(), output.unwrap_or_default());
-        lines.push(format!("\n  {seconds:8.3} s  {what}{output}"));
+        let fate = if *is_lost { " (lost)" } else { "" };
+        lines.push(format!("\n  {seconds:8.3} s  {what}{output}{fate}"));
     }
     lines
 }

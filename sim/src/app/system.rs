@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use openraft::EntryPayload;
 use rand::RngExt;
 use serde_json::Value;
 use yakt::machine::COMMAND_BYTES_MAX;
@@ -14,14 +13,13 @@ use yakt::sync::Mutex;
 
 use super::answers::{PROPOSE, QUERY, STALE_QUERY};
 use super::clients::{Crowd, Player, operations};
-use super::examiner::{Examiner, Rule};
+use super::examiner::Examiner;
 use super::mistake::Mistake;
 use super::program::{Connect, Program};
 use super::replay::Replay;
-use super::replica::Shared;
-use super::values::Draw;
+use super::rules::Rules;
+use super::strategies::Generator;
 use crate::check::judge::Judge;
-use crate::check::linear::brief;
 use crate::cluster::Cluster;
 use crate::cluster::service::{Pinned, Server, Service};
 use crate::faults::Schedule;
@@ -73,7 +71,10 @@ const CALM_MILLIS: u64 = 2_000;
 const CALM_PLAN: (usize, u64) = (100, 5_000);
 
 /// One seed in this many has a restore.
-pub(super) const RESTORE_EVERY: u64 = 3;
+const RESTORE_EVERY: u64 = 3;
+
+/// An early backup begins within this time: in the first half of [`CALM_PLAN`].
+const EARLY_BACKUP_MILLIS: u64 = CALM_PLAN.0 as u64 * CALM_PLAN.1 / 2_000;
 
 /// The number of values from which the probes are selected.
 const PROBES: usize = 64;
@@ -82,9 +83,9 @@ pub(super) struct AppSystem {
     pub(super) present: Program,
     pub(super) previous: Option<Program>,
     pub(super) connect: Connect,
-    pub(super) commands: Draw,
-    pub(super) queries: Draw,
-    pub(super) rules: Vec<Rule>,
+    pub(super) commands: Arc<Generator>,
+    pub(super) queries: Arc<Generator>,
+    pub(super) rules: Rules,
     pub(super) nodes: NodeId,
     /// See [`SCENARIOS`].
     pub(super) scenarios: [(&'static str, &'static str); 2],
@@ -97,8 +98,6 @@ pub(super) struct AppSystem {
 pub(super) struct Probes {
     commands: Vec<Value>,
     query: Value,
-    /// Decodes entries for a report. A new state for each would change the order of hash maps.
-    empty: Shared,
 }
 
 impl AppSystem {
@@ -116,16 +115,16 @@ impl AppSystem {
                 proposal.command.as_ref().filter(|bytes| bytes.len() <= COMMAND_BYTES_MAX)?;
                 Some(empty.command(&proposal).ok().flatten().unwrap_or(json))
             };
-            let commands = (self.commands)(rng, PROBES).into_iter().filter_map(command);
+            let commands = self.commands.draw(rng, PROBES).into_iter().filter_map(command);
             let commands: Vec<_> = commands.collect();
-            let mut queries = (self.queries)(rng, PROBES).into_iter();
+            let mut queries = self.queries.draw(rng, PROBES).into_iter();
             let query = queries.find(|query| (oldest.read_query)(query).is_ok());
             let Some(query) = query.filter(|_| !commands.is_empty()) else {
                 panic!(
                     "the strategies must generate commands and queries that every program accepts"
                 )
             };
-            Probes { commands, query, empty }
+            Probes { commands, query }
         })
     }
 
@@ -157,14 +156,7 @@ impl Service for AppSystem {
     }
 
     fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
-        let state = &self.probes().empty;
-        if let (EntryPayload::Normal(proposal), Some(applied)) = (&entry.payload, &reply.0)
-            && let Ok(Some(command)) = state.command(&proposal.0)
-            && let Ok(Some(output)) = state.output(applied)
-        {
-            return format!("{} → {}", brief(command), brief(output));
-        }
-        format!("{} → {reply}", entry.payload)
+        (self.present.describe)(entry, reply)
     }
 
     fn write(&self, name: &str) -> Request {
@@ -215,7 +207,10 @@ impl Clients for AppSystem {
 
     fn begin(&self, cluster: &Cluster) {
         let (program, connect, followers) = (self.present, self.connect, Mutex::default());
-        let crowd = Arc::new(Crowd { cluster: cluster.clone(), program, connect, followers });
+        let (commands, queries) = (Arc::clone(&self.commands), Arc::clone(&self.queries));
+        let crowd =
+            Crowd { cluster: cluster.clone(), program, connect, commands, queries, followers };
+        let crowd = Arc::new(crowd);
         let is_mixed = cluster.runs_previous(1);
         crowd.judge(|it| {
             (it.exchanges, it.is_mixed) = (Some(cluster.exchanges().clone()), is_mixed);
@@ -228,9 +223,9 @@ impl Clients for AppSystem {
         Box::pin(async { cluster.attached::<Crowd>().end().await })
     }
 
-    fn session(&self, _number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
+    fn session(&self, number: usize, client: Client, cluster: &Cluster) -> Box<dyn Session> {
         let (crowd, env) = (cluster.attached(), client.env().clone());
-        Box::new(Player { crowd, env, callers: BTreeMap::new() })
+        Box::new(Player { crowd, env, place: (number, 0), callers: BTreeMap::new() })
     }
 }
 
@@ -275,8 +270,15 @@ fn add_restore(schedule: &mut FullSchedule) {
     let (seed, duration) = (schedule.released.seed, schedule.released.settings.duration_millis);
     if seed.is_multiple_of(RESTORE_EVERY) {
         let rng = &mut SeededRng::new(seed);
-        let backup = rng.random_range(0..duration / 4);
-        let restore = backup + rng.random_range(100..duration / 4);
+        // A fault can stop the backup, or all commands after it. So every second backup is taken in
+        // the calm time, and its restore loses most of the first client's early commands.
+        let (backup, earliest) = if seed.is_multiple_of(2 * RESTORE_EVERY) {
+            let backup = rng.random_range(0..duration / 4);
+            (backup, backup)
+        } else {
+            (rng.random_range(0..EARLY_BACKUP_MILLIS), CALM_MILLIS)
+        };
+        let restore = earliest + rng.random_range(100..duration / 4);
         schedule.later_faults.extend([
             LaterPlanned { at: backup, fault: LaterFault::Steps(vec![Step::Backup]) },
             LaterPlanned { at: restore, fault: LaterFault::Restore },

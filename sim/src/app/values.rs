@@ -1,50 +1,19 @@
-//! Generates the values of a service, and converts them to JSON. Each conversion checks that the
-//! value can be read again.
+//! Converts the values of a service to JSON. Each conversion checks that the value can be read again.
 
 use std::any::type_name;
 use std::fmt::Display;
 
-use proptest::strategy::{Strategy, ValueTree};
-use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
-use rand::RngExt;
+use openraft::EntryPayload;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use yakt::App;
 use yakt::codec::{encode_versioned, encoded_len};
-use yakt::machine::{Proposal, Timestamp};
+use yakt::machine::{Applied, Outcome, Proposal, Timestamp};
+use yakt::raft::{LogEntry, Reply};
 
 use super::mistake::{Cause, Checked, Mistake, guarded};
 use crate::check::linear::brief;
-use crate::world::rng::SeededRng;
-
-/// Generates a number of values.
-pub(super) type Draw = Box<dyn Fn(&mut SeededRng, usize) -> Vec<Value> + Sync>;
-
-pub(super) fn draw<S: Strategy>(
-    strategy: &S,
-    rng: &mut SeededRng,
-    count: usize,
-    json: fn(&S::Value) -> Checked<Value>,
-) -> Vec<Value> {
-    draw_each(rng, count, &|runner| match strategy.new_tree(runner) {
-        Ok(tree) => json(&tree.current()),
-        Err(reason) => panic!("the strategy generates no `{}`: {reason}", type_name::<S::Value>()),
-    })
-}
-
-fn draw_each(
-    rng: &mut SeededRng,
-    count: usize,
-    one: &dyn Fn(&mut TestRunner) -> Checked<Value>,
-) -> Vec<Value> {
-    // A runner limits the sum of all rejections by filters, so each value has its own.
-    let draw = |_| {
-        let rng = TestRng::from_seed(RngAlgorithm::XorShift, &rng.random::<[u8; 16]>());
-        one(&mut TestRunner::new_with_rng(Config::default(), rng)).unwrap_or_else(Mistake::raise)
-    };
-    (0..count).map(draw).collect()
-}
 
 /// The JSON that is sent for `value`. `to_value` would give an `f32` other digits.
 pub(super) fn sent<T: Serialize>(value: &T) -> Checked<Value> {
@@ -106,4 +75,30 @@ pub(super) fn command_json<A: App>(command: &A::Command) -> Checked<Value> {
 pub(super) fn proposal<A: App>(command: &Value) -> Checked<Proposal> {
     let command = parse(command)?;
     guarded("`Serialize`", || Proposal::new::<A>(Timestamp::ZERO, None, &command))
+}
+
+/// An applied entry and its result, for a report.
+pub(crate) fn describe<A: App>(entry: &LogEntry, reply: &Reply) -> String {
+    let EntryPayload::Normal(proposal) = &entry.payload else { return entry.payload.to_string() };
+    let command = match proposal.0.decode::<A>() {
+        Ok(Some(command)) => shown(&command),
+        Ok(None) if proposal.0.command.is_none() => return "tick".to_owned(),
+        Ok(None) => return "an entry of the library, such as an upgrade or a restore".to_owned(),
+        Err(error) => format!("an unreadable command ({error})"),
+    };
+    format!("{command} → {}", show_result::<A>(reply.0.as_ref()))
+}
+
+/// The result of an entry, for a message.
+pub(super) fn show_result<A: App>(applied: Option<&Applied>) -> String {
+    match applied.map(|it| (&it.outcome, it.output::<A>())) {
+        Some((_, Ok(Some(output)))) => shown(&output),
+        Some((_, Err(error))) => format!("an unreadable output ({error})"),
+        Some((Outcome::KeyReused, _)) => "a refusal of the reused key".to_owned(),
+        _ => "no output".to_owned(),
+    }
+}
+
+fn shown<T: Serialize>(value: &T) -> String {
+    sent(value).map_or_else(|mistake| mistake.evidence, brief)
 }

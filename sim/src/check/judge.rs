@@ -54,6 +54,11 @@ pub trait Judge: Any + Debug + Send {
         Ok(())
     }
 
+    /// A node's `reply` to the entry at `index`, for the text of a violation.
+    fn show_reply(&self, _index: u64, reply: &Reply) -> String {
+        reply.to_string()
+    }
+
     /// A mistake of the service that explains the first violation of a run, and replaces it.
     fn cause(&mut self) -> Option<String> {
         None

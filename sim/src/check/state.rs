@@ -73,6 +73,7 @@ impl StateCheck {
         let answer = fnv1a(&codec::encode_versioned(reply));
         let (other, known) = *self.answers.entry(index).or_insert((node, answer));
         if known != answer {
+            let reply = judge.show_reply(index, reply);
             return Err(format!("nodes {other} and {node} answer {id} differently: {reply}"));
         }
         // A restarted node continues at the index of its snapshot, so its cluster time may be lower

@@ -76,13 +76,11 @@ impl Shrink {
                 .into()
         };
         let out = self.out.unwrap_or_else(named);
-        let stored = with_requests(&runner, &smallest, &out)?;
-        let fails_alike =
-            stored == smallest || self::signature(&runner, &stored)?.as_ref() == Some(&signature);
-        if !fails_alike {
+        let stored = with_requests_if_alike(&runner, &smallest, &signature, &out)?;
+        if stored.is_none() {
             print_error("warning: the file keeps seeds, because their requests alone do not fail");
         }
-        let smallest = if fails_alike { stored } else { smallest };
+        let smallest = stored.unwrap_or(smallest);
         std::fs::write(&out, Build::stamp_full(&smallest)?)?;
         let took = started.elapsed();
         let shrunk = Shrunk {
@@ -171,6 +169,18 @@ pub(super) fn with_requests(
     Ok(stored)
 }
 
+/// Like [`with_requests`]. `None` if the result does not fail with `expected`.
+pub(crate) fn with_requests_if_alike(
+    runner: &Runner,
+    schedule: &FullSchedule,
+    expected: &Signature,
+    out: &Path,
+) -> io::Result<Option<FullSchedule>> {
+    let stored = with_requests(runner, schedule, out)?;
+    let is_alike = stored == *schedule || signature(runner, &stored)?.as_ref() == Some(expected);
+    Ok(is_alike.then_some(stored))
+}
+
 /// The signature of the failure of `schedule`. `None` if it does not fail.
 fn signature(runner: &Runner, schedule: &FullSchedule) -> io::Result<Option<Signature>> {
     let run = runner.run_any(AnyWork::Full(schedule), Wants::default())?;
@@ -184,6 +194,7 @@ pub(crate) struct Search<'a> {
     started: Instant,
     time: Duration,
     runs: u64,
+    runs_max: u64,
     smallest: String,
     /// The error that ended the search.
     error: Option<io::Error>,
@@ -206,17 +217,23 @@ impl<'a> Search<'a> {
         };
         bar.enable_steady_tick(TURN);
         let smallest = Size::of(schedule).to_string();
-        Self { smallest, bar: Some(bar), ..Self::quiet(runner, signature, started, time) }
+        Self { started, time, smallest, bar: Some(bar), ..Self::quiet(runner, signature, u64::MAX) }
     }
 
-    pub(crate) fn quiet(
-        runner: &'a Runner,
-        signature: Signature,
-        started: Instant,
-        time: Duration,
-    ) -> Self {
-        let smallest = String::new();
-        Self { runner, signature, started, time, runs: 1, smallest, error: None, bar: None }
+    /// A search that prints nothing. It has no time limit, so its result is the same on any machine.
+    pub(crate) fn quiet(runner: &'a Runner, signature: Signature, runs_max: u64) -> Self {
+        let (started, time, smallest) = (Instant::now(), Duration::MAX, String::new());
+        Self {
+            runner,
+            signature,
+            started,
+            time,
+            runs: 1,
+            runs_max,
+            smallest,
+            error: None,
+            bar: None,
+        }
     }
 
     /// Returns the number of runs.
@@ -248,6 +265,6 @@ impl FullTrial for Search<'_> {
     }
 
     fn goes_on(&self) -> bool {
-        self.error.is_none() && self.started.elapsed() < self.time
+        self.error.is_none() && self.runs < self.runs_max && self.started.elapsed() < self.time
     }
 }

@@ -22,7 +22,8 @@
 //! # Promises
 //!
 //! - A runner always learns how a run ended: by an outcome, by the message and place of a panic, by
-//!   a signal, or by a timeout. It kills a run after [`Runner::hang_limit`] of real time.
+//!   a signal, or by a timeout. It kills a run after [`Runner::hang_limit`] of real time. In a test,
+//!   the time for which the run waits for a processor does not count.
 //! - When a runner ends, its processes also end, even those in an endless loop.
 //! - At most [`Runner::jobs`] processes of one runner exist at a time, however many threads request
 //!   runs.
@@ -73,6 +74,7 @@ pub struct Runner {
     program: PathBuf,
     arguments: Vec<String>,
     hang_limit: Duration,
+    counts_cpu_time: bool,
     jobs: usize,
     running: Mutex<usize>,
     ended: Condvar,
@@ -126,6 +128,7 @@ impl Runner {
             program: program.into(),
             arguments: Vec::new(),
             hang_limit: HANG_LIMIT,
+            counts_cpu_time: false,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
             running: Mutex::new(0),
             ended: Condvar::new(),
@@ -142,6 +145,12 @@ impl Runner {
     #[must_use]
     pub fn with_hang_limit(self, limit: Duration) -> Self {
         Self { hang_limit: limit, ..self }
+    }
+
+    /// Counts only the processor time of a run against the limit, while the run uses any. A busy
+    /// machine then fails no test.
+    pub(crate) fn counting_cpu_time(self) -> Self {
+        Self { counts_cpu_time: true, ..self }
     }
 
     /// Allows at most `jobs` processes at a time, and at least one. The default is one for each
@@ -174,7 +183,12 @@ impl Runner {
     /// Like [`run`](Self::run).
     pub(crate) fn run_any(&self, work: AnyWork<'_>, wants: Wants<'_>) -> io::Result<FinishedRun> {
         let _slot = self.slot();
-        process::run((&self.program, &self.arguments), self.hang_limit, work, wants)
+        process::run(
+            (&self.program, &self.arguments),
+            (self.hang_limit, self.counts_cpu_time),
+            work,
+            wants,
+        )
     }
 
     /// Waits until one more process may run.

@@ -25,6 +25,9 @@ const STDERR_LINES_MAX: usize = 30;
 /// How long a hung run may take to write its report.
 pub(super) const HANG_REPORT_TIME: Duration = Duration::from_secs(20);
 
+/// A run that gets no processor time for this long is blocked, and not merely slow.
+const BLOCKED_TIME: Duration = Duration::from_secs(30);
+
 /// The text by which the first line of a panic is recognized.
 const PANICKED: &str = " panicked at ";
 
@@ -39,7 +42,7 @@ const KEEP_MEMORY: (&str, &str) = ("MIMALLOC_PURGE_DELAY", "-1");
 /// Runs `work` in a separate process.
 pub(super) fn run(
     (program, arguments): (&Path, &[String]),
-    limit: Duration,
+    (limit, counts_cpu_time): (Duration, bool),
     work: AnyWork<'_>,
     wants: Wants<'_>,
 ) -> io::Result<FinishedRun> {
@@ -83,7 +86,8 @@ pub(super) fn run(
         });
         let errors = scope.spawn(move || tail(errors, wants.echo));
 
-        let hung = output_ended.recv_timeout(limit).is_err();
+        let used = || counts_cpu_time.then(|| cpu_time_of(process.id())).flatten();
+        let hung = hangs(limit, |wait| output_ended.recv_timeout(wait).is_ok(), used);
         if hung {
             drop(keep);
             if wants.report.is_some() {
@@ -102,23 +106,51 @@ pub(super) fn run(
     })
 }
 
+/// Waits for the end of a run. After `limit`, the run may continue while the processor time that it
+/// has `used` grows, and is below `limit`.
+fn hangs(
+    limit: Duration,
+    ends_within: impl Fn(Duration) -> bool,
+    mut used: impl FnMut() -> Option<Duration>,
+) -> bool {
+    let (mut wait, mut before) = (limit, Duration::ZERO);
+    while !ends_within(wait) {
+        match used() {
+            Some(now) if before < now && now < limit => (wait, before) = (BLOCKED_TIME, now),
+            _ => return true,
+        }
+    }
+    false
+}
+
+/// The processor time of the running process `id`, if the operating system reports it.
+fn cpu_time_of(id: u32) -> Option<Duration> {
+    read_time(&format!("/proc/{id}/stat"), OWN_TIME)
+}
+
 /// The processor time of all ended child processes of this process. `None` if the operating system
 /// does not report it.
 pub(super) fn cpu_time() -> Option<Duration> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let ticks = waited_ticks(&stat)?;
+    read_time("/proc/self/stat", WAITED_TIME)
+}
+
+fn read_time(path: &str, field: usize) -> Option<Duration> {
+    let ticks = ticks(&std::fs::read_to_string(path).ok()?, field)?;
     Some(TICK * u32::try_from(ticks).ok()?)
 }
 
 /// The unit of times in `/proc`, on every Linux system that Rust supports.
 const TICK: Duration = Duration::from_millis(10);
 
-/// The sum of the fields `cutime` and `cstime` in `/proc/self/stat`: see proc(5).
-fn waited_ticks(stat: &str) -> Option<u64> {
+/// The numbers of the fields `utime` and `cutime` in `/proc/ID/stat`: see proc(5).
+const OWN_TIME: usize = 14;
+const WAITED_TIME: usize = 16;
+
+/// The sum of the user time in `field` of `stat`, and of the system time that follows it.
+fn ticks(stat: &str, field: usize) -> Option<u64> {
     // The second field is the program's name in parentheses, and may contain any characters.
-    // `cutime` is the sixteenth field.
     let (_, fields) = stat.rsplit_once(')')?;
-    let mut fields = fields.split_whitespace().skip(13);
+    let mut fields = fields.split_whitespace().skip(field - 3);
     let mut next = || fields.next()?.parse::<u64>().ok();
     Some(next()? + next()?)
 }
@@ -252,8 +284,21 @@ mod tests {
     #[test]
     fn processor_time_is_read_after_any_program_name() {
         let stat = "7 (a ) b) S 1 7 7 0 -1 4194304 1 2 3 4 50 60 700 80 20 0 1 0";
-        assert_eq!(waited_ticks(stat), Some(780));
-        assert_eq!(waited_ticks("7 (x) S 1"), None);
+        assert_eq!((ticks(stat, OWN_TIME), ticks(stat, WAITED_TIME)), (Some(110), Some(780)));
+        assert_eq!(ticks("7 (x) S 1", WAITED_TIME), None);
+    }
+
+    #[test]
+    fn a_run_that_waits_for_a_processor_does_not_hang() {
+        // The run ends after the last of these looks at its processor time, in seconds.
+        let hangs_with = |looks: &[u64]| {
+            let next = std::cell::Cell::new(0);
+            let used = || Some(Duration::from_secs(looks[next.replace(next.get() + 1)]));
+            hangs(Duration::from_secs(10), |_| next.get() == looks.len(), used)
+        };
+        assert!(!hangs_with(&[1, 2, 9]));
+        assert!(hangs_with(&[1, 10]), "an endless loop");
+        assert!(hangs_with(&[1, 1]), "a deadlock");
     }
 
     #[test]

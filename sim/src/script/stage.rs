@@ -12,7 +12,7 @@ use yakt::App;
 use yakt::env::rt;
 use yakt::machine::Inspect;
 use yakt::node::NodeOptions;
-use yakt::raft::NodeId;
+use yakt::raft::{LogEntry, NodeId, Reply};
 
 use crate::check::judge::Judge;
 use crate::check::liveness::RECOVERY_LIMIT;
@@ -177,11 +177,16 @@ impl Stage {
 pub(super) struct Program {
     node: fn(SimEnv, NodeOptions) -> Arc<dyn Server>,
     judge: fn() -> Box<dyn Judge>,
+    describe: fn(&LogEntry, &Reply) -> String,
 }
 
 impl Program {
     pub(super) fn of<A: App>() -> Self {
-        Self { node: crate::app::node::<A>, judge: crate::app::judge::<A> }
+        Self {
+            node: crate::app::node::<A>,
+            judge: crate::app::judge::<A>,
+            describe: crate::app::describe::<A>,
+        }
     }
 }
 
@@ -192,6 +197,10 @@ impl Service for Program {
 
     fn judge(&self) -> Box<dyn Judge> {
         (self.judge)()
+    }
+
+    fn describe(&self, entry: &LogEntry, reply: &Reply) -> String {
+        (self.describe)(entry, reply)
     }
 
     fn write(&self, _name: &str) -> Request {

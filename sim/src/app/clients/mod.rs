@@ -17,7 +17,7 @@ use yakt::sync::Mutex;
 use super::answers::{FOLLOW, PROPOSE, QUERY, REMOTE, STALE_QUERY, Timeline, UNREADABLE};
 use super::program::{Called, Caller, Connect, Program};
 use super::replay::Replay;
-use super::values::Draw;
+use super::strategies::Generator;
 use crate::check::exemptions::FAILOVER;
 use crate::check::linear::brief;
 use crate::check::nanos;
@@ -25,7 +25,7 @@ use crate::cluster::Cluster;
 use crate::cluster::restore::Dependents;
 use crate::cluster::service::Pinned;
 use crate::load::Session;
-use crate::load::operation::Operation;
+use crate::load::operation::{Operation, STORED};
 use crate::record::hosts::http;
 use crate::record::request::{Answer, NoAnswer, Request};
 use crate::record::{Violation, exemptions};
@@ -52,6 +52,15 @@ const ERROR_PAUSE: Duration = Duration::from_millis(200);
 /// The end of a run waits for a command that is due within this time.
 const TIMER_WAIT_MAX: Duration = Duration::from_mins(1);
 
+/// The end of a run waits this long for the cluster to satisfy the rules of `eventually`. A forecast
+/// covers the time after that.
+const SETTLE_WAIT_MAX: Duration = Duration::from_mins(1);
+
+/// One in this many values is drawn from an earlier state, so that it may name an object that is
+/// gone. That state is at most `AGE_MAX` commands old.
+const EARLIER_EVERY: u32 = 4;
+const AGE_MAX: usize = 16;
+
 /// An operation in a schedule.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -61,33 +70,43 @@ enum Action {
     Query(Value),
     StaleQuery(Value),
     Follow(Value),
+    /// The seed of a command that is drawn from the state.
+    ProposeFromState(u32),
+    /// The seed of a query that is drawn from the state.
+    QueryFromState(u32),
 }
 
 pub(super) fn proposes(operation: &Operation) -> bool {
-    matches!(operation.request(), Action::Propose(_) | Action::ProposeWithKey(..))
+    matches!(
+        operation.request(),
+        Action::Propose(_) | Action::ProposeWithKey(..) | Action::ProposeFromState(_)
+    )
 }
 
 /// A generator of the operations of one run.
 pub(super) fn operations<'a>(
     rng: &mut SeededRng,
-    commands: &'a Draw,
-    queries: &Draw,
+    commands: &'a Generator,
+    queries: &'a Generator,
 ) -> impl FnMut(&mut SeededRng, u64, NodeId) -> Operation + use<'a> {
-    let (queries, keyed, mut fresh) = (queries(rng, QUERIES), commands(rng, KEYS), Vec::new());
+    let (asked, keyed) = (queries.draw(rng, QUERIES), commands.draw(rng, KEYS));
+    let mut fresh = Vec::new();
     move |rng, pause, node| {
         if fresh.is_empty() {
-            fresh = commands(rng, BATCH);
+            fresh = commands.draw(rng, BATCH);
         }
         let mut fresh = || fresh.pop().expect("a batch is not empty");
-        let query = queries[rng.random_range(0..QUERIES)].clone();
+        let query = asked[rng.random_range(0..QUERIES)].clone();
         let key = rng.random_range(0..KEYS);
         let action = match rng.random_range(0..100) {
-            0..50 => Action::Propose(fresh()),
+            0..50 => commands
+                .seed(rng)
+                .map_or_else(|| Action::Propose(fresh()), Action::ProposeFromState),
             // A wide strategy hardly ever names an object twice.
             50..58 => Action::Propose(keyed[key].clone()),
             58..68 => Action::ProposeWithKey(keyed[key].clone(), format!("key-{key}")),
             68..70 => Action::ProposeWithKey(fresh(), format!("key-{key}")),
-            70..90 => Action::Query(query),
+            70..90 => queries.seed(rng).map_or(Action::Query(query), Action::QueryFromState),
             90..98 => Action::StaleQuery(query),
             _ => Action::Follow(query),
         };
@@ -100,6 +119,8 @@ pub(super) struct Crowd {
     pub(super) cluster: Cluster,
     pub(super) program: Program,
     pub(super) connect: Connect,
+    pub(super) commands: Arc<Generator>,
+    pub(super) queries: Arc<Generator>,
     pub(super) followers: Mutex<VecDeque<Arc<Follower>>>,
 }
 
@@ -126,6 +147,15 @@ impl Crowd {
         let size = self.cluster.size();
         let addrs = (0..size).map(|step| http((first + step - 1) % size + 1));
         (self.connect)(env.clone(), addrs.collect(), is_stale)
+    }
+
+    /// The value of `seed` for a recent state.
+    fn draw(&self, generator: &Generator, seed: u32) -> Value {
+        let rng = &mut SeededRng::new(seed.into());
+        let age =
+            if rng.random_ratio(1, EARLIER_EVERY) { rng.random_range(1..=AGE_MAX) } else { 0 };
+        let state = self.judge(|it| it.recent_state(age));
+        generator.draw_from(&*state, rng)
     }
 
     async fn record(&self, env: &SimEnv, request: &Request, call: Called<'_>) -> Option<Value> {
@@ -187,8 +217,8 @@ impl Crowd {
         self.expect(Duration::ZERO, &|_| is_served.load(Relaxed), &what).await
     }
 
-    /// Checks that a calm cluster serves clients, applies its next due command, and informs all
-    /// followers.
+    /// Checks that a calm cluster serves clients, applies its next due command, satisfies the rules
+    /// of `eventually`, and informs all followers.
     pub(super) async fn end(self: &Arc<Self>) -> Result<(), Violation> {
         let (timer, now, fired) = self.judge(|it| (it.timer(), it.now(), it.fired));
         if let Some((at, command)) = timer.as_ref().filter(|(at, _)| *at <= now + TIMER_WAIT_MAX) {
@@ -196,11 +226,26 @@ impl Crowd {
             let what = || format!("timers: {} is due at {at}, but is not applied", brief(command));
             self.expect(at.saturating_since(now), &is_done, &what).await?;
         }
+        self.check_eventually().await?;
         let followers = self.followers.lock().clone();
         self.inform(followers).await?;
         self.judge(|it| it.is_ending = true);
         self.call_once_more().await?;
         if exemptions::runs(FAILOVER) { self.check_failover().await } else { Ok(()) }
+    }
+
+    async fn check_eventually(&self) -> Result<(), Violation> {
+        let (cluster, watch) = (&self.cluster, self.cluster.watch());
+        // The replay ends at a fork.
+        let forecast = |judge: fn(&mut Replay) -> Result<(), String>| {
+            if watch.has_forked() { Ok(()) } else { self.judge(judge).map_err(Violation::liveness) }
+        };
+        forecast(Replay::forecast_past)?;
+        let look = || self.judge(|it| it.is_settled()).then_some(()).ok_or(String::new());
+        if cluster.wait_for(SETTLE_WAIT_MAX, look).await.is_err() {
+            watch.violation().map_or(Ok(()), Err)?;
+        }
+        forecast(Replay::forecast_last)
     }
 
     /// Waits until each of `followers` has a current answer, and stops it.
@@ -273,22 +318,45 @@ fn as_answer(result: &Result<Value, ClientError>) -> Result<Answer, NoAnswer> {
 pub(super) struct Player {
     pub(super) crowd: Arc<Crowd>,
     pub(super) env: SimEnv,
+    /// The numbers of this client and of its last operation, both counted from 1.
+    pub(super) place: (usize, usize),
     /// Its `Remote` for each first node, with and without stale reads.
     pub(super) callers: BTreeMap<(NodeId, bool), Box<dyn Caller>>,
+}
+
+impl Player {
+    /// The action of `operation`, with a value in place of a seed. The trace gets that value, so
+    /// that a shrunk schedule can store it.
+    fn action(&mut self, operation: &Operation) -> Action {
+        self.place.1 += 1;
+        let crowd = &self.crowd;
+        let action = match operation.request() {
+            Action::ProposeFromState(seed) => Action::Propose(crowd.draw(&crowd.commands, seed)),
+            Action::QueryFromState(seed) => Action::Query(crowd.draw(&crowd.queries, seed)),
+            planned => return planned,
+        };
+        let line = json!([self.place, [[null, action]]]);
+        crowd.cluster.world().trace().record(format_args!("{STORED}{line}"));
+        action
+    }
 }
 
 impl Session for Player {
     fn play<'a>(&'a mut self, operation: &'a Operation) -> Pinned<'a, ()> {
         Box::pin(async move {
-            let Self { crowd, env, callers } = self;
+            let action = self.action(operation);
+            let Self { crowd, env, callers, .. } = self;
             let Program { read_command, read_query, .. } = crowd.program;
             // A kept schedule may lack fields that the service has gained since.
-            let (path, body, key) = match operation.request() {
+            let (path, body, key) = match action {
                 Action::Propose(it) => (PROPOSE, read_command(&it), None),
                 Action::ProposeWithKey(it, key) => (PROPOSE, read_command(&it), Some(key)),
                 Action::Query(it) => (QUERY, read_query(&it), None),
                 Action::StaleQuery(it) => (STALE_QUERY, read_query(&it), None),
                 Action::Follow(it) => (FOLLOW, read_query(&it), None),
+                Action::ProposeFromState(_) | Action::QueryFromState(_) => {
+                    unreachable!("`action` has drawn the value")
+                }
             };
             let body = body.unwrap_or_else(|it| {
                 panic!("the schedule was drawn for another service: {}", it.evidence)

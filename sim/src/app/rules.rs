@@ -1,0 +1,80 @@
+//! The rules that the user passes to [`check!`](crate::check!), without their types.
+
+use std::sync::Arc;
+
+use yakt::machine::{Applied, Inspect, Proposal, Timestamp};
+
+use super::mistake::{Cause, Checked, guarded};
+use super::replica::Shared;
+use crate::check::linear::brief;
+
+pub(super) type OfStep = dyn Fn(&Transition<'_>) -> bool + Send + Sync;
+pub(super) type OfMoment = dyn Fn(&dyn Inspect, Timestamp) -> bool + Send + Sync;
+pub(super) type OfRestore = dyn Fn(&dyn Inspect, &dyn Inspect) -> bool + Send + Sync;
+
+/// A rule of the user, and its source text.
+pub(super) struct Rule<F: ?Sized> {
+    pub(super) text: &'static str,
+    pub(super) holds: Arc<F>,
+}
+
+/// The argument of a rule for steps.
+pub(super) struct Transition<'a> {
+    pub(super) before: &'a dyn Inspect,
+    pub(super) proposal: &'a Proposal,
+    pub(super) applied: &'a Applied,
+    pub(super) after: &'a dyn Inspect,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Rules {
+    /// The options `always` and `step`.
+    pub(super) steps: Vec<Rule<OfStep>>,
+    pub(super) eventually: Vec<Rule<OfMoment>>,
+    pub(super) restored: Vec<Rule<OfRestore>>,
+}
+
+impl Rules {
+    /// Judges the entry that leads from `before` to `after`.
+    pub(super) fn check_step(
+        &self,
+        before: &Shared,
+        (proposal, applied): (&Proposal, &Applied),
+        after: &Shared,
+    ) -> Checked {
+        let transition = Transition { before: &**before, proposal, applied, after: &**after };
+        for Rule { text, holds } in &self.steps {
+            if !guarded("a rule", || holds(&transition))? {
+                let (before, after) = (brief(before.show()), brief(after.show()));
+                return Err(
+                    Cause::Rule(text).shown_by(format!("before: {before}\nafter:  {after}"))
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Judges the state `after` a restore. `lost` is the last state before the loss.
+    pub(super) fn check_restore(&self, lost: &Shared, after: &Shared) -> Checked {
+        for Rule { text, holds } in &self.restored {
+            if !guarded("a rule", || holds(&**lost, &**after))? {
+                let (lost, after) = (brief(lost.show()), brief(after.show()));
+                let evidence = format!("lost:  {lost}\nafter: {after}");
+                return Err(Cause::Restore(text).shown_by(evidence));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Rule<OfMoment> {
+    pub(super) fn holds_at(&self, state: &Shared, now: Timestamp) -> Checked<bool> {
+        guarded("a rule", || (self.holds)(&**state, now))
+    }
+}
+
+impl<F: ?Sized> Clone for Rule<F> {
+    fn clone(&self) -> Self {
+        Self { text: self.text, holds: Arc::clone(&self.holds) }
+    }
+}
