@@ -1,7 +1,8 @@
 //! Judges the rules of the option `eventually`.
 //!
 //! A lease may last for days, and a simulated cluster cannot wait that long. So a [`Forecast`]
-//! continues a copy of the state without clients, and applies each due command exactly on time. A
+//! continues a copy of the state without clients, and applies each due command exactly on time. Each
+//! effect succeeds immediately. A
 //! rule can fail in two ways:
 //!
 //! - It never holds. `held.is_empty()` fails like this if `due` returns `None`.
@@ -88,7 +89,10 @@ impl<'a> Forecast<'a> {
 
     /// The next entry that a leader proposes by itself. Its clock is the time of the proposal.
     fn next_entry(&self) -> Checked<Option<Proposal>> {
-        let Some((at, command)) = self.state.timer()? else { return Ok(None) };
+        let effects = self.examiner.present.effects;
+        let result = effects.and_then(|it| Some(it.result(*it.pending(&*self.state).first()?)));
+        let result = result.transpose()?.map(|command| (self.now, command));
+        let Some((at, command)) = result.or(self.state.timer()?) else { return Ok(None) };
         Ok(Some(Proposal {
             clock: at.max(self.now),
             ..(self.examiner.present.proposal)(&command)?

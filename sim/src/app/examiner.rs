@@ -10,6 +10,7 @@ use serde_json::Value;
 use yakt::codec::DecodeError;
 use yakt::machine::{Applied, Outcome, Proposal, Timestamp};
 
+use super::effects;
 use super::mistake::{Cause, Checked, guarded};
 use super::program::Program;
 use super::replica::{Shared, unreadable};
@@ -108,6 +109,10 @@ impl Examiner {
             if stepped.command.is_some() || has_changed {
                 self.rules.check_step(before, (proposal, &applied), after)?;
             }
+            if let Some(view) = self.present.effects {
+                let service = (view, self.present.proposal);
+                effects::check_step(service, (before, after), stepped.command.as_ref())?;
+            }
             match after.timer()? {
                 Some((at, due))
                     if !has_changed
@@ -133,7 +138,8 @@ impl Examiner {
             Ok((timer.unwrap_or_else(|| "nothing".to_owned()), Vec::new()))
         })?;
         compare("`query`", state, rounds, &|state| {
-            let line = |query| Ok(format!("{} for {query}\n", state.answer(query)?));
+            let caller = self.present.caller(0);
+            let line = |query| Ok(format!("{} for {query}\n", state.answer(caller, query)?));
             Ok((self.queries.iter().map(line).collect::<Checked<_>>()?, Vec::new()))
         })
     }

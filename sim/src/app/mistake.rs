@@ -44,6 +44,9 @@ pub(super) enum Cause {
     Late(&'static str),
     Invariant,
     StaysDue,
+    LostEffect,
+    ResultTwice,
+    StaysPending,
 }
 
 impl Cause {
@@ -90,6 +93,15 @@ impl Cause {
             Self::StaysDue => {
                 "The leader proposes this command for ever. `apply` must remove the reason for it."
             }
+            Self::LostEffect => {
+                "This effect may never run. Remove an effect only with `finish` in its own result, or\n\
+                 with `cancel`."
+            }
+            Self::ResultTwice => {
+                "A result can come again, for example after a change of leaders. Use it only if\n\
+                 `Outbox::finish` returns `Some`."
+            }
+            Self::StaysPending => "`apply` must call `Outbox::finish` for the command of `result`.",
             Self::Restore(_) => {
                 "Clients may have seen the outputs of the lost commands. In `Machine::resume_after_loss`,\n\
                  skip ahead in each counter whose values must not be used twice."
@@ -126,6 +138,9 @@ impl Display for Cause {
             Self::Late(text) => write!(f, "{} is broken as time passes", rule(text)),
             Self::Invariant => f.write_str("an invariant is broken"),
             Self::StaysDue => f.write_str("a command stays due"),
+            Self::LostEffect => f.write_str("a lost effect"),
+            Self::ResultTwice => f.write_str("a result that is applied twice"),
+            Self::StaysPending => f.write_str("an effect stays pending after its result"),
         }
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! | module | subject |
 //! |---|---|
-//! | `leases` | the service that `cargo sim` runs |
+//! | `leases`, `notices` | the services that `cargo sim` runs |
 //! | `options` | the arguments of the macro |
 //! | `harness` | the test: seeds, kept schedules, and the text of a failure |
 //! | `system` | the service as a system under test |
@@ -15,6 +15,7 @@
 //! | `rules` | the user's rules |
 //! | `eventually` | the future of a state without clients |
 //! | `strategies` | generates commands and queries |
+//! | `callers`, `effects`, `events` | these parts of a service, and their rules |
 //! | `timers` | the rules for due commands |
 //! | `story` | the fewest commands that show a mistake |
 //! | `examiner` | experiments with one step of the machine |
@@ -22,7 +23,10 @@
 //! | `mistake` | the names of the usual mistakes, and their remedies |
 
 mod answers;
+mod callers;
 mod clients;
+mod effects;
+mod events;
 mod eventually;
 mod examiner;
 mod harness;
@@ -30,6 +34,8 @@ mod harness;
 #[cfg(all(feature = "metadata", not(test)))]
 pub(crate) mod leases;
 mod mistake;
+#[cfg(all(feature = "metadata", not(test)))]
+pub(crate) mod notices;
 mod options;
 mod program;
 mod replay;
@@ -42,7 +48,7 @@ mod timers;
 mod values;
 
 pub use self::harness::{Place, Simulation, test};
-pub use self::options::Check;
+pub use self::options::{Check, Plain};
 pub(crate) use self::program::node;
 pub(crate) use self::replay::judge;
 pub(crate) use self::values::describe;
@@ -77,6 +83,8 @@ pub(crate) use self::values::describe;
 /// | `commands_from`, `queries_from` | further strategies that name the objects of a state: `\|state\| STRATEGIES`, which is an iterator, a `Vec` or an `Option`, and may be empty |
 /// | `always` | a rule for every command and other change: `\|before, after\| bool` |
 /// | `step` | a rule for every command: `\|before, now, command, output, after\| bool` |
+/// | `step_as` | a rule for every command with a caller: `\|before, caller, command, output, after\| bool` |
+/// | `replies` | a strategy for the replies to effects; by default, the type's `Arbitrary` |
 /// | `eventually` | a rule that must become true after faults and clients have stopped: `\|state, now\| bool`. If the passing of time makes it false, due commands must make it true again within 2 s |
 /// | `restored` | a rule for the last state before a loss, and the state after the restore: `\|lost, after\| bool` |
 /// | `previous` | the `App` of the previous release, from which the cluster is upgraded |
@@ -87,19 +95,27 @@ pub(crate) use self::values::describe;
 /// seeds instead. The manual's page `docs/service/check.md` describes the checks and the failures.
 #[macro_export]
 macro_rules! check {
-    (@options [$check:expr, $commands:expr, $queries:expr] $(,)?) => {
-        $check.system(|| $commands, || $queries, $crate::app::Place {
+    (@options [$check:expr, $commands:expr, $queries:expr, $effects:ident] $(,)?) => {{
+        #[allow(unused_imports, reason = "a service may have both traits")]
+        use $crate::app::Plain as _;
+        $check.$effects().find_events().system(|| $commands, || $queries, $crate::app::Place {
             package: env!("CARGO_PKG_NAME"),
             program: option_env!("CARGO_BIN_NAME"),
             is_integration_test: option_env!("CARGO_TARGET_TMPDIR").is_some(),
             module: module_path!(),
         })
+    }};
+    (@options [$check:expr, $commands:expr, $queries:expr, $old:ident], replies = $new:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.replies(|| $new), $commands, $queries, keep_effects] $(, $($rest)*)?)
     };
-    (@options [$check:expr, $old:expr, $queries:expr], commands = $new:expr $(, $($rest:tt)*)?) => {
-        $crate::check!(@options [$check, $new, $queries] $(, $($rest)*)?)
+    (@options [$check:expr, $($draw:tt)*], step_as = $rule:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check.step_as(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
     };
-    (@options [$check:expr, $commands:expr, $old:expr], queries = $new:expr $(, $($rest:tt)*)?) => {
-        $crate::check!(@options [$check, $commands, $new] $(, $($rest)*)?)
+    (@options [$check:expr, $old:expr, $queries:expr, $effects:ident], commands = $new:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check, $new, $queries, $effects] $(, $($rest)*)?)
+    };
+    (@options [$check:expr, $commands:expr, $old:expr, $effects:ident], queries = $new:expr $(, $($rest:tt)*)?) => {
+        $crate::check!(@options [$check, $commands, $new, $effects] $(, $($rest)*)?)
     };
     (@options [$check:expr, $($draw:tt)*], always = $rule:expr $(, $($rest:tt)*)?) => {
         $crate::check!(@options [$check.always(stringify!($rule), $rule), $($draw)*] $(, $($rest)*)?)
@@ -139,14 +155,15 @@ macro_rules! check {
         compile_error!(concat!(
             "`check!` cannot read the option `", stringify!($unknown), "`: write `NAME = VALUE`, ",
             "with one of the names commands, queries, commands_from, queries_from, always, step, ",
-            "eventually, restored, previous, nodes and seeds"
+            "step_as, eventually, restored, replies, previous, nodes and seeds"
         ))
     };
     (@system $app:ty $(, $($options:tt)*)?) => {
         $crate::check!(@options [
             $crate::app::Check::<$app>::default(),
             $crate::app::Check::<$app>::any_command(),
-            $crate::app::Check::<$app>::any_query()
+            $crate::app::Check::<$app>::any_query(),
+            find_effects
         ] $(, $($options)*)?)
     };
     ($app:ty $(, $($options:tt)*)?) => {

@@ -6,9 +6,12 @@ use std::sync::{Arc, OnceLock};
 use proptest::arbitrary::{Arbitrary, any};
 use proptest::strategy::Strategy;
 use yakt::App;
-use yakt::machine::{Inspect, Timestamp};
+use yakt::app::{Effects, Events};
+use yakt::machine::{CallerId, Inspect, Machine, Timestamp};
 use yakt::raft::NodeId;
 
+use super::effects::EffectsOf;
+use super::events::EventsOf;
 use super::harness::{Place, SEEDS, Simulation};
 use super::program::{Program, connect};
 use super::rules::{Rule, Rules, Transition};
@@ -18,12 +21,16 @@ use super::values::{command_json, query_json};
 use crate::check::judge::machine;
 use crate::record::hosts::{NODES, NODES_MAX};
 
+type CallerRule<A> =
+    fn(&A, &CallerId<A>, &<A as Machine>::Command, &<A as Machine>::Output, &A) -> bool;
+
 /// The options for the service `A`.
 #[must_use]
 pub struct Check<A> {
     rules: Rules,
     commands_from: Vec<DrawFrom>,
     queries_from: Vec<DrawFrom>,
+    present: Program,
     previous: Option<Program>,
     nodes: NodeId,
     seeds: u64,
@@ -47,6 +54,18 @@ impl<A: App> Check<A> {
             }
             // An upgrade or a restore has no command.
             _ => true,
+        })
+    }
+
+    pub fn step_as(self, text: &'static str, rule: CallerRule<A>) -> Self {
+        self.rule(text, move |it| {
+            match (it.proposal.caller(), it.proposal.decode::<A>(), it.applied.output::<A>()) {
+                (Some((name, role)), Ok(Some(command)), Ok(Some(output))) => {
+                    let (before, after) = (machine::<A>(it.before), machine::<A>(it.after));
+                    rule(before, &CallerId::new(&name, role), &command, &output, after)
+                }
+                _ => true,
+            }
         })
     }
 
@@ -133,7 +152,7 @@ impl<A: App> Check<A> {
         Q: Strategy<Value = A::Query> + 'static,
     {
         AppSystem {
-            present: Program::of::<A>(),
+            present: self.present,
             previous: self.previous,
             connect: connect::<A>,
             commands: Arc::new(Generator::new(commands, command_json::<A>, self.commands_from)),
@@ -148,12 +167,56 @@ impl<A: App> Check<A> {
     }
 }
 
-impl<A> Default for Check<A> {
+impl<A: Effects> Check<A> {
+    pub fn replies<S: Strategy<Value = A::Reply> + 'static>(mut self, replies: fn() -> S) -> Self {
+        self.present.effects = Some(Box::leak(Box::new(EffectsOf(replies, PhantomData::<A>))));
+        self
+    }
+
+    pub fn find_effects(self) -> Self
+    where
+        A::Reply: Drawable,
+    {
+        self.replies(A::Reply::strategy)
+    }
+}
+
+impl<A: Events> Check<A> {
+    pub fn find_events(mut self) -> Self {
+        self.present.events = Some(Box::leak(Box::new(EventsOf(PhantomData::<A>))));
+        self
+    }
+}
+
+/// The methods for a service without effects or events. An inherent method has priority if its
+/// service has the trait, so the macro needs no option for them.
+pub trait Plain: Sized {
+    #[must_use]
+    fn find_effects(self) -> Self {
+        self
+    }
+
+    #[must_use]
+    fn find_events(self) -> Self {
+        self
+    }
+
+    /// Takes the place of `find_effects` after the option `replies`.
+    #[must_use]
+    fn keep_effects(self) -> Self {
+        self
+    }
+}
+
+impl<A> Plain for Check<A> {}
+
+impl<A: App> Default for Check<A> {
     fn default() -> Self {
         Self {
             rules: Rules::default(),
             commands_from: Vec::new(),
             queries_from: Vec::new(),
+            present: Program::of::<A>(),
             previous: None,
             nodes: NODES,
             seeds: SEEDS,
@@ -165,7 +228,7 @@ impl<A> Default for Check<A> {
 /// [`Arbitrary`], with a compiler error that names the option.
 #[diagnostic::on_unimplemented(
     message = "`check!` cannot generate values of `{Self}`",
-    note = "add `commands = STRATEGY` or `queries = STRATEGY`, or implement proptest's `Arbitrary`"
+    note = "add `commands`, `queries` or `replies = STRATEGY`, or implement proptest's `Arbitrary`"
 )]
 pub trait Drawable: Sized + std::fmt::Debug {
     fn strategy() -> impl Strategy<Value = Self>;

@@ -1,7 +1,6 @@
 //! The nodes and the client of a service, without their types.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -12,19 +11,23 @@ use yakt::raft::{LogEntry, Reply};
 use yakt::remote::{ClientError, Following};
 use yakt::{App, Remote};
 
+use super::callers::{ANONYMOUS, WRITERS, believe_names, remote};
+use super::effects::EffectView;
+use super::events::EventView;
 use super::mistake::{Checked, Mistake};
 use super::replica::{Shared, empty};
 use super::values::{describe, proposal, read_as, sent, show_result};
 use crate::cluster::service::{Hosted, Pinned, Server};
 use crate::world::env::SimEnv;
 
-/// The time limit of a call. It allows retries, and leaves some outcomes unknown.
-const CALL_LIMIT: Duration = Duration::from_secs(8);
-
 /// One release of a service.
 #[derive(Clone, Copy)]
 pub(super) struct Program {
-    pub(super) node: fn(SimEnv, NodeOptions) -> Arc<dyn Server>,
+    node: fn(&Self, SimEnv, NodeOptions) -> Arc<dyn Server>,
+    /// See [`Machine::CALLER_SINCE`](yakt::machine::Machine::CALLER_SINCE).
+    pub(super) caller_since: Option<u32>,
+    pub(super) effects: Option<&'static dyn EffectView>,
+    pub(super) events: Option<&'static dyn EventView>,
     pub(super) empty: fn() -> Shared,
     pub(super) proposal: fn(&Value) -> Checked<Proposal>,
     pub(super) read_command: fn(&Value) -> Checked<Value>,
@@ -38,7 +41,10 @@ pub(super) struct Program {
 impl Program {
     pub(super) fn of<A: App>() -> Self {
         Self {
-            node: node::<A>,
+            node: node_of::<A>,
+            caller_since: A::CALLER_SINCE,
+            effects: None,
+            events: None,
             empty: empty::<A>,
             proposal: proposal::<A>,
             read_command: read_as::<A::Command>,
@@ -49,17 +55,47 @@ impl Program {
             show_result: show_result::<A>,
         }
     }
+
+    pub(super) fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
+        (self.node)(self, env, options)
+    }
+
+    /// The name of the client with this number.
+    pub(super) fn caller(&self, number: u64) -> &'static str {
+        let place = usize::try_from(number % WRITERS.len() as u64).unwrap_or(0);
+        if self.caller_since.is_some() { WRITERS[place] } else { ANONYMOUS }
+    }
+
+    /// The name of the client that streams events.
+    pub(super) fn subscriber(&self) -> &'static str {
+        self.caller(1)
+    }
 }
 
 /// A node of `A`, with its routes and timers.
 pub(crate) fn node<A: App>(env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
+    Program::of::<A>().node(env, options)
+}
+
+fn node_of<A: App>(program: &Program, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
     let node = Node::<SimEnv, A>::new(env, options);
-    let router = yakt::app::router(node.clone());
-    Arc::new(Hosted { node, routes: Arc::new(move |_| router.clone()) })
+    let (shared, mut router) = (Arc::new(node.clone()), yakt::app::router(node.clone()));
+    if let Some(effects) = program.effects {
+        effects.attach(&shared);
+    }
+    if let Some(events) = program.events {
+        router = router.merge(events.router(&shared));
+    }
+    if program.caller_since.is_some() {
+        router = believe_names(router);
+    }
+    // The stand-in of the effects can reach the node as long as its routes exist.
+    let held = (router, shared);
+    Arc::new(Hosted { node, routes: Arc::new(move |_| held.clone().0) })
 }
 
 pub(super) type Called<'a> = Pinned<'a, Result<Value, ClientError>>;
-pub(super) type Connect = fn(SimEnv, Vec<String>, bool) -> Box<dyn Caller>;
+pub(super) type Connect = fn(SimEnv, Vec<String>, &str, bool) -> Box<dyn Caller>;
 
 /// A [`Remote`].
 pub(super) trait Caller: Send + Sync {
@@ -73,8 +109,13 @@ pub(super) trait Answers: Send {
     fn next_json(&mut self) -> Called<'_>;
 }
 
-pub(super) fn connect<A: App>(env: SimEnv, addrs: Vec<String>, is_stale: bool) -> Box<dyn Caller> {
-    let remote = Remote::<A, SimEnv>::in_env(env, addrs).with_limit(CALL_LIMIT);
+pub(super) fn connect<A: App>(
+    env: SimEnv,
+    addrs: Vec<String>,
+    name: &str,
+    is_stale: bool,
+) -> Box<dyn Caller> {
+    let remote = remote::<A>(env, addrs, name);
     Box::new(if is_stale { remote.with_stale_reads() } else { remote })
 }
 

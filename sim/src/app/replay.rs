@@ -14,9 +14,11 @@ use yakt::raft::observe::Step;
 use yakt::raft::{EntryId, LogEntry, NodeId, Reply};
 
 use super::answers::{self, Execution, Timeline};
+use super::effects::Deliveries;
+use super::events::Publications;
 use super::eventually::Forecast;
 use super::examiner::{Examiner, ROUNDS_THOROUGH, States, Stepped};
-use super::mistake::Mistake;
+use super::mistake::{Checked, Mistake};
 use super::program::Program;
 use super::replica::Shared;
 use super::story::{self, Event, Finder};
@@ -49,6 +51,19 @@ struct Link {
     stepped: Stepped,
 }
 
+impl Link {
+    /// Its entry in the idempotency table. A command that the upgrade to callers has overtaken has
+    /// no output, and no entry.
+    fn owned_key(&self) -> Option<(Option<String>, String)> {
+        let key = self.key.clone().filter(|_| self.stepped.output.is_some())?;
+        Some((caller_of(&self.event.proposal), key))
+    }
+}
+
+fn caller_of(proposal: &Proposal) -> Option<String> {
+    proposal.caller().map(|(name, _)| name)
+}
+
 pub(super) struct Replay {
     examiner: Examiner,
     start: States,
@@ -57,8 +72,8 @@ pub(super) struct Replay {
     /// The result of each replayed entry, by index.
     results: Vec<Option<Applied>>,
     links: Vec<Link>,
-    /// The position in `links` of the last command with each key.
-    keys: BTreeMap<String, usize>,
+    /// The position in `links` of the last command with each key, by its caller.
+    keys: BTreeMap<(Option<String>, String), usize>,
     /// The links that a restore has undone, until the entry of that restore is replayed.
     lost: Option<Vec<Link>>,
     timers: Timers,
@@ -77,6 +92,8 @@ pub(super) struct Replay {
     pub(super) is_ending: bool,
     /// The number of due commands that nodes have applied.
     pub(super) fired: u64,
+    pub(super) deliveries: Deliveries,
+    pub(super) publications: Publications,
 }
 
 /// A judge that names the mistakes of `A`, and checks no answers.
@@ -105,6 +122,8 @@ impl Replay {
             is_mixed: false,
             is_ending: false,
             fired: 0,
+            deliveries: Deliveries::default(),
+            publications: Publications::default(),
         }
     }
 
@@ -131,6 +150,11 @@ impl Replay {
     /// The state before the last `age` commands.
     pub(super) fn recent_state(&self, age: usize) -> Shared {
         self.states(self.links.len().saturating_sub(age)).present.clone()
+    }
+
+    /// The last state that a node has applied.
+    pub(super) fn applied_state(&self) -> Shared {
+        self.moments.last().map_or(&self.start, |(_, states)| states).present.clone()
     }
 
     /// Tries `query`, which a client is about to ask. The first [`QUERIES_MAX`] queries are tried on
@@ -186,10 +210,15 @@ impl Replay {
         self.lost = Some(self.links.split_off(self.links_until(index)));
         self.results.truncate(position(index) + 1);
         let keys = self.links.iter().enumerate();
-        self.keys = keys.filter_map(|(place, link)| Some((link.key.clone()?, place))).collect();
+        self.keys = keys.filter_map(|(place, link)| Some((link.owned_key()?, place))).collect();
         (self.appended, self.timers) = Default::default();
         self.applied = index + 1;
-        self.moments.push((nanos, self.states(self.links.len()).clone()));
+        let restored = self.states(self.links.len()).clone();
+        if let Some(view) = self.examiner.present.events {
+            let lost = view.position(&*self.applied_state());
+            self.publications.has_lost |= lost != view.position(&*restored.present);
+        }
+        self.moments.push((nanos, restored));
     }
 
     fn note_entries(&mut self, nanos: u64, node: NodeId, entries: &[LogEntry]) {
@@ -229,34 +258,87 @@ impl Replay {
             return Ok(Outcome::Ticked);
         }
         let key = proposal.key.as_ref().map(|key| key.key().to_owned());
-        if let Some(first) = key.as_ref().and_then(|key| Some(&self.links[*self.keys.get(key)?]))
-            && stamp.saturating_since(first.event.proposal.clock) <= IDEMPOTENCY_RETENTION
-            && let Ok(command) = self.start.present.command(proposal)
-        {
-            let is_retry = command == first.stepped.command;
-            return Ok(if is_retry { first.stepped.outcome.clone() } else { Outcome::KeyReused });
+        let command = self.start.present.command(proposal).ok().flatten();
+        if let Some(outcome) = self.recall(proposal, stamp, command.as_ref()) {
+            return Ok(outcome);
         }
         let proposal = Proposal { clock: stamp, key: None, command: proposal.command.clone() };
-        let is_of_client = key.is_some() || self.exchanges.is_none();
+        let is_result = command.as_ref().is_some_and(|it| self.deliveries.is_result(it));
+        let is_of_client = key.is_some() || is_result || self.exchanges.is_none();
         let count = self.links.len();
         let mut event = Event { proposal, is_of_client, is_upgrade: false, is_lost: false };
         let before = self.states(count);
         let is_examined = count.is_multiple_of(1 + before.present.bytes().len() / EXAMINED_BYTES);
         let stepped = self.examiner.step(before, &event.proposal, usize::from(is_examined));
         let stepped = stepped.map_err(|mistake| self.fail(mistake, count, Some(event.clone())))?;
-        match (&key, &stepped.command) {
-            (Some(key), _) => drop(self.keys.insert(key.clone(), count)),
-            (None, Some(command)) if !is_of_client => self.check_due(id, stamp, command)?,
-            (None, _) => {}
+        match &stepped.command {
+            Some(command) if !is_of_client => self.check_due(id, stamp, command)?,
+            Some(_) if key.is_some() && stepped.output.is_some() => {
+                self.check_caller(id, &event)?;
+            }
+            _ => {}
         }
+        self.note_outputs(&stepped.states.present)
+            .map_err(|it| self.fail(it, count, Some(event.clone())))?;
         event.is_upgrade =
             stepped.states.present.active_version() != self.states(count).present.active_version();
         if let Some(lost) = self.lost.take() {
             self.check_restore(lost, &event, &stepped.states.present)?;
         }
         let outcome = stepped.outcome.clone();
-        self.links.push(Link { index: id.index, key, event, stepped });
+        let link = Link { index: id.index, key, event, stepped };
+        self.keys.extend(link.owned_key().map(|key| (key, count)));
+        self.links.push(link);
         Ok(outcome)
+    }
+
+    /// The outcome that the idempotency table has for `command`. A caller finds its own keys. It
+    /// also finds the same command from the time before callers.
+    fn recall(
+        &self,
+        proposal: &Proposal,
+        stamp: Timestamp,
+        command: Option<&Value>,
+    ) -> Option<Outcome> {
+        let key = proposal.key.as_ref()?.key();
+        let first = |caller| {
+            let first = &self.links[*self.keys.get(&(caller, key.to_owned()))?];
+            let age = stamp.saturating_since(first.event.proposal.clock);
+            Some(&first.stepped).filter(|_| age <= IDEMPOTENCY_RETENTION)
+        };
+        let is_same = |first: &&Stepped| first.command.as_ref() == command;
+        let first = first(caller_of(proposal)).or_else(|| first(None).filter(is_same))?;
+        Some(if is_same(&first) { first.outcome.clone() } else { Outcome::KeyReused })
+    }
+
+    /// Checks that a client's command does not count as the service's own.
+    fn check_caller(&self, id: EntryId, event: &Event) -> Judged {
+        let active = self.recent_state(0).active_version().machine;
+        let is_needed = self.examiner.present.caller_since.is_some_and(|since| since <= active);
+        if is_needed && event.proposal.caller().is_none() {
+            return Err(format!(
+                "callers: entry {} applies a command without its caller",
+                id.index
+            ));
+        }
+        Ok(())
+    }
+
+    /// Notes the effects and the events that the next state, `after`, has gained.
+    fn note_outputs(&mut self, after: &Shared) -> Checked {
+        let (before, program) = (self.recent_state(0), self.examiner.present);
+        if let Some(view) = program.effects {
+            let newest = view.pending(&*before).pop();
+            for id in view.pending(&**after).into_iter().filter(|id| Some(*id) > newest) {
+                self.deliveries.add(id, view.effect(&**after, id).unwrap_or_default());
+            }
+        }
+        if let Some(view) = program.events {
+            let last = view.position(&*before);
+            let new = view.after(&**after, last.number(), program.subscriber())?;
+            self.publications.add(last, new, view.dropped(&**after));
+        }
+        Ok(())
     }
 
     /// Checks the state `after` the first entry of a restored cluster.
@@ -333,8 +415,8 @@ impl Replay {
         let is_first = id.index >= self.applied;
         self.applied = self.applied.max(id.index + 1);
         let Ok(place) = self.links.binary_search_by_key(&id.index, |it| it.index) else { return };
-        let Link { key, stepped, .. } = &self.links[place];
-        if key.is_none() && stepped.command.is_some() {
+        let Link { key, stepped, event, .. } = &self.links[place];
+        if !event.is_of_client && stepped.command.is_some() {
             self.timers.applied(nanos, node, id);
             self.fired += u64::from(is_first);
         }
@@ -345,7 +427,8 @@ impl Replay {
         if let (Some(key), Some(command), Some(output)) =
             (key.clone(), stepped.command.clone(), stepped.output.clone())
         {
-            self.executions.push(Execution { at: nanos, key, command, output });
+            let caller = caller_of(&event.proposal);
+            self.executions.push(Execution { at: nanos, key, caller, command, output });
         }
     }
 
@@ -369,11 +452,11 @@ impl Timeline for Replay {
         self.moments.partition_point(|(since, _)| *since <= nanos) - 1
     }
 
-    fn answers(&self, moment: usize, query: &Value) -> Vec<Value> {
+    fn answers(&self, moment: usize, caller: &str, query: &Value) -> Vec<Value> {
         let States { present, previous } = &self.moments[moment].1;
         let read = self.examiner.present.read_answer;
-        let old = previous.iter().filter_map(|state| read(&state.answer(query).ok()?).ok());
-        present.answer(query).into_iter().chain(old).collect()
+        let old = previous.iter().filter_map(|state| read(&state.answer(caller, query).ok()?).ok());
+        present.answer(caller, query).into_iter().chain(old).collect()
     }
 }
 

@@ -8,6 +8,7 @@ use yakt::App;
 use yakt::codec::{DecodeError, encode_versioned};
 use yakt::machine::{Applied, Inspect, Proposal, Replicated, Timestamp};
 
+use super::callers::{ANONYMOUS, WRITERS, id_of};
 use super::mistake::{Cause, Checked, Mistake, guarded};
 use super::values::{command_json, parse, received, sent};
 use crate::check::linear::brief;
@@ -33,7 +34,7 @@ pub(super) trait Replica: Inspect {
     fn output(&self, applied: &Applied) -> Checked<Option<Value>>;
     /// Checks only that `query` does not panic, which costs less than its answer.
     fn survives(&self, query: &Value) -> Checked;
-    fn answer(&self, query: &Value) -> Checked<Value>;
+    fn answer(&self, caller: &str, query: &Value) -> Checked<Value>;
     fn timer(&self) -> Checked<Option<(Timestamp, Value)>>;
 }
 
@@ -87,11 +88,12 @@ impl<A: App> Replica for Replicated<A> {
     }
 
     fn survives(&self, query: &Value) -> Checked {
-        ask::<A>(self, query).map(drop)
+        let writers = A::CALLER_SINCE.map_or(&[][..], |_| &WRITERS);
+        [ANONYMOUS].iter().chain(writers).try_for_each(|it| ask::<A>(self, it, query).map(drop))
     }
 
-    fn answer(&self, query: &Value) -> Checked<Value> {
-        received(&ask::<A>(self, query)?)
+    fn answer(&self, caller: &str, query: &Value) -> Checked<Value> {
+        received(&ask::<A>(self, caller, query)?)
     }
 
     fn timer(&self) -> Checked<Option<(Timestamp, Value)>> {
@@ -100,11 +102,13 @@ impl<A: App> Replica for Replicated<A> {
     }
 }
 
-fn ask<A: App>(state: &A, json: &Value) -> Checked<A::Answer> {
+fn ask<A: App>(state: &A, caller: &str, json: &Value) -> Checked<A::Answer> {
     let query = parse(json)?;
-    guarded("`query`", || state.query(&query)).map_err(|Mistake { cause, evidence }| {
-        cause.shown_by(format!("{evidence}\nfor the query {}", brief(json)))
-    })
+    guarded("`query`", || state.query_as(&id_of(caller), &query)).map_err(
+        |Mistake { cause, evidence }| {
+            cause.shown_by(format!("{evidence}\nfor the query {}", brief(json)))
+        },
+    )
 }
 
 /// The mistake of a stored type with this name.

@@ -8,6 +8,7 @@ use yakt::machine::{Proposal, Timestamp};
 use super::eventually::Forecast;
 use super::examiner::{Examiner, ROUNDS_THOROUGH, States, apply};
 use super::mistake::{Cause, Mistake, guarded};
+use super::values::with_caller;
 use crate::check::linear::brief;
 use crate::faults::shrink::minimal;
 
@@ -138,7 +139,7 @@ fn lines(start: &States, events: &[&Event]) -> Vec<String> {
             start.previous.as_ref().map_or(Err(unreadable), |previous| previous.command(proposal))
         });
         let what = match command {
-            Ok(Some(command)) if *is_of_client => brief(command),
+            Ok(Some(command)) if *is_of_client => with_caller(proposal, &brief(command)),
             Ok(Some(command)) => format!("due: {}", brief(command)),
             Err(_) => "an unreadable command".to_owned(),
             // The first entry founds the cluster.

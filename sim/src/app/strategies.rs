@@ -104,8 +104,12 @@ impl<T, I: IntoIterator<Item: Strategy<Value = T>>> Strategies<T> for I {
 }
 
 fn draw<S: Strategy>(strategy: &S, rng: &mut SeededRng, json: ToJson<S::Value>) -> Checked<Value> {
+    json(&value_of(strategy, rng))
+}
+
+pub(super) fn value_of<S: Strategy>(strategy: &S, rng: &mut SeededRng) -> S::Value {
     match strategy.new_tree(&mut runner(rng)) {
-        Ok(tree) => json(&tree.current()),
+        Ok(tree) => tree.current(),
         Err(reason) => panic!("the strategy generates no `{}`: {reason}", type_name::<S::Value>()),
     }
 }

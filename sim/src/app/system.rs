@@ -9,10 +9,10 @@ use serde_json::Value;
 use yakt::machine::COMMAND_BYTES_MAX;
 use yakt::node::NodeOptions;
 use yakt::raft::{LogEntry, NodeId, Reply};
-use yakt::sync::Mutex;
 
 use super::answers::{PROPOSE, QUERY, STALE_QUERY};
 use super::clients::{Crowd, Player, operations};
+use super::effects::set_receiver;
 use super::examiner::Examiner;
 use super::mistake::Mistake;
 use super::program::{Connect, Program};
@@ -140,7 +140,7 @@ impl Service for AppSystem {
     }
 
     fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        (self.present.node)(env, options)
+        self.present.node(env, options)
     }
 
     fn has_previous(&self) -> bool {
@@ -148,7 +148,7 @@ impl Service for AppSystem {
     }
 
     fn previous_node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
-        (self.previous.unwrap_or(self.present).node)(env, options)
+        self.previous.unwrap_or(self.present).node(env, options)
     }
 
     fn judge(&self) -> Box<dyn Judge> {
@@ -206,11 +206,21 @@ impl Clients for AppSystem {
     }
 
     fn begin(&self, cluster: &Cluster) {
-        let (program, connect, followers) = (self.present, self.connect, Mutex::default());
-        let (commands, queries) = (Arc::clone(&self.commands), Arc::clone(&self.queries));
-        let crowd =
-            Crowd { cluster: cluster.clone(), program, connect, commands, queries, followers };
-        let crowd = Arc::new(crowd);
+        let (followers, streamed, is_calm) = Default::default();
+        let crowd = Arc::new(Crowd {
+            cluster: cluster.clone(),
+            program: self.present,
+            connect: self.connect,
+            commands: Arc::clone(&self.commands),
+            queries: Arc::clone(&self.queries),
+            followers,
+            streamed,
+            is_calm,
+        });
+        set_receiver(Arc::<Crowd>::downgrade(&crowd));
+        if let Some(events) = self.present.events {
+            crowd.subscribe(events);
+        }
         let is_mixed = cluster.runs_previous(1);
         crowd.judge(|it| {
             (it.exchanges, it.is_mixed) = (Some(cluster.exchanges().clone()), is_mixed);

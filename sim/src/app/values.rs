@@ -81,12 +81,17 @@ pub(super) fn proposal<A: App>(command: &Value) -> Checked<Proposal> {
 pub(crate) fn describe<A: App>(entry: &LogEntry, reply: &Reply) -> String {
     let EntryPayload::Normal(proposal) = &entry.payload else { return entry.payload.to_string() };
     let command = match proposal.0.decode::<A>() {
-        Ok(Some(command)) => shown(&command),
+        Ok(Some(command)) => with_caller(&proposal.0, &shown(&command)),
         Ok(None) if proposal.0.command.is_none() => return "tick".to_owned(),
         Ok(None) => return "an entry of the library, such as an upgrade or a restore".to_owned(),
         Err(error) => format!("an unreadable command ({error})"),
     };
     format!("{command} → {}", show_result::<A>(reply.0.as_ref()))
+}
+
+/// The text of the `command` in `proposal`, after the name of its caller.
+pub(super) fn with_caller(proposal: &Proposal, command: &str) -> String {
+    proposal.caller().map_or(command.to_owned(), |(name, _)| format!("{name}: {command}"))
 }
 
 /// The result of an entry, for a message.

@@ -6,6 +6,7 @@
 //! - A refused command never took effect, and one with an unknown outcome at most once.
 //! - A retry with a key has the output of the first attempt. The replay decides whether the cluster
 //!   may have forgotten the key, after ten minutes or a restore.
+//! - A command with a caller belongs to the calls of that caller, and so does its key.
 //! - A query has the answer of a state between its call and its answer. A stale query may have that
 //!   of any earlier state.
 //! - Followed answers begin like a query, never go back, and differ from their predecessors.
@@ -16,6 +17,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use serde_json::Value;
 
+use super::callers::ANONYMOUS;
 use super::program::Program;
 use crate::check::exemptions::OLD_PROGRAM;
 use crate::check::linear::brief;
@@ -32,10 +34,15 @@ pub(super) const STALE_QUERY: &str = "/query?consistency=stale";
 pub(super) const FOLLOW: &str = "/follow";
 
 /// The address in the exchange for a call of `Remote`, which may ask several nodes.
-pub(super) const REMOTE: &str = "remote";
+const REMOTE: &str = "remote";
 
 /// The status in the exchange for an answer that `Remote` cannot read.
 pub(super) const UNREADABLE: StatusCode = StatusCode::NOT_ACCEPTABLE;
+
+/// [`REMOTE`] for a caller with this name.
+pub(super) fn remote_as(name: &str) -> String {
+    if name == ANONYMOUS { REMOTE.to_owned() } else { format!("{REMOTE} as {name}") }
+}
 
 /// The states of a run, in the order in which they were in force.
 pub(super) trait Timeline {
@@ -43,13 +50,15 @@ pub(super) trait Timeline {
     fn at(&self, nanos: u64) -> usize;
 
     /// The answers of the programs to `query`, in the state with this number.
-    fn answers(&self, moment: usize, query: &Value) -> Vec<Value>;
+    fn answers(&self, moment: usize, caller: &str, query: &Value) -> Vec<Value>;
 }
 
 /// A command of a client that has taken effect.
 pub(super) struct Execution {
     pub(super) at: u64,
     pub(super) key: String,
+    /// `None` unless the service reads callers, and that version was active.
+    pub(super) caller: Option<String>,
     pub(super) command: Value,
     pub(super) output: Value,
 }
@@ -58,6 +67,7 @@ pub(super) struct Execution {
 pub(super) struct Call<'a> {
     number: usize,
     client: &'a str,
+    caller: &'a str,
     path: &'a str,
     /// `None` if `Remote` has chosen the key.
     key: Option<&'a str>,
@@ -82,6 +92,11 @@ impl Call<'_> {
         let (body, begun, ended) = (brief(body), seconds(self.begun), seconds(self.ended));
         let what = format!("{client} sent {body} to {path} at {begun}, and got {got} at {ended}");
         Violation::blaming(rule, (self.number, format!("{what},\nbut {why}")))
+    }
+
+    /// Whether `execution` has the caller of this call, or none.
+    fn may_own(&self, execution: &Execution) -> bool {
+        execution.caller.as_ref().is_none_or(|caller| caller == self.caller)
     }
 
     fn got(&self, output: &Value) -> bool {
@@ -111,6 +126,7 @@ pub(super) fn calls<'a>(
         let mut call = Call {
             number,
             client,
+            caller: exchange.addr.split_once(" as ").map_or(ANONYMOUS, |(_, name)| name),
             path: &request.path,
             key: request.key.as_deref(),
             body: request.body.clone().unwrap_or_default(),
@@ -122,7 +138,9 @@ pub(super) fn calls<'a>(
             Effect::None => Told::Refused,
             Effect::Unknown => Told::Unknown,
             Effect::Decided(answer) => match answer.status {
-                StatusCode::OK if exchange.addr == REMOTE => Told::Answer(answer.body.clone()),
+                StatusCode::OK if exchange.addr.starts_with(REMOTE) => {
+                    Told::Answer(answer.body.clone())
+                }
                 StatusCode::OK if let Ok(body) = read(&answer.body) => Told::Answer(body),
                 StatusCode::OK | UNREADABLE if OLD_PROGRAM.excuses(is_mixed) => Told::Unknown,
                 StatusCode::BAD_REQUEST if OLD_PROGRAM.excuses(is_mixed) => Told::Refused,
@@ -169,8 +187,9 @@ pub(super) fn check(
 /// Checks the calls and the executions with one key that clients have chosen.
 fn check_key(calls: &[&Call<'_>], executions: &[&Execution]) -> Result<(), Violation> {
     for call in calls {
-        let until = |nanos| executions.partition_point(|it| it.at <= nanos);
-        let mut known = executions[until(call.begun).saturating_sub(1)..until(call.ended)].iter();
+        let own: Vec<_> = executions.iter().filter(|it| call.may_own(it)).collect();
+        let until = |nanos| own.partition_point(|it| it.at <= nanos);
+        let mut known = own[until(call.begun).saturating_sub(1)..until(call.ended)].iter();
         let is_explained = match &call.result {
             Told::Answer(output) => known.any(|it| it.command == call.body && it.output == *output),
             Told::KeyReused => known.any(|it| it.command != call.body),
@@ -182,7 +201,9 @@ fn check_key(calls: &[&Call<'_>], executions: &[&Execution]) -> Result<(), Viola
     }
     let is_asked = |execution: &Execution| {
         let mut sent = calls.iter().filter(|call| call.result != Told::Refused);
-        sent.any(|call| call.body == execution.command && call.begun <= execution.at)
+        sent.any(|call| {
+            call.body == execution.command && call.begun <= execution.at && call.may_own(execution)
+        })
     };
     executions.iter().find(|it| !is_asked(it)).map_or(Ok(()), |it| Err(unasked(it)))
 }
@@ -197,6 +218,7 @@ fn pair(calls: &[&Call<'_>], requests: &[Vec<&Execution>]) -> Result<usize, Viol
             && (call.result == Told::Unknown
                 || executions.iter().any(|it| it.at <= call.ended && call.got(&it.output)))
             && call.body == executions[0].command
+            && call.may_own(executions[0])
     };
     let mut answered = calls.to_vec();
     answered.retain(|call| matches!(call.result, Told::Answer(_) | Told::KeyReused));
@@ -251,7 +273,8 @@ fn check_reads(calls: &[&Call<'_>], timeline: &dyn Timeline) -> Result<(), Viola
     for call in calls {
         let Told::Answer(answer) = &call.result else { continue };
         let (begun, ended) = (timeline.at(call.begun), timeline.at(call.ended));
-        let fits = |moment: &usize| timeline.answers(*moment, &call.body).contains(answer);
+        let fits =
+            |moment: &usize| timeline.answers(*moment, call.caller, &call.body).contains(answer);
         let (rule, span, found) = match (call.path, followers.get(call.client)) {
             (STALE_QUERY, _) => ("stale queries", "until then", (0..=ended).rfind(fits)),
             (FOLLOW, Some((last, _))) if *last == answer => {
@@ -263,7 +286,11 @@ fn check_reads(calls: &[&Call<'_>], timeline: &dyn Timeline) -> Result<(), Viola
             _ => ("queries", "in between", (begun..=ended).find(fits)),
         };
         let Some(found) = found else {
-            let right = timeline.answers(ended, &call.body).first().map(brief).unwrap_or_default();
+            let right = timeline
+                .answers(ended, call.caller, &call.body)
+                .first()
+                .map(brief)
+                .unwrap_or_default();
             let why = format!("no state {span} has this answer; the last one has {right}");
             return Err(call.blame(rule, &why));
         };

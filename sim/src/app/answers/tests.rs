@@ -12,14 +12,24 @@ impl Timeline for Decades {
         usize::try_from(nanos / 10).unwrap()
     }
 
-    fn answers(&self, moment: usize, _query: &Value) -> Vec<Value> {
+    fn answers(&self, moment: usize, _: &str, _query: &Value) -> Vec<Value> {
         vec![json!(moment)]
     }
 }
 
 fn call(path: &'static str, begun: u64, ended: u64, answer: u64) -> Call<'static> {
     let result = Told::Answer(json!(answer));
-    Call { number: 0, client: "c1", path, key: None, body: json!("add"), begun, ended, result }
+    Call {
+        number: 0,
+        client: "c1",
+        caller: "ann",
+        path,
+        key: None,
+        body: json!("add"),
+        begun,
+        ended,
+        result,
+    }
 }
 
 fn told(result: Told) -> Call<'static> {
@@ -35,6 +45,7 @@ fn broken(calls: &[Call<'_>], log: &[(u64, &str, u64)]) -> String {
     let execution = |&(at, key, output): &(u64, &str, u64)| Execution {
         at,
         key: key.to_owned(),
+        caller: Some("ann".to_owned()),
         command: json!("add"),
         output: json!(output),
     };
@@ -52,6 +63,15 @@ fn an_acknowledged_command_takes_effect_once_within_its_call() {
     assert_eq!(broken(&calls, &[(15, "a", 1), (16, "b", 1)]), "unasked commands");
     let other = Call { body: json!("take"), ..call(PROPOSE, 10, 20, 1) };
     assert_eq!(broken(&[other], &[(15, "a", 1)]), "commands");
+}
+
+#[test]
+fn a_command_and_its_key_belong_to_one_caller() {
+    let of_bob = Call { caller: "bob", ..call(PROPOSE, 10, 20, 1) };
+    assert_eq!(broken(std::slice::from_ref(&of_bob), &[(15, "a", 1)]), "commands");
+    let calls = [keyed(call(PROPOSE, 10, 20, 1)), keyed(of_bob)];
+    assert_eq!(broken(&calls[..1], &[(15, "a", 1)]), "");
+    assert_eq!(broken(&calls, &[(15, "a", 1)]), "keys");
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl Crowd {
         let asked = self.cluster.world().start("failover", move |env| async move {
             let [writer, reader] = [node; 2].map(|first| crowd.caller(&env, first, false));
             let (write, read) = (Request { key: None, ..service.write("away") }, service.probe());
-            crowd.call(&env, &*writer, &write).await && crowd.call(&env, &*reader, &read).await
+            crowd.call(&env, &writer, &write).await && crowd.call(&env, &reader, &read).await
         });
         asked.await.expect("no fault ends this client")
     }

@@ -9,12 +9,13 @@ use hyper::StatusCode;
 use rand::RngExt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use yakt::app::EventPosition;
 use yakt::env::rt;
 use yakt::raft::NodeId;
 use yakt::remote::ClientError;
 use yakt::sync::Mutex;
 
-use super::answers::{FOLLOW, PROPOSE, QUERY, REMOTE, STALE_QUERY, Timeline, UNREADABLE};
+use super::answers::{FOLLOW, PROPOSE, QUERY, STALE_QUERY, Timeline, UNREADABLE, remote_as};
 use super::program::{Called, Caller, Connect, Program};
 use super::replay::Replay;
 use super::strategies::Generator;
@@ -33,6 +34,7 @@ use crate::world::env::SimEnv;
 use crate::world::rng::SeededRng;
 
 mod failover;
+mod outside;
 
 /// The number of queries in a run. The judge tries each of them on every state.
 const QUERIES: usize = 12;
@@ -122,13 +124,24 @@ pub(super) struct Crowd {
     pub(super) commands: Arc<Generator>,
     pub(super) queries: Arc<Generator>,
     pub(super) followers: Mutex<VecDeque<Arc<Follower>>>,
+    /// The position of the subscriber to the events.
+    pub(super) streamed: Mutex<EventPosition>,
+    /// Whether the faults have ended.
+    pub(super) is_calm: AtomicBool,
+}
+
+/// A client, and the name under which the service knows it.
+pub(super) struct Named {
+    name: &'static str,
+    remote: Box<dyn Caller>,
 }
 
 /// A client on its own host, which follows a query until the run ends.
 pub(super) struct Follower {
     number: usize,
     query: Value,
-    last: Mutex<Option<Value>>,
+    /// Its name, and its last answer.
+    last: Mutex<Option<(&'static str, Value)>>,
 }
 
 impl Follower {
@@ -142,11 +155,16 @@ impl Crowd {
         self.cluster.watch().with_judge(work)
     }
 
-    /// A client that asks node `first` first.
-    fn caller(&self, env: &SimEnv, first: NodeId, is_stale: bool) -> Box<dyn Caller> {
+    /// The addresses of all nodes, beginning with node `first`.
+    fn addrs(&self, first: NodeId) -> Vec<String> {
         let size = self.cluster.size();
-        let addrs = (0..size).map(|step| http((first + step - 1) % size + 1));
-        (self.connect)(env.clone(), addrs.collect(), is_stale)
+        (0..size).map(|step| http((first + step - 1) % size + 1)).collect()
+    }
+
+    /// A client that asks node `first` first. Its name depends on that node, and on its host.
+    fn caller(&self, env: &SimEnv, first: NodeId, is_stale: bool) -> Named {
+        let name = self.program.caller(first + u64::from(env.host().bytes().last().unwrap_or(0)));
+        Named { name, remote: (self.connect)(env.clone(), self.addrs(first), name, is_stale) }
     }
 
     /// The value of `seed` for a recent state.
@@ -158,8 +176,14 @@ impl Crowd {
         generator.draw_from(&*state, rng)
     }
 
-    async fn record(&self, env: &SimEnv, request: &Request, call: Called<'_>) -> Option<Value> {
-        let number = self.cluster.exchanges().begin(env.host(), REMOTE, request, nanos());
+    async fn record(
+        &self,
+        env: &SimEnv,
+        name: &str,
+        request: &Request,
+        call: Called<'_>,
+    ) -> Option<Value> {
+        let number = self.cluster.exchanges().begin(env.host(), &remote_as(name), request, nanos());
         let result = call.await;
         self.cluster.exchanges().end(number, None, &as_answer(&result), nanos());
         result.ok()
@@ -177,11 +201,12 @@ impl Crowd {
         }
         let started = Arc::clone(&follower);
         drop(self.cluster.world().start(&follower.host(), move |env| async move {
-            let mut answers = crowd.caller(&env, first, false).follow_json(&follower.query);
+            let Named { name, remote } = crowd.caller(&env, first, false);
+            let mut answers = remote.follow_json(&follower.query);
             let request = Request::post(FOLLOW, follower.query.clone());
             loop {
-                match crowd.record(&env, &request, answers.next_json()).await {
-                    Some(answer) => *follower.last.lock() = Some(answer),
+                match crowd.record(&env, name, &request, answers.next_json()).await {
+                    Some(answer) => *follower.last.lock() = Some((name, answer)),
                     None => rt::sleep::<SimEnv>(ERROR_PAUSE).await,
                 }
             }
@@ -190,13 +215,13 @@ impl Crowd {
     }
 
     /// Whether `caller` gets an answer to a command or a query.
-    async fn call(&self, env: &SimEnv, caller: &dyn Caller, request: &Request) -> bool {
+    async fn call(&self, env: &SimEnv, caller: &Named, request: &Request) -> bool {
         let body = request.body.clone().unwrap_or_default();
         let call = match request.path.as_str() {
-            PROPOSE => caller.propose_json(&body, request.key.as_deref()),
-            _ => caller.query_json(&body),
+            PROPOSE => caller.remote.propose_json(&body, request.key.as_deref()),
+            _ => caller.remote.query_json(&body),
         };
-        self.record(env, request, call).await.is_some()
+        self.record(env, caller.name, request, call).await.is_some()
     }
 
     /// Checks that `Remote` gets a command and a query through. Under faults, any call may fail.
@@ -207,7 +232,7 @@ impl Crowd {
         drop(self.cluster.world().start("last-client", move |env| async move {
             let caller = crowd.caller(&env, 1, false);
             for request in &requests {
-                while !crowd.call(&env, &*caller, request).await {
+                while !crowd.call(&env, &caller, request).await {
                     rt::sleep::<SimEnv>(ERROR_PAUSE).await;
                 }
             }
@@ -220,13 +245,20 @@ impl Crowd {
     /// Checks that a calm cluster serves clients, applies its next due command, satisfies the rules
     /// of `eventually`, and informs all followers.
     pub(super) async fn end(self: &Arc<Self>) -> Result<(), Violation> {
+        self.is_calm.store(true, Relaxed);
         let (timer, now, fired) = self.judge(|it| (it.timer(), it.now(), it.fired));
         if let Some((at, command)) = timer.as_ref().filter(|(at, _)| *at <= now + TIMER_WAIT_MAX) {
             let is_done = |it: &mut Replay| it.fired > fired || it.timer() != timer;
             let what = || format!("timers: {} is due at {at}, but is not applied", brief(command));
             self.expect(at.saturating_since(now), &is_done, &what).await?;
         }
+        if let Some(effects) = self.program.effects {
+            self.await_effects(effects).await?;
+        }
         self.check_eventually().await?;
+        if let Some(events) = self.program.events {
+            self.await_events(events).await?;
+        }
         let followers = self.followers.lock().clone();
         self.inform(followers).await?;
         self.judge(|it| it.is_ending = true);
@@ -254,11 +286,11 @@ impl Crowd {
         for follower in followers {
             let Follower { query, last, .. } = &*follower;
             let is_current = |it: &mut Replay| {
-                let mut answers = (first..=it.at(nanos())).flat_map(|at| it.answers(at, query));
-                answers.any(|answer| Some(answer) == *last.lock())
+                let Some((name, last)) = &*last.lock() else { return false };
+                (first..=it.at(nanos())).any(|at| it.answers(at, name, query).contains(last))
             };
             let what = || {
-                let last = last.lock().as_ref().map_or_else(|| "no answer".to_owned(), brief);
+                let last = last.lock().as_ref().map_or("no answer".to_owned(), |it| brief(&it.1));
                 format!("followers: {} stays at {last} for {}", follower.host(), brief(query))
             };
             self.expect(Duration::ZERO, &is_current, &what).await?;
@@ -321,7 +353,7 @@ pub(super) struct Player {
     /// The numbers of this client and of its last operation, both counted from 1.
     pub(super) place: (usize, usize),
     /// Its `Remote` for each first node, with and without stale reads.
-    pub(super) callers: BTreeMap<(NodeId, bool), Box<dyn Caller>>,
+    pub(super) callers: BTreeMap<(NodeId, bool), Named>,
 }
 
 impl Player {
@@ -371,7 +403,7 @@ impl Session for Player {
             }
             let caller = callers.entry((operation.node, path == STALE_QUERY));
             let caller = caller.or_insert_with_key(|&(node, stale)| crowd.caller(env, node, stale));
-            crowd.call(env, &**caller, &Request { key, ..Request::post(path, body) }).await;
+            crowd.call(env, caller, &Request { key, ..Request::post(path, body) }).await;
         })
     }
 }
