@@ -35,6 +35,8 @@ struct Leases<R> {
     skipped: u64,
     tagged: Option<Tagged>,
     sum: u8,
+    #[serde(skip)]
+    term: u64,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -71,6 +73,8 @@ enum Flaw {
     /// `Return` makes a token available again.
     TokenReturns,
     Overflow,
+    /// The output has a value that only a running node knows.
+    Term,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -127,6 +131,7 @@ impl<R: Release> Leases<R> {
             Flaw::Panic => assert!(!self.held.contains_key(&name), "it is held"),
             Flaw::NoSince => self.release.note(name),
             Flaw::Tag => self.tagged = Some(Tagged::One),
+            Flaw::Term => return Some(self.term.min(1) * 77),
             Flaw::Overflow => self.sum += 128 + name,
             _ => {}
         }
@@ -164,6 +169,10 @@ impl<R: Release> Machine for Leases<R> {
 
     fn growth_bytes(&self, command: &Command) -> u64 {
         u64::from(self.flaw == Some(Flaw::Refused) && matches!(command, Command::Expire)) << 60
+    }
+
+    fn note_command_term(&mut self, term: u64) {
+        self.term = term;
     }
 
     fn upgrade_to(&mut self, _now: Timestamp, _version: u32) {
@@ -282,6 +291,7 @@ mistakes! {
     an_attribute_that_postcard_cannot_read_is_named: Tag, "postcard", "`tag`", 1;
     an_early_command_is_found: Early, "timers: ", "is not due", 0;
     a_due_command_must_be_applied: Refused, "timers: ", "is not applied", 0;
+    a_node_that_differs_shows_its_output: Term, "differs from the replay", "node:   77 at ", 0;
     an_overflow_is_named: Overflow, "a panic in `apply`", "overflow", 2;
     a_command_that_stays_due_is_named: StaysDue, "stays due", "due: \"Expire\"", 3;
 }
@@ -308,16 +318,23 @@ fn a_lease_may_outlast_the_run() {
     assert_eq!(failure_of(system, 1), None);
 }
 
-/// A backup in the calm time ensures the loss, so no seed needs luck.
 #[test]
-fn every_sixth_seed_shows_a_token_that_is_granted_again_after_a_restore() {
-    let system = check!(@system Leases<New>,
+fn a_token_that_is_granted_again_after_a_restore_is_named() {
+    let system = check!(@system Leases<New>, nodes = 3,
         commands = prop_oneof![takes(), Just(Command::Flawed(Flaw::NoResume, 0))],
         restored = |lost, after| lost.token <= after.token);
+    let text = failure(system);
+    assert_names(&text, "is broken by a restore", "`Machine::resume_after_loss`", 3);
+    assert!(text.contains("→ 1 (lost)") && text.ends_with("a restore"));
+}
+
+/// These seeds take their backups before the faults begin.
+#[test]
+fn the_default_seeds_have_restores_that_lose_commands() {
+    let system = check!(@system Leases<New>, commands = takes(),
+        restored = |lost, after| lost.token + 1_000_000 == after.token);
     for seed in [3, 9, 15] {
-        let text = failure_of(system, seed).unwrap();
-        assert_names(&text, "is broken by a restore", "`Machine::resume_after_loss`", 3);
-        assert!(text.contains("→ 1 (lost)") && text.ends_with("a restore"));
+        assert!(seed <= system.seeds && failure_of(system, seed).unwrap().contains("(lost)"));
     }
 }
 

@@ -19,8 +19,10 @@ use super::replica::{Shared, unreadable};
 use super::rules::{OfMoment, Rule};
 use crate::check::linear::brief;
 
+const DAY: Duration = Duration::from_hours(24);
+
 /// The length of a forecast.
-const HORIZON: Duration = Duration::from_hours(365 * 24);
+const HORIZON: Duration = DAY.saturating_mul(365);
 
 /// A periodic timer never ends. A forecast ends after this many commands if each rule has held, and
 /// otherwise after the larger number.
@@ -101,9 +103,9 @@ impl<'a> Forecast<'a> {
         for now in [self.now, early, until] {
             for place in 0..self.progress.len() {
                 let progress = &mut self.progress[place];
-                if let Some(since) = progress.note(&self.state, now)? {
+                if progress.is_late(&self.state, now)? {
                     let cause = Cause::Late(progress.rule.text);
-                    return Err(cause.shown_by(self.evidence(since)?));
+                    return Err(cause.shown_by(self.evidence(now)?));
                 }
             }
         }
@@ -111,15 +113,17 @@ impl<'a> Forecast<'a> {
         Ok(())
     }
 
-    fn evidence(&self, false_at: Timestamp) -> Checked<String> {
-        let after = |time: Timestamp| {
-            format!("{:.3} s after the last step", time.saturating_since(self.begun).as_secs_f64())
+    /// The state, in which a rule is false at `now`.
+    fn evidence(&self, now: Timestamp) -> Checked<String> {
+        let after = |time: Timestamp| match time.saturating_since(self.begun) {
+            span if span < 2 * DAY => format!("{:.3} s after the last step", span.as_secs_f64()),
+            span => format!("{} days after the last step", span.as_secs() / DAY.as_secs()),
         };
         let timer = self.state.timer()?;
         let due = timer.map(|(at, command)| format!("{}, {}", brief(command), after(at)));
         Ok(format!(
-            "false: {}\nstate: {}\ndue:   {}",
-            after(false_at),
+            "it is still false {}\nstate: {}\ndue:   {}",
+            after(now),
             brief(self.state.show()),
             due.as_deref().unwrap_or("nothing")
         ))
@@ -127,13 +131,13 @@ impl<'a> Forecast<'a> {
 }
 
 impl Progress<'_> {
-    /// Evaluates the rule. If it has been overdue for too long, returns since when.
-    fn note(&mut self, state: &Shared, now: Timestamp) -> Checked<Option<Timestamp>> {
+    /// Evaluates the rule, and returns whether it has been overdue for too long.
+    fn is_late(&mut self, state: &Shared, now: Timestamp) -> Checked<bool> {
         let holds = self.rule.holds_at(state, now)?;
         self.has_held |= holds;
         // A rule may panic at a time before its state. That is no mistake.
         let is_overdue = !holds && self.rule.holds_at(state, Timestamp::ZERO).unwrap_or(false);
         self.overdue_since = is_overdue.then(|| self.overdue_since.unwrap_or(now));
-        Ok(self.overdue_since.filter(|since| *since + OVERDUE <= now))
+        Ok(self.overdue_since.is_some_and(|since| since + OVERDUE <= now))
     }
 }

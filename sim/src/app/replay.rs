@@ -133,8 +133,8 @@ impl Replay {
         self.states(self.links.len().saturating_sub(age)).present.clone()
     }
 
-    /// Tries `query`, which a client is about to ask. The first [`QUERIES_MAX`] queries are tried on
-    /// all past and future states, and later ones on the last state.
+    /// Tries `query`, which a client is about to ask. The first [`QUERIES_MAX`] queries are tried
+    /// on all past and future states, and later ones on the last state.
     pub(super) fn expect(&mut self, query: &Value) -> Judged {
         if self.has_failed || self.examiner.queries.contains(query) {
             return Ok(());

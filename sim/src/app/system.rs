@@ -1,6 +1,7 @@
 //! A service as a system under test.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -73,8 +74,9 @@ const CALM_PLAN: (usize, u64) = (100, 5_000);
 /// One seed in this many has a restore.
 const RESTORE_EVERY: u64 = 3;
 
-/// An early backup begins within this time: in the first half of [`CALM_PLAN`].
-const EARLY_BACKUP_MILLIS: u64 = CALM_PLAN.0 as u64 * CALM_PLAN.1 / 2_000;
+/// The time of an early backup. The first client is then in the first half of [`CALM_PLAN`].
+const EARLY_BACKUP_MILLIS: Range<u64> = 100..250;
+const _: () = assert!(2_000 * EARLY_BACKUP_MILLIS.end <= CALM_PLAN.0 as u64 * CALM_PLAN.1);
 
 /// The number of values from which the probes are selected.
 const PROBES: usize = 64;
@@ -276,7 +278,7 @@ fn add_restore(schedule: &mut FullSchedule) {
             let backup = rng.random_range(0..duration / 4);
             (backup, backup)
         } else {
-            (rng.random_range(0..EARLY_BACKUP_MILLIS), CALM_MILLIS)
+            (rng.random_range(EARLY_BACKUP_MILLIS), CALM_MILLIS)
         };
         let restore = earliest + rng.random_range(100..duration / 4);
         schedule.later_faults.extend([

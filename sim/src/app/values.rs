@@ -1,4 +1,5 @@
-//! Converts the values of a service to JSON. Each conversion checks that the value can be read again.
+//! Converts the values of a service to JSON. Each conversion checks that the value can be read
+//! again.
 
 use std::any::type_name;
 use std::fmt::Display;

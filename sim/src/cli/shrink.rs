@@ -220,7 +220,7 @@ impl<'a> Search<'a> {
         Self { started, time, smallest, bar: Some(bar), ..Self::quiet(runner, signature, u64::MAX) }
     }
 
-    /// A search that prints nothing. It has no time limit, so its result is the same on any machine.
+    /// A search that prints nothing. Without a time limit, its result is the same on any machine.
     pub(crate) fn quiet(runner: &'a Runner, signature: Signature, runs_max: u64) -> Self {
         let (started, time, smallest) = (Instant::now(), Duration::MAX, String::new());
         Self {

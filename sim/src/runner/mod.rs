@@ -22,8 +22,8 @@
 //! # Promises
 //!
 //! - A runner always learns how a run ended: by an outcome, by the message and place of a panic, by
-//!   a signal, or by a timeout. It kills a run after [`Runner::hang_limit`] of real time. In a test,
-//!   the time for which the run waits for a processor does not count.
+//!   a signal, or by a timeout. It kills a run after [`Runner::hang_limit`] of real time. In a
+//!   test, the time for which the run waits for a processor does not count.
 //! - When a runner ends, its processes also end, even those in an endless loop.
 //! - At most [`Runner::jobs`] processes of one runner exist at a time, however many threads request
 //!   runs.

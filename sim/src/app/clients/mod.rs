@@ -52,8 +52,8 @@ const ERROR_PAUSE: Duration = Duration::from_millis(200);
 /// The end of a run waits for a command that is due within this time.
 const TIMER_WAIT_MAX: Duration = Duration::from_mins(1);
 
-/// The end of a run waits this long for the cluster to satisfy the rules of `eventually`. A forecast
-/// covers the time after that.
+/// The end of a run waits this long for the cluster to satisfy the rules of `eventually`. A
+/// forecast covers the time after that.
 const SETTLE_WAIT_MAX: Duration = Duration::from_mins(1);
 
 /// One in this many values is drawn from an earlier state, so that it may name an object that is
