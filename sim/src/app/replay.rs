@@ -157,8 +157,8 @@ impl Replay {
         self.moments.last().map_or(&self.start, |(_, states)| states).present.clone()
     }
 
-    /// Tries `query`, which a client is about to ask. The first [`QUERIES_MAX`] queries are tried on
-    /// all past and future states, and later ones on the last state.
+    /// Tries `query`, which a client is about to ask. The first [`QUERIES_MAX`] queries are tried
+    /// on all past and future states, and later ones on the last state.
     pub(super) fn expect(&mut self, query: &Value) -> Judged {
         if self.has_failed || self.examiner.queries.contains(query) {
             return Ok(());
