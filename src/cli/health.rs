@@ -14,6 +14,7 @@ use super::{Failure, print};
 use crate::node::{ClusterStatus, MemberStatus};
 use crate::program_name::PROGRAM;
 use crate::raft::NodeId;
+use crate::remote::ClientError;
 
 /// Check the nodes of a cluster.
 ///
@@ -155,8 +156,16 @@ async fn why_not_ready(remote: &Endpoints, addr: &str) -> Result<Option<String>,
     if answer.status().is_success() {
         return Ok(None);
     }
-    let problem: Value = serde_json::from_slice(answer.body())?;
-    Ok(Some(format!("not ready: {}", print::line(problem["detail"].as_str().unwrap_or_default()))))
+    match ClientError::of_answer(answer.status().as_u16(), answer.body()) {
+        // `/readyz` is open, so the node has no such route.
+        ClientError::Refused { code, .. } if code == "unauthenticated" => {
+            Err(format!("{addr} has no route /readyz; check the prefix in the address").into())
+        }
+        ClientError::Refused { detail, .. } => {
+            Ok(Some(format!("not ready: {}", print::line(&detail))))
+        }
+        error => Err(error.into()),
+    }
 }
 
 /// Names the members that run, but do not vote yet or cannot serve.
@@ -169,7 +178,7 @@ async fn idle_members(
         let seen = seen.get(&node.id).filter(|it| it.liveness == Liveness::Up)?;
         let reason = if node.voter || node.non_voter {
             seen.problems.as_ref()?;
-            why_not_ready(remote, &node.http)
+            why_not_ready(remote, &remote.of_member(&node.http))
                 .await
                 .unwrap_or_else(|error| Some(error.to_string()))?
         } else {
@@ -183,7 +192,8 @@ async fn idle_members(
 /// Names the nodes that admit everybody, if other nodes do not.
 async fn open_nodes(remote: &Endpoints, cluster: &ClusterStatus) -> Option<String> {
     let ask = async |node: &MemberStatus| {
-        let caller = remote.node(&node.http).with_limit(SURVEY_LIMIT).caller().await;
+        let caller =
+            remote.node(&remote.of_member(&node.http)).with_limit(SURVEY_LIMIT).caller().await;
         Some((node.id, caller.ok()?.authenticates))
     };
     let answers = join_all(cluster.nodes.iter().map(ask)).await.into_iter().flatten();

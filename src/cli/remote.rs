@@ -10,6 +10,7 @@ use crate::config::ConfigError;
 use crate::env::TokioEnv;
 use crate::node::MemberStatus;
 use crate::program_name::{PROGRAM, SERVICE_HEADER};
+use crate::remote::address::{self, Address};
 use crate::remote::connection::Connection;
 use crate::remote::settings::{Opened, Settings, SettingsError, Url};
 use crate::remote::{ClientError, Credentials, Remote};
@@ -21,8 +22,8 @@ const NAME_LIMIT: Duration = Duration::from_secs(1);
 #[derive(Clone, Default, clap::Args)]
 #[group(skip)]
 pub(super) struct Flags {
-    /// The HTTP addresses of nodes. If one does not answer, the next one is asked [env: `YAKT_ADDR`]
-    /// [default: 127.0.0.1:5011]
+    /// The HTTP addresses of nodes, with /PREFIX if their routes have one. If one does not answer, the
+    /// next one is asked [env: `YAKT_ADDR`] [default: 127.0.0.1:5011]
     #[arg(
         id = "remote-addr",
         long = "addr",
@@ -130,6 +131,18 @@ impl Endpoints {
         refusal.map_or(Ok(self), |text| Err(text.into()))
     }
 
+    /// The address of the member that advertises `http`. It has the prefix of the given addresses.
+    pub(super) fn of_member(&self, http: &str) -> String {
+        address::of_member(http, self.addrs.first().map_or("", String::as_str))
+    }
+
+    /// Adds the addresses of `members`, so that a command outlasts the given nodes.
+    #[cfg(feature = "cli")]
+    pub(super) fn add_members(&mut self, members: &[MemberStatus]) {
+        let addrs: Vec<_> = members.iter().map(|member| self.of_member(&member.http)).collect();
+        self.addrs.extend(addrs);
+    }
+
     /// A client that asks the given addresses in turn.
     pub(super) fn any_node(&self) -> Remote<()> {
         Remote::fixed(TokioEnv, self.addrs.clone()).with_credentials(self.credentials.clone())
@@ -178,7 +191,9 @@ pub(super) async fn dry(client: Remote<()>) -> Result<Remote<()>, Failure> {
 
 /// Explains `error` if the node runs a release without the requested route.
 pub(super) fn needs_newer_node(error: ClientError, addr: &str) -> Failure {
-    if error.code() == Some("unknown_endpoint") {
+    // With a prefix, the likelier cause is a wrong one. The node's own message shows the path.
+    let has_prefix = Address::parse(addr).is_ok_and(|it| !it.prefix.is_empty());
+    if error.code() == Some("unknown_endpoint") && !has_prefix {
         return format!("the node at {addr} runs an older release; start the new program there, or ask another node").into();
     }
     error.into()

@@ -7,9 +7,10 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{self, HeaderValue};
-use hyper::{Request, Response};
+use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 
+use super::address::Address;
 use super::{ANSWER_LIMIT, CONNECT_LIMIT, ClientError, Credentials};
 use crate::env::{Env, rt};
 
@@ -82,12 +83,14 @@ struct Open {
     sender: SendRequest<Full<Bytes>>,
     /// The `Host` of every request.
     host: HeaderValue,
+    /// The beginning of every path.
+    prefix: String,
     authorization: Option<HeaderValue>,
 }
 
 impl<E: Env> Connection<E> {
-    /// A connection to the node whose HTTP API is at `addr`, a `HOST:PORT`. The first request opens
-    /// it.
+    /// A connection to the node whose HTTP API is at `addr`, a `HOST:PORT` or `HOST:PORT/PREFIX`. The
+    /// first request opens it.
     pub fn new(env: E, addr: impl Into<String>) -> Self {
         let credentials = Credentials::default();
         Self { env, addr: addr.into(), limit: ANSWER_LIMIT, credentials, open: None }
@@ -178,14 +181,25 @@ impl<E: Env> Connection<E> {
         Ok((open, self.limit.saturating_sub(rt::now::<E>() - begun)))
     }
 
+    /// The parts of the address. Fails if it is malformed, or asks for TLS without certificates.
+    pub(super) fn address(&self) -> Result<Address<'_>, String> {
+        let address = Address::parse(&self.addr)?;
+        if address.is_https == Some(true) && self.credentials.transport.mode().is_none() {
+            return Err(format!("{}: https:// needs credentials with TLS", self.addr));
+        }
+        Ok(address)
+    }
+
     async fn connect(&self) -> io::Result<Open> {
-        let host = HeaderValue::from_str(&self.addr).map_err(io::Error::other)?;
-        let stream = self.credentials.transport.dial(&self.env, &self.addr).await?;
+        let Address { authority, prefix, .. } = self.address().map_err(io::Error::other)?;
+        let host = HeaderValue::from_str(authority).map_err(io::Error::other)?;
+        let stream = self.credentials.transport.dial(&self.env, authority).await?;
         let opened = http1::handshake(TokioIo::new(stream)).await;
         let (sender, connection) = opened.map_err(io::Error::other)?;
         // The task ends with the connection. The sender receives the connection's error.
         rt::detach::<E>(async move { drop(connection.await) });
-        Ok(Open { sender, host, authorization: self.credentials.authorization.clone() })
+        let authorization = self.credentials.authorization.clone();
+        Ok(Open { sender, host, prefix: prefix.to_owned(), authorization })
     }
 }
 
@@ -194,6 +208,10 @@ impl Open {
     async fn begin(&mut self, request: Request<Bytes>) -> Result<Response<Incoming>, SendError> {
         let has_body = !request.body().is_empty();
         let mut request = request.map(Full::new);
+        if !self.prefix.is_empty() {
+            let uri = Uri::try_from(format!("{}{}", self.prefix, request.uri()));
+            *request.uri_mut() = uri.map_err(|error| SendError::NoConnection(error.to_string()))?;
+        }
         let headers = request.headers_mut();
         headers.entry(header::HOST).or_insert_with(|| self.host.clone());
         if let Some(authorization) = &self.authorization {

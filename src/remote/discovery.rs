@@ -11,7 +11,7 @@ use serde::Deserialize;
 use uuid::Uuid;
 
 use super::connection::Connection;
-use super::{ClientError, Remote};
+use super::{ClientError, Remote, address};
 use crate::env::{Env, rt};
 
 /// A node lists the members without asking the leader.
@@ -67,7 +67,8 @@ impl<A, E: Env> Remote<A, E> {
             Ok(status) => {
                 // A non-voter may be far away, and the client would stay with it.
                 let near = status.nodes.iter().filter(|node| !node.non_voter);
-                self.pool.learn(status.ids(), near.map(|node| node.http.clone()));
+                let addrs = near.map(|node| address::of_member(&node.http, connection.addr()));
+                self.pool.learn(status.ids(), addrs);
                 self.pool.keep(connection);
             }
             Err(error) => tracing::debug!(%error, "cannot ask for the members"),
@@ -79,12 +80,12 @@ impl<A, E: Env> Remote<A, E> {
         &self,
         connection: &mut Connection<E>,
     ) -> Result<(), ClientError> {
-        if connection.addr().contains("://") {
-            let reason =
-                format!("{}: give HOST:PORT; the credentials turn TLS on", connection.addr());
-            return Err(ClientError::InvalidRequest(reason));
+        if connection.is_open() {
+            return Ok(());
         }
-        if !connection.is_open() && !self.pool.accepts(connection.addr(), &[]) {
+        if self.pool.accepts(connection.addr(), &[]) {
+            connection.address().map_err(ClientError::InvalidRequest)?;
+        } else {
             Box::pin(self.own_status(connection)).await?;
         }
         Ok(())

@@ -77,6 +77,11 @@ impl ClientError {
             Err(_) if matches!(status, 502..=504) => {
                 Self::NoAnswer(format!("a proxy answers {status}"))
             }
+            Err(_) if status == 404 => Self::Invalid(
+                "status 404 without an error code; if the node's routes have a prefix, give the \
+                 address as HOST:PORT/PREFIX"
+                    .to_owned(),
+            ),
             Err(_) => Self::Invalid(format!("status {status} without an error code")),
         }
     }

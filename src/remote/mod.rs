@@ -31,6 +31,7 @@ use std::time::Duration;
 use crate::env::{Env, TokioEnv};
 use crate::node::REQUEST_DEADLINE;
 
+pub(crate) mod address;
 mod backup;
 mod calls;
 mod cluster;
@@ -98,7 +99,8 @@ struct Options {
 
 impl<A> Remote<A> {
     /// A client that begins with the nodes at `addrs`, each a `HOST:PORT` of a node's HTTP API.
-    /// It may begin with `http://`. For TLS, add [credentials](Self::with_credentials).
+    /// It may begin with `http://`, and end with the [prefix](crate::http#a-prefix) of the routes.
+    /// For TLS, add [credentials](Self::with_credentials). An address with `https://` needs them.
     ///
     /// # Panics
     ///
@@ -212,7 +214,7 @@ impl<A, E: Env> Remote<A, E> {
     }
 }
 
-/// `https://` stays, and fails. Without it, a client that lacks certificates would send plain text.
+/// `https://` stays. Without it, a client that lacks certificates would send plain text.
 fn without_http(addr: &str) -> String {
     addr.trim().trim_start_matches("http://").trim_end_matches('/').to_owned()
 }

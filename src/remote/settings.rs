@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::address::Address;
 use super::{ClientError, Credentials};
 use crate::access::Secret;
 use crate::env::{TokioEnv, read_text};
@@ -21,18 +22,10 @@ pub(crate) struct Url {
 impl std::str::FromStr for Url {
     type Err = String;
 
-    /// Reads `HOST:PORT`, or a URL as `yakt up` prints it.
+    /// Reads `HOST:PORT`, or a URL as `yakt up` prints it. Both may have a prefix.
     fn from_str(text: &str) -> Result<Self, String> {
-        let (is_https, addr) = match text.trim().split_once("://") {
-            Some(("http", addr)) => (Some(false), addr),
-            Some(("https", addr)) => (Some(true), addr),
-            _ => (None, text.trim()),
-        };
-        let addr = addr.strip_suffix('/').unwrap_or(addr);
-        if addr.is_empty() || addr.contains('/') {
-            return Err(format!("expected HOST:PORT or http://HOST:PORT, but got {text:?}"));
-        }
-        Ok(Self { addr: addr.to_owned(), is_https })
+        let Address { is_https, authority, prefix } = Address::parse(text)?;
+        Ok(Self { addr: format!("{authority}{prefix}"), is_https })
     }
 }
 
@@ -143,7 +136,8 @@ mod tests {
         for text in ["a:1", "http://a:1", "https://a:1/", " a:1"] {
             assert_eq!(text.parse::<Url>().unwrap().addr, "a:1");
         }
-        for text in ["ftp://a:1", "http://a:1/cluster", "http://", ""] {
+        assert_eq!("http://a:1/locks/".parse::<Url>().unwrap().addr, "a:1/locks");
+        for text in ["ftp://a:1", "http://a:1/#/cluster", "http://", ""] {
             assert!(text.parse::<Url>().is_err(), "{text}");
         }
     }

@@ -24,7 +24,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 /// With several directories, it chooses the newest. Otherwise, run it on each survivor, and confirm
 /// only where the last entry has the highest term, and then the highest index.
 #[derive(clap::Args)]
-#[command(mut_arg("remote-addr", |addr| addr.hide(true)))]
+#[command(mut_arg("remote-addr", |addr| addr.help("The address of any member with /PREFIX, if the routes have one [env: YAKT_ADDR]")))]
 pub(crate) struct Args {
     /// The data directories of the survivors
     #[arg(value_name = "DIR", required = true)]
@@ -137,7 +137,8 @@ async fn running(
     members: &[&SummaryMember],
 ) -> Result<Vec<ClusterStatus>, Failure> {
     let asked = members.iter().filter(|member| !member.peer.http.is_empty()).map(|member| async {
-        (member.id, remote.node(&member.peer.http).with_limit(ANSWER_LIMIT).cluster().await)
+        let addr = remote.of_member(&member.peer.http);
+        (member.id, remote.node(&addr).with_limit(ANSWER_LIMIT).cluster().await)
     });
     let mut running = Vec::new();
     for (id, answer) in join_all(asked).await {
@@ -148,6 +149,11 @@ async fn running(
             Err(error @ (ClientError::Refused { .. } | ClientError::Untrusted(_))) => {
                 return Err(format!(
                     "nothing was changed, because node {id} may still run: {error}. Give the cluster's --tls-ca and a token, or --force"
+                ).into());
+            }
+            Err(error @ ClientError::Invalid(_)) => {
+                return Err(format!(
+                    "nothing was changed, because node {id} may still run: {error}. Give a member's address with its prefix in --addr, or --force"
                 ).into());
             }
             _ => {}

@@ -35,7 +35,7 @@ impl Counters {
         let status = remote.first_node().await.0.cluster().await.ok()?;
         let mut all = Self::default();
         for member in &status.nodes {
-            let text = metrics(remote, &member.http).await?;
+            let text = metrics(remote, &remote.of_member(&member.http)).await?;
             all.syncs += value(&text, "yakt_log_syncs_total")?;
             all.log_bytes += value(&text, "yakt_log_written_bytes_total")?;
             all.frames += value(&text, "yakt_raft_sent_frames_total")?;

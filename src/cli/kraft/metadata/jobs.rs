@@ -150,7 +150,7 @@ pub(super) async fn find(client: &Client<TokioEnv>, id: u64) -> Result<Job, Fail
 pub(super) async fn lasting_client(common: &Common) -> Result<Client<TokioEnv>, Failure> {
     let mut remote = common.remote.open()?;
     let members = remote.client().cluster().await?.nodes;
-    remote.addrs.extend(members.into_iter().map(|it| it.http));
+    remote.add_members(&members);
     Ok(remote.client())
 }
 

@@ -260,7 +260,7 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
     {
         print::notice("YAKt has fewer than three nodes, so it tolerates no failure.\n");
     }
-    remote.addrs.extend(members.into_iter().map(|it| it.http));
+    remote.add_members(&members);
     let client = remote.client();
     if matches!(command, Command::Handback { .. }) {
         jobs::warn_of_ending_cordons(
