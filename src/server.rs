@@ -1,6 +1,7 @@
 //! A whole server: a node and its HTTP API. Both the `yakt` command and the simulator run this
 //! code.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
@@ -107,13 +108,18 @@ async fn run_both<E: Env>(
         tracing::info!(node = node.id(), %addr, "serving HTTP");
         warn_if_open(&node, &addr);
     }
-    let router = router.layer(http::access::Gate::new(&node));
+    let prefixes = Arc::new(http::Prefixes::of(&router));
+    let scope = http::access::Scope::Server(Arc::clone(&prefixes));
+    let site = http::server::Site {
+        router: router.layer(http::access::Gate::new(&node, scope)),
+        prefixes,
+    };
     let (stop, stopped) = watch::channel(false);
     let connections_max = node.connection_limits().http;
     let transport = node.transport().clone();
     transport.advertise(&node.options().http_addr);
     let serving =
-        http::server::serve_over::<E>(listener, transport, router, connections_max, stopped);
+        http::server::serve_over::<E>(listener, transport, site, connections_max, stopped);
     let serving = rt::spawn::<E, _>(serving);
     let (mut running, mut serving) = (Box::pin(node.run()), Box::pin(serving));
     let result = match rt::race::<E, _, _>(running.as_mut(), serving.as_mut()).await {

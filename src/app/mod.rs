@@ -22,16 +22,19 @@ use self::queries::Queries;
 use crate::access::Need;
 use crate::env::Env;
 use crate::http::access::{declare, declare_posted_read};
-use crate::http::{cluster_routes_of, console, protect, with_fallbacks};
+use crate::http::{cluster_routes_of, console, protect_library, with_fallbacks};
 use crate::machine::{Machine, Timestamp};
 use crate::node::Node;
 
 mod commands;
 pub(crate) mod exact;
 mod follow;
+mod openapi;
 pub(crate) mod protocol;
 mod queries;
 mod timers;
+
+pub use self::openapi::openapi_router;
 
 /// A machine that clients can ask, and that can act at a given time.
 ///
@@ -138,5 +141,5 @@ pub fn router<E: Env, A: App>(node: Node<E, A>) -> Router {
     let router = routes
         .fold(Router::new(), |router, (path, methods)| router.route(path, methods))
         .merge(A::routes(&node));
-    protect(node, with_fallbacks(router, "post JSON to /propose, /query or /follow"))
+    protect_library(node, with_fallbacks(router, "post JSON to /propose, /query or /follow"))
 }

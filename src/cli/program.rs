@@ -7,17 +7,25 @@ use std::marker::PhantomData;
 use std::path::Path;
 use std::process::ExitCode;
 
+use axum::Router;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures_util::future::LocalBoxFuture;
+use utoipa::ToSchema;
 
 use super::command::{self, Commands, Parsed};
 use super::{Failure, Service, calls, health, help, node, recovery, remote};
 use crate::access::AccessRole;
 use crate::app::{self, App};
 use crate::env::TokioEnv;
-use crate::node::{Node, RunError};
+use crate::node::{AnyNode, Node, RunError};
 use crate::program_name::PROGRAM;
 use crate::remote::Remote;
+use crate::sync::Mutex;
+
+/// Makes the routes of [`Program::openapi`]. A process runs one program, with one node.
+static DESCRIPTION: Mutex<Option<Describe>> = Mutex::new(None);
+
+type Describe = Box<dyn FnOnce(&AnyNode<TokioEnv>) -> Router + Send>;
 
 /// Runs the command line of the service `A`, and returns its exit code.
 ///
@@ -113,6 +121,18 @@ impl<A: App> Program<A> {
     /// Sets the first line of the help.
     pub fn about(self, about: &'static str) -> Self {
         Self { about, ..self }
+    }
+
+    /// Makes each node describe its API at `/openapi.json` and `/docs`, without asking for
+    /// credentials. `own` gives the title and the version: see [`app::openapi_router`].
+    pub fn openapi(self, own: utoipa::openapi::OpenApi) -> Self
+    where
+        A: App<Command: ToSchema, Output: ToSchema, Query: ToSchema, Answer: ToSchema>,
+    {
+        let describe: Describe =
+            Box::new(|node| app::openapi_router(node.with_machine::<A>(), own));
+        *DESCRIPTION.lock() = Some(describe);
+        self
     }
 
     /// Adds the commands `C`. Each gets the flags of a connection, such as `--addr`, and `handler`
@@ -228,7 +248,9 @@ impl<A: App> node::Extension for Of<A> {
     type Listener = ();
 
     async fn serve(node: Node<TokioEnv, A>, http: &str, (): ()) -> Result<(), RunError> {
-        crate::server::serve(node.clone(), http, app::router(node)).await
+        let described = DESCRIPTION.lock().take().map(|describe| describe(&node.erased()));
+        let router = described.into_iter().fold(app::router(node.clone()), Router::merge);
+        crate::server::serve(node, http, router).await
     }
 }
 

@@ -1,9 +1,10 @@
 //! The answers to requests that match no route.
 
 use axum::Router;
-use axum::http::{Method, Uri};
+use axum::http::request::Parts;
 
 use super::code::Code;
+use super::prefix;
 use super::problem::Problem;
 use crate::quote::quoted;
 
@@ -12,14 +13,32 @@ pub(crate) fn with_fallbacks<S: Clone + Send + Sync + 'static>(
     router: Router<S>,
     hint: &'static str,
 ) -> Router<S> {
-    router.method_not_allowed_fallback(no_such_method).fallback(async move |uri: Uri| {
-        let detail = format!("there is no endpoint {}; {hint}", quoted(uri.path()));
-        Problem::new(Code::UNKNOWN_ENDPOINT, detail)
-    })
+    with_method_fallback(router).fallback(async move |head: Parts| no_such_path(&head, hint))
 }
 
-async fn no_such_method(method: Method, uri: Uri) -> Problem {
-    let method = quoted(method.as_str());
-    let detail = format!("{} does not take {method}; see the header Allow", quoted(uri.path()));
+/// Adds only the answer for unknown methods, to a router that is merged into another.
+pub(crate) fn with_method_fallback<S: Clone + Send + Sync + 'static>(
+    router: Router<S>,
+) -> Router<S> {
+    router.method_not_allowed_fallback(no_such_method)
+}
+
+fn no_such_path(head: &Parts, hint: &str) -> Problem {
+    let place = match prefix::of_nested(&head.extensions) {
+        "" => String::new(),
+        prefix => format!(", under {prefix}"),
+    };
+    let detail = format!("there is no endpoint {}; {hint}{place}", whole_path(head));
+    Problem::new(Code::UNKNOWN_ENDPOINT, detail)
+}
+
+async fn no_such_method(head: Parts) -> Problem {
+    let method = quoted(head.method.as_str());
+    let detail = format!("{} does not take {method}; see the header Allow", whole_path(&head));
     Problem::new(Code::METHOD_NOT_ALLOWED, detail)
+}
+
+/// The path with its prefix, in quotes.
+fn whole_path(head: &Parts) -> String {
+    quoted(&format!("{}{}", prefix::of_nested(&head.extensions), head.uri.path()))
 }

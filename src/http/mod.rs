@@ -27,6 +27,12 @@
 //! - Errors are [`Problem`]s with stable codes. The detail names the field, the value and the
 //!   allowed values.
 //!
+//! # A prefix
+//!
+//! A program may put [`cluster_router`], or a router that contains it, under a prefix with
+//! [`Router::nest`]. The prefix must have no parameters, and must be the same on all nodes. Roles and
+//! the labels of metrics name the routes without it. Clients append it to a node's address.
+//!
 //! # Connections
 //!
 //! A node serves up to [`ConnectionLimits::http`](crate::node::ConnectionLimits::http) ordinary
@@ -60,6 +66,7 @@ mod code;
 mod compat;
 pub(crate) mod console;
 pub mod description;
+pub(crate) mod docs;
 mod door;
 mod dry_run;
 pub mod events;
@@ -75,6 +82,7 @@ mod metrics;
 mod only;
 mod origin;
 mod overload;
+mod prefix;
 mod problem;
 pub mod query;
 mod ready_limit;
@@ -86,8 +94,9 @@ mod tokens;
 pub mod validation;
 mod warning;
 
-pub(crate) use fallback::with_fallbacks;
+pub(crate) use fallback::{with_fallbacks, with_method_fallback};
 use only::only;
+pub(crate) use prefix::Prefixes;
 
 pub use cluster::{cluster_description, cluster_routes};
 pub use code::Code;
@@ -130,7 +139,7 @@ pub const FAREWELLS_MAX: usize = 64;
 pub fn cluster_router<E: Env, M: Machine>(node: node::Node<E, M>) -> Router {
     let routes = cluster_routes_of(&node);
     let router = routes.fold(Router::new(), |router, (path, methods)| router.route(path, methods));
-    protect(node, router)
+    protect_library(node, router)
 }
 
 /// [`cluster_routes`] that `node` answers. All machines share their code.
@@ -163,10 +172,18 @@ pub fn protect<E: Env, M: Machine>(
     node: node::Node<E, M>,
     router: Router<node::Node<E, M>>,
 ) -> Router {
-    protect_any(&node.erased(), router.with_state(node))
+    protect_any(&node.erased(), router.with_state(node), access::Scope::Own)
 }
 
-fn protect_any<E: Env>(node: &node::AnyNode<E>, router: Router) -> Router {
+/// [`protect`] for a router with the library's routes. They keep their roles under a prefix.
+pub(crate) fn protect_library<E: Env, M: Machine>(
+    node: node::Node<E, M>,
+    router: Router<node::Node<E, M>>,
+) -> Router {
+    protect_any(&node.erased(), router.with_state(node), access::Scope::Library)
+}
+
+fn protect_any<E: Env>(node: &node::AnyNode<E>, router: Router, scope: access::Scope) -> Router {
     let host = middleware::from_fn(host::check);
     let origin = middleware::from_fn_with_state(node.clone(), origin::check::<E>);
     let rebinding = middleware::from_fn_with_state(node.clone(), rebinding::check::<E>);
@@ -176,7 +193,7 @@ fn protect_any<E: Env>(node: &node::AnyNode<E>, router: Router) -> Router {
         only(origin::has_origin, origin),
         only(query::is_long, middleware::from_fn(query::answer_aside)),
         tower::layer::layer_fn(warning::Warned),
-        access::Gate::new(node),
+        access::Gate::new(node, scope),
     );
     // Each call of `layer` costs every request a boxed clone and a boxed future.
     router.layer(checks)

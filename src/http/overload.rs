@@ -20,6 +20,7 @@ use super::body::unreadable;
 use super::code::Code;
 use super::events;
 use super::farewell::farewell;
+use super::prefix::Prefixes;
 use super::problem::Problem;
 use super::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 use crate::env::{Env, Stream, rt};
@@ -61,7 +62,12 @@ fn overloaded() -> Problem {
 }
 
 /// Serves one request of a connection in a reserved slot.
-pub(super) async fn serve_one<E: Env>(stream: impl Stream, caller: Option<Caller>, router: Router) {
+pub(super) async fn serve_one<E: Env>(
+    stream: impl Stream,
+    caller: Option<Caller>,
+    router: Router,
+    prefixes: &Prefixes,
+) {
     let begun = rt::now::<E>();
     let (mut reader, writer) = tokio::io::split(stream);
     let head = rt::timeout::<E, _>(REQUEST_LIMIT, read_head(&mut reader)).await;
@@ -74,7 +80,9 @@ pub(super) async fn serve_one<E: Env>(stream: impl Stream, caller: Option<Caller
             request.extensions_mut().insert(caller.clone());
         }
         let router = router.clone();
-        async move { Ok::<_, std::convert::Infallible>(answer::<E>(router, request, left).await) }
+        async move {
+            Ok::<_, std::convert::Infallible>(answer::<E>(router, prefixes, request, left).await)
+        }
     });
     let mut stream = Guarded::new(tokio::io::join(Cursor::new(head).chain(reader), writer));
     let connection = async move {
@@ -103,10 +111,15 @@ async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> std::io::Result<Vec
 }
 
 /// The answer to `request`, whose body may take `limit` to arrive.
-async fn answer<E: Env>(router: Router, request: Request<Incoming>, limit: Duration) -> Response {
+async fn answer<E: Env>(
+    router: Router,
+    prefixes: &Prefixes,
+    request: Request<Incoming>,
+    limit: Duration,
+) -> Response {
     let (head, body) = request.into_parts();
     let collected = rt::timeout::<E, _>(limit, Limited::new(body, BODY_BYTES_MAX).collect()).await;
-    if !is_privileged(head.uri.path()) {
+    if !is_privileged(prefixes.strip(head.uri.path())) {
         return events::refusal(&head.headers, overloaded());
     }
     match collected {
@@ -148,12 +161,15 @@ mod tests {
     async fn ask(request: &[u8]) -> String {
         let router = Router::new()
             .route("/healthz", axum::routing::get(|| async { "fine" }))
-            .route("/get_active_brokers", axum::routing::get(|| async { "none" }));
+            .route("/get_active_brokers", axum::routing::get(|| async { "none" }))
+            .route(crate::http::prefix::LANDMARK, axum::routing::post(|| async {}));
+        let router = router.clone().nest("/prefix", router);
+        let prefixes = Prefixes::of(&router);
         let listener = TokioEnv.listen("127.0.0.1:0").await.expect("a port");
         let addr = crate::env::Listener::local_addr(&listener).expect("an address");
         let server = async {
             let (stream, _) = crate::env::Listener::accept(&listener).await.expect("a client");
-            serve_one::<TokioEnv>(stream, None, router).await;
+            serve_one::<TokioEnv>(stream, None, router, &prefixes).await;
         };
         let client = async {
             let mut stream = rt::dial(&TokioEnv, &addr).await.expect("a server");
@@ -176,6 +192,19 @@ mod tests {
             "{answer}"
         );
         assert!(answer.contains("\"overloaded\""), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn a_reserved_slot_serves_probes_under_a_prefix() {
+        for (path, status) in [
+            ("/prefix/healthz", 200),
+            ("/prefix/get_active_brokers", 503),
+            ("/prefix/cluster/backup", 503),
+            ("/other/healthz", 503),
+        ] {
+            let answer = ask(format!("GET {path} HTTP/1.1\r\nhost: a\r\n\r\n").as_bytes()).await;
+            assert!(answer.starts_with(&format!("HTTP/1.1 {status} ")), "{path}: {answer}");
+        }
     }
 
     #[tokio::test]

@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -20,6 +21,7 @@ use super::HEAD_BYTES_MAX;
 use super::bad_head::Guarded;
 use super::door::Door;
 use super::overload::{REQUEST_LIMIT, refuse, refuse_briefly, serve_one};
+use super::prefix::Prefixes;
 use super::sharing::Sharing;
 use super::slots::{Slot, Slots};
 use crate::env::rt::{self, Select2};
@@ -44,6 +46,13 @@ const HEAD_LIMIT: Duration = Duration::from_secs(30);
 /// Pause after a failed accept. The usual cause is a lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
+/// The routes that a server serves.
+#[derive(Clone)]
+pub(crate) struct Site {
+    pub(crate) router: Router,
+    pub(crate) prefixes: Arc<Prefixes>,
+}
+
 /// Serves `router` on `listener`, with up to `connections_max` ordinary connections, until `stop`
 /// turns true. Then closes the listener, and finishes the answers in progress, for at most
 /// `DRAIN_LIMIT`.
@@ -55,21 +64,22 @@ pub async fn serve<E: Env>(
     connections_max: usize,
     stop: watch::Receiver<bool>,
 ) {
-    serve_over::<E>(listener, Transport::default(), router, connections_max, stop).await;
+    let site = Site { prefixes: Arc::new(Prefixes::of(&router)), router };
+    serve_over::<E>(listener, Transport::default(), site, connections_max, stop).await;
 }
 
 /// Like [`serve`], with the TLS settings of a node.
 pub(crate) async fn serve_over<E: Env>(
     listener: E::Listener,
     transport: Transport,
-    router: Router,
+    site: Site,
     connections_max: usize,
     mut stop: watch::Receiver<bool>,
 ) {
     // Each connection holds a sender. The receiver is notified when the last sender is gone.
     let (alive, mut all_done) = mpsc::channel::<()>(1);
     let door = Door::<E>::new(transport);
-    let accepting = accept_all::<E>(listener, door, router, connections_max, alive, stop.clone());
+    let accepting = accept_all::<E>(listener, door, site, connections_max, alive, stop.clone());
     rt::race::<E, _, _>(until_true(&mut stop.clone()), accepting).await;
     until_true(&mut stop).await;
     let _ = rt::timeout::<E, _>(DRAIN_LIMIT, all_done.recv()).await;
@@ -79,7 +89,7 @@ pub(crate) async fn serve_over<E: Env>(
 async fn accept_all<E: Env>(
     listener: E::Listener,
     door: Door<E>,
-    router: Router,
+    site: Site,
     connections_max: usize,
     alive: mpsc::Sender<()>,
     stop: watch::Receiver<bool>,
@@ -113,8 +123,8 @@ async fn accept_all<E: Env>(
                 continue;
             }
         };
-        let (door, router, stop, alive) =
-            (door.clone(), router.clone(), stop.clone(), alive.clone());
+        let (door, Site { router, prefixes }, stop, alive) =
+            (door.clone(), site.clone(), stop.clone(), alive.clone());
         sharing.spawn::<E>(async move {
             let mut stopping = stop.clone();
             let entering = door.admit(stream, &address, limit);
@@ -122,7 +132,9 @@ async fn accept_all<E: Env>(
             let Select2::First(Some((stream, caller))) = entered else { return };
             match &slot {
                 Slot::Ordinary(_) => connection::<E>(stream, caller, router, stop).await,
-                Slot::Reserved(_) => Box::pin(serve_one::<E>(stream, Some(caller), router)).await,
+                Slot::Reserved(_) => {
+                    Box::pin(serve_one::<E>(stream, Some(caller), router, &prefixes)).await
+                }
                 Slot::Farewell(_) | Slot::None => Box::pin(refuse::<E>(stream)).await,
             }
             drop((slot, alive));
@@ -214,8 +226,6 @@ impl hyper::rt::Sleep for HeadSleep {}
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
     use tokio::sync::Notify;
 

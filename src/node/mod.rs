@@ -188,7 +188,7 @@ impl<E: Env, M: Machine> Node<E, M> {
         self.with_machine()
     }
 
-    fn with_machine<N: Machine>(&self) -> Node<E, N> {
+    pub(crate) fn with_machine<N: Machine>(&self) -> Node<E, N> {
         Node { parts: Arc::clone(&self.parts), machine: PhantomData }
     }
 

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 
 use axum::extract::{MatchedPath, Request};
 use axum::http::{Method, StatusCode, header};
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::Route;
 use futures_util::future::{BoxFuture, Either};
 use tower::{Layer, Service};
@@ -17,6 +17,7 @@ use super::audit::Entry;
 use super::principal::{Principal, bearer};
 use super::revocable;
 use super::routes::Routes;
+use super::scope::Scope;
 use crate::access::Need;
 use crate::audit::{Via, Visit};
 use crate::env::{Env, rt};
@@ -31,8 +32,12 @@ const UNMATCHED: &str = "unmatched";
 
 const METRICS: &str = "/metrics";
 
+/// The end of the refusal of a path that matches no route. A fallback may still serve it.
+const NO_ROUTE: &str =
+    "do this; it needs the role admin, as no route has this path; check the path and its prefix";
+
 /// The layer for a node's routes.
-pub(crate) struct Gate<E: Env>(Arc<(AnyNode<E>, Arc<Routes<E>>)>);
+pub(crate) struct Gate<E: Env>(Arc<(AnyNode<E>, Arc<Routes<E>>, Scope)>);
 
 impl<E: Env> Clone for Gate<E> {
     fn clone(&self) -> Self {
@@ -41,17 +46,42 @@ impl<E: Env> Clone for Gate<E> {
 }
 
 impl<E: Env> Gate<E> {
-    pub(crate) fn new(node: &AnyNode<E>) -> Self {
-        Self(Arc::new((node.clone(), Routes::of(node))))
+    pub(crate) fn new(node: &AnyNode<E>, scope: Scope) -> Self {
+        Self(Arc::new((node.clone(), Routes::of(node), scope)))
+    }
+
+    /// The name of the route of `request`, for its role and its metrics.
+    fn route<'a>(&self, request: &Request, matched: Option<&'a MatchedPath>) -> &'a str {
+        let (_, routes, scope) = &*self.0;
+        let Some(matched) = matched else {
+            return if self.is_metrics(request) { METRICS } else { UNMATCHED };
+        };
+        let (whole, short) = (matched.as_str(), scope.pattern(request, matched));
+        // A service may declare a route with its prefix.
+        if short != whole && routes.is_declared(whole) { whole } else { short }
+    }
+
+    fn is_metrics(&self, request: &Request) -> bool {
+        request.uri().path().ends_with(METRICS) && self.0.2.path(request) == METRICS
+    }
+
+    /// Leads a browser from `/prefix/`, which axum does not match, to the console at `/prefix`.
+    fn to_console(&self, request: &Request, route: &str) -> Option<Response> {
+        let (_, routes, scope) = &*self.0;
+        let prefix = request.uri().path().strip_suffix('/').filter(|it| !it.is_empty())?;
+        let is_meant = route == UNMATCHED
+            && scope.path(request) == "/"
+            && routes.need(request.method(), "/") == Some(Need::Nothing);
+        is_meant.then(|| Redirect::temporary(prefix).into_response())
     }
 
     async fn pass(self, inner: Route, request: Request) -> Result<Response, Infallible> {
-        let ((node, routes), begun) = (&*self.0, rt::now::<E>());
+        let ((node, routes, _), begun) = (&*self.0, rt::now::<E>());
         let (method, matched) = (request.method().clone(), request.extensions().get().cloned());
-        let is_metrics = request.uri().path() == METRICS;
-        let unmatched = if is_metrics { METRICS } else { UNMATCHED };
-        let route = matched.as_ref().map_or(unmatched, MatchedPath::as_str);
-        let answer = if node.options().authenticates {
+        let route = self.route(&request, matched.as_ref());
+        let answer = if let Some(redirect) = self.to_console(&request, route) {
+            redirect
+        } else if node.options().authenticates {
             // Its state is large, and every request would move it.
             Box::pin(self.guard(inner, request, route)).await
         } else if method == Method::GET {
@@ -71,7 +101,7 @@ impl<E: Env> Gate<E> {
         mut request: Request,
         principal: Principal,
     ) -> Response {
-        let is_metrics = request.uri().path() == METRICS && request.method() == Method::GET;
+        let is_metrics = request.method() == Method::GET && self.is_metrics(&request);
         request.extensions_mut().insert(principal);
         let Ok(answer) = inner.call(request).await;
         if is_metrics && answer.status() == StatusCode::NOT_FOUND {
@@ -85,7 +115,8 @@ impl<E: Env> Gate<E> {
     async fn answer_unchecked(&self, inner: Route, request: Request) -> Response {
         let address = request.extensions().get().map_or("unknown", Caller::address);
         let visit = Visit::new(Via::Http, Principal::UNCHECKED.name(), address);
-        let is_notable = request.uri().path().starts_with("/cluster/");
+        let is_notable = request.uri().path().contains("/cluster/")
+            && self.0.2.path(&request).starts_with("/cluster/");
         let head = is_notable.then(|| (request.method().clone(), request.uri().clone()));
         let answer = visit.cover(self.answer(inner, request, Principal::UNCHECKED)).await;
         if let Some((method, uri)) = &head {
@@ -97,7 +128,7 @@ impl<E: Env> Gate<E> {
 
     /// Answers a request of a node with authentication.
     async fn guard(&self, inner: Route, request: Request, route: &str) -> Response {
-        let (node, routes) = &*self.0;
+        let (node, routes, _) = &*self.0;
         let declared = routes.need(request.method(), route);
         if declared == Some(Need::Nothing) {
             return self.answer(inner, request, Principal::anonymous()).await;
@@ -123,6 +154,7 @@ impl<E: Env> Gate<E> {
                 Ok(()) => {
                     visit.cover(self.answer_while_valid(inner, request, principal, is_read)).await
                 }
+                Err(_) if route == UNMATCHED => principal.forbidden(NO_ROUTE).into_response(),
                 Err(problem) => problem.into_response(),
             },
         };

@@ -31,23 +31,33 @@ use axum::http::Method;
 use crate::access::Need;
 use crate::env::Env;
 use crate::machine::Machine;
-use crate::node::Node;
+use crate::node::{AnyNode, Node};
 
 mod audit;
 mod gate;
 mod principal;
 mod revocable;
 mod routes;
+mod scope;
 
 pub(crate) use self::gate::Gate;
 pub use self::principal::Principal;
 pub(super) use self::routes::BUILT_IN;
 use self::routes::Routes;
+pub(crate) use self::scope::Scope;
 
 /// Lets the roles that meet `need` call a route of `node`. `path` is the route's whole pattern, such
 /// as `/locks/{name}`. GET includes HEAD.
+///
+/// If the library's routes have a [prefix](super#a-prefix), the declaration also holds for `path`
+/// under that prefix.
 pub fn declare<E: Env, M: Machine>(node: &Node<E, M>, method: Method, path: &str, need: Need) {
     Routes::of(&node.erased()).declare(method, path, need);
+}
+
+/// All declarations of `node`, with those of the library.
+pub(crate) fn declarations<E: Env>(node: &AnyNode<E>) -> Vec<(Method, String, Need)> {
+    Routes::of(node).declarations()
 }
 
 /// Declares a POST that only reads, so that it is checked and audited like a GET.

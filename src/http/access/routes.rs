@@ -72,6 +72,18 @@ impl<E: Env> Routes<E> {
         self.by_path.lock().entry(path.to_owned()).or_default().is_posted_read = true;
     }
 
+    pub(super) fn is_declared(&self, path: &str) -> bool {
+        self.by_path.lock().get(path).is_some_and(|route| !route.needs.is_empty())
+    }
+
+    pub(super) fn declarations(&self) -> Vec<(Method, String, Need)> {
+        let by_path = self.by_path.lock();
+        let all = by_path.iter().flat_map(|(path, route)| {
+            route.needs.iter().map(|(method, need)| (method.clone(), path.clone(), *need))
+        });
+        all.collect()
+    }
+
     pub(super) fn is_read(&self, method: &Method, path: &str) -> bool {
         let is_posted = || self.by_path.lock().get(path).is_some_and(|route| route.is_posted_read);
         method.is_safe() || (method == Method::POST && is_posted())

@@ -22,7 +22,7 @@ use std::sync::LazyLock;
 use axum::extract::State;
 use axum::http::request::Parts;
 use axum::http::uri::Authority;
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use xxhash_rust::xxh3::xxh3_64;
@@ -30,7 +30,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::access::declare;
 
 use super::extract::path_text;
-use super::{Code, Problem};
+use super::{Code, Problem, prefix};
 use crate::access::Need;
 use crate::env::Env;
 use crate::machine::Machine;
@@ -107,20 +107,23 @@ pub(crate) fn routes<E: Env, M: Machine>(
     routes
 }
 
-async fn cluster_page<E: Env, M: Machine>(
-    State(node): State<Node<E, M>>,
-    headers: HeaderMap,
-) -> Response {
-    page("cluster", &node.status(), &headers)
+async fn cluster_page<E: Env, M: Machine>(State(node): State<Node<E, M>>, head: Parts) -> Response {
+    page("cluster", &node.status(), &head)
 }
 
 /// The page. Its script reads `views`, which is `cluster` or `metadata`.
-pub(crate) fn page(views: &str, status: &ClusterStatus, headers: &HeaderMap) -> Response {
-    let (page, policy) = (PAGE.replace("{views}", views), policy(status));
+pub(crate) fn page(views: &str, status: &ClusterStatus, request: &Parts) -> Response {
+    let (mut page, policy) = (PAGE.replace("{views}", views), policy(status));
+    let prefix = prefix::of_nested(&request.extensions);
+    if !prefix.is_empty() {
+        // The page is at `/prefix`, so a browser would look for `console/…` beside the prefix.
+        page = page.replace("=\"console/", &format!("=\"{prefix}/console/"));
+        page = page.replace("href=\"cluster\"", &format!("href=\"{prefix}/cluster\""));
+    }
     // The `ETag` also covers the policy. A cached page with an old policy could not reach new
     // members.
     let tag = format!("\"{:016x}\"", xxh3_64(format!("{policy}\n{page}").as_bytes()));
-    let known = headers.get(header::IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
+    let known = request.headers.get(header::IF_NONE_MATCH).and_then(|tags| tags.to_str().ok());
     let is_known = known.is_some_and(|tags| tags.split(',').any(|known| known.trim() == tag));
     let head = [
         (header::CONTENT_TYPE, "text/html; charset=utf-8".to_owned()),
@@ -153,7 +156,7 @@ pub(crate) fn page(views: &str, status: &ClusterStatus, headers: &HeaderMap) -> 
 pub(crate) async fn file(mut parts: Parts) -> Result<Response, Problem> {
     let name = path_text(&mut parts, &()).await?;
     let Some(file) = FILES.iter().find(|file| file.hashed_name() == name) else {
-        let detail = format!("the console has no file {}; load the page / again", quoted(&name));
+        let detail = format!("the console has no file {}; load the page again", quoted(&name));
         return Err(Problem::new(Code::UNKNOWN_ENDPOINT, detail));
     };
     let head = [
@@ -170,7 +173,7 @@ mod tests {
     use std::io::Read;
 
     use axum::body::Body;
-    use axum::http::Request;
+    use axum::http::{HeaderMap, Request};
     use http_body_util::BodyExt;
     use tower::ServiceExt;
 

@@ -1,7 +1,7 @@
 //! The [console] with the views of the metadata.
 
 use axum::extract::State;
-use axum::http::HeaderMap;
+use axum::http::request::Parts;
 use axum::response::Response;
 
 use super::Node;
@@ -27,6 +27,6 @@ refusals! {
         AnyPath,
     )
 ))]
-pub(super) async fn page<E: Env>(State(node): State<Node<E>>, headers: HeaderMap) -> Response {
-    console::page("metadata", &node.status(), &headers)
+pub(super) async fn page<E: Env>(State(node): State<Node<E>>, head: Parts) -> Response {
+    console::page("metadata", &node.status(), &head)
 }

@@ -40,7 +40,7 @@ use axum::routing::{MethodRouter, delete, get, post};
 
 use crate::env::Env;
 use crate::http::access::declare;
-use crate::http::{cluster_routes_of, protect, with_fallbacks};
+use crate::http::{cluster_routes_of, protect_library, with_fallbacks};
 use crate::kraft::metadata::State;
 use crate::kraft::service::Service;
 
@@ -121,7 +121,7 @@ pub fn router_of<E: Env>(service: &Service<E>) -> Router {
     }
     let router =
         routes(service).fold(Router::new(), |router, (path, methods)| router.route(path, methods));
-    protect(service.node().clone(), with_fallbacks(router, "/docs lists the endpoints"))
+    protect_library(service.node().clone(), with_fallbacks(router, "/docs lists the endpoints"))
 }
 
 /// Every path and its methods. A test compares this list with the API's description.

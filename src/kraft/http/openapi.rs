@@ -2,11 +2,11 @@
 //!
 //! Nodes serve the file `openapi.json`, which `generator` makes from the code.
 
-use axum::http::header;
-use axum::response::{Html, IntoResponse};
+use axum::http::request::Parts;
+use axum::response::{Html, Response};
 
-use crate::http::Code;
 use crate::http::description::refusals;
+use crate::http::{Code, docs};
 
 refusals! {
     AnyPath: [Code::METHOD_NOT_ALLOWED];
@@ -25,8 +25,8 @@ pub fn openapi() -> &'static str {
     tag = "node",
     responses((status = 200, description = "This document.", body = Object), AnyPath)
 ))]
-pub(super) async fn document() -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "application/json")], openapi())
+pub(super) async fn document(head: Parts) -> Response {
+    docs::document(openapi().into(), &head.extensions)
 }
 
 /// Show the API as a page
@@ -43,5 +43,5 @@ pub(super) async fn document() -> impl IntoResponse {
     )
 ))]
 pub(super) async fn page() -> Html<&'static str> {
-    Html(include_str!("docs.html"))
+    docs::PAGE
 }

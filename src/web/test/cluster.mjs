@@ -17,8 +17,11 @@ export function useExample() {
   process.env.PROGRAM = "example";
 }
 
+/** The program of `tests/manual`, with which a test starts a server of its own. */
+export const MANUAL = built("manual");
+
 /** The first port of a cluster. Its ports are among the 900 from `YAKT_TEST_PORT`. */
-const somePort = () => Number(process.env.YAKT_TEST_PORT ?? 20_000) + Math.floor(Math.random() * 850);
+export const somePort = () => Number(process.env.YAKT_TEST_PORT ?? 20_000) + Math.floor(Math.random() * 850);
 
 export class Cluster {
   /** Starts `nodes` nodes, and waits until all are ready. Another program may use one of the ports. */

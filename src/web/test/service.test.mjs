@@ -1,9 +1,15 @@
 // The console of a service without metadata.
 
 import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { after, before, test } from "node:test";
+import { setTimeout as pause } from "node:timers/promises";
 import { launch } from "./browser.mjs";
-import { Cluster, useExample } from "./cluster.mjs";
+import { Cluster, MANUAL, somePort, useExample } from "./cluster.mjs";
 import { inspect, newPage } from "./pages.mjs";
 
 useExample();
@@ -64,5 +70,39 @@ test("a user signs in to a service that asks for tokens", async (t) => {
   await page.getByRole("button", { name: "Sign in" }).click();
   await page.getByRole("heading", { name: "Node 1 leads" }).waitFor();
   await assertOnlyTheCluster(page);
+  await page.close();
+});
+
+test("the console and the description of the API work under a prefix", async (t) => {
+  const token = "a-token-for-the-tests-of-the-console";
+  const [cwd, port] = [mkdtempSync(join(tmpdir(), "yakt-console-")), somePort()];
+  writeFileSync(join(cwd, "token"), token, { mode: 0o600 });
+  const url = (id) => `http://127.0.0.1:${port + 10 * (id - 1) + 1}/sums`;
+  const ensemble = [1, 2, 3].map((id) => `${id}/127.0.0.1:${port + 10 * (id - 1)}`).join(",");
+  const nodes = [1, 2, 3].map((id) => spawn(MANUAL, ["-i", `${id}`, "-e", ensemble, "--auth", "--admin-token-file", "token"],
+    { cwd, env: { ...process.env, PROGRAM: "sums_server" }, stdio: "ignore" }));
+  const ends = nodes.map((node) => once(node, "exit"));
+  t.after(async () => {
+    for (const node of nodes) node.kill("SIGKILL");
+    await Promise.all(ends);
+    rmSync(cwd, { recursive: true });
+  });
+  for (const id of [1, 2, 3]) {
+    while (!await fetch(`${url(id)}/readyz`).then((answer) => answer.ok, () => false)) {
+      assert.ok(nodes.every((node) => node.exitCode === null), "a node has ended");
+      await pause(100);
+    }
+  }
+
+  const page = await newPage(browser);
+  await page.goto(`${url(1)}/docs`);
+  await page.getByText(`curl -X POST ${url(1)}/propose`).waitFor();
+  await page.getByText("Adds an amount to a sum.").waitFor();
+  await page.goto(`${url(1)}/`);
+  await page.getByLabel("Token").fill(token);
+  await page.getByRole("button", { name: "Sign in" }).click();
+  await page.getByRole("heading", { name: "The cluster is healthy" }).waitFor();
+  nodes[0].kill("SIGKILL");
+  await page.getByText(/The page continues with .*\/sums/).waitFor();
   await page.close();
 });

@@ -4,6 +4,7 @@
 
 import { computed, signal } from "@preact/signals";
 import { asciiJson, plain } from "../shared/text";
+import { PREFIX } from "./service";
 import { caller, credentials, noteRefusal, token } from "./session";
 import type { Problem } from "./types";
 
@@ -15,10 +16,10 @@ const SLOW_READ_LIMIT_MS = 60_000;
 const CHANGE_LIMIT_MS = 15_000;
 
 /** The address of the node that served the page. */
-export const HOME = location.origin;
+export const HOME = location.origin + PREFIX;
 
-/** The origin of a member's HTTP address. All members use TLS, or none. */
-export const originAt = (address: string): string => `${location.protocol}//${address}`;
+/** The URL of a member's HTTP address. All members have the same prefix, and all use TLS or none. */
+export const originAt = (address: string): string => `${location.protocol}//${address}${PREFIX}`;
 export const hostOf = (origin: string): string => plain(origin.replace(/^https?:\/\//, ""));
 
 /** The other nodes that can be asked, as origins. `cluster.ts` keeps the list. */

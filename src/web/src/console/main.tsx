@@ -88,7 +88,7 @@ function Page() {
       )}
       {HAS_METADATA && <Notices view={id} />}
       <main id="main" tabIndex={-1} data-view={id}><View path={rest} /></main>
-      <footer class="bottom">{HAS_METADATA && <a href="/docs">HTTP API</a>}<span>{best.value?.version && `YAKt ${best.value.version}`}</span></footer>
+      <footer class="bottom">{HAS_METADATA && <a href={`${HOME}/docs`}>HTTP API</a>}<span>{best.value?.version && `YAKt ${best.value.version}`}</span></footer>
       <Confirmation />
     </>
   );

@@ -3,6 +3,7 @@
 // The token is in `sessionStorage`. So it survives a reload, and ends with the tab.
 
 import { signal } from "@preact/signals";
+import { PREFIX } from "./service";
 import type { Caller, Problem } from "./types";
 
 const STORAGE_KEY = "yakt-token";
@@ -44,7 +45,7 @@ export async function signIn(secret: string): Promise<string | null> {
   // `fetch` throws on other characters in a header, which would look like a dead node.
   if (!/^[ -~]+$/.test(secret)) return "A token contains only ASCII letters, digits and punctuation.";
   try {
-    const answer = await fetch("/cluster/caller", { headers: credentials(secret), signal: AbortSignal.timeout(CHECK_LIMIT_MS) });
+    const answer = await fetch(`${PREFIX}/cluster/caller`, { headers: credentials(secret), signal: AbortSignal.timeout(CHECK_LIMIT_MS) });
     if (!answer.ok) return ((await answer.json()) as Problem).detail;
     caller.value = await answer.json();
   } catch {
