@@ -1,4 +1,4 @@
-//! Writes the crates of the manual, `first`, `counter` and `locks`, into `OUT_DIR`.
+//! Writes the crates of the manual, `first`, `counter`, `locks` and `sums`, into `OUT_DIR`.
 
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "blocks.rs"]
@@ -9,8 +9,12 @@ use std::path::PathBuf;
 use std::{env, fs, io};
 
 /// The documents, and the crate to which their files belong.
-const DOCUMENTS: [(&str, &str); 3] =
-    [("README.md", "first"), ("sim/README.md", "counter"), ("docs/embedding.md", "locks")];
+const DOCUMENTS: [(&str, &str); 4] = [
+    ("README.md", "first"),
+    ("sim/README.md", "counter"),
+    ("docs/embedding.md", "locks"),
+    ("docs/service/openapi.md", "sums"),
+];
 
 /// The line of the counter that the manual's bug replaces.
 const ADDITION: &str = "self.0 += number;";

@@ -4,6 +4,10 @@
 mod ledger;
 mod tally;
 
+mod sums_library {
+    include!(concat!(env!("OUT_DIR"), "/sums/src/lib.rs"));
+}
+
 use std::process::{ExitCode, Termination};
 
 macro_rules! programs {
@@ -41,4 +45,6 @@ programs! {
     own_service = "/own_service.rs",
     alone = "/locks/examples/alone.rs",
     simulate = "/locks/examples/simulate.rs",
+    sums = "/sums/src/main.rs" with use crate::sums_library as sums;,
+    sums_server = "/sums/examples/server.rs" with use crate::sums_library as sums;,
 }

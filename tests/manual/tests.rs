@@ -18,6 +18,7 @@ mod ledger;
 mod links;
 mod mistakes;
 mod operations;
+mod prefix;
 mod recorded;
 #[path = "../processes/scratch.rs"]
 mod scratch;
