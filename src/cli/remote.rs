@@ -22,8 +22,8 @@ const NAME_LIMIT: Duration = Duration::from_secs(1);
 #[derive(Clone, Default, clap::Args)]
 #[group(skip)]
 pub(super) struct Flags {
-    /// The HTTP addresses of nodes, with /PREFIX if their routes have one. If one does not answer, the
-    /// next one is asked [env: `YAKT_ADDR`] [default: 127.0.0.1:5011]
+    /// The HTTP addresses of nodes, with /PREFIX if their routes have one. If one does not answer,
+    /// the next one is asked [env: `YAKT_ADDR`] [default: 127.0.0.1:5011]
     #[arg(
         id = "remote-addr",
         long = "addr",

@@ -30,8 +30,8 @@
 //! # A prefix
 //!
 //! A program may put [`cluster_router`], or a router that contains it, under a prefix with
-//! [`Router::nest`]. The prefix must have no parameters, and must be the same on all nodes. Roles and
-//! the labels of metrics name the routes without it. Clients append it to a node's address.
+//! [`Router::nest`]. The prefix must have no parameters, and must be the same on all nodes. Roles
+//! and the labels of metrics name the routes without it. Clients append it to a node's address.
 //!
 //! # Connections
 //!

@@ -89,8 +89,8 @@ struct Open {
 }
 
 impl<E: Env> Connection<E> {
-    /// A connection to the node whose HTTP API is at `addr`, a `HOST:PORT` or `HOST:PORT/PREFIX`. The
-    /// first request opens it.
+    /// A connection to the node whose HTTP API is at `addr`, a `HOST:PORT` or `HOST:PORT/PREFIX`.
+    /// The first request opens it.
     pub fn new(env: E, addr: impl Into<String>) -> Self {
         let credentials = Credentials::default();
         Self { env, addr: addr.into(), limit: ANSWER_LIMIT, credentials, open: None }

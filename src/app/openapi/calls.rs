@@ -1,5 +1,7 @@
-//! The routes that every service has besides those of its cluster, as the description shows them.
-//! A further route needs only an entry in [`CALLS`].
+//! The library's routes for a service, besides those of its cluster, as the description shows them.
+//!
+//! A further route needs only an entry in [`CALLS`]. A node describes the entries whose roles it has
+//! declared, so a route may be optional.
 
 use crate::access::Need;
 use crate::app::protocol::{DOUBT_HEADER, FOLLOW, PROPOSE, QUERY, VERSION_HEADER};
@@ -20,8 +22,8 @@ pub(super) struct Call {
     pub(super) tag: &'static str,
     pub(super) summary: &'static str,
     pub(super) description: &'static str,
-    /// The role, unless the service decides otherwise.
-    pub(super) need: Need,
+    /// The usual role, if the handler asks for more than the declared one.
+    pub(super) need: Option<Need>,
     pub(super) parameters: &'static [Parameter],
     pub(super) body: Option<Content>,
     /// The answer with the status 200, and its description.
@@ -95,7 +97,7 @@ pub(super) const CALLS: &[Call] = &[
         description: "The node answers after a majority has the command on disk. After a 504, the \
                       command may have been applied: repeat it with the same `Idempotency-Key`. The \
                       service may need another role for some commands.",
-        need: Need::Write,
+        need: Some(Need::Write),
         parameters: &[
             Parameter {
                 name: "Idempotency-Key",
@@ -130,11 +132,11 @@ pub(super) const CALLS: &[Call] = &[
         summary: "Answer a query",
         description: "The answer reflects every command that was acknowledged before the request. \
                       The service may need another role for some queries.",
-        need: Need::Read,
+        need: None,
         parameters: &[Parameter {
             name: "consistency",
             place: "query",
-            schema: r#"{"type": "string", "enum": ["linearizable", "stale"], "default": "linearizable"}"#,
+            schema: r#"{"type": "string", "enum": ["linearizable", "stale"]}"#,
             description: "`stale` reads the node's own copy. It needs no leader, but may be out of \
                           date.",
         }],
@@ -150,9 +152,9 @@ pub(super) const CALLS: &[Call] = &[
         summary: "Follow the answer to a query",
         description: "The `data` of each event `answer` has the form of the answer of `/query`. The \
                       first event has the present answer, and each later one a changed answer. An \
-                      answer that holds only briefly may be skipped. If the stream ends, ask another \
-                      node. A query needs the same role as in `/query`.",
-        need: Need::Read,
+                      answer that holds only briefly may be skipped. If the stream ends, ask \
+                      another node. A query needs the same role as in `/query`.",
+        need: None,
         parameters: &[],
         body: Some(Content::Query),
         answer: (Content::Text("text/event-stream"), "A stream of Server-Sent Events."),
@@ -165,7 +167,7 @@ pub(super) const CALLS: &[Call] = &[
         tag: "node",
         summary: "Read the node's metrics",
         description: "The metrics are in the text format of Prometheus.",
-        need: Need::Read,
+        need: None,
         parameters: &[],
         body: None,
         answer: (Content::Text("text/plain"), "The metrics."),
@@ -178,7 +180,7 @@ pub(super) const CALLS: &[Call] = &[
         tag: "node",
         summary: "Describe the API",
         description: "The description is that of the asked node's program.",
-        need: Need::Nothing,
+        need: None,
         parameters: &[],
         body: None,
         answer: (Content::Object, "This document."),
@@ -191,7 +193,7 @@ pub(super) const CALLS: &[Call] = &[
         tag: "node",
         summary: "Show the API as a page",
         description: "The page needs no network besides this node.",
-        need: Need::Nothing,
+        need: None,
         parameters: &[],
         body: None,
         answer: (Content::Text("text/html"), "The page."),

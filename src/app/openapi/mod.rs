@@ -123,7 +123,14 @@ fn document(mut own: OpenApi, types: Types, declared: &[(Method, String, Need)])
     let mut library = cluster_description();
     add_roles(&mut library, roles());
     add_roles(&mut own, roles());
-    let mut library = library_part(&library);
+    let with_role = |call: &'static Call| {
+        let (.., need) = roles().find(|(method, path, _)| {
+            *path == call.path && method.as_str().eq_ignore_ascii_case(call.method)
+        })?;
+        Some((call, call.need.unwrap_or(need)))
+    };
+    let calls: Vec<_> = CALLS.iter().filter_map(with_role).collect();
+    let mut library = library_part(&library, &calls);
     if let Some(code) = library.pointer_mut("/components/schemas/Problem/properties/code")
         && let Some(code) = code.as_object_mut().filter(|_| !own.paths.paths.is_empty())
     {
@@ -136,7 +143,7 @@ fn document(mut own: OpenApi, types: Types, declared: &[(Method, String, Need)])
     // Without a licence in `Cargo.toml`, utoipa makes one without a name, which is illegal.
     own.info.license.take_if(|licence| licence.name.is_empty());
     let mut document = json!(own);
-    for call in CALLS {
+    for (call, _) in calls {
         fill(&mut document, types.bodies(call));
     }
     fill(&mut document, json!({ "components": { "schemas": types.named } }));
@@ -147,9 +154,9 @@ fn document(mut own: OpenApi, types: Types, declared: &[(Method, String, Need)])
     document
 }
 
-/// The routes of `cluster` and of [`CALLS`], without the service's types.
+/// The routes of `cluster` and of `calls`, without the service's types.
 #[inline]
-fn library_part(cluster: &OpenApi) -> Value {
+fn library_part(cluster: &OpenApi, calls: &[(&Call, Need)]) -> Value {
     let token = json!({
         "type": "http",
         "scheme": "bearer",
@@ -163,20 +170,20 @@ fn library_part(cluster: &OpenApi) -> Value {
     let mut cluster = parse(&text(cluster, Code::BUILT_IN, &[]));
     cluster["info"] = json!({});
     fill(&mut document, cluster);
-    for call in CALLS {
-        document["paths"][call.path][call.method] = operation(call);
+    for (call, need) in calls {
+        document["paths"][call.path][call.method] = operation(call, *need);
     }
     document
 }
 
 #[inline]
-fn operation(call: &Call) -> Value {
+fn operation(call: &Call, need: Need) -> Value {
     let mut operation = json!({
         "operationId": call.id,
         "tags": [call.tag],
         "summary": call.summary,
-        "description": format!("{}\n\nRole: {}.", call.description, call.need),
-        "x-role": call.need.to_string(),
+        "description": format!("{}\n\nRole: {need}.", call.description),
+        "x-role": need.to_string(),
         "responses": responses(call.errors.concat()),
     });
     for parameter in call.parameters {
@@ -251,7 +258,13 @@ mod tests {
             answer: schemas::of::<Option<Token>>(&mut named),
             named,
         };
-        document(Api::openapi(), types, &[(Method::GET, "/tokens".to_owned(), Need::Read)])
+        let declared =
+            [(Method::GET, "/tokens"), (Method::POST, "/propose"), (Method::POST, "/query")];
+        document(
+            Api::openapi(),
+            types,
+            &declared.map(|(method, path)| (method, path.to_owned(), Need::Read)),
+        )
     }
 
     #[test]
@@ -269,6 +282,14 @@ mod tests {
         let schema = |part: &Value| part["content"]["application/json"]["schema"].clone();
         assert_eq!(schema(&propose["requestBody"])["$ref"], "#/components/schemas/Token");
         assert_eq!(schema(&propose["responses"]["200"]), json!({ "type": "null" }));
+    }
+
+    #[test]
+    fn only_the_calls_that_the_node_has_declared_are_described() {
+        let paths = &described()["paths"];
+        assert_eq!(paths["/propose"]["post"]["x-role"], "write");
+        assert_eq!(paths["/query"]["post"]["x-role"], "read");
+        assert!(paths["/follow"].is_null());
     }
 
     #[test]

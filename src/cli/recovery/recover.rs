@@ -18,13 +18,16 @@ use crate::remote::ClientError;
 /// Longest time to wait for the answer of another member.
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
+/// The members' addresses come from the directory, which does not know their prefix.
+const ADDR_HELP: &str = "A member's address with /PREFIX, if the routes have one [env: YAKT_ADDR]";
+
 /// Make a surviving node the only voter, after a majority is lost for good.
 ///
 /// Stop all survivors first. The command says what may be lost, and changes nothing until you confirm.
 /// With several directories, it chooses the newest. Otherwise, run it on each survivor, and confirm
 /// only where the last entry has the highest term, and then the highest index.
 #[derive(clap::Args)]
-#[command(mut_arg("remote-addr", |addr| addr.help("The address of any member with /PREFIX, if the routes have one [env: YAKT_ADDR]")))]
+#[command(mut_arg("remote-addr", |addr| addr.help(ADDR_HELP)))]
 pub(crate) struct Args {
     /// The data directories of the survivors
     #[arg(value_name = "DIR", required = true)]
