@@ -1,4 +1,4 @@
-"""Tells schemathesis the rules of docs/api.md, "Input", that no schema can state.
+"""Tells schemathesis the rules of docs/api/requests.md, "Input", that no schema can state.
 
 A node reads "7" as a number, and 7 as a config's value. A schema cannot allow the first without
 losing the number's range. A node also refuses an unknown name that resembles a known one.

@@ -239,7 +239,7 @@ pub(crate) fn target(program: &Path, name: &str) -> String {
 /// yakt_sim::tests!(Counting);
 /// ```
 ///
-/// YAKt's README shows the whole program, with the subject `Counting`.
+/// This crate's README shows the whole program, with the subject `Counting`.
 #[macro_export]
 macro_rules! tests {
     (@scenarios $then:ident $($input:tt)*) => {

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use axum::http::StatusCode;
+
 use crate::codec::round_trip::Verified;
+use crate::http::Code;
 use crate::machine::Machine;
 use crate::machine::command::{Unfit, verify_command};
 
@@ -13,6 +16,18 @@ pub(crate) const EVENTS: &str = "/events";
 
 /// The position after which a stream of [`EVENTS`] resumes. Browsers send it by themselves.
 pub(crate) const LAST_EVENT_HEADER: &str = "last-event-id";
+
+pub(super) const TOO_OLD: Code = Code::new(
+    "position_too_old",
+    StatusCode::GONE,
+    "The service has dropped the events after the position.",
+);
+
+pub(super) const OTHER_HISTORY: Code = Code::new(
+    "other_history",
+    StatusCode::GONE,
+    "The position is from another cluster, or from the history that a restore has lost.",
+);
 
 /// The version of the machine that a command needs. Without it, an older program would ignore the
 /// command's new fields, and apply the rest.

@@ -15,6 +15,10 @@ use crate::node::Node;
 /// The commands that take the handler's settings.
 const COMMANDS: [&str; 3] = ["node", "config", "up"];
 
+/// For the commands that found a cluster from old data.
+pub(super) const WARNING: &str = "warning: the new cluster will run the effects that are pending in \
+    this data, with their old keys; for a rehearsal, give its nodes a harmless receiver";
+
 /// Adds the flags of `settings` to the commands that start nodes.
 pub(super) fn add_flags(all: Command, settings: &Command) -> Command {
     COMMANDS.into_iter().fold(all, |all, name| {

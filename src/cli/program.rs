@@ -11,9 +11,10 @@ use std::sync::Arc;
 use axum::Router;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use futures_util::future::LocalBoxFuture;
+use utoipa::ToSchema;
 
 use super::command::{self, Commands, Parsed};
-use super::{Failure, Service, calls, handler, health, help, node, recovery, remote};
+use super::{Failure, Service, calls, handler, health, help, node, print, recovery, remote};
 use crate::access::AccessRole;
 use crate::app::{self, App, Effects, Events};
 use crate::env::TokioEnv;
@@ -92,7 +93,7 @@ pub struct Program<A> {
     /// The commands of each call of `commands`, as the subcommands of a nameless one.
     own: Vec<(Command, Handler<A>)>,
     /// The settings of the handler of effects, as the flags of a nameless command.
-    settings: Command,
+    settings: Option<Command>,
     additions: Vec<Addition>,
 }
 
@@ -106,7 +107,7 @@ type Handler<A> =
 impl<A: App> Program<A> {
     /// A program with the general commands.
     pub fn new() -> Self {
-        let (own, additions, settings) = (Vec::new(), Vec::new(), Command::new(""));
+        let (own, additions, settings) = (Vec::new(), Vec::new(), None);
         Self { name: None, version: None, about: "A replicated service", own, settings, additions }
     }
 
@@ -123,6 +124,17 @@ impl<A: App> Program<A> {
     /// Sets the first line of the help.
     pub fn about(self, about: &'static str) -> Self {
         Self { about, ..self }
+    }
+
+    /// Makes each node describe its API at `/openapi.json` and `/docs`, without asking for
+    /// credentials. `own` gives the title and the version: see [`app::openapi_router`].
+    pub fn openapi(mut self, own: utoipa::openapi::OpenApi) -> Self
+    where
+        A: App<Command: ToSchema, Output: ToSchema, Query: ToSchema, Answer: ToSchema>,
+    {
+        self.additions
+            .push(Box::new(|node, _| Ok(app::openapi_router(node.with_machine::<A>(), own))));
+        self
     }
 
     /// Adds the commands `C`. Each gets the flags of a connection, such as `--addr`, and `handler`
@@ -181,7 +193,7 @@ impl<A: App> Program<A> {
         F: Future<Output = Result<A::Reply, X>> + Send + 'static,
         X: Into<Box<dyn Error + Send + Sync>>,
     {
-        self.settings = S::augment_args(Command::new(""));
+        self.settings = Some(S::augment_args(Command::new("")));
         self.additions.push(Box::new(|node, flags| {
             handler::attach(&node.with_machine::<A>(), S::from_arg_matches(flags)?, handler)?;
             Ok(Router::new())
@@ -215,7 +227,7 @@ impl<A: App> Program<A> {
         let own = self.version.map(|it| format!("{it} ")).unwrap_or_default();
         let release = format!("{own}on YAKt {}", env!("CARGO_PKG_VERSION"));
         let general = adapt(command::define::<Of<A>>(&release, self.about));
-        let general = handler::add_flags(general, &self.settings);
+        let general = self.settings.iter().fold(general, handler::add_flags);
         let own = self.own.iter().flat_map(|(commands, _)| commands.get_subcommands());
         let parsed = Parsed::with(own.fold(general, add));
         command::finish(command::one_thread(), self.dispatch(parsed))
@@ -230,9 +242,14 @@ impl<A: App> Program<A> {
             return handler(parsed.matches, remote.map_err(|it| it as Box<dyn Error>)?).await;
         }
         let mut own = command::Own::default();
-        match parsed.matches.subcommand() {
-            Some(("up", flags)) => own.node_flags = handler::given_flags(&self.settings, flags),
-            Some(("node", flags)) => {
+        match (parsed.matches.subcommand(), &self.settings) {
+            (Some(("up", flags)), Some(settings)) => {
+                own.node_flags = handler::given_flags(settings, flags)
+            }
+            (Some(("restore" | "recover", _)), Some(_)) => {
+                print::notice(format_args!("{}\n", handler::WARNING))
+            }
+            (Some(("node", flags)), _) => {
                 for add in self.additions {
                     let flags = flags.clone();
                     own.additions.push(Box::new(move |node| add(&node.erased(), &flags)));

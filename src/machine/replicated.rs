@@ -132,7 +132,7 @@ impl<M> Replicated<M> {
     }
 
     /// The remembered outcome that a command with `key` would get at the time `now`.
-    #[cfg(feature = "kafka")]
+    #[cfg(feature = "metadata")]
     pub(crate) fn recall(&self, now: Timestamp, key: &IdempotencyKey) -> Option<Outcome> {
         match self.answered.recall(now.max(self.last_stamp), key) {
             Recall::Known(output) => Some(Outcome::Output(output)),

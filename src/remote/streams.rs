@@ -81,6 +81,11 @@ async fn connect<A, E: Env>(
         };
         let error = match opening.await {
             Err(error) if error.is_transient() => error,
+            // During an upgrade, another node may have the route already.
+            Err(error) if error.code() == Some("unknown_endpoint") => {
+                remote.leave(asked);
+                return Err(error);
+            }
             body => return Ok(Open { asked, body: body?, buffer: Buffer::default() }),
         };
         if error.code().is_some() {

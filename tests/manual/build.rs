@@ -1,4 +1,4 @@
-//! Writes the crates of the manual, `first`, `counter` and `locks`, into `OUT_DIR`.
+//! Writes the crates of the manual, `first`, `counter`, `locks` and `sums`, into `OUT_DIR`.
 
 #[allow(dead_code, reason = "the tests use the rest")]
 #[path = "blocks.rs"]
@@ -10,7 +10,7 @@ use std::{env, fs, io};
 
 /// The documents, and the crate to which their files belong. Later pages change the files of
 /// earlier ones, so the order matters.
-const DOCUMENTS: [(&str, &str); 8] = [
+const DOCUMENTS: [(&str, &str); 9] = [
     ("README.md", "first"),
     ("sim/README.md", "counter"),
     ("docs/embedding.md", "locks"),
@@ -19,6 +19,7 @@ const DOCUMENTS: [(&str, &str); 8] = [
     ("docs/service/routes.md", "locks"),
     ("docs/service/lower-level.md", "locks"),
     ("docs/service/models.md", "locks"),
+    ("docs/service/openapi.md", "sums"),
 ];
 
 /// The line of the counter that the manual's bug replaces.

@@ -2,9 +2,14 @@
 
 use std::process::ExitCode;
 
+use axum::Json;
+use axum::extract::State;
 use yakt::env::TokioEnv;
+use yakt::http::Problem;
 use yakt::machine::Version;
-use yakt::node::{Node, NodeOptions};
+use yakt::node::{Node, NodeOptions, REQUEST_DEADLINE};
+
+use crate::payment_service::Command;
 
 include!(concat!(env!("OUT_DIR"), "/ledger/program.rs"));
 
@@ -12,19 +17,23 @@ pub(crate) fn start() -> ExitCode {
     main()
 }
 
-/// A node with its own `main`, which founds its cluster in the format of release 0.4.0.
+/// A node with its own `main` and its own route, which supports the formats up to its last argument.
 #[tokio::main(flavor = "current_thread")]
-pub(crate) async fn of_format_5() -> ExitCode {
+pub(crate) async fn own_server() -> ExitCode {
     let args: Vec<_> = std::env::args().collect();
     let mut options = NodeOptions::new(1, &args[1], &args[2], &args[3]);
-    options.newest_version = Some(Version::new(5, 1));
+    options.newest_version = Some(Version::new(args[4].parse().expect("a format"), 1));
     let node = Node::<_, Ledger>::new(TokioEnv, options);
     let router = yakt::app::router(node.clone()).merge(yakt::app::event_router(node.clone()));
+    let open = async |State(node): State<Node<TokioEnv, Ledger>>| {
+        Ok::<_, Problem>(Json(node.propose(&Command::Open, None, REQUEST_DEADLINE).await?))
+    };
+    let router = router.route("/open", axum::routing::post(open).with_state(node.clone()));
     std::process::Termination::report(yakt::server::serve(node, &args[2], router).await)
 }
 
 /// The calls that the example makes to the crate `reqwest`, which would slow down every build of the
-/// workspace. `.ci/release outside` runs the same tests with the real example.
+/// workspace. `.ci/release ledger` runs the same tests with the real example.
 mod reqwest {
     use std::io::{Error, Read, Write};
 

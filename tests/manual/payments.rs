@@ -309,14 +309,27 @@ fn other_routes_can_give_each_caller_its_own_keys() {
     assert_eq!((own("alice", "k").unwrap().fingerprint(), own("alice", "")), (7, None));
 }
 
+/// A node with its own `main`, which supports the formats up to `format`.
+fn own_server(format: &str) -> Bank {
+    let mut bank = Bank::plan(1, |_| true);
+    let (node, mut server) = (bank.cluster.node(1), ledger(&bank.cluster.directory));
+    server.env("PROGRAM", "payment_server");
+    server.args([node.raft.to_string(), node.http.to_string()]).arg(&node.data).arg(format);
+    bank.cluster.run_as_is(1, &mut server);
+    bank.cluster.wait_until_ready(1);
+    bank
+}
+
+#[test]
+fn an_own_route_passes_its_caller_on() {
+    let bank = own_server("6");
+    assert_eq!(Request::new("POST", "/open").ask(bank.cluster.node(1).http).expect(200), 1);
+    bank.expect("query 1", true, "100");
+}
+
 #[test]
 fn a_cluster_of_format_5_refuses_clients_until_its_upgrade() {
-    let mut bank = Bank::plan(1, |_| true);
-    let (node, mut old) = (bank.cluster.node(1), ledger(&bank.cluster.directory));
-    old.env("PROGRAM", "payments_of_format_5");
-    old.args([node.raft.to_string(), node.http.to_string()]).arg(&node.data);
-    bank.cluster.run_as_is(1, &mut old);
-    bank.cluster.wait_until_ready(1);
+    let mut bank = own_server("5");
     bank.expect("propose Open", false, "needs format 6 for its caller");
     bank.cluster.kill(1);
     bank.run(1, "");
@@ -367,7 +380,7 @@ async fn after_a_restore_no_key_and_no_position_names_something_else() {
     bank.webhook.hits.lock().unwrap().clear();
     let data = bank.cluster.node(1).data.clone();
     std::fs::remove_dir_all(&data).unwrap();
-    bank.expect(&format!("restore file --data {}", data.display()), true, "");
+    bank.expect(&format!("restore file --data {}", data.display()), true, "harmless receiver");
     bank.run(1, "");
     assert_eq!(bank.webhook.wait_for(pending), pending_key);
     assert_eq!(bank.refusal(&lost.to_string()), (410, json!("other_history")));
@@ -407,8 +420,11 @@ fn the_simulation_finds_the_bugs_of_the_ledger() {
     ] {
         let (directory, mut test) =
             (Directory::new(scratch()), Command::new(std::env::current_exe().unwrap()));
-        test.args(["--exact", "payments::tests::simulation"]).current_dir(directory.path());
-        let (succeeds, text) = said(test.env("BUG", bug).env_remove("YAKT_SEEDS"));
+        // The test's own seeds, without the time for shrinking.
+        let sweep = "-- sweep --scenario check --seeds 20 --stop-after-failures 1 --no-report";
+        test.args(["--exact", "payments::tests::simulation"]).args(sweep.split(' '));
+        test.current_dir(directory.path());
+        let (succeeds, text) = said(test.env("BUG", bug));
         assert!(!succeeds && text.contains(verdict), "{bug}: {text}");
     }
 }

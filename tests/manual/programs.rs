@@ -6,6 +6,10 @@ mod payment_program;
 mod payment_service;
 mod tally;
 
+mod sums_library {
+    include!(concat!(env!("OUT_DIR"), "/sums/src/lib.rs"));
+}
+
 use std::process::{ExitCode, Termination};
 
 macro_rules! programs {
@@ -23,7 +27,7 @@ macro_rules! programs {
             match std::env::var("PROGRAM").as_deref() {
                 $(Ok(stringify!($name)) => $name::start(),)*
                 Ok("payments") => payment_program::start(),
-                Ok("payments_of_format_5") => payment_program::of_format_5(),
+                Ok("payment_server") => payment_program::own_server(),
                 Ok("ledger") => ledger::start(),
                 Ok("tally") => tally::plain(),
                 Ok("extended") => tally::extended(),
@@ -45,4 +49,6 @@ programs! {
     own_service = "/own_service.rs",
     alone = "/locks/examples/alone.rs",
     simulate = "/locks/examples/simulate.rs",
+    sums = "/sums/src/main.rs" with use crate::sums_library as sums;,
+    sums_server = "/sums/examples/server.rs" with use crate::sums_library as sums;,
 }

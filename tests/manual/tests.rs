@@ -20,6 +20,7 @@ mod mistakes;
 mod operations;
 mod payment_service;
 mod payments;
+mod prefix;
 mod recorded;
 #[path = "../processes/scratch.rs"]
 mod scratch;

@@ -24,7 +24,7 @@
 //! states are checked even less often.
 //!
 //! A service without HTTP needs neither routes nor requests: it implements [`Subject::play`].
-//! YAKt's README has the complete simulation of such a service, a replicated counter.
+//! This crate's README has the complete simulation of such a service, a replicated counter.
 
 use std::fmt::Debug;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use super::protocol::EVENTS;
 use crate::access::Need;
 use crate::env::Env;
 use crate::http::access::declare;
-use crate::http::protect;
+use crate::http::{protect_library, with_method_fallback};
 use crate::machine::CallerId;
 use crate::node::Node;
 
@@ -79,5 +79,5 @@ pub fn event_router<E: Env, A: Events>(node: Node<E, A>) -> Router {
     let need = if A::EVENTS_NEED == Need::Nothing { Need::Read } else { A::EVENTS_NEED };
     declare(&node, Method::GET, EVENTS, need);
     let routes = Router::new().route(EVENTS, get(stream::events::<E, A>));
-    protect(node, routes)
+    protect_library(node, with_method_fallback(routes))
 }

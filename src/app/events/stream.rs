@@ -8,7 +8,6 @@ use std::fmt::Write;
 
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::StatusCode;
 use axum::http::request::Parts;
 use axum::response::Response;
 use futures_util::{StreamExt, stream};
@@ -19,7 +18,7 @@ use super::log::Gap;
 use super::{EventPosition, Events};
 use crate::app::commands::unless_panic;
 use crate::app::exact;
-use crate::app::protocol::{LAST_EVENT_HEADER, PROOF, PROOF_PAUSE};
+use crate::app::protocol::{LAST_EVENT_HEADER, OTHER_HISTORY, PROOF, PROOF_PAUSE, TOO_OLD};
 use crate::env::{Env, rt};
 use crate::http::access::Principal;
 use crate::http::fields::{Reading, names_of};
@@ -27,18 +26,6 @@ use crate::http::query::Parameters;
 use crate::http::{self, Code, Problem};
 use crate::machine::{CallerId, Replicated};
 use crate::node::{Consistency, Node, REQUEST_DEADLINE};
-
-const TOO_OLD: Code = Code::new(
-    "position_too_old",
-    StatusCode::GONE,
-    "The service has dropped the events after the position.",
-);
-
-const OTHER_HISTORY: Code = Code::new(
-    "other_history",
-    StatusCode::GONE,
-    "The position is from another cluster, or from the history that a restore has lost.",
-);
 
 /// Limits of one piece of a stream. The node's thread does other work between two pieces.
 const PIECE_EVENTS_MAX: usize = 256;

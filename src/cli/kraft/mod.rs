@@ -58,7 +58,10 @@ const WORDING: [(&str, &str); 7] = [
 #[doc(hidden)]
 #[inline]
 pub fn main_of_yakt() -> ExitCode {
-    let all = command::define::<Yakt>(env!("CARGO_PKG_VERSION"), env!("CARGO_PKG_DESCRIPTION"));
+    let all = command::define::<Yakt>(
+        env!("CARGO_PKG_VERSION"),
+        "The metadata quorum of a Kafka cluster",
+    );
     let parsed = Parsed::with(help::reword(all, &WORDING));
     let runtime = match parsed.matches.subcommand_name() {
         Some("bench") => Builder::new_multi_thread(),

@@ -1,5 +1,5 @@
 //! A second, plain implementation of the metadata. It keeps objects in lists, searches them
-//! linearly, and answers in JSON. Its rules come from `docs/api.md` and from Kafka's controller.
+//! linearly, and answers in JSON. Its rules come from `docs/api` and from Kafka's controller.
 //!
 //! The simulator, `tests/metadata_model` and the fuzz target `commands` share this folder. The
 //! latter two include it by its path, so its code must not refer to the rest of the simulator.

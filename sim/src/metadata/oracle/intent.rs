@@ -1,4 +1,4 @@
-//! The command that a request asks for, according to `docs/api.md`.
+//! The command that a request asks for, according to `docs/api`.
 //!
 //! The proposer chooses some values of a command, such as a new UUID. They are nil, 0 or empty here.
 

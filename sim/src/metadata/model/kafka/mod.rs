@@ -311,7 +311,7 @@ impl Model {
         self.reassign(change)
     }
 
-    /// The table "HTTP in Kafka mode" of `docs/kafka.md`.
+    /// The table "HTTP in Kafka mode" of `docs/kafka/mode.md`.
     pub(super) fn would_harm_kafka(&self, change: &Change) -> bool {
         let Some(kafka) = &self.kafka else { return false };
         let may_run = |broker: &BrokerRef| {
