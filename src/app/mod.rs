@@ -31,7 +31,7 @@ use crate::machine::{CallerId, Machine, Timestamp};
 use crate::node::Node;
 
 mod commands;
-mod effects;
+pub(crate) mod effects;
 mod events;
 pub(crate) mod exact;
 mod follow;

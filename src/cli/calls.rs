@@ -21,6 +21,8 @@ use crate::remote::{ClientError, Remote};
 /// Largest input that is read. It is far above the largest request that a node accepts.
 const INPUT_BYTES_MAX: u64 = 64 << 20;
 
+const NO_EVENTS: &str = "the node has no route /events; its program must call `Program::events`";
+
 #[derive(clap::Subcommand)]
 pub(super) enum Command {
     /// Send a command, and print its output as JSON.
@@ -137,7 +139,10 @@ pub(super) async fn events<A: Events>(
     let (mut events, mut stop) = (remote.with_probes().events(after), pin!(asked_to_stop()));
     loop {
         let (position, event) = tokio::select! {
-            next = events.next() => next.map_err(explain)?,
+            next = events.next() => next.map_err(|error| match error.code() {
+                Some("unknown_endpoint") => NO_EVENTS.into(),
+                _ => Failure::from(error),
+            })?,
             stopped = &mut stop => return Ok(stopped?),
         };
         let event = serde_json::to_string(&event)?;

@@ -1,6 +1,8 @@
 //! The handler of a service's effects: its settings, and its thread.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
@@ -8,12 +10,16 @@ use tokio::runtime::{Builder, Handle};
 use tokio::task::AbortHandle;
 
 use super::Failure;
+use crate::app::effects::outbox;
 use crate::app::{Effects, run_effects};
 use crate::env::{TokioEnv, panic_message};
-use crate::node::Node;
+use crate::node::{AnyNode, Node};
 
 /// The commands that take the handler's settings.
 const COMMANDS: [&str; 3] = ["node", "config", "up"];
+
+/// Pause between two looks for effects without a handler.
+const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// For the commands that found a cluster from old data.
 pub(super) const WARNING: &str = "warning: the new cluster will run the effects that are pending in \
@@ -24,10 +30,11 @@ pub(super) fn add_flags(all: Command, settings: &Command) -> Command {
     COMMANDS.into_iter().fold(all, |all, name| {
         all.mut_subcommand(name, |command| {
             settings.get_arguments().for_each(|flag| check_name(flag, &command));
+            let flags = settings.get_arguments().map(|it| it.clone().help_heading("Effects"));
             let is_free = |id: &clap::Id| command.get_groups().all(|group| group.get_id() != id);
             let groups = settings.get_groups().filter(|group| is_free(group.get_id()));
             let groups: Vec<_> = groups.cloned().collect();
-            command.args(settings.get_arguments()).groups(groups)
+            command.args(flags).groups(groups)
         })
     })
 }
@@ -41,8 +48,12 @@ fn check_name(flag: &Arg, command: &Command) {
             || other.get_long() == flag.get_long()
             || (flag.get_short().is_some() && other.get_short() == flag.get_short())
     };
-    let is_taken = command.get_arguments().any(is_same);
-    assert!(!is_taken, "the setting `{id}` has the name of a flag of `{name}`; rename it");
+    let taken = command.get_arguments().find(|other| is_same(other)).map(Arg::get_long);
+    assert!(
+        taken.is_none(),
+        "the setting `{id}` has the name or the letter of `{name} --{}`; change it",
+        taken.flatten().unwrap_or_default()
+    );
 }
 
 /// The flags of `settings` in `given`, for the nodes of `up`.
@@ -92,6 +103,21 @@ where
         }
     });
     Ok(())
+}
+
+/// Reports a problem if `node` adds an effect, and has no handler.
+pub(super) async fn watch_for_effects(node: AnyNode<TokioEnv>) {
+    while !outbox::IS_USED.load(Relaxed) || !node.is_ready() {
+        tokio::time::sleep(WATCH_PAUSE).await;
+    }
+    // `App::routes` may have set one.
+    if node.runs_effects() {
+        return;
+    }
+    let problem =
+        "the service has effects, but its program has no handler; call `Program::effects`";
+    tracing::error!("{problem}");
+    node.note_stuck_effect(Some(problem.to_owned()));
 }
 
 /// Starts a runtime that ends with the process.

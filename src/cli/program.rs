@@ -249,7 +249,13 @@ impl<A: App> Program<A> {
             (Some(("restore" | "recover", _)), Some(_)) => {
                 print::notice(format_args!("{}\n", handler::WARNING))
             }
-            (Some(("node", flags)), _) => {
+            (Some(("node", flags)), settings) => {
+                if settings.is_none() {
+                    own.additions.push(Box::new(|node| {
+                        tokio::spawn(handler::watch_for_effects(node.erased()));
+                        Ok(Router::new())
+                    }));
+                }
                 for add in self.additions {
                     let flags = flags.clone();
                     own.additions.push(Box::new(move |node| add(&node.erased(), &flags)));

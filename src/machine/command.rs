@@ -184,6 +184,13 @@ impl<M: Machine> Instruction<M> {
     }
 }
 
+impl Source {
+    /// `command` with [`Label::Caller`] and this source in front.
+    pub(crate) fn label(&self, command: &[u8]) -> Bytes {
+        [&codec::encode_as(LABELLED, &(Label::Caller, self)), command].concat().into()
+    }
+}
+
 /// The source and the command in `bytes`, if they have [`Label::Caller`].
 pub(super) fn caller_label(bytes: &[u8]) -> Option<Result<(Source, &[u8]), DecodeError>> {
     Label::of(bytes).filter(|label| *label == Label::Caller)?;

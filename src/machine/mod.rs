@@ -57,6 +57,7 @@ use serde::de::DeserializeOwned;
 use crate::codec::{DecodeError, Parts};
 
 mod active;
+mod attribution;
 pub(crate) mod caller;
 pub(crate) mod command;
 pub(crate) mod examination;

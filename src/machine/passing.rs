@@ -3,7 +3,6 @@
 //! The library's own part of the state still follows the log. So a node whose machine has panicked
 //! knows the cluster time, the tokens and the active version, and can serve its operator.
 
-use super::caller::Source;
 use super::command::{Label, NoOutput};
 use super::{IDEMPOTENCY_ENTRIES_MAX, Machine, Proposal, Replicated, Timestamp, Version};
 
@@ -43,7 +42,7 @@ impl<M: Machine> Replicated<M> {
         let active = self.active.insert(self.active());
         active.version = Version::new(active.version.format, machine);
         if let Some(key) = proposal.key.as_ref().filter(|_| !self.is_retry(proposal)) {
-            let key = &Source::of(proposal).map_or_else(|| key.clone(), |source| source.own(key));
+            let key = &proposal.source().map_or_else(|| key.clone(), |source| source.own(key));
             let output = NoOutput::Skipped.encode();
             self.answered.remember(self.last_stamp, key, &output, IDEMPOTENCY_ENTRIES_MAX);
         }

@@ -5,6 +5,7 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::caller::Source;
 use super::{IdempotencyKey, Machine, Timestamp, command};
 use crate::codec::DecodeError;
 
@@ -60,6 +61,20 @@ impl Proposal {
             | command::Instruction::Attributed(_, command) => Some(command),
             _ => None,
         })
+    }
+
+    /// The source of the command, if its label names one.
+    pub(super) fn source(&self) -> Option<Source> {
+        Some(command::caller_label(self.command.as_deref()?)?.ok()?.0)
+    }
+
+    /// The name and the role of the client that sent the command, if the entry has them.
+    #[cfg(feature = "inspect")]
+    pub fn caller(&self) -> Option<(String, crate::access::AccessRole)> {
+        match self.source()? {
+            Source::Service => None,
+            Source::Client(caller) => Some((caller.name.to_string(), caller.role)),
+        }
     }
 
     /// The index of the entry that this one skips.

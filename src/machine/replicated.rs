@@ -143,7 +143,7 @@ impl<M> Replicated<M> {
 
     /// Whether `proposal` would only get a remembered answer.
     pub(crate) fn is_retry(&self, proposal: &Proposal) -> bool {
-        let (now, source) = (proposal.clock.max(self.last_stamp), Source::of(proposal));
+        let (now, source) = (proposal.clock.max(self.last_stamp), proposal.source());
         let recall = |key| self.recall_from(now, source.as_ref(), key);
         !matches!(proposal.key.as_ref().map(recall), None | Some(Recall::Unknown))
     }

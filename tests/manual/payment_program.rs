@@ -14,7 +14,11 @@ use crate::payment_service::Command;
 include!(concat!(env!("OUT_DIR"), "/ledger/program.rs"));
 
 pub(crate) fn start() -> ExitCode {
-    main()
+    if std::env::var("BUG").is_ok_and(|bug| bug == "idle") {
+        yakt::main::<Ledger>()
+    } else {
+        main()
+    }
 }
 
 /// A node with its own `main` and its own route, which supports the formats up to its last argument.

@@ -364,6 +364,16 @@ fn health_names_a_stuck_effect_and_tools_do_not_run_it() {
     wait_for("health", || bank.ask("health").0.then_some(()));
 }
 
+#[test]
+fn health_names_a_program_that_lacks_its_handler() {
+    let mut bank = Bank::plan(1, |_| true);
+    bank.run(1, "idle");
+    bank.cluster.wait_until_ready(1);
+    bank.propose(&json!("Open"));
+    bank.propose(&pay(1, 1, 5));
+    wait_for("a problem", || bank.ask("health").1.find("call `Program::effects`"));
+}
+
 #[tokio::test]
 async fn after_a_restore_no_key_and_no_position_names_something_else() {
     let mut bank = Bank::start(1, |_| false);

@@ -114,8 +114,10 @@ impl Examiner {
                 effects::check_step(service, (before, after), stepped.command.as_ref())?;
             }
             match after.timer()? {
+                // A service may refuse a client's copy of its due command.
                 Some((at, due))
                     if !has_changed
+                        && proposal.caller().is_none()
                         && Some(&due) == stepped.command.as_ref()
                         && at + OVERDUE <= applied.stamp =>
                 {

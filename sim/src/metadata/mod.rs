@@ -169,6 +169,7 @@ impl System for MetadataService {
             &DRAWN,
             #[cfg(not(test))]
             &crate::app::leases::scenarios(),
+            #[cfg(not(test))]
             &crate::app::notices::scenarios(),
         ]
         .concat()

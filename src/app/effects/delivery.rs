@@ -111,7 +111,7 @@ impl<E: Env, A: Effects> Courier<'_, E, A> {
             if let Some(omitted_lines) = self.lines.lock().note(rt::now::<E>()) {
                 tracing::warn!(
                     key,
-                    reason,
+                    %reason,
                     omitted_lines,
                     "an effect has failed, and will run again"
                 );

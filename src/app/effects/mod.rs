@@ -19,7 +19,7 @@ use crate::env::Env;
 use crate::node::Node;
 
 mod delivery;
-mod outbox;
+pub(crate) mod outbox;
 mod queue;
 
 pub use self::outbox::{EffectId, Outbox};

@@ -2,12 +2,17 @@
 
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 
 use crate::app::parts::{list, pair_as_text};
 use crate::machine::{Timestamp, lasting_hash};
+
+/// Whether this process has added an effect. Only the command line reads it: its generic code has no
+/// other way to notice a service that has effects, but no handler.
+pub(crate) static IS_USED: AtomicBool = AtomicBool::new(false);
 
 /// The name of an effect in its [`Outbox`]. JSON shows it as a text. Later effects have larger ids.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, utoipa::ToSchema)]
@@ -57,6 +62,7 @@ pub struct Outbox<T> {
 impl<T> Outbox<T> {
     /// Adds `effect`. Pass the `now` of [`apply`](crate::machine::Machine::apply).
     pub fn push(&mut self, now: Timestamp, effect: T) -> EffectId {
+        IS_USED.store(true, Relaxed);
         self.last = EffectId(self.last.0.max(now.micros()), self.last.1.saturating_add(1));
         self.pending.insert(self.last, Arc::new(effect));
         self.last

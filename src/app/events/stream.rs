@@ -157,7 +157,9 @@ impl<E: Env, A: Events> Feed<E, A> {
         match gap {
             Gap::Dropped(oldest) if !is_lost => Problem::new(
                 TOO_OLD,
-                format!("the events from {position} to {oldest} are dropped; {remedy}"),
+                format!(
+                    "the events after {position} are dropped, and the oldest position is now {oldest}; {remedy}"
+                ),
             ),
             _ => Problem::new(
                 OTHER_HISTORY,

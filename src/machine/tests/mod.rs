@@ -107,7 +107,7 @@ fn a_command_applied_in_parts_is_answered_once() {
 #[test]
 fn a_command_of_a_newer_release_changes_nothing() {
     let mut state = Replicated::<List>::default();
-    let mut command = codec::encode_versioned(&7_u64);
+    let mut command = codec::encode_versioned(&99_u64);
     command[0] = codec::FORMAT_VERSION + 1;
     let proposal = Proposal { command: Some(command.into()), ..Proposal::tick(Timestamp::ZERO) };
     assert!(matches!(state.apply(&proposal), Err(DecodeError::NewerVersion { .. })));

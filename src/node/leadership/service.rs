@@ -55,6 +55,12 @@ impl<E: Env, M: Machine> Node<E, M> {
         );
     }
 
+    /// Whether that service is set.
+    #[cfg(feature = "app")]
+    pub(crate) fn runs_effects(&self) -> bool {
+        self.parts.service.effects.get().is_some()
+    }
+
     /// Sends `request` to the leader's [`LeaderService`], and returns the answer. Works on every
     /// node. If an answer is lost, the request is sent again, so the service may receive it twice.
     /// A majority confirms the leadership after the service has answered, so no answer comes from

@@ -133,6 +133,7 @@ fn every_recorded_frame_and_command_keeps_its_bytes_and_its_version() {
                 }
                 Instruction::Library(label) => Ok(label.encode()),
                 Instruction::Tick => panic!("a tick has no bytes"),
+                Instruction::Attributed(..) => panic!("the metadata reads no callers"),
             };
             assert_eq!(again, Ok(bytes));
         }
