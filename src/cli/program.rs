@@ -244,10 +244,10 @@ impl<A: App> Program<A> {
         let mut own = command::Own::default();
         match (parsed.matches.subcommand(), &self.settings) {
             (Some(("up", flags)), Some(settings)) => {
-                own.node_flags = handler::given_flags(settings, flags)
+                own.node_flags = handler::given_flags(settings, flags);
             }
             (Some(("restore" | "recover", _)), Some(_)) => {
-                print::notice(format_args!("{}\n", handler::WARNING))
+                print::notice(format_args!("{}\n", handler::WARNING));
             }
             (Some(("node", flags)), settings) => {
                 if settings.is_none() {

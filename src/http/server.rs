@@ -133,7 +133,7 @@ async fn accept_all<E: Env>(
             match &slot {
                 Slot::Ordinary(_) => connection::<E>(stream, caller, router, stop).await,
                 Slot::Reserved(_) => {
-                    Box::pin(serve_one::<E>(stream, Some(caller), router, &prefixes)).await
+                    Box::pin(serve_one::<E>(stream, Some(caller), router, &prefixes)).await;
                 }
                 Slot::Farewell(_) | Slot::None => Box::pin(refuse::<E>(stream)).await,
             }

@@ -59,7 +59,7 @@ where
     // The service may declare further roles before the first request.
     let described = node.erased();
     let text = Arc::new(LazyLock::new(move || {
-        format!("{:#}", document(own, Types::of::<A>(), &declarations(&described)))
+        format!("{:#}", document(own, &Types::of::<A>(), &declarations(&described)))
     }));
     let document = move |request: Request| {
         std::future::ready(docs::document(String::clone(&text).into(), request.extensions()))
@@ -119,7 +119,7 @@ impl Types {
 
 /// The whole description. `declared` has the roles of the node's routes.
 #[inline]
-fn document(mut own: OpenApi, types: Types, declared: &[(Method, String, Need)]) -> Value {
+fn document(mut own: OpenApi, types: &Types, declared: &[(Method, String, Need)]) -> Value {
     let roles = || declared.iter().map(|(method, path, need)| (method.clone(), &**path, *need));
     let mut library = cluster_description();
     add_roles(&mut library, roles());
@@ -265,7 +265,7 @@ mod tests {
             [(Method::GET, "/tokens"), (Method::POST, "/propose"), (Method::POST, "/query")];
         document(
             Api::openapi(),
-            types,
+            &types,
             &declared.map(|(method, path)| (method, path.to_owned(), Need::Read)),
         )
     }
@@ -305,7 +305,7 @@ mod tests {
             query: json!({}),
             answer: json!({}),
         };
-        let document = document(OpenApi::default(), types, &declared);
+        let document = document(OpenApi::default(), &types, &declared);
         assert!(document["paths"][EVENTS]["get"]["responses"]["410"].is_object());
         let codes = &document["components"]["schemas"]["Problem"]["properties"]["code"]["enum"];
         assert!(codes.as_array().unwrap().contains(&json!("other_history")));
