@@ -386,7 +386,7 @@ mod a_failure_shrinks_and_its_commands_repeat_it {
                 Just(*name).prop_map(|name| Command::Return(name, *end))
             }),
             step = |before, _, command, _, after| !is_returned(before, command, after));
-        let text = yakt_sim::app::test(system, module_path!()).unwrap_err().to_string();
+        let text = system.test(module_path!()).unwrap_err().to_string();
         let rule = "!is_returned(before, command, after)` is broken";
         assert_names(&text, rule, "faults: 0, ", 2);
         let after = |label| text.lines().find_map(|line| line.trim().strip_prefix(label)).unwrap();

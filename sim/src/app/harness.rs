@@ -39,10 +39,18 @@ const LISTED_MAX: usize = 20;
 
 /// The result of the macro's options.
 #[derive(Clone, Copy)]
+#[non_exhaustive]
 pub struct Simulation {
     pub system: Sut,
     /// The number of seeds, unless variables of the environment select them.
     pub seeds: u64,
+}
+
+impl Simulation {
+    /// Like [`test`](fn@test), with its own number of seeds.
+    pub fn test(self, module: &str) -> Result<(), Box<dyn Error>> {
+        run(self, module)
+    }
 }
 
 /// The place of the macro's call.
@@ -92,7 +100,11 @@ fn test_path(module: &str) -> Vec<&str> {
 /// # Errors
 ///
 /// The description of the first failure.
-pub fn test(Simulation { system, seeds }: Simulation, module: &str) -> Result<(), Box<dyn Error>> {
+pub fn test(system: Sut, module: &str) -> Result<(), Box<dyn Error>> {
+    run(Simulation { system, seeds: SEEDS }, module)
+}
+
+fn run(Simulation { system, seeds }: Simulation, module: &str) -> Result<(), Box<dyn Error>> {
     if child(system).is_some() {
         // The runner has the outcome as a message.
         process::exit(0);

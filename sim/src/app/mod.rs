@@ -98,7 +98,7 @@ macro_rules! check {
     (@options [$check:expr, $commands:expr, $queries:expr, $effects:ident] $(,)?) => {{
         #[allow(unused_imports, reason = "a service may have both traits")]
         use $crate::app::Plain as _;
-        $check.$effects().find_events().system(|| $commands, || $queries, $crate::app::Place {
+        $check.$effects().find_events().simulation(|| $commands, || $queries, $crate::app::Place {
             package: env!("CARGO_PKG_NAME"),
             program: option_env!("CARGO_BIN_NAME"),
             is_integration_test: option_env!("CARGO_TARGET_TMPDIR").is_some(),
@@ -169,8 +169,8 @@ macro_rules! check {
     ($app:ty $(, $($options:tt)*)?) => {
         #[test]
         fn simulation() {
-            let system = $crate::check!(@system $app $(, $($options)*)?);
-            if let ::std::result::Result::Err(failure) = $crate::app::test(system, module_path!()) {
+            let simulation = $crate::check!(@system $app $(, $($options)*)?);
+            if let ::std::result::Result::Err(failure) = simulation.test(module_path!()) {
                 panic!("{}", failure);
             }
         }

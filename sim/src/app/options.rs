@@ -10,8 +10,8 @@ use yakt::app::{Effects, Events};
 use yakt::machine::{CallerId, Inspect, Machine, Timestamp};
 use yakt::raft::NodeId;
 
-use super::effects::EffectsOf;
-use super::events::EventsOf;
+use super::effects::{EffectView, EffectsOf};
+use super::events::{EventView, EventsOf};
 use super::harness::{Place, SEEDS, Simulation};
 use super::program::{Program, connect};
 use super::rules::{Rule, Rules, Transition};
@@ -19,6 +19,7 @@ use super::strategies::{DrawFrom, Generator, Picked, Picker, ToJson};
 use super::system::{AppSystem, SCENARIOS};
 use super::values::{command_json, query_json};
 use crate::check::judge::machine;
+use crate::play::scenario::Sut;
 use crate::record::hosts::{NODES, NODES_MAX};
 
 type CallerRule<A> =
@@ -30,7 +31,8 @@ pub struct Check<A> {
     rules: Rules,
     commands_from: Vec<DrawFrom>,
     queries_from: Vec<DrawFrom>,
-    present: Program,
+    effects: Option<&'static dyn EffectView>,
+    events: Option<&'static dyn EventView>,
     previous: Option<Program>,
     nodes: NodeId,
     seeds: u64,
@@ -135,7 +137,21 @@ impl<A: App> Check<A> {
         T::strategy()
     }
 
-    pub fn system<C, Q>(self, commands: fn() -> C, queries: fn() -> Q, place: Place) -> Simulation
+    /// The system alone, without its number of seeds.
+    pub fn system<C, Q>(self, commands: fn() -> C, queries: fn() -> Q, place: Place) -> Sut
+    where
+        C: Strategy<Value = A::Command> + 'static,
+        Q: Strategy<Value = A::Query> + 'static,
+    {
+        self.simulation(commands, queries, place).system
+    }
+
+    pub fn simulation<C, Q>(
+        self,
+        commands: fn() -> C,
+        queries: fn() -> Q,
+        place: Place,
+    ) -> Simulation
     where
         C: Strategy<Value = A::Command> + 'static,
         Q: Strategy<Value = A::Query> + 'static,
@@ -152,7 +168,7 @@ impl<A: App> Check<A> {
         Q: Strategy<Value = A::Query> + 'static,
     {
         AppSystem {
-            present: self.present,
+            present: Program::of::<A>().with(self.effects, self.events),
             previous: self.previous,
             connect: connect::<A>,
             commands: Arc::new(Generator::new(commands, command_json::<A>, self.commands_from)),
@@ -169,7 +185,7 @@ impl<A: App> Check<A> {
 
 impl<A: Effects> Check<A> {
     pub fn replies<S: Strategy<Value = A::Reply> + 'static>(mut self, replies: fn() -> S) -> Self {
-        self.present.effects = Some(Box::leak(Box::new(EffectsOf(replies, PhantomData::<A>))));
+        self.effects = Some(Box::leak(Box::new(EffectsOf(replies, PhantomData::<A>))));
         self
     }
 
@@ -183,7 +199,7 @@ impl<A: Effects> Check<A> {
 
 impl<A: Events> Check<A> {
     pub fn find_events(mut self) -> Self {
-        self.present.events = Some(Box::leak(Box::new(EventsOf(PhantomData::<A>))));
+        self.events = Some(Box::leak(Box::new(EventsOf(PhantomData::<A>))));
         self
     }
 }
@@ -210,13 +226,14 @@ pub trait Plain: Sized {
 
 impl<A> Plain for Check<A> {}
 
-impl<A: App> Default for Check<A> {
+impl<A> Default for Check<A> {
     fn default() -> Self {
         Self {
             rules: Rules::default(),
             commands_from: Vec::new(),
             queries_from: Vec::new(),
-            present: Program::of::<A>(),
+            effects: None,
+            events: None,
             previous: None,
             nodes: NODES,
             seeds: SEEDS,

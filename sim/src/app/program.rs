@@ -56,6 +56,14 @@ impl Program {
         }
     }
 
+    pub(super) fn with(
+        self,
+        effects: Option<&'static dyn EffectView>,
+        events: Option<&'static dyn EventView>,
+    ) -> Self {
+        Self { effects, events, ..self }
+    }
+
     pub(super) fn node(&self, env: SimEnv, options: NodeOptions) -> Arc<dyn Server> {
         (self.node)(self, env, options)
     }

@@ -11,7 +11,7 @@ use yakt::remote::ClientError;
 
 use super::{Crowd, ERROR_PAUSE};
 use crate::app::effects::{EffectView, Receiver};
-use crate::app::events::EventView;
+use crate::app::events::{EventStream, EventView};
 use crate::app::replay::Replay;
 use crate::check::exemptions::OLD_PROGRAM;
 use crate::check::linear::brief;
@@ -23,6 +23,9 @@ const SUBSCRIBER: &str = "subscriber";
 /// After one in this many events, the subscriber leaves for a while, and resumes at another node.
 const LEAVES_EVERY: u64 = 16;
 const ABSENCE_MILLIS_MAX: u64 = 2_000;
+
+/// A late client waits this long for one event.
+const LATE_LIMIT: Duration = Duration::from_secs(1);
 
 impl Receiver for Crowd {
     fn is_calm(&self) -> bool {
@@ -57,26 +60,59 @@ impl Crowd {
     pub(in crate::app) fn subscribe(self: &Arc<Self>, view: &'static dyn EventView) {
         let crowd = Arc::clone(self);
         drop(self.cluster.world().start(SUBSCRIBER, move |env| async move {
+            let mut lost = None;
             loop {
-                let pause = crowd.stream(&env, view).await;
+                let pause = crowd.stream(&env, view, &mut lost).await;
                 rt::sleep::<SimEnv>(pause).await;
             }
         }));
     }
 
-    /// Reads one stream. Returns the pause before the next one.
-    async fn stream(&self, env: &SimEnv, view: &dyn EventView) -> Duration {
+    fn open(
+        &self,
+        env: &SimEnv,
+        view: &dyn EventView,
+        after: EventPosition,
+    ) -> Box<dyn EventStream> {
         let addrs = self.addrs(rt::random::<SimEnv>() % self.cluster.size() + 1);
+        view.subscribe((env.clone(), addrs, self.program.subscriber()), after)
+    }
+
+    /// Acts as a client that was away during a restore. It returns when the new history has another
+    /// event with the number of its position.
+    async fn return_late(&self, env: &SimEnv, view: &dyn EventView, lost: EventPosition) {
+        let mut events = self.open(env, view, lost);
+        if let Some(Ok((position, event))) =
+            rt::timeout::<SimEnv, _>(LATE_LIMIT, events.next_json()).await
+        {
+            self.check(|it| it.publications.check_next(lost, (position, &event)));
+        }
+    }
+
+    /// Reads one stream. Returns the pause before the next one. `lost` is the last position that was
+    /// from another history.
+    async fn stream(
+        &self,
+        env: &SimEnv,
+        view: &dyn EventView,
+        lost: &mut Option<EventPosition>,
+    ) -> Duration {
         let mut last = *self.streamed.lock();
-        let mut events = view.subscribe((env.clone(), addrs, self.program.subscriber()), last);
+        let mut events = self.open(env, view, last);
         loop {
             match events.next_json().await {
                 Ok((position, event)) => {
                     self.check(|it| it.publications.check_next(last, (position, &event)));
                     (last, *self.streamed.lock()) = (position, position);
+                    if let Some(lost) = lost.take_if(|lost| lost.number() < last.number()) {
+                        self.return_late(env, view, lost).await;
+                    }
                 }
                 Err(ClientError::NoAnswer(_)) => continue,
                 Err(error) => {
+                    if error.code() == Some("other_history") {
+                        *lost = Some(last);
+                    }
                     self.note_refusal(view, last, &error);
                     return ERROR_PAUSE;
                 }
