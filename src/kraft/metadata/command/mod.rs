@@ -26,6 +26,7 @@ pub use self::comparison::{ChosenLeader, ChosenLeaders, DivergentFetch, Election
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::healing::{Harm, HealChange, HealSettings, JobScope, ScopedGoal};
 pub(crate) use self::inherited::{BrokerChange, Fact, Inherited, Original, PartitionChange, Piece};
+#[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::job::{JobAction, JobChange, JobGoal, JobMove, JobOutlook, JobPace};
 #[allow(unreachable_pub, reason = "the feature `inspect` exports them")]
 pub use self::kafka::{
