@@ -236,6 +236,7 @@ async fn the_example_delivers_every_payment_through_leader_kills() {
     let (remote, mut ids) = (bank.remote(), Vec::new());
     let mut events = remote.events(Some(EventPosition::START));
     let account = remote.propose(&Order::Open).await.unwrap().unwrap();
+    let mut killed = None;
     for _ in 0..4 {
         let first = ids.len();
         for amount in 0..50 {
@@ -247,8 +248,12 @@ async fn the_example_delivers_every_payment_through_leader_kills() {
         assert_eq!(events.next().await.unwrap().1.id, ids[first / 50]);
         let leader = bank.cluster.leader();
         bank.cluster.kill(leader);
-        bank.run(leader, "");
+        // A leader that returned immediately could win again, so each one misses 50 payments.
+        if let Some(earlier) = killed.replace(leader) {
+            bank.run(earlier, "");
+        }
     }
+    bank.run(killed.unwrap(), "");
     for (number, id) in (1..).zip(&ids).skip(4) {
         let (position, payment) = events.next().await.unwrap();
         assert_eq!((position.number(), payment.id), (number, *id));
