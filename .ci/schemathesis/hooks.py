@@ -26,10 +26,13 @@ SCALARS = {"value", "resourceName"}
 # Refusals that depend on a second field or on the state, and the gap between no throttle and the lowest one.
 RELATIONS = {
     "/alter_guard_rails": "the protected topics have no entry|names can be protected|send at least one of",
+    "/alter_healing": "is also in beginMaintenance|throttle: expected",
     "/alter_job": "action: send an action|throttle: expected",
-    "/plan_moves": "send topic and replicationFactor together",
+    "/elect_unclean_leaders": "partitions: name 1 to 500 different ones",
+    "/plan_moves": "send topic and replicationFactor together|scope: (racks belongs|.* needs brokers)",
     "/repair_partitions": "offset: it is in the future",
-    "/start_job": "kind: only a drain|kind: replicate needs|brokers: expected|throttle: expected",
+    "/start_job": "kind: only a drain|kind: replicate needs|brokers: expected|throttle: expected"
+    "|scope: (racks belongs|.* needs brokers)",
 }
 
 
