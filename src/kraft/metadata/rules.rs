@@ -71,6 +71,8 @@ pub(super) enum Rule {
     EarlierTargets,
     /// The leader can start jobs by itself, and a goal can have a scope.
     Healing,
+    /// Kafka's log may register an earlier incarnation of a broker again.
+    ReturningIncarnations,
 }
 
 impl Rule {
@@ -105,6 +107,7 @@ impl Rule {
             | Self::EligibleWinners
             | Self::ProvenTakeovers
             | Self::Healing
+            | Self::ReturningIncarnations
             | Self::EarlierTargets => 4,
         }
     }

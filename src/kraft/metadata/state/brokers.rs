@@ -104,6 +104,8 @@ impl Brokers {
                 self.index.ids.remove(&former.fields.uuid);
                 self.former.insert(former.fields.uuid, former);
             }
+            // An inherited registration may bring a former incarnation back.
+            self.former.remove(&uuid);
             self.index.ids.insert(uuid, broker_id);
         }
         let dirs = owned_dirs(broker).map(|dir| (dir, broker_id));

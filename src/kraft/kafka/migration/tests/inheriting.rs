@@ -179,6 +179,23 @@ fn objects_that_yakt_would_not_create_survive_a_takeover() {
 }
 
 #[test]
+fn an_earlier_incarnation_of_a_broker_may_return_from_version_4() {
+    let first_process_as = |id| {
+        let LogRecord::RegisterBroker(it) = broker(id, 7) else { unreachable!() };
+        let incarnation = Uuid::from_u64_pair(8, 1);
+        LogRecord::RegisterBroker(records::RegisterBrokerRecord { incarnation, ..it })
+    };
+    for (version, id, is_accepted) in [(3, 1, false), (4, 2, false), (4, 1, true)] {
+        let mut shadow = Shadow::new();
+        shadow.activate(version);
+        shadow.commit(&[broker(1, 6)]).unwrap();
+        assert_eq!(shadow.commit(&[first_process_as(id)]).is_ok(), is_accepted);
+        shadow.take_over();
+        assert_eq!(shadow.image().contains(&first_process_as(id)), is_accepted);
+    }
+}
+
+#[test]
 fn an_acl_under_several_ids_lasts_until_its_last_removal() {
     let mut shadow = Shadow::new();
     shadow.commit(&[rule(1), rule(2), rule(3), remove_rule(1)]).unwrap();

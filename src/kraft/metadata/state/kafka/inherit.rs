@@ -8,8 +8,11 @@ use std::sync::Arc;
 
 use super::KafkaMode;
 use crate::kraft::metadata::limits::{FEATURES_MAX, LISTENERS_MAX, LOG_DIRS_MAX};
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::invariants::check_shape;
-use crate::kraft::metadata::state::{Entry, Replicas, Row, State, Topics, kraft_version};
+use crate::kraft::metadata::state::{
+    BrokerEntry, Entry, Replicas, Row, State, Topics, kraft_version,
+};
 use crate::kraft::metadata::{
     BrokerChange, BrokerId, BrokerStatus, Epoch, FEATURES, Fact, FeatureLevelRecord, Inherited,
     PartitionChange, PartitionId, Piece, Position, ProducerIdBlockRecord, RackId, RecordOffset,
@@ -266,7 +269,12 @@ impl State {
         }
         let before = self.brokers.latest(*broker_id).map(|it| &it.fields);
         let is_same = before.is_some_and(|it| it.uuid == *uuid);
-        if !is_same && self.brokers.get(&(*uuid).into()).is_some() {
+        // Kafka remembers only the latest incarnation. So a delayed registration of process A can
+        // replace process B, which has replaced A.
+        let is_refused = |earlier: &BrokerEntry| {
+            earlier.fields.broker_id != *broker_id || !self.rules.has(Rule::ReturningIncarnations)
+        };
+        if !is_same && self.brokers.get(&(*uuid).into()).is_some_and(is_refused) {
             return Err(format!("has the incarnation {uuid} of an earlier registration"));
         }
         let min = before.map_or(0, |it| it.broker_epoch.get() + u64::from(!is_same));
