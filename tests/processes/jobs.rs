@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper of tests fails its test")]
 
+use std::time::Instant;
+
 use serde_json::{Value, json};
 
 use crate::client::Request;
@@ -142,6 +144,22 @@ fn the_jobs_of_the_manual_do_what_it_says() {
     operator.expect(false, "topics replicate orders --replication-factor 1", "min.insync.replicas");
     operator.expect(true, "topics replicate orders --replication-factor 2", "after 12 moves");
     assert!(has(2));
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn a_job_does_not_log_every_change_of_its_reason() {
+    let (operator, begun) = (Operator::with_brokers(3), Instant::now());
+    operator.post("/create_topic", &json!({ "name": "orders", "assignments": [[1, 2]] }));
+    operator.expect(true, "brokers drain 1 --detach --replan-after 1h", "job 1 runs");
+    wait_for("the move begins", || operator.copying().pop());
+    for status in ["FENCED", "ALIVE", "FENCED", "ALIVE", "FENCED"] {
+        operator.post("/update_broker", &json!({ "brokerId": 3, "brokerStatus": status }));
+        let waits = || operator.job().to_string().contains("waits for broker 3");
+        wait_for("the new reason", || (waits() == (status == "FENCED")).then_some(()));
+    }
+    let lines = operator.0.node(1).log().matches("a job waits").count() as u64;
+    assert!((1..=1 + begun.elapsed().as_secs() / 30).contains(&lines), "{lines}");
 }
 
 #[test]

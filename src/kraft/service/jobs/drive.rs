@@ -18,6 +18,7 @@ use crate::kraft::mover::{Copies, Mover, Sight, Step};
 use crate::kraft::service::plans::{FULL_PATIENCE, Planner};
 use crate::kraft::service::{Node, ServiceError};
 use crate::node::Consistency;
+use crate::quiet::Quiet;
 use crate::raft::Term;
 use crate::sync::Mutex;
 
@@ -75,6 +76,8 @@ struct Driver<'a, E: Env> {
     /// Whether an earlier driver has finished moves, which `moved` lacks.
     is_successor: bool,
     moved: BTreeSet<PartitionKey>,
+    /// One restart of a broker changes the reason of every waiting job several times.
+    reasons: Mutex<Quiet<Duration>>,
 }
 
 impl<'a, E: Env> Leader<'a, E> {
@@ -98,6 +101,7 @@ impl<'a, E: Env> Leader<'a, E> {
                 created: rt::now::<E>(),
                 is_successor: job.done > 0,
                 moved: job.flights.keys().chain(job.watched.keys()).copied().collect(),
+                reasons: Mutex::default(),
             });
             match driver.step().await {
                 Ok(is_taken) => has_worked |= is_taken,
@@ -236,8 +240,9 @@ impl<E: Env> Driver<'_, E> {
         }
         if let Some(reason) =
             outlook.reason.as_ref().filter(|_| outlook.reason != job.outlook.reason)
+            && let Some(omitted_lines) = self.reasons.lock().note(self.now())
         {
-            tracing::info!(job = self.id, reason, "a job waits");
+            tracing::info!(job = self.id, reason, omitted_lines, "a job waits");
         }
         let moves = moves.iter().map(|it| JobMove {
             topic: it.topic_uuid,
