@@ -29,9 +29,13 @@ pub(super) struct Setup {
     pub(super) has_tokens: bool,
     /// Whether the nodes also accept TLS.
     pub(super) has_tls: bool,
-    /// The session timeout of brokers. Without Kafka's controllers it is short, so that most faults
-    /// outlast it.
     pub(super) session_millis: u32,
+}
+
+/// The session timeout of brokers. Without Kafka's controllers it is short, so that most faults
+/// outlast it.
+pub(super) fn session_millis(actors: &[Actor]) -> u32 {
+    if actors.contains(&Actor::Controllers) { 9_000 } else { 3_000 }
 }
 
 impl Setup {
@@ -43,7 +47,7 @@ impl Setup {
             allows_without_acl: (seed % 8 != 5).then_some(seed % 4 == 2),
             has_tokens: seed % 11 != 3,
             has_tls: seed % 5 < 3 && !has_controllers,
-            session_millis: if has_controllers { 9_000 } else { 3_000 },
+            session_millis: session_millis(actors),
         }
     }
 

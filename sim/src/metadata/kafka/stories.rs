@@ -9,6 +9,7 @@ use super::configs::{DEFAULT_RETENTION, ISR_MIN, REMOTE, RETENTION, THREADS, UNC
 use super::plan::{
     Action, Fault, TOPICS, begin, configure, create, mend, pick, produce, shuffled, start_millis,
 };
+use super::security::session_millis;
 use super::site::BROKERS;
 use crate::faults::later::{FullSchedule, LaterFault, LaterPlanned, Step};
 use crate::faults::{self, Loss, Target};
@@ -47,7 +48,7 @@ pub(in crate::metadata) fn add(schedule: &mut FullSchedule, actors: &[Actor]) {
                 misread_configs(rng, topic)
             }
             4 => silent_broker(rng, topic),
-            5 => longer_log(rng, topic),
+            5 => longer_log(rng, topic, session_millis(actors).into()),
             6 => moved_folders(rng, topic),
             _ => last_replica(rng, topic),
         };
@@ -103,8 +104,8 @@ fn silent_broker(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
 }
 
 /// The first leader keeps the longest log, but the others acknowledge newer messages. All die, and
-/// the last leader stays away.
-fn longer_log(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
+/// the last leader stays away. The nodes refuse a repair until its session has expired.
+fn longer_log(rng: &mut SeededRng, topic: u32, session_millis: u64) -> Vec<Step> {
     let brokers = shuffled(rng);
     let [first, last, other] = [0, 1, 2].map(|place| brokers[place]);
     let mut steps = filled(topic, &brokers[..3], "2", "false");
@@ -114,7 +115,7 @@ fn longer_log(rng: &mut SeededRng, topic: u32) -> Vec<Step> {
         begin(other, Fault::Kill),
         Step::Wait(500),
         begin(last, Fault::Kill),
-        Step::Wait(3_500),
+        Step::Wait(session_millis + 500),
     ]);
     steps.extend([mend(first), mend(first), mend(other), Step::Wait(pick(rng, &[1_000, 2_000]))]);
     steps.push(
