@@ -40,6 +40,8 @@ table! {
         "the metadata allows the deletion");
     BY_KAFKA = excuse("messages", "an unclean election by Kafka's controller",
         "it compares no logs");
+    FORMER_REPLICA = excuse("messages", "Kafka's controller elects a former replica from the ELR",
+        "it keeps a replica there that a move has deleted; the nodes do not");
     UNCLEAN = excuse("messages", "an allowed unclean election",
         "from version 4, only for the messages of replicas that could not be asked");
     UNANSWERED = excuse("messages", "a fault keeps a replica from answering before an election",

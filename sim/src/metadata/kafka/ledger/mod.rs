@@ -68,6 +68,8 @@ struct Account {
     excuses: BTreeMap<u32, Option<Log>>,
     /// The replicas that have lost data, until they are in sync again.
     damaged: BTreeMap<i32, Damage>,
+    /// The members of the ELR that a move has deleted. A later move may have added them again.
+    former: BTreeSet<i32>,
     /// The members of a restored ISR that have not returned, or the last one. Each has its log,
     /// unless its directory has changed since the backup.
     heirs: BTreeMap<i32, Log>,
@@ -386,9 +388,17 @@ impl Account {
         };
         let is_last_member =
             is_elected && record.isr == [leader] && damage.is_some_and(|it| it.may_lead);
-        if (is_unclean && is_allowed()) || exemptions::LAST_MEMBER.excuses(is_last_member) {
+        let is_former = is_elected && record.isr == [leader] && self.former.contains(&leader);
+        if (is_unclean && is_allowed())
+            || exemptions::LAST_MEMBER.excuses(is_last_member)
+            || exemptions::FORMER_REPLICA.excuses(is_former && occasion.is_by_kafka)
+        {
             self.excuses.entry(epoch).or_default();
         }
+        let eligible = record.elr.iter().flatten().copied();
+        self.former = eligible
+            .filter(|id| self.former.contains(id) || !record.replicas.contains(id))
+            .collect();
         if is_elected {
             let is_eligible = before.elr.iter().flatten().any(|id| *id == leader);
             yakt::sometimes!("an eligible leader replica takes over messages", is_eligible);

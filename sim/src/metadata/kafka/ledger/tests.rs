@@ -126,6 +126,23 @@ fn an_unregistered_replica_stays_eligible_until_it_returns() {
 }
 
 #[test]
+fn only_kafka_may_elect_a_replica_that_a_move_has_deleted() {
+    for (replicas, is_by_kafka, is_excused) in
+        [(&[1][..], true, true), (&[1], false, false), (&[1, 2], true, false)]
+    {
+        let mut history = History::new(4, true, false);
+        history.ledger.is_by_kafka = is_by_kafka;
+        for (replicas, isr, elr) in
+            [(replicas, &[1][..], &[2][..]), (&[1, 2], &[], &[1, 2]), (&[1, 2], &[2], &[1])]
+        {
+            history.image.partitions.get_mut(&(KEY.0, 0)).unwrap().replicas = replicas.to_vec();
+            history.returns(3, isr, elr);
+        }
+        assert_eq!(history.may_lead_with(&Log::default()), is_excused);
+    }
+}
+
+#[test]
 fn an_unclean_election_must_be_allowed() {
     for is_allowed in [false, true] {
         let mut history = History::new(3, false, is_allowed);
