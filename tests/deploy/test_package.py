@@ -4,6 +4,7 @@ dpkg installs the package below the root folder of each host. Its scripts see th
 systemd does not run there, so the tests start the unit's command line themselves.
 """
 
+import gzip
 import os
 import re
 import shlex
@@ -117,6 +118,8 @@ class Debian(Installation):
         node = Host(self.site, files.machines()[0])
         install(node)
         self.assert_help(node.path("/usr"), "vendor-completions")
+        licenses = gzip.decompress(node.path("/usr/share/doc/yakt/THIRD-PARTY.gz").read_bytes()).decode()
+        self.assertRegex(licenses, r"(?s)==== tokio v[^=]*Tokio Contributors.*==== the console.*preact")
         self.assertRegex(node.path("/etc/passwd").read_text(), f"(?m)^{files.unit(node.path(UNIT))['User']}:")
 
         self.assertEqual(list(node.root.glob("etc/systemd/system/*.wants/*")), [])
