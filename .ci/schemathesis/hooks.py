@@ -26,7 +26,7 @@ SCALARS = {"value", "resourceName"}
 # Refusals that depend on a second field or on the state, and the gap between no throttle and the lowest one.
 RELATIONS = {
     "/alter_guard_rails": "the protected topics have no entry|names can be protected|send at least one of",
-    "/alter_healing": "is also in beginMaintenance|throttle: expected",
+    "/alter_healing": "is also in beginMaintenance|throttle: expected|or another setting of healing",
     "/alter_job": "action: send an action|throttle: expected",
     "/elect_unclean_leaders": "partitions: name 1 to 500 different ones",
     "/plan_moves": "send topic and replicationFactor together|scope: (racks belongs|.* needs brokers)",
