@@ -77,6 +77,15 @@ impl History {
         &self.quorum.1
     }
 
+    /// The controllers in the last committed record that names some. Unlike [`voters`](Self::voters),
+    /// this ignores a controller that has overlooked its removal, and still takes itself for a voter.
+    pub(super) fn committed_voters(&self) -> Vec<i32> {
+        let all = self.marks.values().rev().filter_map(|(_, voters)| voters.as_ref());
+        all.map(|voters| voters.iter().map(|it| it.id).collect::<Vec<_>>())
+            .find(|ids| !ids.iter().copied().any(is_node))
+            .unwrap_or_else(|| self.voters().to_vec())
+    }
+
     /// Whether replica `id` takes the nodes for the voters.
     pub(super) fn has_seal(&self, id: i32) -> bool {
         self.disks.get(&id).is_some_and(Disk::is_sealed)

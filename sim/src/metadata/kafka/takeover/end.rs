@@ -184,7 +184,7 @@ impl End {
     async fn check_signposts(&mut self) -> Result<(), String> {
         let (_, status) = self.operator.status().await?;
         let site = &self.driver.crew.site;
-        for id in site.history(|it| it.voters().to_vec()) {
+        for id in site.history(|it| it.committed_voters()) {
             let mut all = status["controllers"].as_array().into_iter().flatten();
             if !(site.history(|it| it.has_seal(id))
                 && all.any(|it| it["id"] == id && it["sealed"] == true))
