@@ -68,10 +68,9 @@ impl<E: Env> Healer<'_, E> {
             let down = review.findings.iter_mut().filter(|it| it.scope == JobScope::DownBroker);
             down.for_each(|it| it.decision = Decision::Later);
         }
-        let planning = rt::now::<E>();
-        review.plan(planner, node, FULL_PATIENCE).await?;
+        let planning = review.plan(planner, node, FULL_PATIENCE).await?;
         let brokers = u32::try_from(state.brokers().count()).unwrap_or(u32::MAX);
-        let pause = (rt::now::<E>() - planning) * PAUSE_FACTOR + PAUSE_PER_BROKER * brokers;
+        let pause = planning * PAUSE_FACTOR + PAUSE_PER_BROKER * brokers;
 
         let gone = healing.cancelled.iter().copied().filter(|harm| review.is_gone(state, *harm));
         let (gone, obstacles) = (gone.collect::<BTreeSet<_>>(), obstacles(&review, healing));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::env::Env;
+use crate::env::{Env, rt};
 use crate::kraft::api::PlanTotal;
 use crate::kraft::metadata::{
     BrokerId, Harm, Healing, JobGoal, JobScope, Restraint, ScopedGoal, State, StoredJob, Timestamp,
@@ -149,20 +149,25 @@ impl Review {
         self.findings.splice(..0, joined);
     }
 
-    /// Plans the due jobs. Waits at most `patience` for the brokers.
+    /// Plans the due jobs. Waits at most `patience` for the brokers. Returns the time that the plans
+    /// took, without that wait.
     pub(super) async fn plan<E: Env>(
         &mut self,
         planner: &Planner<E>,
         node: &Node<E>,
-        mut patience: Duration,
-    ) -> Result<(), ServiceError> {
+        patience: Duration,
+    ) -> Result<Duration, ServiceError> {
+        if self.findings.iter().any(Finding::is_due) {
+            planner.sizes(node, patience).await;
+        }
+        let begun = rt::now::<E>();
         for (number, finding) in self.findings.iter_mut().filter(|it| it.is_due()).enumerate() {
             if number >= PLANS_MAX {
                 finding.decision = Decision::Later;
                 continue;
             }
-            let patience = std::mem::take(&mut patience);
-            let plan = planner.plan(node, finding.goal(), Consistency::Stale, patience).await?;
+            let plan =
+                planner.plan(node, finding.goal(), Consistency::Stale, Duration::ZERO).await?;
             finding.decision = match plan.stuck.into_iter().next() {
                 _ if plan.total.moves > 0 => Decision::Start(plan.total),
                 Some(first) => Decision::Impossible(first.reason),
@@ -173,7 +178,7 @@ impl Review {
                 ),
             };
         }
-        Ok(())
+        Ok(rt::now::<E>() - begun)
     }
 
     /// Whether `harm` is known to be over.
