@@ -20,7 +20,7 @@ use self::brokers::Broker;
 use self::features::Feature;
 use self::jobs::{Jobs, Promises};
 use self::kafka::Kafka;
-use self::partitions::Partition;
+pub(crate) use self::partitions::Partition;
 pub(crate) use self::placement::{Placed, placed};
 use self::settings::Config;
 

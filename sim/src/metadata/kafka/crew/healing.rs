@@ -17,7 +17,7 @@ use super::super::site::{BROKERS, pause};
 use super::super::space::UNIT;
 use super::{Crew, name};
 use crate::metadata::jobs::{self, Brokers};
-use crate::metadata::model::Model;
+use crate::metadata::model::{Model, Partition};
 use crate::record::Violation;
 use crate::record::request::Request;
 use crate::world::env::SimEnv;
@@ -43,6 +43,11 @@ type Checked = Result<(), Violation>;
 
 fn is_idle(model: &Model) -> bool {
     model.jobs.all.values().all(|job| !job.is_open())
+}
+
+/// During a copy, any other partition would refuse writes.
+fn may_move(model: &Model, it: &Partition) -> bool {
+    model.strictest_minimum(it.topic, &it.replicas) <= it.replicas.len()
 }
 
 fn any_broker() -> u32 {
@@ -168,12 +173,19 @@ impl Crew {
         (used + further) * 100 / capacity
     }
 
-    /// Whether a replica of this `size` and the smaller ones take a percent of a disk. Healing leaves
-    /// less than that where it is.
-    fn is_worth_a_move(&self, id: u32, size: u64) -> bool {
+    /// Whether a replica of this `size` and the smaller ones that may move take a percent of a disk.
+    /// Healing leaves less than that where it is.
+    fn is_worth_a_move(&self, model: &Model, id: u32, size: u64) -> bool {
         let disk = self.site.disk(id.cast_signed()).lock();
-        let smaller = disk.replicas.keys().map(|key| disk.bytes(*key)).filter(|it| *it < size);
+        let movable = model.partitions.iter().filter(|it| may_move(model, it));
+        let smaller = movable.map(|it| disk.bytes((it.topic, it.id))).filter(|it| *it < size);
         disk.space.as_ref().is_some_and(|it| size + smaller.sum::<u64>() >= it.capacity / 100)
+    }
+
+    fn describe_disk(&self, id: u32) -> String {
+        let disk = self.site.disk(id.cast_signed()).lock();
+        let sizes: Vec<_> = disk.replicas.keys().map(|key| (key, disk.bytes(*key))).collect();
+        format!("broker {id} has {sizes:?} in {:?}", disk.space)
     }
 
     /// Compares the health with the disks. No harm may be left that one move would lessen.
@@ -215,16 +227,14 @@ impl Crew {
         }
         for it in &model.partitions {
             let size = self.site.disk(it.replicas[0].cast_signed()).lock().bytes((it.topic, it.id));
-            // During a copy, such a partition would refuse writes.
-            let may_move = model.strictest_minimum(it.topic, &it.replicas) <= it.replicas.len();
-            let mut free = all
-                .clone()
-                .filter(|id| may_move && !it.replicas.contains(id) && self.percent(*id, size) < 79);
+            let mut free = all.clone().filter(|id| {
+                may_move(&model, it) && !it.replicas.contains(id) && self.percent(*id, size) < 79
+            });
             let helps = |to: &u32| {
                 let relieves = |from: &u32| {
                     full.contains(&(*from).into())
                         && rack(*from) == rack(*to)
-                        && self.is_worth_a_move(*from, size)
+                        && self.is_worth_a_move(&model, *from, size)
                 };
                 it.replicas.iter().any(relieves)
                     || (is_crowded(&it.replicas) && rack(*to) != rack(it.replicas[0]))
@@ -232,7 +242,9 @@ impl Crew {
             if let Some(to) = free.find(helps) {
                 let status = jobs::ask(self, Request::get("/describe_healing")).await;
                 let harm = format!("healing: it rests, but broker {to} could take {it:?}");
-                return Err(Violation::liveness(format!("{harm}\n{status:?}")));
+                let disks = it.replicas.iter().map(|id| self.describe_disk(*id));
+                let disks = disks.collect::<Vec<_>>().join("\n");
+                return Err(Violation::liveness(format!("{harm}\n{status:?}\n{disks}")));
             }
         }
         Ok(())
