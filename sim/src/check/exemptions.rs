@@ -56,6 +56,11 @@ table! {
         "a disk still has damaged data",
         "its node may stop at any time",
     );
+    LATE_CLOCK = excuse(
+        QUIET_END,
+        "cluster time jumps just after the faults, and clocks are a minute apart",
+        "a returning voter's clock can complete a later majority; it is measured again",
+    );
     SLOW_DRILL = excuse(
         "drills",
         "heartbeats are very rare",

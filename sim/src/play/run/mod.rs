@@ -44,12 +44,15 @@ pub struct Run {
     pub(super) ends_quietly: bool,
     /// Whether the cluster must end with the newest version.
     pub(super) upgrades: bool,
+    /// When the faults ended.
+    pub(super) healed: Option<rt::Instant<SimEnv>>,
 }
 
 impl Run {
     pub(super) fn new(service: &'static dyn Clients, cluster: Cluster) -> Self {
         let rng = cluster.world().fork_rng();
-        Self { cluster, service, rng, unrecoverable: false, ends_quietly: false, upgrades: false }
+        let (unrecoverable, ends_quietly, upgrades) = (false, false, false);
+        Self { cluster, service, rng, unrecoverable, ends_quietly, upgrades, healed: None }
     }
 
     /// Starts `clients` clients that send a steady mix of all operations to nodes 1 to `nodes`.
@@ -88,6 +91,7 @@ impl Run {
     /// The first violation.
     pub async fn finish(mut self, mut workload: Workload) -> Result<Self, Violation> {
         self.cluster.world().net().heal();
+        self.healed = Some(rt::now::<SimEnv>());
         self.cluster.restart_stranded();
         for id in 1..=self.cluster.size() {
             self.cluster.start(id);

@@ -27,10 +27,11 @@ use futures_util::future::join_all;
 use hyper::StatusCode;
 use rand::RngExt;
 use yakt::env::rt;
-use yakt::node::REQUEST_DEADLINE;
+use yakt::node::{CLOCK_LEAD_MAX, REQUEST_DEADLINE};
 use yakt::raft::NodeId;
 
 use super::Run;
+use crate::check::exemptions::LATE_CLOCK;
 use crate::faults::black_hole_limit;
 use crate::load::client::Client;
 use crate::record::Violation;
@@ -55,6 +56,10 @@ const TIME_ERROR_PER_MILLE: u32 = 10;
 /// plus the time to commit the entry that advances cluster time. The constant in the code under
 /// test is not used here, because it may be wrong.
 const TIME_SLACK: Duration = Duration::from_millis(1_200);
+
+/// Time after the faults in which a leader may not yet know every voter's clock. An attempt to
+/// connect must first time out, and the next survey of the clocks follows within 5.5 s.
+const CLOCKS_UNHEARD: Duration = Duration::from_secs(7);
 
 /// How long a follower is cut off, in election timeouts. This is enough for several elections that
 /// the follower cannot win.
@@ -183,6 +188,25 @@ impl Run {
         Ok(Some((poll, Duration::try_from_secs_f64(offset).unwrap_or_default())))
     }
 
+    /// Polls twice, with a pause between. Returns both exchanges, and by how much cluster time
+    /// advanced. `None` if the service has no such request.
+    async fn time_advance(&mut self) -> Result<Option<(Asked, Asked, Duration)>, Violation> {
+        let earlier = self.cluster_time().await?;
+        rt::sleep::<SimEnv>(QUIET).await;
+        let polls = earlier.zip(self.cluster_time().await?);
+        Ok(polls.map(|((first, from), (second, to))| (first, second, to.saturating_sub(from))))
+    }
+
+    /// Whether the leader may have lacked a clock that changes the majority's time, when `poll`
+    /// began. If all clocks are close to its own, the leader follows its own.
+    fn may_lack_a_clock(&self, poll: &Asked) -> bool {
+        let clock = |id: NodeId| self.cluster.world().clock(&host(id)).now();
+        let clocks: Vec<Duration> = (1..=self.cluster.size()).map(clock).collect();
+        let extremes = clocks.iter().min().zip(clocks.iter().max());
+        extremes.is_some_and(|(earliest, latest)| *latest > *earliest + CLOCK_LEAD_MAX)
+            && self.healed.is_some_and(|healed| poll.begun < healed + CLOCKS_UNHEARD)
+    }
+
     fn check_same_leader(&self, leaders: u64, promise: &str) -> Result<(), Violation> {
         if self.cluster.watch().leaders() == leaders {
             return Ok(());
@@ -193,11 +217,16 @@ impl Run {
     /// Checks that an idle cluster keeps its leader and its time, and then answers every request.
     pub async fn check_idle(&mut self) -> Result<(), Violation> {
         let leaders = self.cluster.watch().leaders();
-        let earlier = self.cluster_time().await?;
-        rt::sleep::<SimEnv>(QUIET).await;
-        let later = self.cluster_time().await?;
-        if let (Some((first, earlier)), Some((second, later))) = (earlier, later) {
-            check_time_advance(&first, &second, later.saturating_sub(earlier))?;
+        let mut advance = self.time_advance().await?;
+        let is_late_clock = advance.as_ref().is_some_and(|(first, second, gained)| {
+            has_jumped(first, second, *gained) && self.may_lack_a_clock(first)
+        });
+        if LATE_CLOCK.excuses(is_late_clock) {
+            rt::sleep::<SimEnv>(CLOCKS_UNHEARD).await;
+            advance = self.time_advance().await?;
+        }
+        if let Some((first, second, gained)) = advance {
+            check_time_advance(&first, &second, gained)?;
         }
         let service = self.cluster.service();
         let ask = |node: NodeId| {
@@ -317,16 +346,26 @@ impl Run {
     }
 }
 
+/// By how much cluster time may differ from real time after `span`.
+fn time_error(span: Duration) -> Duration {
+    span * TIME_ERROR_PER_MILLE / 1_000 + TIME_SLACK
+}
+
+/// Whether cluster time advanced faster than real time between two polls.
+fn has_jumped(first: &Asked, second: &Asked, gained: Duration) -> bool {
+    let most = second.ended - first.begun;
+    gained > most + time_error(most)
+}
+
 /// Checks that cluster time advanced like real time between two polls.
 fn check_time_advance(first: &Asked, second: &Asked, gained: Duration) -> Result<(), Violation> {
-    let error = |span: Duration| span * TIME_ERROR_PER_MILLE / 1_000 + TIME_SLACK;
     let (least, most) = (second.begun - first.ended, second.ended - first.begun);
-    if gained + error(least) < least {
+    if gained + time_error(least) < least {
         let what =
             format!("cluster time: it advanced by only {gained:?} in {least:?} of an idle cluster");
         return Err(Violation::liveness(what));
     }
-    if gained > most + error(most) {
+    if has_jumped(first, second, gained) {
         let what =
             format!("cluster time: it advanced by {gained:?} in {most:?} of an idle cluster");
         return Err(Violation::safety(what));
