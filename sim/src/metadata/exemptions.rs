@@ -36,6 +36,8 @@ table! {
         "these two exits follow answers of Kafka's own controllers");
     KAFKAS_SNAPSHOT = excuse("messages", "a snapshot from Kafka's controller",
         "the nodes cannot ask for the restart of its broker");
+    LOST_DEMAND = excuse("messages", "only the lost nodes knew that a broker needs a restart",
+        "brokers' folders do not store this; the operator restarts it, and a new miss is judged");
     RETENTION = excuse("messages", "the retention has passed",
         "the metadata allows the deletion");
     BY_KAFKA = excuse("messages", "an unclean election by Kafka's controller",

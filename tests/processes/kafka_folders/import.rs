@@ -131,6 +131,28 @@ fn beside_a_newer_folder_a_backup_adds_only_tokens_and_the_permanent_id() {
 
 #[test]
 #[ignore = "tier 2"]
+fn beside_a_newer_folder_a_backup_keeps_the_demand_for_a_restart() {
+    let mut site = Site::new();
+    site.folder("first").snapshot(8, EPOCH + 1, &contents());
+    site.rescue("first");
+    let must_restart =
+        |site: &Site| site.get("/describe_health").to_string().contains("restart broker 1");
+    let last = site.fetch(EPOCH, 6).snapshot;
+    assert!(must_restart(&site));
+    site.run("backup monday");
+    site.folder("broker").snapshot(last.end_offset + 10, last.epoch, &contents());
+
+    // A broker's own copy does not say that the broker has missed records.
+    for (sources, is_known) in [("monday broker", true), ("broker", false)] {
+        site.0.kill(1);
+        fs::remove_dir_all(site.path("node-1")).expect("a directory");
+        site.rescue(sources);
+        assert_eq!(must_restart(&site), is_known, "{sources}");
+    }
+}
+
+#[test]
+#[ignore = "tier 2"]
 fn a_restored_state_is_no_source_until_its_brokers_have_returned() {
     let mut site = Site::new();
     site.folder("kafka");

@@ -73,6 +73,8 @@ pub(super) struct Process {
     /// The partitions that it still leads, because it has missed their move in a snapshot.
     pub(super) missed: BTreeSet<Key>,
     pub(super) needs_restart: bool,
+    /// The part of `missed` for which nodes asked for a restart, before those nodes were lost.
+    pub(super) missed_before_loss: BTreeSet<Key>,
     pub(super) failed: Option<Uuid>,
     pub(super) cordoned: Vec<Uuid>,
     pub(super) wants_to_stop: bool,

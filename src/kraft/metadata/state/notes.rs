@@ -55,6 +55,15 @@ impl State {
         self.notes.guard_rails = Arc::clone(&former.notes.guard_rails);
     }
 
+    /// For a rescue: brokers have no copy of the notes about their own restarts.
+    pub(crate) fn adopt_restarts(&mut self, former: &Self) {
+        for (id, uuid) in former.notes.outdated.iter() {
+            if self.brokers.id_of_latest(uuid) == Some(*id) {
+                Arc::make_mut(&mut self.notes.outdated).insert(*id, *uuid);
+            }
+        }
+    }
+
     pub(crate) fn noted_silences(&self) -> impl Iterator<Item = (Incarnation, Duration)> {
         self.notes.silences.iter().map(|(&broker_id, &(broker_epoch, millis))| {
             (Incarnation { broker_id, broker_epoch }, Duration::from_millis(millis.into()))

@@ -35,7 +35,11 @@ impl Crew {
             if !self.site.disk(id).lock().process.is_serving {
                 self.site.kill(id);
             }
-            self.site.disk(id).lock().is_outdated |= self.imported.lock().is_none();
+            let disk = &mut *self.site.disk(id).lock();
+            disk.is_outdated |= self.imported.lock().is_none();
+            if disk.process.needs_restart {
+                disk.process.missed_before_loss.clone_from(&disk.process.missed);
+            }
         }
         self.mend_all();
     }

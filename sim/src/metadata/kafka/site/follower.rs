@@ -1,6 +1,6 @@
 //! A broker acts on the committed records in its copy of the metadata's log.
 
-use super::super::disk::Disk;
+use super::super::disk::{Disk, Process};
 use super::super::kraft::{Replica, is_node};
 use super::Site;
 use crate::metadata::exemptions;
@@ -88,11 +88,14 @@ impl Site {
         let is_running = disk.process.is_serving && known == disk.process.broker_epoch;
         disk.process.needs_restart |= is_named;
         self.audit(|ledger| disk.publish(true, ledger));
-        let is_harmed = !has_inherited || !disk.process.missed.is_empty();
+        let Process { missed, missed_before_loss, .. } = &disk.process;
+        let is_harmed = !has_inherited || !missed.is_empty();
         if is_running
             && is_harmed
             && !is_named
             && self.with_judges(|it| it.ledger.is_promised(offset))
+            && !exemptions::LOST_DEMAND
+                .excuses(has_inherited && missed.is_subset(missed_before_loss))
         {
             self.report(format!("messages: the running broker {} gets a snapshot, but the cluster does not ask for its restart", disk.id));
         }

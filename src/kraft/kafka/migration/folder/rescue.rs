@@ -83,6 +83,9 @@ impl<'a> Rescue<'a> {
         if let Some(donor) = donor {
             declared.adopt_fallbacks(&sources[donor].state);
         }
+        for source in sources {
+            declared.adopt_restarts(&source.state);
+        }
         let seen = sources.iter().map(|it| it.epoch_seen).fold(0, i32::max);
         declared.declare_rescue(seen.saturating_add(LOST_EPOCHS));
         let (mut resumed, now) = (declared.clone(), now.max(declared.last_change().next()));
