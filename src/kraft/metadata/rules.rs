@@ -73,6 +73,8 @@ pub(super) enum Rule {
     Healing,
     /// Kafka's log may register an earlier incarnation of a broker again.
     ReturningIncarnations,
+    /// A job's redirected move ends with no fewer replicas than its origin or its earlier target.
+    WholeRedirects,
 }
 
 impl Rule {
@@ -108,6 +110,7 @@ impl Rule {
             | Self::ProvenTakeovers
             | Self::Healing
             | Self::ReturningIncarnations
+            | Self::WholeRedirects
             | Self::EarlierTargets => 4,
         }
     }

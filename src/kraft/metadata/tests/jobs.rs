@@ -199,6 +199,17 @@ fn a_redirected_move_keeps_its_other_copies() {
 }
 
 #[test]
+fn a_redirected_move_ends_with_no_fewer_replicas_than_planned() {
+    let mut cluster = draining();
+    cluster.advance(&[4, 2, 3]).unwrap();
+    assert_eq!(cluster.advance(&[2, 3]), CONFLICT);
+
+    let mut cluster = draining();
+    cluster.advance(&[4, 3]).unwrap();
+    assert_eq!(cluster.advance(&[2, 3]), Ok(()));
+}
+
+#[test]
 fn a_drain_does_not_end_over_a_replica_that_its_plan_lacks() {
     let mut cluster = draining();
     cluster.advance(&[2, 3]).unwrap();

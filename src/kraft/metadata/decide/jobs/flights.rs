@@ -12,6 +12,7 @@ use crate::kraft::metadata::decide::Decider;
 use crate::kraft::metadata::decide::elections::Unclean;
 use crate::kraft::metadata::decide::reassignments::begin;
 use crate::kraft::metadata::limits::JOB_MOVES_MAX;
+use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{Replicas, Row};
 use crate::kraft::metadata::{
     BrokerId, Flight, JobGoal, JobMove, JobOutlook, JobState, PartitionKey, Rejection, StoredJob,
@@ -277,6 +278,10 @@ impl Draft<'_> {
         let (moving, flights) = (self.moving, self.jobs.flight_count());
         let job = self.job(id)?;
         if let Some(flight) = job.flights.get(&key).cloned() {
+            let shrinks = to.len() < flight.origin.len().min(flight.target.len());
+            if shrinks && decider.state.rules.has(Rule::WholeRedirects) {
+                return Err(conflict("the new target has too few replicas"));
+            }
             let is_kept = |id: &BrokerId| to.contains(id) || flight.origin.contains(id);
             let fits = to.iter().all(|id| from.contains(id)) && row.lists().isr.iter().all(is_kept);
             let next = decider.redirected(row, &flight, to).filter(|_| fits);
