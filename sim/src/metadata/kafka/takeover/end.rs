@@ -11,12 +11,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::super::disk::below;
 use super::super::kraft::now;
 use super::super::plan::Fault;
 use super::super::site::{BROKERS, pause};
+use super::super::tools::PUPPETS;
 use super::driver::SwitchDriver;
 use super::operator::{ATTEMPT_INTERVAL, Operator};
 use super::writer::Writer;
@@ -50,6 +51,13 @@ pub(in super::super) async fn check(driver: &Arc<SwitchDriver>) -> Result<(), Vi
     let checked = driver.crew.on_host(|env| End::new(env, own).check()).await;
     // Nodes that have lost acknowledged entries owe Kafka nothing.
     if cluster.is_unrecoverable() { Ok(()) } else { checked }
+}
+
+/// The brokers with a process for which the nodes have handed back. A puppet never arrives.
+fn awaited_brokers(status: &Value) -> Vec<i32> {
+    let setback = status["setback"].as_str().and_then(|it| it.split_once("did not arrive"));
+    let words = setback.into_iter().flat_map(|(names, _)| names.split([' ', ',']));
+    words.filter_map(|it| it.parse().ok()).filter(|id| !PUPPETS.contains(id)).collect()
 }
 
 struct End {
@@ -149,9 +157,7 @@ impl End {
             self,
             "the nodes hand back for a broker behind a firewall",
             match self.operator.status().await {
-                Ok(("shadow", status))
-                    if status["setback"].to_string().contains("broker 2 did not") =>
-                    Ok(()),
+                Ok(("shadow", status)) if awaited_brokers(&status) == [2] => Ok(()),
                 other => Err(format!("{other:?}")),
             }
         );
