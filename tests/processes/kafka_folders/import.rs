@@ -4,6 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use serde_json::json;
+use yakt::kraft::kafka::protocol::admin::UnregisterBrokerRequest;
 use yakt::kraft::kafka::protocol::brokers::BrokerHeartbeatRequest;
 
 use super::{EPOCH, INNER, Site, contents, files, topic};
@@ -95,6 +96,29 @@ fn a_broker_beyond_the_source_learns_no_epoch_and_a_second_import_takes_it() {
     fs::remove_dir_all(site.path("node-1")).expect("a directory");
     site.rescue("stale current");
     assert!(site.fetch(EPOCH, 8).snapshot.end_offset > 0);
+}
+
+#[test]
+#[ignore = "tier 2"]
+fn two_histories_are_told_apart_without_a_common_broker_or_partition() {
+    let changes: [fn(&Site); 2] = [
+        |site| {
+            let request = UnregisterBrokerRequest { broker_id: 1 };
+            assert_eq!(call(listener(site.0.node(1)), &request).error, 0);
+        },
+        |site| drop(site.run("topics delete orders --yes")),
+    ];
+    for change in changes {
+        let mut site = Site::new();
+        site.folder("stale");
+        site.folder("refused").append(EPOCH, &topic("late"));
+        site.rescue("stale");
+        change(&site);
+        // An export has the records that a broker of these nodes would have.
+        site.run("kafka export out --controllers 9@h.invalid:1 --yes");
+        site.refuses("kafka import out/9 refused --data new", "import with --again");
+        site.says("kafka import out/9 refused --again --data new", "continues from refused");
+    }
 }
 
 #[test]

@@ -124,10 +124,12 @@ fn is_left_out(sources: &[Source], latest: usize, place: usize) -> bool {
         return latest.may_lack(it);
     }
     // A folder does not say where its history was rescued.
-    let is_live = latest.state.brokers().any(|broker| Some(broker.fields.broker_id) == it.node);
+    let is_listed = |state: &State| state.brokers().any(|b| Some(b.fields.broker_id) == it.node);
+    // The latest history may have unregistered the broker, or may never have known it.
+    let is_broker = is_listed(&latest.state) || is_listed(&it.state);
     let is_current =
         sources.iter().all(|other| other.node != it.node || other.position() <= it.position());
-    is_live && is_current && latest.state.has_leapt_since(&it.state)
+    is_broker && is_current && latest.state.has_leapt_since(&it.state)
 }
 
 /// Notes the brokers whose folders are missing, or are beyond the `newest` source.

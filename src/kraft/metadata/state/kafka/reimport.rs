@@ -9,19 +9,29 @@ use crate::kraft::metadata::{ConfigResource, PartitionId, Stamped};
 /// A rescue raises all leader epochs by at least 1,000. The other history may have had elections too.
 const LEAP_MIN: u32 = 500;
 
+/// A rescue raises the next producer id to its time in microseconds. Producers use far fewer ids.
+const PRODUCER_LEAP_MIN: u64 = 1 << 32;
+
 impl State {
     /// Whether a rescue or a restore lies between `earlier` and this state.
     pub(crate) fn has_leapt_since(&self, earlier: &Self) -> bool {
         let mut leaps = earlier
             .partitions
             .iter()
+            // Each history may have added its own further partitions to a common topic.
+            .filter(|(_, row)| row.partition_id() == PartitionId::MIN)
             .filter_map(|(_, row)| {
                 let topic = self.topics.number(&earlier.topics[row.topic()].fields.uuid)?;
                 let own = self.partitions.row(self.partitions.slot(topic, row.partition_id())?);
                 Some(own.leader_epoch().get() >= row.leader_epoch().get().saturating_add(LEAP_MIN))
             })
             .peekable();
-        leaps.peek().is_some() && leaps.all(|has_leapt| has_leapt)
+        if leaps.peek().is_some() {
+            return leaps.all(|has_leapt| has_leapt);
+        }
+        // The two states have no topic in common.
+        let ids = self.producers.next_id().zip(earlier.producers.next_id());
+        ids.is_some_and(|(own, theirs)| own.get().saturating_sub(theirs.get()) >= PRODUCER_LEAP_MIN)
     }
 
     /// Adds the topics and replicas that only `other` has, and disputes all partitions. Takes no offset.
