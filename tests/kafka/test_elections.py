@@ -221,7 +221,7 @@ class LeftOutBroker(Brokers):
         flags = ["--data", self.folder / target, "--session-timeout", self.session_ms, "--yes"]
         return [PROGRAM, "kafka", "import", *words, *flags]
 
-    def diverge(self, lost=()):
+    def diverge(self, lost=(), meanwhile=lambda: None):
         first, second, *others = self.begin("4.3.1", [1] * (2 + len(lost)), self.session_ms)
         self.first, self.second = first, second
         self.create("ones", [1, 2])
@@ -234,6 +234,7 @@ class LeftOutBroker(Brokers):
         until("broker 2 leads alone", lambda: self.status(1) == "FENCED")
         self.create("late", [2])
         self.fill(second, ["late"], 1)
+        meanwhile()
         self.nodes[1].kill()
         first.child.send_signal(signal.SIGCONT)
         first.wait_for("could not be established", len(first.output()))
@@ -317,6 +318,41 @@ class LeftOutBroker(Brokers):
         self.post("/unregister_broker/2", {})
         (self.second.directories[0] / "__cluster_metadata-0").rename(self.folder / "aside")
         self.second.start().wait()
+        self.assert_nothing_is_lost()
+
+    @slow
+    def test_a_second_import_takes_the_refused_broker_although_it_was_unregistered(self):
+        self.diverge()
+        self.crash(self.second)
+        self.post("/unregister_broker/2", {})
+        self.create("last", [1])
+        self.fill(self.first, ["last"], 1)
+        self.nodes[1].kill()
+        folders = [self.first.directories[0], self.second.directories[0]]
+        self.assertIn("import with --again", run(self.import_command("unused", *folders), check=False))
+        self.rescue(*folders, "--again")
+        self.second.start().wait()
+        self.restart_without_metadata(self.first)
+        self.assert_nothing_is_lost()
+        self.assert_leads(self.second, "late", (0, 1))
+
+    @slow
+    def test_the_logs_of_a_partition_that_both_sides_have_added_contradict_each_other(self):
+        def grow(leader, follower, count):
+            topic = self.partitions("ones")[0]["topicUUID"]
+            replicas = [leader.number, follower.number]
+            self.post("/create_partitions", {"topicUUID": topic, "partitions": 2, "assignments": [replicas]})
+            until("the new partition is led", lambda: wire.offsets(leader.addr, "ones", 1))
+            self.assertEqual([wire.produce(leader.addr, "ones", partition=1) for _ in range(count)], [0] * count)
+
+        self.diverge(meanwhile=lambda: grow(self.second, self.first, 3))
+        grow(self.first, self.second, 5)
+        self.nodes[1].kill()
+        self.rescue(self.first.directories[0], self.second.directories[0], "--again")
+        self.restart_without_metadata(self.first)
+        self.nodes[1].wait_for('only an operator can choose.*partition="ones-1"')
+        self.yakt("partitions", "elect", "ones", 1, "--unclean", "--leader", 2)
+        until("the chosen log is served", lambda: wire.offsets(self.second.addr, "ones", 1) == (0, 3))
         self.assert_nothing_is_lost()
 
     @slow

@@ -41,26 +41,26 @@ def call(addr, key, version, body):
         return answer.read(int.from_bytes(answer.read(4), "big"))[4:]
 
 
-def about(topic):
-    """The bytes that name one topic and its partition 0, in requests and in answers."""
-    return struct.pack(">i", 1) + text(topic) + struct.pack(">ii", 1, 0)
+def about(topic, partition=0):
+    """The bytes that name one topic and one of its partitions, in requests and in answers."""
+    return struct.pack(">i", 1) + text(topic) + struct.pack(">ii", 1, partition)
 
 
-def produce(addr, topic, acks=-1, age_days=0):
+def produce(addr, topic, acks=-1, age_days=0, partition=0):
     """Sends one message, and returns the error code."""
     stamp = int(time.time() * 1000) - age_days * DAY_MS
     record = bytes([14, 0, 0, 0, 1, 2, ord("m"), 0])
     checked = struct.pack(">hiqqqhii", 0, 0, stamp, stamp, -1, -1, -1, 1) + record
     batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc32c(checked)) + checked
-    body = struct.pack(">hhi", -1, acks, 30_000) + about(topic) + struct.pack(">i", len(batch)) + batch
+    body = struct.pack(">hhi", -1, acks, 30_000) + about(topic, partition) + struct.pack(">i", len(batch)) + batch
     return struct.unpack_from(">h", call(addr, 0, 3, body), len(about(topic)))[0]
 
 
-def offsets(addr, topic):
+def offsets(addr, topic, partition=0):
     """The first and the next offset that consumers see. None if the broker does not lead."""
     found = []
     for end in (-2, -1):
-        answer = call(addr, 2, 1, struct.pack(">i", -1) + about(topic) + struct.pack(">q", end))
+        answer = call(addr, 2, 1, struct.pack(">i", -1) + about(topic, partition) + struct.pack(">q", end))
         error, _, offset = struct.unpack_from(">hqq", answer, len(about(topic)))
         if error:
             return None

@@ -75,6 +75,8 @@ pub(super) enum Rule {
     ReturningIncarnations,
     /// A job's redirected move ends with no fewer replicas than its origin or its earlier target.
     WholeRedirects,
+    /// A partition that is added after a restore or a rescue skips the leader epochs that may be lost.
+    FreshEpochs,
 }
 
 impl Rule {
@@ -111,6 +113,7 @@ impl Rule {
             | Self::Healing
             | Self::ReturningIncarnations
             | Self::WholeRedirects
+            | Self::FreshEpochs
             | Self::EarlierTargets => 4,
         }
     }

@@ -139,7 +139,13 @@ impl Model {
         })
     }
 
-    fn add(&mut self, partition: Partition) -> Value {
+    fn add(&mut self, mut partition: Partition) -> Value {
+        // A restore skips at least 1,000 epochs, and a partition that is added later uses none of them.
+        if self.version >= 4 && self.kafka.is_some() {
+            let first = self.partitions.iter().find(|it| it.key() == (partition.topic, 0));
+            partition.leader_epoch =
+                first.map(|it| it.leader_epoch).filter(|it| *it >= 1_000).unwrap_or(0);
+        }
         self.partitions.push(Partition::default());
         self.replace(self.partitions.len() - 1, partition)
     }

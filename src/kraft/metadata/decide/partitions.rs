@@ -9,7 +9,7 @@ use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{BrokerEntry, Entry, Replicas, Row, Slot};
 use crate::kraft::metadata::{
     AlterPartition, BrokerId, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation,
-    IsrMember, LeaderChoice, LeaderEpoch, PartitionEpoch, PartitionId, PartitionRecord, Rejection,
+    IsrMember, LeaderChoice, PartitionEpoch, PartitionId, PartitionRecord, Rejection,
     RejectionCode, Stamped, Uuid,
 };
 
@@ -40,7 +40,7 @@ impl Decider<'_> {
             replicas,
             isr,
             partition_epoch: PartitionEpoch::ZERO,
-            leader_epoch: LeaderEpoch::ZERO,
+            leader_epoch: self.state.first_leader_epoch(number),
             recovering: false,
         };
         let rails = self.state.guard_rails();

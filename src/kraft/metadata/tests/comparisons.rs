@@ -3,8 +3,8 @@
 use super::losses::{LEVELS, Start};
 use super::*;
 use crate::kraft::metadata::{
-    ChosenLeader, ChosenLeaders, DivergentFetch, ElectionCause, KafkaChange, LogEnd, Mandate,
-    UnregisterBroker, Vacancy,
+    ChosenLeader, ChosenLeaders, CreatePartitions, DivergentFetch, ElectionCause, KafkaChange,
+    LogEnd, Mandate, UnregisterBroker, Vacancy,
 };
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
@@ -214,6 +214,22 @@ fn the_partitions_of_a_refused_broker_wait_for_it_even_after_its_unregistration(
     assert_eq!((cluster.vacancy().mandate, cluster.state.disputes().1), (None, [id(2)].into()));
     cluster.start(2, Start::Clean);
     assert_eq!(cluster.vacancy().mandate, Some(Mandate::Dispute));
+}
+
+#[test]
+fn a_partition_that_both_histories_add_has_other_leader_epochs_in_each() {
+    for (version, skips) in [(3, false), (4, true)] {
+        let mut ahead = Cluster::founded(25, &[1, 2]).at_version(version);
+        let mut first = ahead.clone().rescued();
+        let epochs = [&mut ahead, &mut first].map(|it| {
+            let (topic, assignments) = (topic("t"), Some(vec![refs(&[1, 2])]));
+            let change = CreatePartitions { topic, count: 2, assignments, seed: 0 };
+            it.run(Change::CreatePartitions(change)).unwrap();
+            it.state.partition(&topic, nth(1)).unwrap().fields.leader_epoch.get()
+        });
+        assert_eq!((epochs[0], epochs[1] >= 1_000), (0, skips));
+        assert!(first.state.has_leapt_since(&ahead.state));
+    }
 }
 
 #[test]

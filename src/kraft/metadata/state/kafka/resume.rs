@@ -9,9 +9,9 @@
 //! again, it is *awaited*, and no other replica takes its place.
 
 use crate::kraft::metadata::rules::Rule;
-use crate::kraft::metadata::state::{State, kraft_version};
+use crate::kraft::metadata::state::{State, TopicNumber, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, ProducerId, ProducerIdBlockRecord, Stamped, Timestamp, Uuid,
+    BrokerId, LeaderEpoch, PartitionId, ProducerId, ProducerIdBlockRecord, Stamped, Timestamp, Uuid,
 };
 
 /// The epochs of a partition skip this many, and one more for each lost second.
@@ -38,6 +38,19 @@ impl State {
             .filter(|it| !it.is_closed() && kafka.is_lost(it.broker_epoch))
             .map(|it| it.broker_id)
             .collect();
+    }
+
+    /// The first leader epoch of a partition that is added to `topic`.
+    ///
+    /// A lost command may have added the same partition, and a broker may have its log. With equal
+    /// epochs, two logs with different messages would look like copies of each other.
+    pub(in crate::kraft::metadata) fn first_leader_epoch(&self, topic: TopicNumber) -> LeaderEpoch {
+        let first = self.partitions.slot(topic, PartitionId::MIN);
+        first
+            .filter(|_| self.kafka.is_some() && self.rules.has(Rule::FreshEpochs))
+            .map(|slot| self.partitions.row(slot).leader_epoch())
+            .filter(|epoch| u64::from(epoch.get()) >= EPOCHS_SKIPPED_MIN)
+            .unwrap_or(LeaderEpoch::ZERO)
     }
 
     /// Skips ahead in the counters that brokers have seen. The offsets were skipped already.
