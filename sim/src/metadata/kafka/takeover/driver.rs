@@ -26,11 +26,13 @@ pub(in super::super) struct SwitchDriver {
     pub(super) crew: Arc<Crew>,
     buried: Mutex<Option<i32>>,
     witness: Mutex<Option<i32>>,
+    /// How often all faults were ended. The timer of such a fault must not end a later one.
+    mendings: Arc<Mutex<u64>>,
 }
 
 impl SwitchDriver {
     pub(in super::super) fn new(crew: Arc<Crew>) -> Self {
-        Self { crew, buried: Mutex::default(), witness: Mutex::default() }
+        Self { crew, buried: Mutex::default(), witness: Mutex::default(), mendings: Arc::default() }
     }
 
     fn resolve(&self, victims: Victims) -> Vec<i32> {
@@ -74,10 +76,13 @@ impl SwitchDriver {
             Action::Break { victims, fault, millis } => {
                 for id in self.resolve(victims) {
                     self.crew.begin(id, fault);
-                    let crew = Arc::clone(&self.crew);
+                    let (crew, mendings) = (Arc::clone(&self.crew), Arc::clone(&self.mendings));
+                    let before = *mendings.lock();
                     drop(spawn(async move {
                         pause(millis).await;
-                        crew.mend(id, Some(fault));
+                        if *mendings.lock() == before {
+                            crew.mend(id, Some(fault));
+                        }
                     }));
                 }
             }
@@ -128,6 +133,7 @@ impl SwitchDriver {
     /// Ends all faults. Returns the controller that stays down.
     pub(super) fn mend_all(&self) -> Option<i32> {
         self.crew.mend_all();
+        *self.mendings.lock() += 1;
         let buried = &mut *self.buried.lock();
         if let Some(id) = buried.take_if(|id| !self.can_spare(*id)) {
             self.crew.mend(id, Some(Fault::Bury));
