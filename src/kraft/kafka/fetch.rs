@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::archive::{Budget, Found};
+use super::archive::{Borrowed, Budget, Found};
 use super::divergence::awaits_reset_note;
 use super::encoder;
 use super::front::{Front, Trouble};
@@ -108,7 +108,7 @@ impl<E: Env> Front<E> {
         if let Err(fault) = Box::pin(self.note_divergence(request.replica.id, asked)).await {
             tracing::debug!(error = fault.message, "cannot note the fetch of a diverged broker");
         }
-        let mut found = None;
+        let (mut found, mut borrowed) = (None, std::mem::take(&mut *call.session.borrowed.lock()));
         loop {
             step_aside(self.is_far_behind(asked)).await;
             // The ACLs may change during the wait.
@@ -126,13 +126,17 @@ impl<E: Env> Front<E> {
                 found = Some(if is_hopeless && !self.outgrow(asked).await {
                     Found::Unknown
                 } else {
-                    self.search(&request, from, is_hopeless).await
+                    self.search(&request, from, is_hopeless, &mut borrowed).await
                 });
                 continue;
             }
             let left = deadline - rt::now::<E>().min(deadline);
             let is_first = call.session.introduction.lock().is_due(call.client_id, &partition);
             if matches!(next, Next::Send) || left.is_zero() || is_first {
+                // A reader that needed no search has caught up.
+                if found.is_some() {
+                    *call.session.borrowed.lock() = borrowed;
+                }
                 let answer = (&mut partition.error, &mut partition.leader);
                 call.session.dead_end.lock().review(
                     int(self.own.id),
@@ -265,13 +269,20 @@ impl<E: Env> Front<E> {
     }
 
     /// Looks for the records from `from` on. After [`Found::Nothing`], the broker may get a snapshot.
-    async fn search(&self, request: &FetchRequest, from: RecordOffset, is_hopeless: bool) -> Found {
+    async fn search(
+        &self,
+        request: &FetchRequest,
+        from: RecordOffset,
+        is_hopeless: bool,
+        borrowed: &mut Borrowed,
+    ) -> Found {
         let broker = request.replica.id;
         let is_forgotten = self.leadership().is_some_and(|now| now.epoch_at(from.get()).is_none());
         let found = if is_hopeless || is_forgotten {
             Found::Nothing
         } else {
-            self.archive.find(from, budget(request)).await
+            borrowed.enter(self.leadership().map(|now| now.epoch));
+            self.archive.find(from, budget(request), borrowed).await
         };
         sometimes!("a Kafka broker gets archived records", matches!(found, Found::Frames(_)));
         match found {

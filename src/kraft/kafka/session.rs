@@ -16,6 +16,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::archive::Borrowed;
 use super::dead_end::DeadEnd;
 use super::front::Front;
 use super::grants::Grants;
@@ -118,6 +119,7 @@ pub(super) struct Session {
     pub(super) pause: Mutex<Duration>,
     pub(super) dead_end: Mutex<DeadEnd>,
     pub(super) introduction: Mutex<Introduction>,
+    pub(super) borrowed: Mutex<Borrowed>,
 }
 
 /// `address` as Java writes it: an IPv6 address has all eight groups.
@@ -161,6 +163,7 @@ impl<E: Env> Front<E> {
             pause: Mutex::default(),
             dead_end: Mutex::default(),
             introduction: Mutex::default(),
+            borrowed: Mutex::default(),
         }
     }
 

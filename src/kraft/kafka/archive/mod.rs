@@ -169,6 +169,28 @@ pub(super) enum Found {
     Unknown,
 }
 
+/// The last frames that another member has sent for one reader. A reader with small fetches would
+/// otherwise make every member send them again for each fetch.
+#[derive(Default)]
+pub(super) struct Borrowed {
+    epoch: Option<i32>,
+    frames: Vec<Frame>,
+}
+
+impl Borrowed {
+    /// Drops the frames of another epoch, because a handback can give their offsets to other records.
+    pub(super) fn enter(&mut self, epoch: Option<i32>) {
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.frames.clear();
+        }
+    }
+
+    fn starting_at(&mut self, offset: u64) -> Option<Vec<Frame>> {
+        self.frames.retain(|it| it.end() > offset);
+        self.frames.first().is_some_and(|it| it.first <= offset).then(|| self.frames.clone())
+    }
+}
+
 /// The archives of a cluster, as one node reads them.
 pub(super) struct Archive<E: Env> {
     node: Node<E>,
@@ -211,11 +233,16 @@ impl<E: Env> Archive<E> {
     }
 
     /// Looks for the records from `from` on, at least up to the end of a batch.
-    pub(super) async fn find(&self, from: RecordOffset, budget: Budget) -> Found {
+    pub(super) async fn find(
+        &self,
+        from: RecordOffset,
+        budget: Budget,
+        borrowed: &mut Borrowed,
+    ) -> Found {
         let mut all = Vec::<Frame>::new();
         loop {
             let next = all.last().map_or(from.get(), Frame::end);
-            let mut more = match self.find_some(next, budget).await {
+            let mut more = match self.find_some(next, budget, borrowed).await {
                 Found::Frames(more) => more,
                 other => return other,
             };
@@ -231,7 +258,7 @@ impl<E: Env> Archive<E> {
         }
     }
 
-    async fn find_some(&self, from: u64, budget: Budget) -> Found {
+    async fn find_some(&self, from: u64, budget: Budget, borrowed: &mut Borrowed) -> Found {
         let Some(store) = self.own.get().and_then(Weak::upgrade) else { return Found::Unknown };
         let reading = store.with_files(move |ring| ring.read(from, budget));
         let mut found = match rt::timeout::<E, _>(DISK_LIMIT, reading).await {
@@ -240,11 +267,15 @@ impl<E: Env> Archive<E> {
             // An error stops the node at its next entry.
             Some(Err(_)) | None => Found::Unknown,
         };
+        if let Some(frames) = borrowed.starting_at(from) {
+            return Found::Frames(frames);
+        }
         let calls = self.node.ask_companions(&encode_versioned(&from), PEER_LIMIT);
         let mut answers = FuturesUnordered::from_iter(calls);
         while let Some(answer) = answers.next().await {
             match answer.map(|bytes| decode_versioned::<Vec<Frame>>(&bytes)) {
                 Some(Ok(frames)) if !frames.is_empty() => {
+                    borrowed.frames.clone_from(&frames);
                     found = Found::Frames(frames);
                     break;
                 }
