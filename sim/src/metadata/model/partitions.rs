@@ -145,6 +145,7 @@ impl Model {
             let first = self.partitions.iter().find(|it| it.key() == (partition.topic, 0));
             partition.leader_epoch =
                 first.map(|it| it.leader_epoch).filter(|it| *it >= 1_000).unwrap_or(0);
+            partition.epoch = partition.leader_epoch;
         }
         self.partitions.push(Partition::default());
         self.replace(self.partitions.len() - 1, partition)

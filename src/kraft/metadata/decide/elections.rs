@@ -12,7 +12,7 @@
 
 use super::Decider;
 use crate::kraft::metadata::state::{Entry, Replicas, Row, Slot, State, TopicNumber};
-use crate::kraft::metadata::{BrokerId, Election, PartitionEpoch, PartitionId, Uuid};
+use crate::kraft::metadata::{BrokerId, Election, PartitionId, Uuid};
 
 /// Whether an election may choose a replica that lacks messages.
 #[derive(Clone, Copy)]
@@ -229,7 +229,7 @@ impl Decider<'_> {
         let isr = self.first_isr(&all);
         let leader = isr.iter().copied().find(|id| self.state.is_electable(*id));
         Row::new(topic, id, self.now, &Replicas { all, isr, leader, ..Replicas::default() })
-            .with_epochs((PartitionEpoch::ZERO, self.state.first_leader_epoch(topic)))
+            .with_epochs(self.state.first_epochs(topic))
     }
 
     /// The ISR of a new partition.

@@ -9,8 +9,7 @@ use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{BrokerEntry, Entry, Replicas, Row, Slot};
 use crate::kraft::metadata::{
     AlterPartition, BrokerId, BrokerRef, CreatePartition, ElectLeaders, Election, Incarnation,
-    IsrMember, LeaderChoice, PartitionEpoch, PartitionId, PartitionRecord, Rejection,
-    RejectionCode, Stamped, Uuid,
+    IsrMember, LeaderChoice, PartitionId, PartitionRecord, Rejection, RejectionCode, Stamped, Uuid,
 };
 
 impl Decider<'_> {
@@ -31,6 +30,7 @@ impl Decider<'_> {
             Some(isr) => self.given_isr(isr, &replicas)?,
             None => self.first_isr(&replicas),
         };
+        let (partition_epoch, leader_epoch) = self.state.first_epochs(number);
         let fields = PartitionRecord {
             partition_id: *partition_id,
             topic: *topic,
@@ -39,8 +39,8 @@ impl Decider<'_> {
             adding: self.reassigned(&change.adding, &replicas, "addingReplicas")?,
             replicas,
             isr,
-            partition_epoch: PartitionEpoch::ZERO,
-            leader_epoch: self.state.first_leader_epoch(number),
+            partition_epoch,
+            leader_epoch,
             recovering: false,
         };
         let rails = self.state.guard_rails();

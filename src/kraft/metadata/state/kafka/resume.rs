@@ -11,7 +11,8 @@
 use crate::kraft::metadata::rules::Rule;
 use crate::kraft::metadata::state::{State, TopicNumber, kraft_version};
 use crate::kraft::metadata::{
-    BrokerId, LeaderEpoch, PartitionId, ProducerId, ProducerIdBlockRecord, Stamped, Timestamp, Uuid,
+    BrokerId, LeaderEpoch, PartitionEpoch, PartitionId, ProducerId, ProducerIdBlockRecord, Stamped,
+    Timestamp, Uuid,
 };
 
 /// The epochs of a partition skip this many, and one more for each lost second.
@@ -40,17 +41,22 @@ impl State {
             .collect();
     }
 
-    /// The first leader epoch of a partition that is added to `topic`.
+    /// The first epochs of a partition that is added to `topic`. They are equal, because a leader epoch
+    /// never exceeds its partition epoch.
     ///
     /// A lost command may have added the same partition, and a broker may have its log. With equal
     /// epochs, two logs with different messages would look like copies of each other.
-    pub(in crate::kraft::metadata) fn first_leader_epoch(&self, topic: TopicNumber) -> LeaderEpoch {
+    pub(in crate::kraft::metadata) fn first_epochs(
+        &self,
+        topic: TopicNumber,
+    ) -> (PartitionEpoch, LeaderEpoch) {
         let first = self.partitions.slot(topic, PartitionId::MIN);
-        first
+        let epoch = first
             .filter(|_| self.kafka.is_some() && self.rules.has(Rule::FreshEpochs))
             .map(|slot| self.partitions.row(slot).leader_epoch())
             .filter(|epoch| u64::from(epoch.get()) >= EPOCHS_SKIPPED_MIN)
-            .unwrap_or(LeaderEpoch::ZERO)
+            .unwrap_or(LeaderEpoch::ZERO);
+        (epoch.get().try_into().unwrap_or(PartitionEpoch::MAX), epoch)
     }
 
     /// Skips ahead in the counters that brokers have seen. The offsets were skipped already.
