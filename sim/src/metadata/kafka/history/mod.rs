@@ -104,11 +104,15 @@ impl History {
         (disk.position, disk.voters) = (log.position(), Arc::clone(replica.voters()));
         let until = replica.high_watermark.unwrap_or(disk.judged.min(disk.position.end));
         let from = std::mem::replace(&mut disk.judged, until);
-        // A voter that has overlooked the seal can stand with its whole log.
-        let has_seal = log.last().voters.iter().flat_map(|it| &**it).any(|it| is_node(it.id));
-        if !disk.is_sealed() && (replica.is_voter() || !has_seal) && disk.position >= self.quorum.0
+        // A voter that has overlooked a record can stand with its whole log, and asks the voters that
+        // it has noticed. An observer never stands, so only its stored record counts.
+        let stored = log.last().voters.as_ref().filter(|_| !replica.is_voter());
+        let voters: Vec<i32> = stored.unwrap_or(&disk.voters).iter().map(|it| it.id).collect();
+        if !disk.is_sealed()
+            && !voters.iter().copied().any(is_node)
+            && disk.position >= self.quorum.0
         {
-            self.quorum = (disk.position, disk.voters.iter().map(|it| it.id).collect());
+            self.quorum = (disk.position, voters);
         }
         self.named(&replica.current())?;
         // An export is a snapshot, so a leader passes it on before it has committed a record itself.

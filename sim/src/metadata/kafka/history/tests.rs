@@ -79,6 +79,21 @@ fn a_seal_within_a_truncated_log_does_not_count() {
 }
 
 #[test]
+fn overlooked_voters_count_only_at_a_replica_that_can_stand() {
+    let after_a_seal = |id| {
+        let mut deaf = replica(id, &[level(21)]);
+        deaf.log.truncate(0);
+        deaf.log.write(1, &[voters(&[1])]);
+        let mut only_voter = replica(1, &[voters(&[1])]);
+        only_voter.log.write(2, &[voters(&[NODE])]);
+        history(&[only_voter, deaf]).shown(2, Image::default())
+    };
+    let (broker, former_voter) = (9, 2);
+    assert_eq!(after_a_seal(broker), Ok(()));
+    assert_breaks(after_a_seal(former_voter), "one quorum");
+}
+
+#[test]
 fn a_committed_offset_has_one_record_and_one_batch() {
     let mut history = history(&[committing(1, &[level(21)])]);
     assert_breaks(history.observe(&committing(2, &[level(22)])), "one log");
