@@ -7,7 +7,7 @@ use serde_json::json;
 use yakt::kraft::kafka::protocol::admin::UnregisterBrokerRequest;
 use yakt::kraft::kafka::protocol::brokers::BrokerHeartbeatRequest;
 
-use super::{EPOCH, INNER, Site, contents, files, topic};
+use super::{EPOCH, INNER, META, Site, contents, files, registration, topic};
 use crate::client::Request;
 use crate::cluster::wait_for;
 use crate::kafka_client::{call, listener};
@@ -123,6 +123,23 @@ fn two_histories_are_told_apart_without_a_common_broker_or_partition() {
 
 #[test]
 #[ignore = "tier 2"]
+fn two_histories_are_told_apart_if_the_first_import_never_knew_the_broker() {
+    let mut site = Site::new();
+    site.folder("stale");
+    let mut refused = site.folder("refused");
+    refused.edit(META, |file| {
+        *file = String::from_utf8_lossy(file).replace("node.id=1", "node.id=2").into();
+    });
+    refused.append(EPOCH, &[registration(2, refused.end)]);
+    refused.append(EPOCH, &topic("late"));
+    site.rescue("stale");
+    site.run("kafka export out --controllers 9@h.invalid:1 --yes");
+    site.refuses("kafka import out/9 refused --data new", "import with --again");
+    site.says("kafka import out/9 refused --again --data new", "continues from refused");
+}
+
+#[test]
+#[ignore = "tier 2"]
 fn beside_a_newer_folder_a_backup_adds_only_tokens_and_the_permanent_id() {
     let mut site = Site::new();
     site.start(1);
@@ -140,10 +157,7 @@ fn beside_a_newer_folder_a_backup_adds_only_tokens_and_the_permanent_id() {
     fs::remove_dir_all(site.path("node-1")).expect("a directory");
 
     let broker = site.folder("broker");
-    broker.write(
-        super::META,
-        format!("version=1\nnode.id=1\ncluster.id={}", id.as_str().expect("an id")),
-    );
+    broker.write(META, format!("version=1\nnode.id=1\ncluster.id={}", id.as_str().expect("an id")));
     broker.snapshot(last.end_offset + 10, last.epoch, &contents());
     site.rescue("monday broker");
     site.says("tokens list", "reader");

@@ -188,17 +188,19 @@ fn level(level: i16) -> LogRecord {
 
 /// Six records: a level, broker 1 with the epoch 1, producer ids, a password, and the topic `orders`.
 fn contents() -> Vec<LogRecord> {
-    let broker = records::RegisterBrokerRecord {
-        broker_id: 1,
-        broker_epoch: 1,
-        incarnation: Uuid::from_u128(1),
+    let ids = records::ProducerIdsRecord { broker_id: 1, broker_epoch: 1, next_id: 5_000 };
+    let head = [level(25), registration(1, 1), LogRecord::ProducerIds(ids), password("1")];
+    [&head[..], &topic("orders")].concat()
+}
+
+fn registration(broker_id: i32, broker_epoch: i64) -> LogRecord {
+    LogRecord::RegisterBroker(records::RegisterBrokerRecord {
+        broker_id,
+        broker_epoch,
+        incarnation: Uuid::from_u128(broker_id.unsigned_abs().into()),
         listeners: listeners("MAIN"),
         ..Default::default()
-    };
-    let ids = records::ProducerIdsRecord { broker_id: 1, broker_epoch: 1, next_id: 5_000 };
-    let head =
-        [level(25), LogRecord::RegisterBroker(broker), LogRecord::ProducerIds(ids), password("1")];
-    [&head[..], &topic("orders")].concat()
+    })
 }
 
 fn password(broker: &str) -> LogRecord {
