@@ -1,17 +1,19 @@
 #!/usr/bin/env python3
-"""Records the data of a release for `.ci/pin`: capture.py PROGRAM APP FOLDER
+"""Records the data of a release for `.ci/pin`: capture.py PROGRAM APP LEDGER FOLDER
 
-PROGRAM is the release's `yakt`, and APP is its `examples/app`. Prints the release's format and machine
-version. FOLDER receives the frames between the nodes of PROGRAM, and these killed clusters:
+PROGRAM is the release's `yakt`, APP its `examples/app`, and LEDGER its `examples/ledger`. Prints the release's
+format and machine version. FOLDER receives the frames between the nodes of PROGRAM, and these killed clusters:
 
 | cluster | state |
 |---|---|
 | http, kafka | has made every kind of command twice, and has paused jobs; `kafka` is in Kafka mode |
 | shadow | follows a real controller of Kafka |
 | taken-over | has taken the lead from that controller |
+| healing | has healing on, a job that healing has started, and a dead broker in maintenance |
 | app | runs APP |
+| ledger | runs LEDGER, and has events and pending effects |
 
-Two other clusters add only frames: those of the commands that a leader makes about troubled brokers.
+Three other clusters add only frames: those of the commands that a leader makes about troubled brokers.
 The folder of a cluster contains:
 
 | name | content |
@@ -28,7 +30,9 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+import healing
 import kafka_commands
+import ledger
 import locks
 import takeover
 from nodes import HTTP, NODES, Cluster, Tap, address, send, wait_for
@@ -133,9 +137,9 @@ def record(cluster, folder):
 
 
 @contextlib.contextmanager
-def scratch_cluster(program: Path, serves_kafka: bool, *kafka_flags: str) -> Iterator[Cluster]:
+def scratch_cluster(program: Path, serves_kafka: bool, *flags: str) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as scratch:
-        cluster = Cluster(program, Path(scratch), serves_kafka, *kafka_flags)
+        cluster = Cluster(program, Path(scratch), serves_kafka, *flags)
         try:
             yield cluster
         finally:
@@ -143,21 +147,27 @@ def scratch_cluster(program: Path, serves_kafka: bool, *kafka_flags: str) -> Ite
 
 
 def main() -> None:
-    program, app_program, folder = (Path(it).absolute() for it in sys.argv[1:])
+    program, app_program, ledger_program, folder = (Path(it).absolute() for it in sys.argv[1:])
     tap = Tap([*NODES, VISITOR])
     for name in ("http", "kafka"):
         with scratch_cluster(program, name == "kafka") as cluster:
             version = record(cluster, folder / name)
     with scratch_cluster(program, True, "--kafka-release 4.4") as cluster:
         kafka_commands.write_notes(cluster)
+    with scratch_cluster(program, True, "--kafka-session-timeout 2000") as cluster:
+        kafka_commands.write_unreached(cluster)
     with scratch_cluster(program, True) as cluster:
         kafka_commands.write_divergence(cluster)
+    with scratch_cluster(program, True) as cluster:
+        healing.record(cluster, folder / "healing")
     with scratch_cluster(program, True, takeover.FLAGS) as cluster:
         takeover.record(cluster, folder)
-    # Tests decode these frames as the metadata's, so the app runs afterwards.
+    # Tests decode these frames as the metadata's, so the examples run afterwards.
     save(folder / "frames.txt", tap.text().encode())
     with scratch_cluster(app_program, False) as cluster:
         locks.record(cluster, folder / "app")
+    with scratch_cluster(ledger_program, False, ledger.FLAGS) as cluster:
+        ledger.record(cluster, folder / "ledger")
     print(version["format"], version["machine"])
 
 

@@ -197,6 +197,15 @@ def write_notes(cluster):
     wait_for("a snapshot", lambda: fetch(offset, 1) and "outdated_broker" in str(send("/describe_health")))
 
 
+def write_unreached(cluster: Cluster) -> None:
+    """No broker reaches a new leader, so it passes the lead on."""
+    cluster.start(1, 2)
+    session, offset = start_broker(1), next_offset()
+    call(63, 1, (session, pack("q", offset - 1), False, False))
+    send("/cluster/leader", {"node": 2})
+    wait_for("a fencing", lambda: send("/get_broker_by_id/1")["fields"]["brokerStatus"] == "FENCED")
+
+
 def write_election(n: int) -> None:
     """An outdated replica wins an unclean election."""
     sessions = [start_broker(n + number) for number in (5, 6)]

@@ -48,7 +48,7 @@ def send(path, body=None, key=None, status=None, method=None, node=2):
         answer = refusal
     text = answer.read()
     assert answer.status == status if status else answer.status < 300, f"{path}: {text!r}"
-    return json.loads(text) if text.startswith((b"{", b"[", b"null")) else text
+    return json.loads(text) if text.startswith((b"{", b"[", b"null")) or text.isdigit() else text
 
 
 class Tap:
@@ -92,9 +92,9 @@ class Tap:
 
 
 class Cluster:
-    def __init__(self, program, folder, serves_kafka, kafka_flags="--kafka-session-timeout 3600000"):
+    def __init__(self, program, folder, serves_kafka, flags=None):
         self.program, self.folder, self.serves_kafka, self.running = program, folder, serves_kafka, {}
-        self.kafka_flags = kafka_flags
+        self.flags = flags or ("--kafka-session-timeout 3600000" if serves_kafka else "")
         (folder / "token.key").write_text("example")
 
     def run(self, *args):
@@ -104,11 +104,11 @@ class Cluster:
         for node in nodes:
             # Slow heartbeats keep node 1 the leader on a busy machine.
             flags = f"node -i {node} -a {address(node, TAP)} --listen {address(node, RAFT)} --heartbeat-interval 400"
-            flags += f" --http {address(node, HTTP)} --data node-{node}"
+            flags += f" --http {address(node, HTTP)} --data node-{node} {self.flags}"
             if node > 1:
                 flags += f" -e 1/{address(1, TAP)}"
             if self.serves_kafka:
-                flags += f" --kafka {address(node, KAFKA)} --kafka-token-secret-file token.key {self.kafka_flags}"
+                flags += f" --kafka {address(node, KAFKA)} --kafka-token-secret-file token.key"
                 flags += " --kafka-authorizer --kafka-super-users User:ANONYMOUS"
             self.running[node] = subprocess.Popen([self.program, *flags.split()], cwd=self.folder)
         self.settle()

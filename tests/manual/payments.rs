@@ -49,14 +49,14 @@ struct Hit {
 
 /// An HTTP server. `accepts` gets the number of earlier requests.
 #[derive(Clone)]
-struct Webhook {
-    addr: SocketAddr,
+pub(crate) struct Webhook {
+    pub(crate) addr: SocketAddr,
     hits: Arc<Mutex<Vec<Hit>>>,
     accepts: Arc<Mutex<fn(usize) -> bool>>,
 }
 
 impl Webhook {
-    fn start(accepts: fn(usize) -> bool) -> Self {
+    pub(crate) fn start(accepts: fn(usize) -> bool) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let (addr, accepts) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(accepts)));
         let webhook = Self { addr, hits: Arc::default(), accepts };
@@ -94,7 +94,7 @@ impl Webhook {
     }
 
     /// Waits until the payment `id` is accepted, and returns its key.
-    fn wait_for(&self, id: u64) -> String {
+    pub(crate) fn wait_for(&self, id: u64) -> String {
         let is_it = |hit: &Hit| hit.is_accepted && hit.payment["id"] == id;
         wait_for(&format!("the webhook gets payment {id}"), || self.hits().into_iter().find(is_it))
             .key

@@ -29,11 +29,10 @@ pub(crate) fn releases() -> impl Iterator<Item = Release> {
     })
 }
 
-/// The folders of one kind of cluster, such as `shadow`, in all recorded releases.
+/// The folders of one kind of cluster, such as `shadow`, in all releases that have recorded it.
 pub(crate) fn folders(kind: &str) -> Vec<String> {
-    let has_kind = |release: &Release| release.name != "0.3.0" || ["http", "kafka"].contains(&kind);
-    let recorded = releases().filter(has_kind).filter_map(|release| release.recording());
-    let folders: Vec<_> = recorded.map(|folder| format!("{folder}/{kind}")).collect();
+    let all = releases().filter_map(|release| Some(format!("{}/{kind}", release.recording()?)));
+    let folders: Vec<_> = all.filter(|folder| Path::new(FORMATS).join(folder).is_dir()).collect();
     assert!(!folders.is_empty(), "no release has recorded {kind}");
     folders
 }

@@ -19,6 +19,9 @@ use crate::formats::{answers, assert_keeps, folders, unpack_cluster};
 use crate::kafka_client::{call, listener};
 use crate::procedure::{inspect, succeeds};
 
+/// The recorded clusters of the metadata.
+const KINDS: [&str; 5] = ["http", "kafka", "shadow", "taken-over", "healing"];
+
 /// An unpacked recording, and a cluster that does not run yet.
 pub(crate) struct Recording {
     pub(crate) cluster: Cluster,
@@ -123,7 +126,7 @@ impl Recording {
 
 #[test]
 fn every_directory_and_backup_has_the_digest_that_its_release_computed() {
-    for recording in ["http", "kafka", "shadow", "taken-over"].into_iter().flat_map(recordings) {
+    for recording in KINDS.into_iter().flat_map(recordings) {
         for (name, old) in recording.entries("inspected") {
             assert!(old["digest"].is_string());
             assert_keeps(&inspect(&recording.cluster, name), old, name);
@@ -190,6 +193,22 @@ fn a_paused_job_stays_paused_and_begins_its_next_move_when_it_resumes() {
         Request::post("/alter_job", &resume).ask(addr).expect(200);
         let job = wait_for("the next move", || Some(last_job()).filter(|it| it["moving"] == 2));
         assert_keeps(&job, &json!({ "state": "running", "throttle": 1 << 20 }), "the job");
+    }
+}
+
+#[test]
+fn healing_stays_on_and_keeps_its_job() {
+    for mut recording in recordings("healing") {
+        recording.start([crate::yakt(); 3], &["--kafka-session-timeout=3600000"]);
+        recording.assert_answers();
+        let addr = recording.cluster.node(3).http;
+        let get = |path| Request::get(path).ask(addr).expect(200);
+        assert_eq!(get("/describe_healing")["enabled"], true);
+        let job = json!({ "state": "running", "scope": "down_broker", "moving": 1 });
+        assert_keeps(&get("/get_jobs")["jobs"], &json!([job]), "the jobs");
+        // Two brokers are down. Only a leader that heals notes that they are now too many.
+        Request::post("/alter_healing", &json!({ "maxDown": 1 })).ask(addr).expect(200);
+        wait_for("a hold", || get("/get_history").to_string().find("brokers 3,5 are down"));
     }
 }
 

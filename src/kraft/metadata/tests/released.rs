@@ -11,11 +11,7 @@ use serde::de::DeserializeOwned;
 use crate::audit::Author;
 use crate::codec::Parts;
 use crate::env::TokioEnv;
-use crate::kraft::metadata::{
-    BrokerId, ChosenLeaders, DivergentFetch, ElectionCause, HealChange, HealSettings, Incarnation,
-    JobChange, JobGoal, JobPace, JobScope, KafkaChange, RecordOffset, ScopedGoal, Signed, State,
-    Timestamp,
-};
+use crate::kraft::metadata::{KafkaChange, Signed, State};
 use crate::machine::command::{
     Instruction, Label, decode_extension, encode_command, encode_extension, encode_tokens,
 };
@@ -29,25 +25,7 @@ const FORMATS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/formats");
 
 /// One example of each variant that the last release lacks.
 fn unreleased() -> (Vec<KafkaChange>, Vec<TokenChange>) {
-    let chosen =
-        ChosenLeaders { cause: ElectionCause::Automatic, asked: Timestamp::ZERO, choices: vec![] };
-    let broker = Incarnation { broker_id: BrokerId::MIN, broker_epoch: RecordOffset::ZERO };
-    let racks =
-        ScopedGoal { scope: JobScope::Racks, brokers: BTreeSet::new(), is_automatic: false };
-    (
-        vec![
-            KafkaChange::InstallLeaders(chosen),
-            KafkaChange::NoteDivergence(broker, DivergentFetch::Ahead),
-            KafkaChange::NoteUnreached(Some(1)),
-            KafkaChange::Job(JobChange::Heal(HealChange::Alter(HealSettings::default()))),
-            KafkaChange::Job(JobChange::Start {
-                goal: JobGoal::Scoped(racks),
-                pace: JobPace::default(),
-                cordon: false,
-            }),
-        ],
-        vec![],
-    )
+    (vec![], vec![])
 }
 
 /// The newest version and the frames of each recorded release, oldest first.
