@@ -61,7 +61,7 @@
 //! These features are on by default. A service needs only `app`, or `http` with its own `main`:
 //!
 //! ```toml
-//! yakt = { version = "0.5", default-features = false, features = ["app"] }
+//! yakt = { version = "0.6", default-features = false, features = ["app"] }
 //! ```
 //!
 //! | feature | adds | needs |
