@@ -1,4 +1,4 @@
-//! Tests the lock service of release 0.2.0: a state machine outside of the library,
+//! Tests the lock service of `examples/app`: a state machine outside of the library,
 //! replicated by three nodes with real sockets and disks.
 
 #![allow(clippy::unwrap_used, reason = "a panic fails the test")]
@@ -6,7 +6,8 @@
 
 #[path = "processes/busy_disk.rs"]
 mod busy_disk;
-#[path = "released/0.2.0/examples/lock_service/locks.rs"]
+#[path = "../examples/app/src/lib.rs"]
+#[allow(unreachable_pub, reason = "the file is the root of a library")]
 mod locks;
 #[path = "processes/scratch.rs"]
 #[allow(dead_code, reason = "other tests use the rest")]
@@ -53,7 +54,7 @@ fn start(id: u64, ports: &Ports, directory: &Directory) -> Member {
         options.ensemble = vec![ports.raft(1).to_string()];
     }
     let node = Node::new(TokioEnv, options);
-    let serving = (node.clone(), locks::routes(node.clone()));
+    let serving = (node.clone(), yakt::app::router(node.clone()));
     let running =
         tokio::spawn(async move { yakt::server::serve(serving.0, &http, serving.1).await });
     (node, running)
@@ -83,10 +84,15 @@ async fn until_all_vote(members: &mut [Member]) {
     }
 }
 
-async fn acquire(node: &Node<TokioEnv, Locks>, owner: u32, key: Option<&str>) -> Output {
+/// Asks for the lock `printer`. Returns the token, or `None` if the lock is busy.
+async fn acquire(node: &Node<TokioEnv, Locks>, key: Option<&str>) -> Option<u64> {
     let key = key.map(|key| IdempotencyKey::new(key, 0).unwrap());
-    let command = Command::Acquire { name: "printer".to_owned(), owner };
-    node.propose(&command, key, REQUEST_DEADLINE).await.unwrap()
+    let command = Command::Acquire { name: "printer".to_owned(), seconds: 3_600 };
+    match node.propose(&command, key, REQUEST_DEADLINE).await.unwrap() {
+        Output::Granted { token } => Some(token),
+        Output::Busy => None,
+        Output::Done => panic!("the answer to another command"),
+    }
 }
 
 #[test]
@@ -97,13 +103,13 @@ fn a_custom_machine_is_replicated_and_survives_restarts() {
         until_all_vote(&mut members).await;
 
         // Each node takes commands, and one lock has one holder.
-        assert_eq!(acquire(&members[2].0, 7, Some("first")).await, Output::Granted { token: 1 });
-        assert_eq!(acquire(&members[1].0, 8, None).await, Output::HeldBy { owner: 7 });
+        assert_eq!(acquire(&members[2].0, Some("first")).await, Some(1));
+        assert_eq!(acquire(&members[1].0, None).await, None);
         // A retry gets the first answer again, even from another node.
-        assert_eq!(acquire(&members[0].0, 7, Some("first")).await, Output::Granted { token: 1 });
-        let release = Command::Release { name: "printer".to_owned(), token: 1 };
+        assert_eq!(acquire(&members[0].0, Some("first")).await, Some(1));
+        let release = Command::Release { token: 1 };
         let released = members[1].0.propose(&release, None, REQUEST_DEADLINE).await.unwrap();
-        assert_eq!(released, Output::Released);
+        assert!(matches!(released, Output::Done), "{released:?}");
         members[0].0.take_snapshot().await.unwrap();
 
         // All stop, and start again from their directories.
@@ -113,10 +119,10 @@ fn a_custom_machine_is_replicated_and_survives_restarts() {
         }
         members = (1..=3).map(|id| start(id, &ports, &directory)).collect();
         until_all_vote(&mut members).await;
-        assert_eq!(acquire(&members[1].0, 9, None).await, Output::Granted { token: 2 });
+        assert_eq!(acquire(&members[1].0, None).await, Some(2));
         for (node, _) in &members {
             let locks = node.read(Consistency::Linearizable, REQUEST_DEADLINE).await.unwrap();
-            assert!(format!("{:?}", **locks).contains("last_token: 2"));
+            assert_eq!(locks.last_token, 2);
         }
         for (node, _) in &members {
             node.stop();
@@ -147,8 +153,7 @@ fn a_stopped_node_leaves_its_directory_to_the_next_one() {
         let mut stopped = Vec::new();
         for round in 0..10 {
             let (node, running) = start_alone(&ports, &directory).await;
-            let (asked, command) =
-                (node.clone(), Command::Release { name: String::new(), token: 0 });
+            let (asked, command) = (node.clone(), Command::Release { token: 0 });
             let request =
                 tokio::spawn(async move { asked.propose(&command, None, REQUEST_DEADLINE).await });
             node.stop();

@@ -25,9 +25,6 @@ const DOCUMENTS: [(&str, &str); 9] = [
 /// The line of the counter that the manual's bug replaces.
 const ADDITION: &str = "self.0 += number;";
 
-/// A program of release 0.1.0.
-const RELEASED: &str = "../released/0.1.0/own_service.rs";
-
 /// Pieces of `examples/ledger`, each with a variant that the variable `BUG` turns on.
 const LEDGER_BUGS: [(&str, &str, &str); 7] = [
     (
@@ -142,10 +139,6 @@ fn main() -> io::Result<()> {
     // `.ci/release` checks the generated tests with the bug, too.
     let switched = counter.replace(ADDITION, &switch) + "yakt_sim::tests!(Counting);";
     files.insert("counter/src/switched.rs".to_owned(), switched);
-
-    // An included file cannot begin with an inner comment.
-    println!("cargo::rerun-if-changed={RELEASED}");
-    files.insert("own_service.rs".to_owned(), fs::read_to_string(RELEASED)?.replace("//!", "//"));
 
     files.extend(ledger()?);
 

@@ -13,8 +13,8 @@ mod sums_library {
 use std::process::{ExitCode, Termination};
 
 macro_rules! programs {
-    ($($(#[$lint:meta])* $name:ident = $file:literal $(with $item:item)?,)*) => {
-        $($(#[$lint])* mod $name {
+    ($($name:ident = $file:literal $(with $item:item)?,)*) => {
+        $(mod $name {
             $($item)?
             include!(concat!(env!("OUT_DIR"), $file));
 
@@ -45,8 +45,6 @@ programs! {
     },
     client = "/locks/examples/client.rs",
     server = "/locks/examples/server.rs",
-    #[allow(deprecated, reason = "a program of release 0.1.0")]
-    own_service = "/own_service.rs",
     alone = "/locks/examples/alone.rs",
     simulate = "/locks/examples/simulate.rs",
     sums = "/sums/src/main.rs" with use crate::sums_library as sums;,

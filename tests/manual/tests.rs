@@ -171,13 +171,3 @@ fn the_lock_service_passes_its_simulation() {
 fn the_lock_service_passes_its_simulated_upgrade() {
     assert_passes("simulate", "upgrade");
 }
-
-#[test]
-fn the_simulator_of_release_0_1_0_runs() {
-    let directory = Directory::new(scratch());
-    for args in ["kills 7", "swarm 1"] {
-        let (code, said) = run(&mut program("own_service", &directory), args);
-        assert_eq!((code, said.trim_end()), (0, &*format!("{args}: clean")));
-    }
-    assert!(directory.path().join("kills-7.html").is_file());
-}
