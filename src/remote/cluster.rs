@@ -12,23 +12,49 @@ use crate::node::ClusterStatus;
 use crate::raft::NodeId;
 
 impl<A, E: Env> Remote<A, E> {
-    pub(crate) async fn cluster(&self) -> Result<ClusterStatus, ClientError> {
+    /// The members of the cluster, as the responding node sees them.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn cluster(&self) -> Result<ClusterStatus, ClientError> {
         self.get("/cluster").await
     }
 
-    pub(crate) async fn remove_member(&self, node: NodeId) -> Result<ClusterStatus, ClientError> {
+    /// Removes a member from the cluster, dead or alive. Returns the new status.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`]. If an answer was lost, the repeated request reports `unknown_member`,
+    /// although this call has removed the member.
+    pub async fn remove_member(&self, node: NodeId) -> Result<ClusterStatus, ClientError> {
         self.ask(Request::delete(format!("/cluster/nodes/{node}")), Bytes::new()).await
     }
 
-    pub(crate) async fn promote_member(&self, node: NodeId) -> Result<ClusterStatus, ClientError> {
+    /// Makes a non-voter a voter. Returns the new status.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn promote_member(&self, node: NodeId) -> Result<ClusterStatus, ClientError> {
         self.ask(Request::post(format!("/cluster/nodes/{node}/promote")), Bytes::new()).await
     }
 
-    pub(crate) async fn transfer_leader(&self, to: NodeId) -> Result<ClusterStatus, ClientError> {
+    /// Makes `to` the leader of the cluster. Returns the new status.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn transfer_leader(&self, to: NodeId) -> Result<ClusterStatus, ClientError> {
         self.post("/cluster/leader", &json!({ "node": to }), None).await
     }
 
-    pub(crate) async fn upgrade(&self) -> Result<ClusterStatus, ClientError> {
+    /// Activates the newest version: see [`Node::upgrade`](crate::node::Node::upgrade).
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn upgrade(&self) -> Result<ClusterStatus, ClientError> {
         self.ask(Request::post("/cluster/upgrade"), Bytes::new()).await
     }
 
@@ -37,19 +63,39 @@ impl<A, E: Env> Remote<A, E> {
         self.post("/cluster/skip", &json!({ "index": index }), None).await
     }
 
-    pub(crate) async fn caller(&self) -> Result<CallerStatus, ClientError> {
+    /// The name and the role that the node sees in this client.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn caller(&self) -> Result<CallerStatus, ClientError> {
         self.get("/cluster/caller").await
     }
 
-    pub(crate) async fn tokens(&self) -> Result<Vec<Token>, ClientError> {
+    /// The tokens, by name.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn tokens(&self) -> Result<Vec<Token>, ClientError> {
         self.get("/cluster/tokens").await
     }
 
-    pub(crate) async fn add_token(&self, request: &TokenRequest) -> Result<NewToken, ClientError> {
+    /// Creates a token.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`]. If an answer was lost, a retry finds the name in use.
+    pub async fn add_token(&self, request: &TokenRequest) -> Result<NewToken, ClientError> {
         self.post("/cluster/tokens", request, None).await
     }
 
-    pub(crate) async fn revoke_token(&self, name: &str) -> Result<Token, ClientError> {
+    /// Revokes a token.
+    ///
+    /// # Errors
+    ///
+    /// See [`ClientError`].
+    pub async fn revoke_token(&self, name: &str) -> Result<Token, ClientError> {
         let name: String = form_urlencoded::byte_serialize(name.as_bytes()).collect();
         self.ask(Request::delete(format!("/cluster/tokens/{name}")), Bytes::new()).await
     }

@@ -27,6 +27,7 @@
 //! | [`Credentials`] | a token, and certificates for TLS |
 //! | [`Connection`] | raw requests to one node, without retries |
 
+use std::ops::Deref;
 use std::time::Duration;
 
 use serde::Serialize;
@@ -37,7 +38,6 @@ use crate::remote::Remote;
 
 mod broker_session;
 mod calls;
-mod cluster;
 mod history;
 mod jobs;
 mod migration;
@@ -56,7 +56,8 @@ pub const CALL_LIMIT: Duration = crate::remote::CALL_LIMIT;
 
 /// A client of one cluster. Clones share their connections.
 ///
-/// See the [module documentation](self).
+/// It dereferences to a [`Remote`], which has the calls about members, tokens and backups. See the
+/// [module documentation](self).
 #[derive(Clone, Debug)]
 pub struct Client<E: Env> {
     pub(crate) remote: Remote<(), E>,
@@ -113,15 +114,6 @@ impl<E: Env> Client<E> {
         Self::of(self.remote.validating_only())
     }
 
-    /// Sends a GET request, and reads the answer as a `T`.
-    ///
-    /// # Errors
-    ///
-    /// See [`ClientError`].
-    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, ClientError> {
-        self.remote.get(path).await
-    }
-
     /// Sends a change with a new idempotency key, and reads the answer as a `T`.
     ///
     /// # Errors
@@ -133,5 +125,13 @@ impl<E: Env> Client<E> {
         body: &impl Serialize,
     ) -> Result<T, ClientError> {
         self.remote.post(path, body, Some(rt::random_uuid::<E>().to_string())).await
+    }
+}
+
+impl<E: Env> Deref for Client<E> {
+    type Target = Remote<(), E>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.remote
     }
 }
