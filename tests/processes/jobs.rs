@@ -8,7 +8,6 @@ use serde_json::{Value, json};
 
 use crate::client::Request;
 use crate::cluster::{Cluster, Process, wait_for};
-use crate::recorded::Recording;
 use crate::tools::Operator;
 use crate::{blocks, scratch_dir, yakt};
 
@@ -286,36 +285,6 @@ fn a_stuck_command_names_its_paused_job_and_a_cancel_needs_no_factor() {
     operator.expect(false, "topics replicate orders", "--replication-factor");
     operator.expect(false, "topics replicate orders --replication-factor 2", "job 1 stays paused");
     operator.expect(true, "topics replicate orders --cancel", "orders to 2) is cancelled");
-}
-
-#[test]
-#[ignore = "tier 2"]
-fn before_the_upgrade_the_command_makes_the_moves() {
-    let mut recording = Recording::unpack("5/0.3.0/http");
-    recording.start([yakt(); 3], &[]);
-    let operator = Operator(recording.cluster);
-    operator.add_brokers(9_001..=9_003);
-    operator.expect(true, "topics delete orders --if-exists", "orders");
-    operator.post("/create_topic", &json!({ "name": "orders", "assignments": vec![[9_001]; 4] }));
-    for line in [
-        "brokers drain 9001 --detach",
-        "brokers drain 9001 --cordon",
-        "rebalance --throttle 1MB",
-        "topics replicate orders --replication-factor 2",
-        "brokers cordon 9001",
-        "jobs list",
-    ] {
-        operator.expect(false, line, "yakt upgrade");
-    }
-    let mut command = operator.spawn("brokers drain 9001 --max-moves 999 --replan-after 1ms");
-    let lost = operator.lose_a_target();
-    operator.copy_until(|| !operator.stores(&json!(9_001)));
-    assert!(
-        command.wait().success() && command.log().contains("after 4 moves"),
-        "{}",
-        command.log()
-    );
-    assert!(!operator.stores(&lost) && operator.job().is_null());
 }
 
 #[test]

@@ -1,8 +1,8 @@
 //! Decides the next step of a drain, a rebalance or a change of the replication factor.
 //!
 //! The [`Mover`] does no I/O. Its driver shows it a [`Sight`] of the cluster, and takes the [`Step`]
-//! that it returns. The leader drives one mover for each job. In a cluster without jobs, the command
-//! drives it. A mover can be dropped at any time: the next one plans again.
+//! that it returns. The leader drives one mover for each job. A mover can be dropped at any time:
+//! the next one plans again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -36,7 +36,7 @@ pub(super) const fn name_of(partition: &PartitionRecord) -> PartitionName {
 }
 
 /// Asks for the elections of `partitions`. Returns the first record that changed.
-pub(super) async fn request(
+async fn request(
     client: &Client<TokioEnv>,
     election_type: ElectionType,
     partitions: &[PartitionName],

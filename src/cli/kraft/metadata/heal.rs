@@ -66,19 +66,8 @@ fn limit(text: &str) -> Result<u16, String> {
     count.ok_or_else(|| "expected a number of brokers from 1, or auto".to_owned())
 }
 
-/// Fails unless the cluster has healing, and goals with a scope. An earlier release would ignore a
-/// scope, and move every replica.
-pub(super) async fn check_available(client: &Client<TokioEnv>, wish: &str) -> Result<(), Failure> {
-    if jobs::all(client).await?.healing.is_some() {
-        return Ok(());
-    }
-    let remedy = "start this release on every node, and run `yakt upgrade`";
-    Err(format!("{wish} needs version 4 of the metadata; {remedy}").into())
-}
-
 pub(crate) async fn run(Args { common, command }: Args) -> Result<(), Failure> {
     let client = common.client().await?;
-    check_available(&client, "healing").await?;
     let mut request = AlterHealingRequest::default();
     match command.unwrap_or(Command::Status) {
         Command::Status => return show(&common, &client.healing().await?),
@@ -195,7 +184,6 @@ pub(super) async fn maintain(
     brokers: Vec<BrokerId>,
     is_over: bool,
 ) -> Result<(), Failure> {
-    check_available(client, "maintenance").await?;
     let sentence = |id: &BrokerId| {
         if is_over {
             return format!("broker {id} is not in maintenance now");

@@ -18,7 +18,7 @@ use crate::kraft::client::{Client, ClientError};
 use crate::kraft::metadata::BrokerId;
 
 /// Pause between two looks at the moves.
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A command stops waiting for a job after this time without an answer.
 const SILENCE_MAX: Duration = Duration::from_mins(1);
@@ -76,9 +76,6 @@ pub(super) fn rate(text: &str) -> Result<u64, String> {
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
     let client = common.client().await?;
     let known = all(&client).await?;
-    if !known.available {
-        return Err(unavailable("`yakt jobs`"));
-    }
     let request = match command {
         Command::List => {
             let columns = ["job", "goal", "state", "progress", "throttle", "reason"];
@@ -129,14 +126,6 @@ pub(super) async fn all(client: &Client<TokioEnv>) -> Result<JobList, ClientErro
         }
         answer => answer,
     }
-}
-
-pub(super) fn unavailable(wish: &str) -> Failure {
-    format!(
-        "{wish} needs version 3 of the metadata; start this release on every node, and run \
-         `yakt upgrade`"
-    )
-    .into()
 }
 
 pub(super) async fn find(client: &Client<TokioEnv>, id: u64) -> Result<Job, Failure> {
@@ -211,7 +200,7 @@ pub(super) fn check_undone(left: u64) -> Result<(), Failure> {
 }
 
 /// The line of progress. It is printed only when it changes.
-pub(super) struct Progress {
+struct Progress {
     begun: Instant,
     printed: Instant,
     line: String,
@@ -219,17 +208,17 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new() -> Self {
+    fn new() -> Self {
         Self { begun: Instant::now(), printed: Instant::now(), line: String::new(), reason: None }
     }
 
-    pub(super) fn counts(done: u64, moving: u64, waiting: Option<u64>) -> String {
+    fn counts(done: u64, moving: u64, waiting: Option<u64>) -> String {
         let rest = waiting.map_or_else(|| "no plan yet".to_owned(), |it| format!("{it} waiting"));
         format!("{done} done, {moving} moving, {rest}")
     }
 
     /// A new `reason` gets its own line, because a wrapped line cannot be overwritten.
-    pub(super) fn show(&mut self, line: String, reason: Option<String>) {
+    fn show(&mut self, line: String, reason: Option<String>) {
         if let Some(new) = reason.as_ref().filter(|_| reason != self.reason) {
             print::progress("");
             print::notice(format_args!("{}\n", print::line(new)));
@@ -347,9 +336,6 @@ pub(super) async fn cordon(
     client: &Client<TokioEnv>,
     request: &CordonBrokersRequest,
 ) -> Result<(), Failure> {
-    if !all(client).await?.available {
-        return Err(unavailable("a cordon"));
-    }
     client.cordon_brokers(request).await?;
     let effect = if request.cordoned {
         "is cordoned, and gets no new replicas"

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::Task;
-use super::direct::{name_of_move, reassign};
 use crate::cli::kraft::metadata::elect::name_of;
 use crate::cli::kraft::metadata::{Common, Failure, counted, jobs, print};
 use crate::env::TokioEnv;
-use crate::kraft::api::{AlterJobRequest, Job, JobAction, JobKind, JobList, PartitionName};
+use crate::kraft::api::{
+    AlterJobRequest, Job, JobAction, JobKind, JobList, PartitionName, PlannedMove,
+    ReassignPartitionRequest,
+};
 use crate::kraft::client::{Client, ClientError};
 
 impl Task {
@@ -52,6 +54,10 @@ impl Task {
     }
 }
 
+const fn name_of_move(planned: &PlannedMove) -> PartitionName {
+    PartitionName { topic: planned.topic_uuid, partition_id: planned.partition_id }
+}
+
 /// Whether a cancel would still change something.
 fn is_current(job: &Job) -> bool {
     !job.state.has_ended() || job.moving > 0 || job.blocked
@@ -86,9 +92,10 @@ pub(super) async fn run(
             jobs::note_cordons_of(&job, known);
         }
     }
-    for name in running {
-        match reassign(client, name, None).await {
-            Ok(()) => cancelled.push(name),
+    for name @ PartitionName { topic, partition_id } in running {
+        let undo = ReassignPartitionRequest { topic, partition_id, replicas: None };
+        match client.reassign_partition(&undo).await {
+            Ok(_) => cancelled.push(name),
             Err(error) if matches!(error.code(), Some("no_reassignment" | "unknown_topic")) => {}
             Err(error @ ClientError::Refused { status: 409, .. }) => {
                 print::notice(format_args!("{error}\n"));

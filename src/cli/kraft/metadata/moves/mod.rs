@@ -1,14 +1,13 @@
 //! `yakt brokers drain`, `yakt rebalance` and `yakt topics replicate`.
 //!
-//! Each shows a plan, starts a job, and waits for it. In a cluster without jobs, the command makes
-//! the moves of a drain or a rebalance itself.
+//! Each shows a plan, starts a job, and waits for it.
 
 use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 
-use super::{Common, Failure, cordons, heal, ids, jobs, plan, print};
+use super::{Common, Failure, cordons, ids, jobs, plan, print};
 use crate::cli::signals::asked_to_stop;
 use crate::config::parse_duration;
 use crate::env::TokioEnv;
@@ -17,10 +16,9 @@ use crate::kraft::api::{
     StartJobRequest,
 };
 use crate::kraft::client::{Client, ClientError};
-use crate::kraft::metadata::{BrokerId, JobGoal, JobPace, JobScope, ScopedGoal, TopicRecord};
+use crate::kraft::metadata::{BrokerId, JobGoal, JobScope, ScopedGoal, TopicRecord};
 
 mod cancel;
-mod direct;
 
 /// Even out replicas, leaders and the use of disks across brokers and racks.
 ///
@@ -140,17 +138,6 @@ impl Task {
         }
     }
 
-    /// Refuses the parts of the command that only a job can do.
-    fn check_without_jobs(&self, pace: &Pace) -> Result<(), Failure> {
-        Err(jobs::unavailable(match self {
-            Self::Replicate { .. } => "a change of the replication factor",
-            Self::Drain { cordon: true, .. } => "--cordon",
-            _ if pace.detach => "--detach",
-            _ if pace.throttle > Some(0) => "--throttle",
-            _ => return Ok(()),
-        }))
-    }
-
     async fn plan(&self, client: &Client<TokioEnv>) -> Result<MovePlan, ClientError> {
         match self {
             Self::Drain { brokers, .. } => client.plan_moves(brokers).await,
@@ -205,19 +192,16 @@ pub(super) async fn run(
     if common.stale && !common.dry_run {
         return Err("moves need current data: --stale works only with --dry-run".into());
     }
-    if matches!(task, Task::Only { .. }) {
-        heal::check_available(client, "--only").await?;
-    }
     let known = jobs::all(client).await?;
     if pace.cancel {
         return cancel::run(common, client, task, &known).await;
     }
-    let (request, mut limit) = (task.request(pace), pace.max_moves.unwrap_or(JobPace::MAX_MOVES));
-    if !known.available {
-        task.check_without_jobs(pace)?;
-    } else if !common.dry_run {
-        limit = client.clone().validating_only().start_job(&request).await?.max_moves;
-    }
+    let request = task.request(pace);
+    let checked = if common.dry_run {
+        None
+    } else {
+        Some(client.clone().validating_only().start_job(&request).await?)
+    };
     let planned = task.plan(client).await?;
     if !(common.json && pace.detach) || common.dry_run {
         plan::show(common, &planned)?;
@@ -225,22 +209,13 @@ pub(super) async fn run(
     if matches!(task, Task::Rebalance) {
         cordons::note_left_out(client, &known.cordoned_brokers).await?;
     }
-    if common.dry_run {
-        return plan::stuck(&planned);
-    }
-    approve(common, client, &planned, request.cordon == Some(true), limit).await?;
+    let Some(checked) = checked else { return plan::stuck(&planned) };
+    approve(common, client, &planned, request.cordon == Some(true), checked.max_moves).await?;
     if pace.detach {
         let job @ Job { id, .. } = start(client, &request).await?;
         return common.print_answer(&job, format_args!("job {id} runs; see `yakt jobs wait {id}`"));
     }
-    let done = if known.available {
-        attend(&jobs::lasting_client(common).await?, task, pace).await
-    } else {
-        tokio::select! {
-            done = direct::run(client, task, pace) => done,
-            why = interruption(pace) => Err(unfinished(why)),
-        }
-    };
+    let done = attend(&jobs::lasting_client(common).await?, task, pace).await;
     print::progress("");
     let sentence = task.success(done?);
     if common.json { Ok(()) } else { print::result(sentence) }
