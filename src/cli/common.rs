@@ -39,14 +39,9 @@ pub(super) struct Common {
 
 impl Common {
     pub(super) async fn open(&self) -> Result<Remote<()>, Failure> {
-        let mut remote = self.remote.open()?.verified().await?;
-        if self.dry_run {
-            // During an upgrade, the next node may run a release that would make the change.
-            remote.addrs = vec![remote.first_node().await.1.to_owned()];
-        }
-        let client = remote.any_node();
+        let client = self.remote.open()?.verified().await?.any_node();
         let client = if self.stale { client.with_stale_reads() } else { client };
-        if self.dry_run { remote::dry(client).await } else { Ok(client) }
+        Ok(if self.dry_run { client.validating_only() } else { client })
     }
 
     /// Prints a list as a table with these columns, or as JSON.

@@ -1,7 +1,7 @@
 //! `remove`, `promote`, `transfer`, `upgrade` and `skip`: changes of a running cluster.
 
 use super::recovery::recover::is_confirmed;
-use super::remote::{Endpoints, Positional, dry, needs_newer_node};
+use super::remote::{Endpoints, Positional};
 use super::{Failure, print, status};
 use crate::raft::NodeId;
 use crate::remote::Remote;
@@ -79,16 +79,15 @@ struct Change {
 }
 
 impl Change {
-    async fn node(&self) -> Result<(Endpoints, Remote<()>, String), Failure> {
+    async fn node(&self) -> Result<(Endpoints, Remote<()>), Failure> {
         let remote = self.remote.open()?.verified().await?;
-        let (node, addr) = remote.first_node().await;
-        let addr = addr.to_owned();
-        Ok((remote, if self.dry_run { dry(node).await? } else { node }, addr))
+        let (node, _) = remote.first_node().await;
+        Ok((remote, if self.dry_run { node.validating_only() } else { node }))
     }
 }
 
 pub(crate) async fn remove(RemoveArgs { node, change }: RemoveArgs) -> Result<(), Failure> {
-    let (remote, asked, _) = change.node().await?;
+    let (remote, asked) = change.node().await?;
     let cluster = asked.remove_member(node).await?;
     if change.dry_run {
         return print::result(format_args!("node {node} could be removed"));
@@ -98,9 +97,8 @@ pub(crate) async fn remove(RemoveArgs { node, change }: RemoveArgs) -> Result<()
 }
 
 pub(crate) async fn promote(PromoteArgs { node, change }: PromoteArgs) -> Result<(), Failure> {
-    let (remote, asked, addr) = change.node().await?;
-    let cluster =
-        asked.promote_member(node).await.map_err(|error| needs_newer_node(error, &addr))?;
+    let (remote, asked) = change.node().await?;
+    let cluster = asked.promote_member(node).await?;
     if change.dry_run {
         return print::result(format_args!("node {node} could vote"));
     }
@@ -109,7 +107,7 @@ pub(crate) async fn promote(PromoteArgs { node, change }: PromoteArgs) -> Result
 }
 
 pub(crate) async fn transfer(TransferArgs { node, change }: TransferArgs) -> Result<(), Failure> {
-    let (remote, asked, _) = change.node().await?;
+    let (remote, asked) = change.node().await?;
     let cluster = asked.transfer_leader(node).await?;
     if change.dry_run {
         return print::result(format_args!("node {node} could lead"));
@@ -119,9 +117,9 @@ pub(crate) async fn transfer(TransferArgs { node, change }: TransferArgs) -> Res
 }
 
 pub(crate) async fn upgrade(UpgradeArgs { change }: UpgradeArgs) -> Result<(), Failure> {
-    let (remote, node, addr) = change.node().await?;
+    let (remote, node) = change.node().await?;
     let before = node.cluster().await?.active_version;
-    let cluster = node.upgrade().await.map_err(|error| needs_newer_node(error, &addr))?;
+    let cluster = node.upgrade().await?;
     if change.dry_run {
         return print::result("the newest version could be activated");
     }
@@ -132,9 +130,8 @@ pub(crate) async fn upgrade(UpgradeArgs { change }: UpgradeArgs) -> Result<(), F
 }
 
 pub(crate) async fn skip(SkipArgs { index, yes, change }: SkipArgs) -> Result<(), Failure> {
-    let (_, node, addr) = change.node().await?;
-    let checked = node.clone().validating_only().skip_entry(index).await;
-    checked.map_err(|error| needs_newer_node(error, &addr))?;
+    let (_, node) = change.node().await?;
+    node.clone().validating_only().skip_entry(index).await?;
     print::result(format_args!(
         "No node has stored a result of entry {index}. It may still have been acknowledged: by another \
          program before a crash or before format 6, or by a removed node."

@@ -8,12 +8,13 @@ use futures_util::future::join_all;
 use super::{Failure, owner};
 use crate::config::ConfigError;
 use crate::env::TokioEnv;
+#[cfg(feature = "cli")]
 use crate::node::MemberStatus;
 use crate::program_name::{PROGRAM, SERVICE_HEADER};
-use crate::remote::address::{self, Address};
+use crate::remote::address;
 use crate::remote::connection::Connection;
 use crate::remote::settings::{Opened, Settings, SettingsError, Url};
-use crate::remote::{ClientError, Credentials, Remote};
+use crate::remote::{Credentials, Remote};
 
 /// Longest time that a node may take to name its service.
 const NAME_LIMIT: Duration = Duration::from_secs(1);
@@ -169,32 +170,4 @@ impl Endpoints {
         }
         (self.node(chosen), chosen)
     }
-}
-
-/// A client that only checks changes. Fails if a node may run a release that would make them.
-pub(super) async fn dry(client: Remote<()>) -> Result<Remote<()>, Failure> {
-    let cluster = client.cluster().await?;
-    let is_old = |node: &&MemberStatus| {
-        // The version of a service says nothing about its release, so only the asked node counts.
-        let is_doubtful = if PROGRAM.is_of_service() {
-            node.id == cluster.node
-        } else {
-            cluster.active_version.is_none_or(|it| it.machine < 2)
-        };
-        node.versions.is_none() && is_doubtful
-    };
-    if let Some(old) = cluster.nodes.iter().find(is_old) {
-        return Err(format!("node {} may run a release that would ignore --dry-run", old.id).into());
-    }
-    Ok(client.validating_only())
-}
-
-/// Explains `error` if the node runs a release without the requested route.
-pub(super) fn needs_newer_node(error: ClientError, addr: &str) -> Failure {
-    // With a prefix, the likelier cause is a wrong one. The node's own message shows the path.
-    let has_prefix = Address::parse(addr).is_ok_and(|it| !it.prefix.is_empty());
-    if error.code() == Some("unknown_endpoint") && !has_prefix {
-        return format!("the node at {addr} runs an older release; start the new program there, or ask another node").into();
-    }
-    error.into()
 }

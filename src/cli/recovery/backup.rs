@@ -6,7 +6,7 @@ use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
 
 use super::target::Target;
 use super::{about, date, named};
-use crate::cli::remote::{self, needs_newer_node};
+use crate::cli::remote;
 use crate::cli::{Failure, Service, print};
 use crate::codec::Encoded;
 use crate::program_name::PROGRAM;
@@ -42,7 +42,7 @@ pub(in crate::cli) async fn run<S: Service>(
     let (node, addr) = remote.first_node().await;
     let downloaded = node.backup(show).await;
     bar.finish_and_clear();
-    let bytes = downloaded.map_err(|error| needs_newer_node(error, addr))?;
+    let bytes = downloaded?;
     let backup = Backup::read(bytes.clone()).map_err(|error| format!("{addr}: {error}"))?;
     let (summary, state) = (backup.summary().clone(), backup.state_within(bytes.len()));
     let size = HumanBytes(bytes.len() as u64);

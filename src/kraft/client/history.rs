@@ -3,29 +3,17 @@
 use super::{Client, ClientError};
 use crate::env::Env;
 use crate::kraft::metadata::{HistoryPage, HistoryQuery};
-use crate::machine::STAMP_MAX_MICROS;
 
 fn path(query: &HistoryQuery) -> String {
-    let HistoryQuery {
-        kind,
-        name,
-        action,
-        caller,
-        since,
-        until: _,
-        before: _,
-        after,
-        routine,
-        limit,
-    } = query.clone();
-    // Earlier releases would ignore `until`, but know `before`.
-    let before = query.end().map(|id| id.min(STAMP_MAX_MICROS));
+    let HistoryQuery { kind, name, action, caller, since, until, before, after, routine, limit } =
+        query.clone();
     let pairs = [
         ("kind", kind),
         ("name", name),
         ("action", action),
         ("caller", caller),
         ("since", since.map(|it| it.to_string())),
+        ("until", until.map(|it| it.to_string())),
         ("before", before.map(|it| it.to_string())),
         ("after", after.map(|it| it.to_string())),
         ("routine", Some(routine.to_string())),

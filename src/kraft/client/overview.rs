@@ -10,7 +10,7 @@ use super::calls::{Page, UNKNOWN_TOPIC, optional};
 use super::{Client, ClientError};
 use crate::env::Env;
 use crate::kraft::api::{
-    Health, MovePlan, PartitionName, PlanTotal, RepairAnswer, RepairPlan, RepairRequest,
+    Health, MovePlan, PartitionName, RepairAnswer, RepairPlan, RepairRequest,
     UncleanElectionAnswer, UncleanElectionRequest,
 };
 use crate::kraft::metadata::{BrokerId, PartitionHealth, PartitionRecord, Stamped, TopicName};
@@ -37,13 +37,7 @@ impl<E: Env> Client<E> {
     pub async fn plan_moves(&self, drain: &[BrokerId]) -> Result<MovePlan, ClientError> {
         let ids: Vec<_> = drain.iter().map(ToString::to_string).collect();
         let query = if ids.is_empty() { "" } else { "?drain=" };
-        let mut plan: MovePlan = self.plan(&format!("/plan_moves{query}{}", ids.join(","))).await?;
-        // An earlier release sends no total.
-        if plan.total == PlanTotal::default() {
-            (plan.total.moves, plan.total.stuck) = (plan.moves.len(), plan.stuck.len());
-            plan.total.copies = plan.moves.iter().map(|it| it.added().count()).sum();
-        }
-        Ok(plan)
+        self.plan(&format!("/plan_moves{query}{}", ids.join(","))).await
     }
 
     /// The moves that give each partition of `topic` `factor` replicas. Changes nothing.
@@ -56,15 +50,7 @@ impl<E: Env> Client<E> {
         topic: &TopicName,
         factor: u16,
     ) -> Result<MovePlan, ClientError> {
-        let plan: MovePlan =
-            self.plan(&format!("/plan_moves?topic={topic}&replicationFactor={factor}")).await?;
-        // An earlier release may ignore the parameters, and plan a rebalance.
-        if plan.total.bytes.is_none() && plan.sizes_note.is_none() {
-            return Err(ClientError::Invalid(
-                "this node cannot plan a replication factor; upgrade it".into(),
-            ));
-        }
-        Ok(plan)
+        self.plan(&format!("/plan_moves?topic={topic}&replicationFactor={factor}")).await
     }
 
     /// The offline partitions of the `lost` brokers, and the cost of their repair. Changes nothing.

@@ -145,11 +145,6 @@ test("plans and jobs show their true totals, in bytes", async () => {
   await click(page, "Plan a rebalance");
   for (const text of ["The plan has 14,419 moves", "replicas with 900 GiB", "1 GiB of 3.5 GiB copied", "7 partitions will refuse", "is blocked", "<b>no room"]) await shows(text);
   await inspect(page, "bytes");
-
-  // Before version 3, the command makes the moves.
-  await open("#/brokers/2/drain", { "/plan_moves": plan, "/get_jobs": { available: false, jobs: [] } });
-  await shows("yakt brokers drain 2");
-  assert.equal(await page.getByRole("button", { name: /Start|Cordon/ }).count(), 0);
 });
 
 test("one confirmation repairs all offline partitions of a lost broker", async () => {

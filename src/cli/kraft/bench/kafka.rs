@@ -13,19 +13,13 @@ use crate::kraft::api::CreateTopicRequest;
 
 /// Whether the cluster serves Kafka's brokers.
 pub(super) async fn is_on(remote: &Endpoints) -> Result<bool, Failure> {
-    match remote.client().with_stale_reads().kafka_status().await {
-        Err(error) if error.code() == Some("unknown_endpoint") => Ok(false),
-        status => Ok(status?.cluster_id.is_some()),
-    }
+    Ok(remote.client().with_stale_reads().kafka_status().await?.cluster_id.is_some())
 }
 
 /// Creates `count` topics with one partition each.
 pub(super) async fn create_topics(load: &Load, count: u64, parallel: u32) -> Result<(), Failure> {
     let client = load.remote.client();
-    let replication_factor = match client.guard_rails().await {
-        Err(error) if error.code() == Some("unknown_endpoint") => None,
-        rails => rails?.min_replication_factor,
-    };
+    let replication_factor = client.guard_rails().await?.min_replication_factor;
     let create = async |_| -> Result<(), Failure> {
         let number = load.next_number();
         let mut request = CreateTopicRequest::new(load.name(number).parse()?);

@@ -73,7 +73,7 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
     match command {
         Command::List => {
             let brokers = Listed::all(&client).await?;
-            let known = jobs::all(&client).await?;
+            let known = client.jobs().await?;
             let (cordons, marked) = (known.cordoned_brokers, known.maintenance_brokers);
             let is_listed = |id| brokers.iter().any(|it| it.parts().0.broker_id == id);
             jobs::note_cordons(cordons.iter().filter(|id| !is_listed(**id)));
@@ -191,15 +191,12 @@ async fn warn_of_replicas(client: &Client<TokioEnv>, id: BrokerId) -> Result<(),
     Ok(())
 }
 
-/// The log directories of a broker, and the warnings about it. An earlier release knows neither.
+/// The log directories of a broker, and the warnings about it.
 async fn disks(
     client: &Client<TokioEnv>,
     id: BrokerId,
 ) -> Result<(Vec<LogDirectory>, Vec<String>), ClientError> {
-    let mut directories = match client.get::<DiskList>("/describe_disks").await {
-        Err(error) if matches!(error.code(), Some("unknown_endpoint" | "forbidden")) => Vec::new(),
-        answer => answer?.directories,
-    };
+    let mut directories = client.get::<DiskList>("/describe_disks").await?.directories;
     directories.retain(|it| it.broker_id == id);
     let warnings = client.health().await?.warnings.into_iter();
     let own = warnings
@@ -238,7 +235,7 @@ async fn describe(
         });
         return common.print_answer(&answer, "");
     }
-    let is_marked = jobs::all(client).await?.maintenance_brokers.contains(&broker.broker_id);
+    let is_marked = client.jobs().await?.maintenance_brokers.contains(&broker.broker_id);
     let work: Value = client.get("/describe_brokers").await?;
     let work = work["brokers"]
         .as_array()

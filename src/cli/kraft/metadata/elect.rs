@@ -126,13 +126,11 @@ pub(super) async fn run(
     let possible: Vec<_> = possible.map(name_of).collect();
     let mut choices = None;
     if args.unclean && !possible.is_empty() {
-        choices =
-            Choices::plan(client, &possible, args.leader.map(BrokerId::try_from).transpose()?)
-                .await?;
-        let count = choices
-            .as_ref()
-            .map_or(possible.len(), |it| show_choices(common, &needed, it, args.leader.is_some()));
+        let leader = args.leader.map(BrokerId::try_from).transpose()?;
+        let planned = Choices::plan(client, &possible, leader).await?;
+        let count = show_choices(common, &needed, &planned, leader.is_some());
         confirm_loss(common, &before, &needed, count)?;
+        choices = Some(planned);
     }
     let kind = if args.unclean { ElectionType::Unclean } else { ElectionType::Preferred };
     let first = match &choices {
@@ -155,9 +153,6 @@ pub(super) async fn run(
             None => Err(plan.detail.clone()),
         },
         Some(it) => match candidate(&after, it, args.unclean)? {
-            _ if common.dry_run && args.unclean && after.unclean_choices(it).len() > 1 => {
-                Ok(format!("one of {} would lead", ids(&after.unclean_choices(it))))
-            }
             id if common.dry_run => Ok(format!("broker {id} would lead")),
             id => Err(format!("broker {id} was not elected; its log directory may be offline")),
         },

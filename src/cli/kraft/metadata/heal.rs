@@ -86,7 +86,7 @@ pub(crate) async fn run(Args { common, command }: Args) -> Result<(), Failure> {
         Command::Off => request.enabled = Some(false),
         Command::Retry => request.retry_cancelled = Some(true),
     }
-    let all = jobs::all(&client).await?.jobs;
+    let all = client.jobs().await?.jobs;
     client.alter_healing(&request).await?;
     if request.retry_cancelled.is_some() {
         let sentence = "while healing is on, it may start cancelled jobs again";

@@ -4,7 +4,6 @@ use std::num::NonZeroUsize;
 
 use super::{Common, Failure, counted, moments, print, table};
 use crate::cli::recovery::date;
-use crate::cli::remote::needs_newer_node;
 use crate::config::ConfigError;
 use crate::env::{Env, TokioEnv};
 use crate::kraft::client::{Client, ClientError};
@@ -132,15 +131,7 @@ fn row(entry: &HistoryEntry, topic: Option<&str>) -> [String; 7] {
 
 pub(crate) async fn run(args: Args) -> Result<(), Failure> {
     let (query, common) = (args.query()?, &args.common);
-    let page = match fetch(&common.client().await?, query.clone(), args.limit.get()).await {
-        Ok(page) => page,
-        Err(error) => {
-            return Err(needs_newer_node(error, &common.remote.open()?.addrs.join(" or ")));
-        }
-    };
-    if !page.recording {
-        return Err("this cluster keeps no history yet; `yakt upgrade` turns it on".into());
-    }
+    let page = fetch(&common.client().await?, query.clone(), args.limit.get()).await?;
     let columns = ["time", "caller", "address", "via", "action", "object", "change"];
     let rows = page.entries.iter().map(|it| row(it, args.topic.as_ref().map(TopicName::as_str)));
     common.print_answer(&page, table::table(columns, rows))?;

@@ -75,7 +75,7 @@ pub(super) fn rate(text: &str) -> Result<u64, String> {
 
 pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), Failure> {
     let client = common.client().await?;
-    let known = all(&client).await?;
+    let known = client.jobs().await?;
     let request = match command {
         Command::List => {
             let columns = ["job", "goal", "state", "progress", "throttle", "reason"];
@@ -115,17 +115,6 @@ pub(crate) async fn run(Args { common, command }: Args<Command>) -> Result<(), F
         check_undone(job.moving)?;
     }
     Ok(())
-}
-
-/// The jobs and cordons. A node of an earlier release has none, and forbids its unknown routes to
-/// all but admins.
-pub(super) async fn all(client: &Client<TokioEnv>) -> Result<JobList, ClientError> {
-    match client.jobs().await {
-        Err(error) if matches!(error.code(), Some("unknown_endpoint" | "forbidden")) => {
-            Ok(JobList::default())
-        }
-        answer => answer,
-    }
 }
 
 pub(super) async fn find(client: &Client<TokioEnv>, id: u64) -> Result<Job, Failure> {

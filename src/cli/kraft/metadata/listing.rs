@@ -63,23 +63,6 @@ impl Troubled {
         self.under_replicated || self.below_min_isr || self.unavailable
     }
 
-    /// The partitions below the minimum ISR in the topics whose names begin with `prefix`.
-    pub(crate) async fn read_below(
-        self,
-        client: &Client<TokioEnv>,
-        prefix: &str,
-    ) -> Result<BTreeSet<PartitionName>, Failure> {
-        let mut found = BTreeSet::new();
-        let keep = |_: &TopicName, it: Stamped<_>| _ = found.insert(name_of(&it.fields));
-        match client.visit_partitions_below_min_isr(prefix, keep).await {
-            // Nodes of an earlier release do not know this condition.
-            Err(error) if self.below_min_isr || error.code() != Some("invalid_query") => {
-                Err(error.into())
-            }
-            _ => Ok(found),
-        }
-    }
-
     pub(crate) const fn admits(self, condition: Condition) -> bool {
         match condition {
             _ if !self.filters() => true,
@@ -89,6 +72,17 @@ impl Troubled {
             Condition::Offline => self.unavailable,
         }
     }
+}
+
+/// The partitions below the minimum ISR in the topics whose names begin with `prefix`.
+pub(crate) async fn read_below(
+    client: &Client<TokioEnv>,
+    prefix: &str,
+) -> Result<BTreeSet<PartitionName>, Failure> {
+    let mut found = BTreeSet::new();
+    let keep = |_: &TopicName, it: Stamped<_>| _ = found.insert(name_of(&it.fields));
+    client.visit_partitions_below_min_isr(prefix, keep).await?;
+    Ok(found)
 }
 
 const fn name_of(it: &PartitionRecord) -> PartitionName {
@@ -113,7 +107,7 @@ impl Listing {
         if let Some((first, _)) = short.next() {
             let prefix = if short.all(|(name, _)| name == first) { first.as_str() } else { "" };
             eligible = eligible::read(client, prefix).await?;
-            below_min_isr = Troubled::default().read_below(client, prefix).await?;
+            below_min_isr = read_below(client, prefix).await?;
         }
         Ok(Self { rows, brokers: client.brokers().await?, eligible, below_min_isr })
     }
@@ -139,7 +133,7 @@ impl Listing {
         troubled: Troubled,
     ) -> Result<Self, Failure> {
         let below = if troubled.below_min_isr {
-            troubled.read_below(client, topic.map_or("", TopicName::as_str)).await?
+            read_below(client, topic.map_or("", TopicName::as_str)).await?
         } else {
             BTreeSet::new()
         };
@@ -192,12 +186,6 @@ impl Listing {
     /// The broker that leads by itself when it returns, if no replica is complete.
     pub(crate) fn last_leader(&self, it: &PartitionRecord) -> Option<BrokerId> {
         self.eligible(it)?.last_known_leader
-    }
-
-    /// The replicas among which an unclean election chooses. Kafka mode also considers their disks.
-    pub(crate) fn unclean_choices(&self, it: &PartitionRecord) -> Vec<BrokerId> {
-        let active = it.replicas.iter().copied().filter(|id| self.is_active(*id));
-        active.take(if self.eligible.is_some() { usize::MAX } else { 1 }).collect()
     }
 
     /// Whether `id` may lead.

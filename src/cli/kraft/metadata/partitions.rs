@@ -91,10 +91,7 @@ async fn check_room(
     targets: &[BrokerRef],
 ) -> Result<(), Failure> {
     let path = format!("/describe_disks?topicUUID={topic}&partitionId={}", partition.get());
-    let too_full = match client.get::<DiskList>(&path).await {
-        Err(error) if matches!(error.code(), Some("unknown_endpoint" | "forbidden")) => Vec::new(),
-        answer => answer?.too_full,
-    };
+    let too_full = client.get::<DiskList>(&path).await?.too_full;
     for target in targets.iter().filter(|_| !too_full.is_empty()) {
         let id = client.broker(*target).await?.map(|it| it.fields.broker_id);
         if let Some(id) = id.filter(|id| too_full.contains(id)) {

@@ -42,15 +42,9 @@ pub(super) fn show(common: &Common, plan: &MovePlan) -> Result<(), Failure> {
         return print::result(format_args!("no new move is planned{note}"));
     }
     print::result(format_args!(
-        "{}\n\n{}\n{}{} will copy {}{}{}",
+        "{}\n\n{}\n{} will copy {}{}{}",
         moves(common, plan),
         loads(plan),
-        // An earlier release counts only the listed moves.
-        if plan.more && plan.total.moves.max(plan.total.stuck) == PLANNED_MAX {
-            "the first "
-        } else {
-            ""
-        },
         counted(plan.total.moves, "move"),
         counted(plan.total.copies, "replica"),
         plan.total.bytes.map(|it| format!(" with {}", bytes(it))).unwrap_or_default(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clap::Subcommand;
 
 use super::configs::setting;
-use super::listing::{Condition, Listing, Troubled, find};
+use super::listing::{Condition, Listing, Troubled, find, read_below};
 use super::{Args, Common, Failure, counted, moves};
 use crate::env::TokioEnv;
 use crate::kraft::api::{CreatePartitionsRequest, CreateTopicRequest};
@@ -188,7 +188,7 @@ async fn list(
             summary.under_replicated += usize::from(condition == Condition::UnderReplicated);
         });
         counting.await?;
-        for partition in troubled.read_below(client, prefix).await? {
+        for partition in read_below(client, prefix).await? {
             summaries.entry(partition.topic).or_default().below_min_isr += 1;
         }
     }

@@ -55,38 +55,21 @@ pub(super) async fn when_started<T>(
 pub(super) struct Choices(Vec<UncleanElectionAnswer>);
 
 impl Choices {
-    /// `None` if the cluster is too old to show its choices.
     pub(super) async fn plan(
         client: &Client<TokioEnv>,
         partitions: &[PartitionName],
         leader: Option<BrokerId>,
-    ) -> Result<Option<Self>, Failure> {
+    ) -> Result<Self, Failure> {
         let (client, mut all) = (client.clone().validating_only(), Vec::new());
         for some in partitions.chunks(ELECTIONS_MAX) {
             let request = UncleanElectionRequest::new(some, leader);
-            let plan = async || match client.elect_unclean_leaders(&request).await {
-                Err(it) if matches!(it.code(), Some("unknown_endpoint" | "upgrade_needed")) => {
-                    Ok(None)
-                }
-                plan => plan.map(Some),
+            let plan = async || client.elect_unclean_leaders(&request).await;
+            let waiting = |plan: &UncleanElectionAnswer| {
+                plan.partitions.iter().filter(|it| it.waiting).count()
             };
-            let waiting = |plan: &Option<UncleanElectionAnswer>| {
-                plan.iter().flat_map(|it| &it.partitions).filter(|it| it.waiting).count()
-            };
-            let Some(plan) = when_started(&client, plan, waiting).await? else {
-                if leader.is_some() {
-                    return Err(
-                        "--leader needs version 4 of the metadata; see `yakt upgrade`".into()
-                    );
-                }
-                print::notice(
-                    "This cluster compares no logs until `yakt upgrade`, so an outdated replica may win.\n",
-                );
-                return Ok(None);
-            };
-            all.push(plan);
+            all.push(when_started(&client, plan, waiting).await?);
         }
-        Ok(Some(Self(all)))
+        Ok(Self(all))
     }
 
     pub(super) fn by_partition(&self) -> BTreeMap<PartitionName, &ElectedLeader> {

@@ -37,7 +37,6 @@ export function recall(): void {
 
 async function read(id: number, origin: string): Promise<void> {
   const answer = await send(origin, "/cluster/elections");
-  // An older release has no such route.
   if (!answer.ok) return;
   // The clock of a node may be ahead of the browser's.
   const millis = (seconds: number): number => Math.min(now(), seconds * 1_000);

@@ -96,7 +96,7 @@ function Page() {
 
 addEventListener("hashchange", route);
 document.addEventListener("visibilitychange", refresh);
-// Asks who the user is once the page's own node answers. A node of an older release has no such route.
+// Asks who the user is once the page's own node answers.
 effect(() => {
   if (home.value !== null && !caller.peek()) get<Caller>("/cluster/caller").then((user) => { caller.value = user; }, () => {});
 });

@@ -184,8 +184,6 @@ export interface Job {
 }
 
 export interface JobList {
-  /** Whether the active version has jobs, cordons and repairs. */
-  available: boolean;
   jobs: Job[];
   cordonedBrokers: number[];
   healing?: boolean;
@@ -240,7 +238,6 @@ export interface HistoryEntry {
 export interface HistoryPage {
   entries: HistoryEntry[];
   next: number | null;
-  recording: boolean;
   completeSince: number | null;
 }
 

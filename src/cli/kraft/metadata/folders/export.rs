@@ -8,7 +8,6 @@ use super::sources::{Sources, has_acls};
 use super::target::Target;
 use crate::cli::kraft::kafka;
 use crate::cli::kraft::metadata::{Common, jobs};
-use crate::cli::remote::needs_newer_node;
 use crate::cli::{Failure, print};
 use crate::kraft::client::{Client, ClientError};
 use crate::kraft::kafka::folder::{Controller, Export, escape_property};
@@ -62,7 +61,7 @@ pub(in crate::cli::kraft::metadata) async fn run(
 impl Args {
     async fn freeze(&self, common: &Common, target: &Target<'_>) -> Result<(), Failure> {
         let remote = common.remote.open()?;
-        let (node, addr) = remote.first_node().await;
+        let (node, _) = remote.first_node().await;
         // This also shows that the backup after the freeze is allowed and readable.
         let before = download(&node).await.map_err(|error| match error.downcast_ref() {
             Some(ClientError::NoAnswer(_)) => {
@@ -72,8 +71,7 @@ impl Args {
         })?;
         let export = self.plan(&before)?;
         target.check(&export.of_frozen(&before).unwrap_or_default())?;
-        let checked = Client::of(node).validating_only().freeze_kafka(&export.request()).await;
-        checked.map_err(|error| needs_newer_node(error, addr))?;
+        Client::of(node).validating_only().freeze_kafka(&export.request()).await?;
         for risk in export.risks(&before) {
             print::notice(format!("{risk}\n"));
         }

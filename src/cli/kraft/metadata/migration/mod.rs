@@ -12,7 +12,6 @@ use serde_json::json;
 pub(in crate::cli) use self::status::{described, summary};
 use super::{Common, Failure, ids, jobs, print};
 use crate::cli::exit::Reported;
-use crate::cli::remote::needs_newer_node;
 use crate::env::TokioEnv;
 use crate::kraft::api::{ForeignController, KafkaMigration, MigrationPhase};
 use crate::kraft::client::{Client, ClientError};
@@ -195,7 +194,7 @@ impl Command {
                     common.print_answer(&json!({ "obstacles": all }), text)?;
                     return Err(Reported(ExitCode::FAILURE).into());
                 }
-                Err(error) => return Err(needs_newer_node(error, "this address")),
+                Err(error) => return Err(error.into()),
             }
         }
     }
@@ -264,7 +263,7 @@ pub(super) async fn run(common: &Common, command: Command) -> Result<(), Failure
     let client = remote.client();
     if matches!(command, Command::Handback { .. }) {
         jobs::warn_of_ending_cordons(
-            &jobs::all(&client.clone().with_stale_reads()).await?.cordoned_brokers,
+            &client.clone().with_stale_reads().jobs().await?.cordoned_brokers,
         );
     }
     if common.asks() && !common.dry_run {

@@ -192,7 +192,7 @@ pub(super) async fn run(
     if common.stale && !common.dry_run {
         return Err("moves need current data: --stale works only with --dry-run".into());
     }
-    let known = jobs::all(client).await?;
+    let known = client.jobs().await?;
     if pace.cancel {
         return cancel::run(common, client, task, &known).await;
     }

@@ -42,7 +42,7 @@ async function electUnclean(partition: NamedPartition, running: number[], safe: 
   const { topicUUID, partitionId } = partition;
   const request = (query: string, leader?: number, offset?: number): Change =>
     ({ method: "POST", path: `/elect_unclean_leaders${query}`, body: { partitions: [{ topicUUID, partitionId, leader }], offset } });
-  // A cluster before machine version 4 refuses this. The dialog then says that it knows no log.
+  // If this fails, the dialog says that it knows no log.
   const plan: ElectionPlan | null = lacking("write") ? null : await change(request("?validateOnly=true"), newKey()).catch(() => null);
   const choice = plan?.partitions[0];
   const chooses = choice?.leader != null && running.length > 1;

@@ -25,7 +25,7 @@ function Operations({ id, broker, work }: { id: number; broker?: Broker; work?: 
   return (
     <div class="tools">
       {hasCordon(id) ? <Action onClick={() => uncordon(id)}>Uncordon</Action>
-        : broker && jobList.value?.available && <Action onClick={() => cordon(id)}>Cordon</Action>}
+        : broker && jobList.value && <Action onClick={() => cordon(id)}>Cordon</Action>}
       {broker && maySetStatus() && (broker.brokerStatus !== "FENCED" ? <Action class="risky" onClick={() => fence(broker, work)}>Fence</Action>
         : broker.sessionTimeoutMs === null && <Action onClick={() => unfence(broker)}>Return to service</Action>)}
       {broker && mayUnregister(broker) && <Action class="risky" onClick={() => unregister(broker, work)}>Unregister</Action>}

@@ -88,7 +88,7 @@ function NodeRow({ node }: { node: Member }) {
   const copy = leading?.leader === leading?.node ? leading?.nodes.find((other) => other.id === node.id) : undefined;
   const lag = copy?.matched != null ? Math.max(0, leading!.committed - copy.matched) : null;
   const leads = state === "leader";
-  // A node knows its own versions best. Release 0.2.0 reports none, but other nodes know them.
+  // A node knows its own versions best. Other nodes remember those of a node that is down.
   const versions = status?.nodes.find((other) => other.id === node.id)?.versions ?? node.versions;
   const range = (part: "format" | "machine") => [...new Set([versions?.oldest[part], versions?.newest[part]])].join("–");
   const cell = (value: number | undefined | null) => <td class="number">{value == null ? "–" : count(value)}</td>;

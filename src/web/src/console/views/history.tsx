@@ -37,9 +37,8 @@ async function load(query: Record<string, string>, stop: AbortSignal): Promise<R
   }
 }
 
-function Notes({ page: { recording, isStale } }: { page: Read }): JSX.Element {
-  const gap = !recording ? "The cluster keeps a history once machine version 3 is active."
-    : mode.value?.phase === "shadow" && "The history does not contain the changes that Kafka's controllers make.";
+function Notes({ page: { isStale } }: { page: Read }): JSX.Element {
+  const gap = mode.value?.phase === "shadow" && "The history does not contain the changes that Kafka's controllers make.";
   return (
     <>
       {gap && <p class="obstacles">{gap} The <a href="#/changes/records">records</a> show the last ten minutes.</p>}
@@ -70,7 +69,7 @@ export function History({ object }: { object?: Pick<Filter, "kind" | "name"> }):
       {page && <Notes page={page} />}
       {!page ? !error && <p class="empty">Loading …</p>
         : page.entries.length ? <ol class="changes">{page.entries.map((entry) => <Entry key={entry.id} entry={entry} />)}</ol>
-        : page.recording && <p class="empty">The history has no such change.</p>}
+        : <p class="empty">The history has no such change.</p>}
       {page?.next === null && page.completeSince !== null && <p class="soft note">The history has dropped changes up to {date(page.completeSince * 1_000)}.</p>}
       {(turns.length > 0 || page?.next != null) && (
         <div class="tools note" role="group" aria-label="Pages of changes">

@@ -4,7 +4,6 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { count, plural } from "../../shared/format";
 import { plain } from "../../shared/text";
-import { Command } from "../../shared/ui";
 import { getSlowly } from "../api";
 import { jobList, type Goal } from "../jobs";
 import { brokerPage, PartitionName } from "../links";
@@ -18,14 +17,13 @@ import { Curl, Failure } from "../ui";
 /** Partitions that a list of obstacles names. */
 const NAMED_MAX = 20;
 
-/** The request for the plan of a goal, the command that carries it out, and its short name. */
-function formsOf(goal: Goal): { path: string; command: string; noun: string } {
+/** The request for the plan of a goal, and its short name. */
+function formsOf(goal: Goal): { path: string; noun: string } {
   switch (goal.kind) {
-    case "drain": return { path: `/plan_moves?drain=${goal.brokers}`, command: `yakt brokers drain ${goal.brokers.join(" ")}`, noun: "drain" };
-    case "rebalance": return { path: "/plan_moves", command: "yakt rebalance", noun: "rebalance" };
+    case "drain": return { path: `/plan_moves?drain=${goal.brokers}`, noun: "drain" };
+    case "rebalance": return { path: "/plan_moves", noun: "rebalance" };
     case "replicate": return {
       path: `/plan_moves?topic=${encodeURIComponent(goal.topic)}&replicationFactor=${goal.replicationFactor}`,
-      command: `yakt topics replicate --replication-factor ${goal.replicationFactor} -- ${plain(goal.topic)}`,
       noun: "change",
     };
   }
@@ -78,15 +76,8 @@ function Loads({ plan }: { plan: Plan }): JSX.Element {
 }
 
 function Start({ goal }: { goal: Goal }): JSX.Element | null {
-  const { command, noun } = formsOf(goal);
   if (!isInControl() || !jobList.value) return null;
-  if (jobList.value.available) return <div class="tools"><button class="primary" onClick={() => startJob(goal)}>Start the {noun}</button></div>;
-  return (
-    <div class="obstacles">
-      The leader runs jobs once machine version 3 is active. Until then, this command makes the moves, and must keep running:
-      <Command text={command} />
-    </div>
-  );
+  return <div class="tools"><button class="primary" onClick={() => startJob(goal)}>Start the {formsOf(goal).noun}</button></div>;
 }
 
 export function PlanReview({ goal, plan }: { goal: Goal; plan: Plan }): JSX.Element {

@@ -7,7 +7,7 @@ import { plain } from "../../shared/text";
 import { Badge } from "../../shared/ui";
 import { getSlowly } from "../api";
 import { brokers } from "../brokers";
-import { brokersTitle, jobList } from "../jobs";
+import { brokersTitle } from "../jobs";
 import { brokerPage, PartitionName } from "../links";
 import { Action } from "../operation";
 import { lossOf, repairable, repairAll } from "../operations/partitions";
@@ -26,10 +26,7 @@ function Review({ ids, plan }: { ids: number[]; plan: RepairPlan }): JSX.Element
     <>
       <h2>{plural(size, "partition")} can be repaired</h2>
       <p><strong class="bad">{lossOf(plan)}</strong> {plan.left > 0 && `The repair leaves ${plural(plan.left, "partition")} offline.`}</p>
-      {jobList.value?.available === false && (
-        <p class="obstacles">Until machine version 3 is active, repair <a href="#/partitions/offline">each partition</a> by itself.</p>
-      )}
-      {size > 0 && jobList.value?.available && <div class="tools"><Action class="risky" onClick={() => repairAll(ids, plan)}>Repair {plural(size, "partition")}</Action></div>}
+      {size > 0 && <div class="tools"><Action class="risky" onClick={() => repairAll(ids, plan)}>Repair {plural(size, "partition")}</Action></div>}
       <ul class="verdicts" aria-label="Offline partitions">
         {plan.partitions.slice(0, NAMED_MAX).map(({ topic, partitionId, loss, detail }) => (
           <li>
